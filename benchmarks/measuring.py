@@ -92,10 +92,10 @@ def free_port() -> int:
         return int(probe.getsockname()[1])
 
 
-def cpu_s(pid: int) -> float:
-    """Returns the processor time that a process has used: all threads, user and system."""
+def cpu_s(pid: int, *, with_children: bool = False) -> float:
+    """Returns the processor time that a process has used: all threads, user and system. Only ended children can count."""
     fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+    return sum(map(int, fields[11 : 15 if with_children else 13])) / os.sysconf("SC_CLK_TCK")
 
 
 def rss_mb(pid: int) -> float:

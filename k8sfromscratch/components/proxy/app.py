@@ -72,7 +72,7 @@ class Proxy:
             informer.add_handler(lambda old, new: self._changed.set())
         self._latency = ProgrammingLatency(registry, env.clock)
         self._slices.add_handler(self._latency.record_change)
-        self._rules = [PacketRules(cluster_cidr, flags) for cluster_cidr in flags.cluster_cidr]
+        self._rules = [PacketRules(cidr, flags, self._services, self._slices) for cidr in flags.cluster_cidr]
         self.is_up_to_date = False
         """Whether the last update succeeded, for /healthz."""
         self._load_balancers = LoadBalancers(client, env, registry, flags.hostname_override, lambda: self.is_up_to_date)
@@ -100,21 +100,19 @@ class Proxy:
                     self._metrics.failures.inc()
                     self.is_up_to_date, delay_s = False, RETRY_S
                     self._latency.restore(changes)
-                    for rules in self._rules:
-                        rules.forget()
                 self._metrics.sync.observe(self._env.clock.monotonic() - started)
                 with contextlib.suppress(TimeoutError):
                     async with asyncio.timeout(delay_s):
                         await self._changed.wait()
-                    await asyncio.sleep(self._flags.nftables_min_sync_period)
+                    await asyncio.sleep(started + self._flags.nftables_min_sync_period - self._env.clock.monotonic())
 
     async def _sync(self) -> None:
-        services, slices = self._services.store.list(), self._slices.store.list()
         node = self._nodes.store.get(self._flags.hostname_override)
         node_ips = await self._find_node_ips(node)
+        services = self._services.store.list()
         zone = ((node or {}).get("metadata", {}).get("labels") or {}).get(ZONE_LABEL, "")
         for rules in self._rules:
-            if await rules.update(services, slices, select_family(node_ips, rules.version), zone):
+            if await rules.update(select_family(node_ips, rules.version), zone):
                 self._metrics.full.inc()
         self._metrics.services.set(sum(len(rules.ports) for rules in self._rules))
         ports = {rules.version: rules.ports for rules in self._rules}

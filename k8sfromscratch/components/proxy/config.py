@@ -27,9 +27,7 @@ class ProxyFlags(Flags):
         description="ranges of the machine's addresses on which node ports are open; by default (primary) its InternalIP",
     )
     nftables_sync_period: Duration = Field(30.0, gt=0, description="time between checks of the nftables table")
-    nftables_min_sync_period: Duration = Field(
-        0.1, ge=0, description="time for which changes are collected before a transaction"
-    )
+    nftables_min_sync_period: Duration = Field(0.1, ge=0, description="minimum time between two transactions")
     healthz_bind_address: str = Field(
         "0.0.0.0:10256", description="address of /healthz and /livez; if empty, they are off"
     )

@@ -4,17 +4,21 @@ Path of a packet to a Service:
 
     prerouting, output ─► services ─┬─ map service-ips (address . protocol . port) ─► service-… chain
                                     └─ map service-nodeports (protocol . port) ─────► external-… chain ─► service-…
-    service-…  ─► (session affinity) ─► a random endpoint-… chain ─► dnat
-    postrouting ─► masquerades marked packets: from outside of the cluster, or from a pod to itself
+    service-…  ─► (session affinity) ─► dnat to a random endpoint
+    postrouting ─► masquerades packets from outside of the cluster, and from a pod to itself (set hairpins)
 
 A map lookup takes the same time for ten and for ten thousand Services. Traffic to a Service without endpoints is
 rejected in the filter hooks, because a nat chain cannot reject. So is traffic to unused ports of a cluster IP.
+
+Endpoints have no chains of their own, and small Services have no maps: nft reads the names of all chains, sets and maps
+before each transaction. `build_part` returns the rules of one Service, so that `nft_parts` can replace only these.
 
 Each IP family has its own table, since nftables' maps and `dnat` depend on the family.
 """
 
 import base64
 import hashlib
+from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
@@ -22,8 +26,11 @@ from k8sfromscratch.core.network.families import get_version, select_family
 from k8sfromscratch.core.network.nft_table import IPV4, IPV6, Family, Table
 from k8sfromscratch.core.network.services import Endpoint, ServicePort
 
+TABLE = "kube-proxy"
 NAME_LENGTH_MAX = 120
 """nftables allows 128 bytes. The rest is for prefixes."""
+RULES_MAX = 16
+"""Up to this number, each endpoint has a rule. More endpoints are in a map, whose lookup takes constant time."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,6 +59,7 @@ def _declare(family: Family) -> dict[str, str]:
     return {
         "set cluster-ips": f"type {family.address} ;",
         "set nodeport-ips": f"type {family.address} ;",
+        "set hairpins": f"type {family.address} . {family.address} ;",
         "map service-ips": address_key,
         "map service-nodeports": port_key,
         "map no-endpoint-services": address_key,
@@ -81,19 +89,26 @@ services on the node's 127.0.0.1 (CVE-2020-8558). The kernel itself drops such p
 
 
 def build_rules(ports: Mapping[str, ServicePort], settings: ProxySettings) -> Table:
-    declarations = DECLARED[settings.family]
-    table = Table(
-        "kube-proxy",
-        BASE,
-        declarations,
-        chains=_fixed_chains(settings),
-        elements={declared.split()[1]: {} for declared in declarations},
-        family=settings.family.keyword,
-    )
-    table.elements["nodeport-ips"] = dict.fromkeys(settings.node_ips, "")
-    for port in ports.values():
+    """Returns the whole table."""
+    table = build_part(ports.values(), settings)
+    table.base, table.declared = BASE, DECLARED[settings.family]
+    table.chains = _fixed_chains(settings) | table.chains
+    table.elements = {declared.split()[1]: {} for declared in table.declared} | table.elements
+    table.elements |= build_node_part(settings).elements
+    return table
+
+
+def build_part(ports: Iterable[ServicePort], settings: ProxySettings) -> Table:
+    """Returns the chains, sets and elements that only these ports need."""
+    table = Table(TABLE, elements=defaultdict(dict), family=settings.family.keyword)
+    for port in ports:
         _add_service(table, port, settings)
     return table
+
+
+def build_node_part(settings: ProxySettings) -> Table:
+    """Returns the elements that depend on the node's addresses."""
+    return Table(TABLE, elements={"nodeport-ips": dict.fromkeys(settings.node_ips, "")}, family=settings.family.keyword)
 
 
 def _fixed_chains(settings: ProxySettings) -> dict[str, tuple[str, ...]]:
@@ -104,8 +119,8 @@ def _fixed_chains(settings: ProxySettings) -> dict[str, tuple[str, ...]]:
         "filter-prerouting": (*loopback_rules, "ct state new jump firewall-check"),
         "filter-input": ("ct state new jump nodeport-endpoints-check", "ct state new jump service-endpoints-check"),
         "filter-forward": ("ct state new jump service-endpoints-check", "ct state new jump cluster-ips-check"),
-        "filter-output": ("ct state new jump service-endpoints-check", "ct state new jump firewall-check"),
-        "filter-output-post-dnat": ("ct state new jump cluster-ips-check",),
+        "filter-output": ("ct state new jump firewall-check",),
+        "filter-output-post-dnat": ("ct state new jump service-endpoints-check", "ct state new jump cluster-ips-check"),
         "nat-prerouting": ("jump services",),
         "nat-output": ("jump services",),
         "nat-postrouting": ("jump masquerading",),
@@ -117,6 +132,7 @@ def _fixed_chains(settings: ProxySettings) -> dict[str, tuple[str, ...]]:
         "reject-chain": ("reject",),
         "mark-for-masquerade": (f"meta mark set meta mark or {settings.mark}",),
         "masquerading": (
+            f"ct status dnat {ip} saddr . {ip} daddr @hairpins jump mark-for-masquerade",
             f"meta mark & {settings.mark} == 0 return",
             f"meta mark set meta mark ^ {settings.mark}",
             "masquerade fully-random",
@@ -125,119 +141,90 @@ def _fixed_chains(settings: ProxySettings) -> dict[str, tuple[str, ...]]:
 
 
 def _add_service(table: Table, port: ServicePort, settings: ProxySettings) -> None:
-    ident = _identifier(port)
+    ident, family = _identifier(port), settings.family
+    ip, cluster_key = family.keyword, f"{port.cluster_ip} . {port.protocol} . {port.port}"
     table.elements["cluster-ips"][port.cluster_ip] = ""
-    external_ips = [*port.external_ips, *port.balancer_ips]
-    keys = {ip: f"{ip} . {port.protocol} . {port.port}" for ip in (port.cluster_ip, *external_ips)}
-    node_key = f"{port.protocol} . {port.node_port}"
-    service = f"service-{ident}"
-    _endpoint_chains(table, port, {*port.cluster_endpoints, *port.external_endpoints}, ident, settings.family)
-    ip = settings.family.keyword
-
+    for endpoint in (*port.cluster_endpoints, *port.external_endpoints):
+        table.elements["hairpins"][f"{endpoint.ip} . {endpoint.ip}"] = ""
+        if port.affinity_timeout_s:
+            definition = f"type {family.address} ; flags dynamic,timeout ; timeout {port.affinity_timeout_s}s ;"
+            table.sets[_affinity_set(endpoint, port)] = definition
+    refusal = "drop" if port.has_endpoints else "goto reject-chain"
     if port.cluster_endpoints:
         clients = "" if settings.masquerade_all else f"{ip} saddr != {settings.cluster_cidr} "
         from_outside = f"{ip} daddr {port.cluster_ip} {clients}jump mark-for-masquerade"
-        table.chains[service] = (from_outside, *_select_endpoint(port.cluster_endpoints, port, settings.family))
-        table.elements["service-ips"][keys[port.cluster_ip]] = f"goto {service}"
+        table.chains[f"service-{ident}"] = (from_outside, *_select_endpoint(port.cluster_endpoints, port, family))
+        table.elements["service-ips"][cluster_key] = f"goto service-{ident}"
     else:
-        table.elements["no-endpoint-services"][keys[port.cluster_ip]] = (
-            "drop" if port.has_endpoints else "goto reject-chain"
-        )
-
-    if external_ips or port.node_port:
-        if port.external_endpoints:
-            external = f"external-{ident}"
-            _external_chain(table, port, external, ident, settings)
-            _set_verdict(
-                table,
-                "service-ips",
-                "service-nodeports",
-                [keys[ip] for ip in external_ips],
-                node_key if port.node_port else "",
-                f"goto {external}",
-            )
-        else:
-            reject_verdict = "drop" if port.has_endpoints else "goto reject-chain"
-            _set_verdict(
-                table,
-                "no-endpoint-services",
-                "no-endpoint-nodeports",
-                [keys[ip] for ip in external_ips],
-                node_key if port.node_port else "",
-                reject_verdict,
-            )
+        table.elements["no-endpoint-services"][cluster_key] = refusal
+    if port.external_ips or port.balancer_ips or port.node_port:
+        if rules := _build_external_rules(port, f"service-{ident}", settings):
+            table.chains[f"external-{ident}"] = rules
+            _set_verdict(table, "service-ips", "service-nodeports", port, f"goto external-{ident}")
+        if not port.external_endpoints:
+            _set_verdict(table, "no-endpoint-services", "no-endpoint-nodeports", port, refusal)
     if port.source_ranges and port.balancer_ips:
         # If all ranges are of the other family, no client of this one may use the address.
-        allowed = select_family(port.source_ranges, settings.family.version)
+        allowed = select_family(port.source_ranges, family.version)
         others = f"{ip} saddr != {{ {', '.join(allowed)} }} " if allowed else ""
         table.chains[f"firewall-{ident}"] = (f"{others}drop",)
-        for ip in port.balancer_ips:
-            table.elements["firewall-ips"][keys[ip]] = f"goto firewall-{ident}"
+        for address in port.balancer_ips:
+            table.elements["firewall-ips"][f"{address} . {port.protocol} . {port.port}"] = f"goto firewall-{ident}"
 
 
-def _set_verdict(
-    table: Table, addresses: str, node_ports: str, keys: Iterable[str], node_key: str, verdict: str
-) -> None:
-    for key in keys:
-        table.elements[addresses][key] = verdict
-    if node_key:
-        table.elements[node_ports][node_key] = verdict
+def _set_verdict(table: Table, addresses: str, node_ports: str, port: ServicePort, verdict: str) -> None:
+    """Adds the port's external addresses and its node port to the maps with these names."""
+    for address in (*port.external_ips, *port.balancer_ips):
+        table.elements[addresses][f"{address} . {port.protocol} . {port.port}"] = verdict
+    if port.node_port:
+        table.elements[node_ports][f"{port.protocol} . {port.node_port}"] = verdict
 
 
-def _external_chain(table: Table, port: ServicePort, external: str, ident: str, settings: ProxySettings) -> None:
-    """Adds the chain for traffic to node ports and external addresses.
+def _build_external_rules(port: ServicePort, service_chain: str, settings: ProxySettings) -> tuple[str, ...]:
+    """Returns the rules for traffic to node ports and external addresses. They are empty if no client reaches a pod.
 
     With the policy Local, the pod must see the client's address. So the traffic is not masqueraded, and only endpoints
-    on this node are used. Pods and the node itself can still use all endpoints.
+    on this node are used. Pods and the node itself can still use all endpoints, even if this node has none.
     """
+    selection: tuple[str, ...] = ()
+    if port.external_endpoints:
+        is_same = port.external_endpoints == port.cluster_endpoints
+        own = _select_endpoint(port.external_endpoints, port, settings.family)
+        selection = (f"goto {service_chain}",) if is_same else own
     if not port.external_local:
-        all_endpoints = f"all-{ident}"
-        table.chains[all_endpoints] = _select_endpoint(port.external_endpoints, port, settings.family)
-        table.chains[external] = ("jump mark-for-masquerade", f"goto {all_endpoints}")
-        return
-    local = f"local-{ident}"
-    table.chains[local] = _select_endpoint(port.external_endpoints, port, settings.family)
-    internal_rules: tuple[str, ...] = ()
-    if port.cluster_endpoints:
-        service = f"service-{ident}"
-        internal_rules = (
-            f"{settings.family.keyword} saddr {settings.cluster_cidr} goto {service}",
-            "fib saddr type local jump mark-for-masquerade",
-            f"fib saddr type local goto {service}",
-        )
-    table.chains[external] = (*internal_rules, f"goto {local}")
-
-
-def _endpoint_chains(
-    table: Table, port: ServicePort, endpoints: Iterable[Endpoint], ident: str, family: Family
-) -> None:
-    for endpoint in sorted(endpoints):
-        chain = _endpoint_chain(endpoint, port)
-        affinity_updates: tuple[str, ...] = ()
-        if port.affinity_timeout_s:
-            table.sets[_affinity_set(endpoint, port)] = (
-                f"type {family.address} ; flags dynamic,timeout ; timeout {port.affinity_timeout_s}s ;"
-            )
-            affinity_updates = (f"update @{_affinity_set(endpoint, port)} {{ {family.keyword} saddr }}",)
-        address = f"[{endpoint.ip}]" if family is IPV6 else endpoint.ip
-        table.chains[chain] = (
-            f"{family.keyword} saddr {endpoint.ip} jump mark-for-masquerade",
-            *affinity_updates,
-            f"meta l4proto {port.protocol} dnat to {address}:{endpoint.port}",
-        )
+        return ("jump mark-for-masquerade", *selection) if selection else ()
+    if not port.cluster_endpoints:
+        return selection
+    return (
+        f"{settings.family.keyword} saddr {settings.cluster_cidr} goto {service_chain}",
+        "fib saddr type local jump mark-for-masquerade",
+        f"fib saddr type local goto {service_chain}",
+        *selection,
+    )
 
 
 def _select_endpoint(endpoints: tuple[Endpoint, ...], port: ServicePort, family: Family) -> tuple[str, ...]:
     """Returns the rules that select an endpoint: the client's previous one if there is session affinity, else a random
     one.
+
+    Of three endpoints, the first rule selects its own with the probability 1/3, the second with 1/2, the last always.
     """
-    affinity_rules = (
-        tuple(f"{family.keyword} saddr @{_affinity_set(e, port)} goto {_endpoint_chain(e, port)}" for e in endpoints)
-        if port.affinity_timeout_s
-        else ()
-    )
-    choice = ", ".join(f"{i} : goto {_endpoint_chain(e, port)}" for i, e in enumerate(endpoints))
-    return (*affinity_rules, f"numgen random mod {len(endpoints)} vmap {{ {choice} }}")
+    ip, protocol = family.keyword, f"meta l4proto {port.protocol}"
+    if len(endpoints) > RULES_MAX and not port.affinity_timeout_s:
+        choice = ", ".join(f"{number} : {e.ip} . {e.port}" for number, e in enumerate(endpoints))
+        return (f"{protocol} dnat {ip} addr . port to numgen random mod {len(endpoints)} map {{ {choice} }}",)
+    previous, random = [], []
+    for number, endpoint in enumerate(endpoints):
+        action = (
+            f"dnat to [{endpoint.ip}]:{endpoint.port}" if family is IPV6 else f"dnat to {endpoint.ip}:{endpoint.port}"
+        )
+        if port.affinity_timeout_s:
+            clients = _affinity_set(endpoint, port)
+            action = f"update @{clients} {{ {ip} saddr }} {action}"
+            previous.append(f"{protocol} {ip} saddr @{clients} {action}")
+        left = len(endpoints) - number
+        random.append(f"{protocol} numgen random mod {left} == 0 {action}" if left > 1 else f"{protocol} {action}")
+    return (*previous, *random)
 
 
 def _identifier(port: ServicePort) -> str:
@@ -249,14 +236,13 @@ def _identifier(port: ServicePort) -> str:
     return _add_hash(f"{name}/{port.protocol}/{port_name}")
 
 
-def _endpoint_chain(endpoint: Endpoint, port: ServicePort) -> str:
+def _affinity_set(endpoint: Endpoint, port: ServicePort) -> str:
+    """Returns the name of the set with the endpoint's clients. It contains the timeout, which a set cannot change."""
     name, _, port_name = port.name.partition(":")
     address = endpoint.ip.replace(":", ".")  # names cannot contain colons
-    return "endpoint-" + _add_hash(f"{name}/{port.protocol}/{port_name}__{address}/{endpoint.port}")
-
-
-def _affinity_set(endpoint: Endpoint, port: ServicePort) -> str:
-    return "affinity-" + _endpoint_chain(endpoint, port).removeprefix("endpoint-")
+    return "affinity-" + _add_hash(
+        f"{name}/{port.protocol}/{port_name}__{address}/{endpoint.port}/{port.affinity_timeout_s}s"
+    )
 
 
 def _add_hash(text: str) -> str:

@@ -79,13 +79,11 @@ def build_service_ports(
     `zone` is the node's zone, or empty.
     """
     address_type = f"IPv{version}"
-    by_service: dict[tuple[str, str], list[Object]] = {}
+    by_service: dict[str, list[Object]] = {}
     for item in slices:
-        if item.get("addressType") != address_type:
-            continue
-        owner = (item["metadata"].get("labels") or {}).get(SERVICE_NAME_LABEL)
-        if owner:
-            by_service.setdefault((item["metadata"]["namespace"], owner), []).append(item)
+        if item.get("addressType") == address_type:
+            for key in find_service_keys(item):
+                by_service.setdefault(key, []).append(item)
     ports: dict[str, ServicePort] = {}
     for service in services:
         for port in _build_ports_of_service(service, by_service, node, version, zone):
@@ -93,8 +91,15 @@ def build_service_ports(
     return ports
 
 
+def find_service_keys(endpoint_slice: Object) -> list[str]:
+    """Returns a list with `NAMESPACE/NAME` of the slice's Service, or an empty one."""
+    meta = endpoint_slice["metadata"]
+    name = (meta.get("labels") or {}).get(SERVICE_NAME_LABEL)
+    return [f"{meta['namespace']}/{name}"] if name else []
+
+
 def _build_ports_of_service(
-    service: Object, by_service: Mapping[tuple[str, str], list[Object]], node: str, version: int, zone: str
+    service: Object, by_service: Mapping[str, list[Object]], node: str, version: int, zone: str
 ) -> Iterable[ServicePort]:
     meta, spec = service["metadata"], service.get("spec") or {}
     labels = meta.get("labels") or {}
@@ -112,7 +117,7 @@ def _build_ports_of_service(
         affinity_s = int(
             ((spec.get("sessionAffinityConfig") or {}).get("clientIP") or {}).get("timeoutSeconds") or 10800
         )
-    service_slices = by_service.get((meta["namespace"], meta["name"]), [])
+    service_slices = by_service.get(f"{meta['namespace']}/{meta['name']}", [])
     for port in spec.get("ports") or ():
         found = _find_endpoints(service_slices, port.get("name") or "", port.get("protocol") or "TCP", node)
         closest = _select_closest([(e, hints) for e, ready, _, hints in found if ready], node, zone)

@@ -1,15 +1,30 @@
 """A dual-stack Service with real packets: kube-proxy writes the rules of node 1, and pods and another node connect."""
 
+import select
+from collections import Counter
 from collections.abc import Callable
+from contextlib import ExitStack, closing
 from ipaddress import ip_address
 from typing import Any
+
+import pytest
 
 from k8sfromscratch.core.network.families import get_version
 from k8sfromscratch.core.network.nft_table import create_transaction
 from k8sfromscratch.core.network.overlay import build_masquerade_rules
-from k8sfromscratch.core.network.proxy_rules import ProxySettings, build_rules
+from k8sfromscratch.core.network.proxy_rules import RULES_MAX, ProxySettings, build_rules
 from k8sfromscratch.core.network.services import build_service_ports
-from k8sfromscratch.testing.pod_networks import Attempt, Place, Servers, built, find_wrong_results, run_in, write_rules
+from k8sfromscratch.testing.pod_networks import (
+    PATIENCE_S,
+    Attempt,
+    Place,
+    Servers,
+    built,
+    find_wrong_results,
+    open_socket,
+    run_in,
+    write_rules,
+)
 
 SERVER, CLIENT, DISTANT = Place("server", 1, 11), Place("client", 1, 12), Place("distant", 2, 13)
 CLUSTER_IPS, BALANCER_IPS, EXTERNAL_IPS = (
@@ -84,6 +99,55 @@ def test_a_service_answers_at_the_addresses_of_both_families(needs: Callable[...
                 assert find_wrong_results(servers, attempts) == [], spec
         finally:
             servers.close()
+
+
+def test_pods_and_the_node_reach_a_local_service_whose_endpoints_are_elsewhere(needs: Callable[..., None]) -> None:
+    needs("ip", "nft", root=True)
+    service, slices = build_objects(externalTrafficPolicy="Local")
+    slices[0]["endpoints"] = [{"addresses": [DISTANT.addresses[0]], "nodeName": "node-2"}]
+    ports = build_service_ports([service], slices, "node-1")
+    with built([CLIENT, DISTANT]), closing(Servers()) as servers:
+        servers.listen(DISTANT.name, DISTANT.addresses, [8080])
+        write_rules(1, create_transaction(build_rules(ports, ProxySettings(PODS[0], NODES[:1]))))
+        run_in("node-2", "ip", "route", "add", BALANCER_IPS[0], "via", NODES[0])
+        attempts = [
+            Attempt(client, address, "TCP", port, client != "node-2")
+            for client in ("client", "node-1", "node-2")
+            for address, port in ((BALANCER_IPS[0], 80), (NODES[0], NODE_PORT))
+        ]
+        assert find_wrong_results(servers, attempts) == []
+
+
+@pytest.mark.parametrize("count", [3, RULES_MAX + 1])
+@pytest.mark.parametrize("affinity", ["None", "ClientIP"])
+@pytest.mark.parametrize("place", [0, 1], ids=["IPv4", "IPv6"])
+def test_all_endpoints_get_an_equal_share_unless_there_is_affinity(
+    needs: Callable[..., None], count: int, affinity: str, place: int
+) -> None:
+    """The endpoints are ports of one pod. The limits are 6 standard deviations from the expected 200 connections."""
+    needs("ip", "nft", root=True)
+    service, slices = build_objects(sessionAffinity=affinity)
+    address, numbers = SERVER.addresses[place], range(8000, 8000 + count)
+    slices = [{**slices[place], "ports": [{"port": number}]} for number in numbers]
+    ports = build_service_ports([service], slices, "node-1", get_version(address))
+    with built([SERVER, CLIENT]), ExitStack() as stack:
+        write_rules(1, create_transaction(build_rules(ports, ProxySettings(PODS[place], (NODES[place],)))))
+        listeners = [stack.enter_context(open_socket(SERVER.name, address, "TCP")) for _ in numbers]
+        for listener, number in zip(listeners, numbers, strict=True):
+            listener.bind((address, number))
+            listener.listen()
+        received = Counter[int]()
+        for _ in range(200 * count):
+            with open_socket(CLIENT.name, address, "TCP") as client:
+                client.settimeout(PATIENCE_S)
+                client.connect((CLUSTER_IPS[place], 80))
+                (listener,), _, _ = select.select(listeners, [], [], PATIENCE_S)
+                listener.accept()[0].close()
+                received[listener.getsockname()[1]] += 1
+    if affinity == "ClientIP":
+        assert len(received) == 1
+    else:
+        assert all(115 < received[number] < 285 for number in numbers), received
 
 
 def test_addresses_of_the_other_family_are_ignored() -> None:

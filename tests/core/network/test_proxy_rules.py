@@ -1,4 +1,3 @@
-import json
 import subprocess
 from collections.abc import Callable, Iterator
 from copy import deepcopy
@@ -9,8 +8,10 @@ import pytest
 from k8sfromscratch.core.network.nft_table import Table, create_transaction, update_transaction
 from k8sfromscratch.core.network.proxy_rules import ProxySettings, build_rules
 from k8sfromscratch.core.network.services import build_service_ports
+from k8sfromscratch.testing.nft_listing import normalize_listing
 
 SETTINGS = ProxySettings("10.244.0.0/16", ("192.0.2.10",))
+SHORT = {"clientIP": {"timeoutSeconds": 5}}
 
 
 def service(name: str = "web", **spec: Any) -> dict:
@@ -143,6 +144,8 @@ def cases() -> Iterator[tuple[str, Table]]:
             [two],
         ),
         ("affinity", [service(sessionAffinity="ClientIP", externalIPs=["198.51.100.7"])], [two]),
+        ("shorter affinity", [service(sessionAffinity="ClientIP", sessionAffinityConfig=SHORT)], [two]),
+        ("many endpoints", [service()], [endpoint_slice(*(endpoint(f"10.244.0.{n}") for n in range(1, 30)))]),
         ("other address", [service(clusterIP="10.96.0.51")], [two]),
         ("balancer", [_balanced()], [two]),
         ("long names", [service("n" * 63)], [endpoint_slice(endpoint("10.244.0.1"), name="n" * 63)]),
@@ -190,24 +193,11 @@ def test_the_kernel_accepts_all_updates_and_the_result_equals_a_new_table(
     whole = {}
     for title, table in tables.items():
         network_namespace("nft", "-f", "-", stdin=create_transaction(table))
-        whole[title] = _normal(network_namespace("nft", "-j", "list", "ruleset"))
+        whole[title] = normalize_listing(network_namespace("nft", "-j", "list", "ruleset"))
     for before in tables:
         for after in tables:
             network_namespace("nft", "-f", "-", stdin=create_transaction(tables[before]))
             network_namespace("nft", "-f", "-", stdin=update_transaction(tables[before], tables[after]))
-            assert _normal(network_namespace("nft", "-j", "list", "ruleset")) == whole[after], f"{before} -> {after}"
-
-
-def _normal(ruleset: str) -> list[str]:
-    """Sorts the chains of a listing, whose order depends on their creation. Keeps the order of the rules."""
-    rules_of: dict[str, list[str]] = {}
-    rest = []
-    for item in json.loads(ruleset)["nftables"]:
-        for kind, value in item.items():
-            value.pop("handle", None)
-            if kind == "rule":
-                rules_of.setdefault(value["chain"], []).append(json.dumps(value, sort_keys=True))
-            elif kind != "metainfo":
-                value["elem"] = sorted(json.dumps(e, sort_keys=True) for e in value.get("elem", []))
-                rest.append(json.dumps({kind: value}, sort_keys=True))
-    return sorted(rest) + [line for chain in sorted(rules_of) for line in rules_of[chain]]
+            assert normalize_listing(network_namespace("nft", "-j", "list", "ruleset")) == whole[after], (
+                f"{before} -> {after}"
+            )

@@ -1,0 +1,149 @@
+"""kube-proxy writes only the rules of changed Services, and the kernel then has the same table as after a new start."""
+
+import asyncio
+import json
+import random
+from collections.abc import Callable, Iterator
+
+import pytest
+
+from k8sfromscratch.api.objects import Object
+from k8sfromscratch.client.informer import Handler
+from k8sfromscratch.client.store import Store, object_key
+from k8sfromscratch.components.proxy import packet_rules
+from k8sfromscratch.components.proxy.config import ProxyFlags
+from k8sfromscratch.components.proxy.packet_rules import PacketRules
+from k8sfromscratch.core.network.services import build_service_ports
+from k8sfromscratch.testing.nft_listing import normalize_listing
+from k8sfromscratch.testing.pod_networks import built, entered, run_in
+
+FLAGS = ProxyFlags(kubeconfig="unused", hostname_override="a")
+NODE_IPS = ["192.0.2.1"]
+
+
+class Objects:
+    """A store whose handlers are called like those of an informer."""
+
+    def __init__(self) -> None:
+        self.store, self._handlers = Store(), []
+
+    def add_handler(self, handler: Handler) -> None:
+        self._handlers.append(handler)
+        for present in self.store.list():
+            handler(None, present)
+
+    def set(self, new: Object, *, is_deleted: bool = False) -> None:
+        old = self.store.remove(object_key(new)) if is_deleted else self.store.set(new)
+        for handler in self._handlers if old or not is_deleted else ():
+            handler(old, None if is_deleted else new)
+
+
+def build_service(number: int, **spec: object) -> Object:
+    ports = [{"port": 80, "nodePort": 30000 + number}]
+    return {
+        "metadata": {"namespace": "default", "name": f"web-{number}"},
+        "spec": {"clusterIP": f"10.96.0.{number + 1}", "ports": ports, **spec},
+    }
+
+
+def build_slice(name: str, number: int, pods: list[int]) -> Object:
+    return {
+        "metadata": {"namespace": "default", "name": name, "labels": {"kubernetes.io/service-name": f"web-{number}"}},
+        "addressType": "IPv4",
+        "ports": [{"port": 8080}],
+        "endpoints": [
+            {
+                "addresses": [f"10.244.0.{pod}"],
+                "nodeName": "ab"[pod % 2],
+                "hints": {"forZones": [{"name": "yz"[pod % 2]}]},
+            }
+            for pod in pods
+        ],
+    }
+
+
+@pytest.fixture
+def node(needs: Callable[..., None]) -> Iterator[None]:
+    needs("ip", "nft", root=True)
+    with built([]), entered("node-1"):
+        yield
+
+
+def read_table() -> list[str]:
+    return normalize_listing(run_in("node-1", "nft", "-j", "list", "ruleset"))
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_random_changes_lead_to_the_table_of_a_new_start(node: None, seed: int) -> None:
+    """Services share pods and an external address, slices move between Services, and the node changes too."""
+    rng, services, slices = random.Random(seed), Objects(), Objects()
+
+    def change() -> None:
+        spec = {
+            "externalIPs": rng.choice([[], ["198.51.100.7"]]),
+            "sessionAffinity": rng.choice(["None", "ClientIP"]),
+            "externalTrafficPolicy": rng.choice(["Cluster", "Local"]),
+        }
+        pods = rng.sample(range(1, 60), rng.choice([0, 1, 3, 40]))
+        if rng.random() < 0.5:
+            services.set(build_service(rng.randrange(3), **spec), is_deleted=rng.random() < 0.2)
+        else:
+            slices.set(build_slice(rng.choice("abcd"), rng.randrange(3), pods), is_deleted=rng.random() < 0.2)
+
+    async def compare() -> None:
+        rules = PacketRules("10.244.0.0/16", FLAGS, services, slices)
+        assert await rules.update(NODE_IPS, "")
+        for step in range(20):
+            for _ in range(3):
+                change()
+            node_ips, zone = rng.choice([NODE_IPS, ["192.0.2.9"]]), "y" if step % 8 > 4 else ""
+            assert not await rules.update(node_ips, zone), "nft rejected the changes"
+            updated, new = read_table(), PacketRules("10.244.0.0/16", FLAGS, services, slices)
+            await new.update(node_ips, zone)
+            assert (updated, rules.ports) == (read_table(), new.ports)
+
+    asyncio.run(compare())
+
+
+def test_a_change_costs_the_same_with_many_services(monkeypatch: pytest.MonkeyPatch) -> None:
+    transactions, computed = [], []
+
+    async def write(transaction: str) -> None:
+        transactions.append(transaction)
+
+    def build_ports(services: list[Object], *more: object) -> dict:
+        computed.extend(services)
+        return build_service_ports(services, *more)
+
+    monkeypatch.setattr(packet_rules, "_write", write)
+    monkeypatch.setattr(packet_rules, "build_service_ports", build_ports)
+
+    async def change(count: int) -> str:
+        services, slices = Objects(), Objects()
+        rules = PacketRules("10.244.0.0/16", FLAGS, services, slices)
+        for number in range(count):
+            services.set(build_service(number))
+            slices.set(build_slice(f"web-{number}", number, [1, 2]))
+        await rules.update(NODE_IPS, "")
+        computed.clear()
+        slices.set(build_slice("web-0", 0, [1, 3]))
+        await rules.update(NODE_IPS, "")
+        assert computed == [build_service(0)]
+        return transactions[-1]
+
+    assert asyncio.run(change(2)) == asyncio.run(change(200))
+
+
+@pytest.mark.parametrize("has_change", [False, True])
+def test_a_removed_table_is_written_again(node: None, has_change: bool) -> None:
+    services, slices = Objects(), Objects()
+    services.set(build_service(0))
+    rules = PacketRules("10.244.0.0/16", FLAGS, services, slices)
+    asyncio.run(rules.update(NODE_IPS, ""))
+    assert not asyncio.run(rules.update(NODE_IPS, ""))
+    run_in("node-1", "nft", "flush", "ruleset")
+    if has_change:
+        services.set(build_service(1))
+    assert asyncio.run(rules.update(NODE_IPS, ""))
+    listed = json.loads(run_in("node-1", "nft", "-j", "list", "set", "ip", "kube-proxy", "cluster-ips"))
+    assert len(listed["nftables"][1]["set"]["elem"]) == 1 + has_change
