@@ -153,7 +153,8 @@ class PolicyEnforcer:
         """Reads the counters. If another program has removed a table, the next update writes both again."""
         counted = dict[str, int]()
         for family in FAMILIES:
-            listed = await run_command("nft", "-j", "list", "counters", "table", family.keyword, TABLE, check=False)
+            # `list counters table` would also read the rules of all other tables, for seconds with many Services.
+            listed = await run_command("nft", "--json", "--terse", "list", "table", family.keyword, TABLE, check=False)
             if listed.code != 0:
                 log.warning("the table %s %s does not exist; writing it", family.keyword, TABLE)
                 self._tables.forget()
