@@ -7,7 +7,7 @@ into new slices. In this example, one pod of the first slice ends and five pods 
     100 | 100 | 40      ->      100 (one removed, one added) | 100 | 44
 
 If the Service has a `trafficDistribution`, each ready endpoint gets hints: the zone, and for PreferSameNode also the node
-from which kube-proxy should use it.
+from which kube-proxy should use it. The annotation for Topology Aware Routing has priority (`zone_hints`).
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -16,13 +16,12 @@ from typing import Any
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import ENDPOINT_SLICES, SERVICES
-from k8sfromscratch.core.reconcile import objects, service_backends
-from k8sfromscratch.core.reconcile.plan import NOTHING, Create, Delete, Plan, Step, Update
+from k8sfromscratch.core.reconcile import objects, service_backends, zone_hints
+from k8sfromscratch.core.reconcile.plan import NOTHING, Create, Delete, Emit, Plan, Step, Update
 
 SERVICE_NAME = "kubernetes.io/service-name"
 MANAGED_BY = "endpointslice.kubernetes.io/managed-by"
 CONTROLLER = "endpointslice-controller.k8s.io"
-ZONE = "topology.kubernetes.io/zone"
 CLOSE = ("PreferClose", "PreferSameZone", "PreferSameNode")
 """Values of `trafficDistribution` that prefer endpoints of the client's zone. The first is the former name of the
 second.
@@ -41,7 +40,10 @@ def plan(
     *,
     max_endpoints: int = 100,
 ) -> Plan:
-    """Returns the changes to a Service's slices. `slices` are those that this controller manages."""
+    """Returns the changes to a Service's slices. `slices` are those that this controller manages.
+
+    `nodes` contains at least those of the pods. If the Service uses Topology Aware Routing, it must contain all.
+    """
     if (
         service is None
         or objects.spec(service).get("type") == "ExternalName"
@@ -88,6 +90,9 @@ def _plan_family(
         by_ports.setdefault(_ports_key(endpoint_slice.get("ports") or ()), []).append(endpoint_slice)
     template = {"labels": _labels(service), "annotations": _annotations(service, backends)}
     steps: list[Step] = []
+    if zone_hints.is_requested(service):
+        ready = {uid: e for group in groups.values() for uid, e in group.items() if e["conditions"]["ready"]}
+        steps += _add_zone_hints(service, family, ready, slices, nodes)
     for key, wanted in groups.items():
         steps += _plan_group(service, family, key, wanted, by_ports.pop(key, []), template, max_endpoints)
     leftover = [endpoint_slice for unused in by_ports.values() for endpoint_slice in unused]
@@ -101,6 +106,22 @@ def _plan_family(
         else:
             steps.append(_create_slice(service, family, (), [], template))
     return steps + [_delete_slice(endpoint_slice) for endpoint_slice in leftover]
+
+
+def _add_zone_hints(
+    service: Object, family: str, ready: Mapping[str, Endpoint], slices: Sequence[Object], nodes: Mapping[str, Object]
+) -> list[Step]:
+    """Adds hints to the ready endpoints. Returns an event if this is impossible, or if the slices had no hints."""
+    try:
+        zones = zone_hints.assign_zones({uid: e.get("zone", "") for uid, e in ready.items()}, nodes.values())
+    except zone_hints.NoHints as reason:
+        return [Emit(service, "Warning", "TopologyAwareHintsDisabled", f"{reason}, addressType: {family}")]
+    for uid, zone in zones.items():
+        ready[uid]["hints"] = {"forZones": [{"name": zone}]}
+    if any("hints" in endpoint for present in slices for endpoint in present.get("endpoints") or ()):
+        return []
+    message = f"Topology Aware Hints has been enabled, addressType: {family}"
+    return [Emit(service, "Normal", "TopologyAwareHintsEnabled", message)]
 
 
 def _plan_group(
@@ -168,10 +189,11 @@ def _build_endpoint(service: Object, pod: Object, addresses: list[str], nodes: M
         endpoint["hostname"] = hostname
     if node_name := objects.spec(pod).get("nodeName"):
         endpoint["nodeName"] = node_name
-        zone = objects.labels(nodes[node_name]).get(ZONE) if node_name in nodes else None
+        zone = objects.labels(nodes[node_name]).get(zone_hints.ZONE) if node_name in nodes else None
         if zone:
             endpoint["zone"] = zone
-    if ready and (hints := _build_hints(objects.spec(service).get("trafficDistribution"), endpoint)):
+    distribution = None if zone_hints.is_requested(service) else objects.spec(service).get("trafficDistribution")
+    if ready and (hints := _build_hints(distribution, endpoint)):
         endpoint["hints"] = hints
     return endpoint
 

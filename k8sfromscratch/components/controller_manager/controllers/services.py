@@ -26,6 +26,7 @@ from k8sfromscratch.core.reconcile import (
     objects,
     service_backends,
     service_lb,
+    zone_hints,
 )
 from k8sfromscratch.core.reconcile.plan import Plan
 from k8sfromscratch.process.configuration_file import decode_yaml
@@ -53,11 +54,28 @@ def endpointslice_controller(context: Context) -> Controller:
         ]
         in_namespace = pods.store.by_index(BY_NAMESPACE, objects.namespace(service))
         used = {objects.spec(pod).get("nodeName", "") for pod in in_namespace}
-        known = {name: node for name in used if (node := nodes.store.get(name)) is not None}
+        names = nodes.store.keys() if zone_hints.is_requested(service) else used
+        known = {name: node for name in names if (node := nodes.store.get(name)) is not None}
         return endpointslice.plan(service, in_namespace, managed, known, now)
 
-    triggers = (Trigger(services, own_key), Trigger(pods, _backend_keys(services)), Trigger(slices, _slice_keys))
-    return Controller("endpointslice-controller", plan, triggers, reads=(nodes,))
+    def keys_of_node(old: Object | None, new: Object | None) -> Iterable[str]:
+        """Returns the Services whose hints can depend on the change of the node."""
+        before, after = (
+            node and (objects.labels(node).get(zone_hints.ZONE), zone_hints.read_capacity(node)) for node in (old, new)
+        )
+        return [
+            objects.key(service)
+            for service in (services.store.list() if before != after else ())
+            if zone_hints.is_requested(service) or objects.spec(service).get("trafficDistribution")
+        ]
+
+    triggers = (
+        Trigger(services, own_key),
+        Trigger(pods, _backend_keys(services)),
+        Trigger(slices, _slice_keys),
+        Trigger(nodes, keys_of_node),
+    )
+    return Controller("endpointslice-controller", plan, triggers)
 
 
 def endpointslice_mirroring_controller(context: Context) -> Controller:
