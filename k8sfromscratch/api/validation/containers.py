@@ -314,6 +314,17 @@ def validate_resource_field_reference(reference: Object, path: str, *, needs_con
     ]
 
 
+def _validate_recursive_read_only(mount: Object, path: str) -> list[Cause]:
+    mode = mount.get("recursiveReadOnly")
+    causes = check_optional_enum(path, mode, ("Disabled", "Enabled", "IfPossible"))
+    if mode in ("Enabled", "IfPossible"):
+        if not mount.get("readOnly"):
+            causes.append(forbidden(path, "may only be specified when readOnly is true"))
+        if mount.get("mountPropagation") not in (None, "None"):
+            causes.append(forbidden(path, "may only be specified when mountPropagation is None or not specified"))
+    return causes
+
+
 def _validate_mounts(container: Object, path: str, volumes: Volumes) -> list[Cause]:
     causes: list[Cause] = []
     seen: set[str] = set()
@@ -342,6 +353,7 @@ def _validate_mounts(container: Object, path: str, volumes: Volumes) -> list[Cau
         if propagation == "Bidirectional" and not (container.get("securityContext") or {}).get("privileged"):
             detail = "Bidirectional mount propagation is available only to privileged containers"
             causes.append(forbidden(f"{path}.volumeMounts.mountPropagation", detail))
+        causes += _validate_recursive_read_only(mount, f"{path}.volumeMounts.recursiveReadOnly")
     for at, device in iterate_items(container, "volumeDevices", path):
         causes += [required(f"{at}.{key}") for key in ("name", "devicePath") if not device.get(key)]
         if device.get("name") and device["name"] not in volumes:

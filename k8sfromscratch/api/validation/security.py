@@ -15,6 +15,7 @@ from k8sfromscratch.api.validation.field import (
     check_optional_enum,
     check_string,
     find_duplicates,
+    forbidden,
     invalid,
     iterate_items,
     required,
@@ -60,11 +61,29 @@ def validate_pod_security(spec: Object, path: str) -> list[Cause]:
     causes += check_optional_enum(
         f"{at}.fsGroupChangePolicy", context.get("fsGroupChangePolicy"), ("Always", "OnRootMismatch")
     )
+    causes += check_optional_enum(
+        f"{at}.supplementalGroupsPolicy", context.get("supplementalGroupsPolicy"), ("Merge", "Strict")
+    )
+    causes += _validate_user_namespace(spec, path)
     return (
         causes
         + _validate_profiles(context, at)
         + _validate_windows(context.get("windowsOptions") or {}, f"{at}.windowsOptions")
     )
+
+
+def _validate_user_namespace(spec: Object, path: str) -> list[Cause]:
+    """An unmasked /proc is safe only in a user namespace. Devices are not available in one."""
+    causes = []
+    for key in ("initContainers", "containers", "ephemeralContainers"):
+        for at, container in iterate_items(spec, key, path):
+            if spec.get("hostUsers") is False:
+                if container.get("volumeDevices"):
+                    causes.append(forbidden(f"{at}.volumeDevices", "when `hostUsers` is false"))
+            elif (container.get("securityContext") or {}).get("procMount") == "Unmasked":
+                detail = "`hostUsers` must be false to use `Unmasked`"
+                causes.append(invalid(f"{at}.securityContext.procMount", "Unmasked", detail))
+    return causes
 
 
 def validate_container_security(context: Object, path: str) -> list[Cause]:

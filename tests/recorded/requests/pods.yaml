@@ -434,3 +434,26 @@ scenarios:
     deleted later: {DELETE: "./web?gracePeriodSeconds=500", keep: [metadata/deletionGracePeriodSeconds, kind]}
     deleted now: {DELETE: ./web, body: {kind: DeleteOptions, apiVersion: v1, gracePeriodSeconds: 0}, keep: [metadata/deletionGracePeriodSeconds, kind]}
     gone: {GET: ./web}
+  pod-features-of-runtimes:
+    unmasked: {POST: , body: pod, set: {spec/containers/0/securityContext: {procMount: Unmasked}}}
+    unmasked with host users: {POST: , body: pod, set: {spec/hostUsers: true, spec/containers/0/securityContext: {procMount: Unmasked}}}
+    unmasked in a user namespace: {POST: , body: pod, set: {metadata/name: users, spec/hostUsers: false, spec/containers/0/securityContext: {procMount: Unmasked}}}
+    device in a user namespace:
+      POST:
+      body: pod
+      set:
+        spec/hostUsers: false
+        spec/volumes: [{name: v, persistentVolumeClaim: {claimName: c}}]
+        spec/initContainers: [{name: i, image: i, volumeDevices: [{name: v, devicePath: /d}]}]
+    recursive mounts:
+      POST:
+      body: pod
+      set:
+        spec/volumes: [{name: v}]
+        spec/containers/0/volumeMounts:
+          - {name: v, mountPath: /a, recursiveReadOnly: Enabled}
+          - {name: v, mountPath: /b, readOnly: true, recursiveReadOnly: IfPossible, mountPropagation: HostToContainer}
+          - {name: v, mountPath: /c, recursiveReadOnly: Always}
+          - {name: v, mountPath: /d, recursiveReadOnly: Disabled}
+          - {name: v, mountPath: /e, readOnly: true, recursiveReadOnly: Enabled, mountPropagation: None}
+    policy of groups: {POST: , body: pod, set: {spec/securityContext: {supplementalGroupsPolicy: Loose}}}
