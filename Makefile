@@ -104,7 +104,7 @@ box: venv ## build a box for Vagrant, if none can be downloaded
 	@$(BIN)/python -m k8sfromscratch.lab.box
 
 nightly: venv console ## run tests on virtual machines and all slow tests; write a report to .nightly
-	@tools/system-packages $(TEST_PACKAGES) $(VM_PACKAGES)
+	@tools/system-packages $(TEST_PACKAGES) $(VM_PACKAGES) patchelf
 	@$(MAKE) --no-print-directory libvirt-python
 	@$(BIN)/python -m k8sfromscratch.lab kubectl >/dev/null
 	@$(BIN)/python -m k8sfromscratch.lab helm >/dev/null

@@ -90,7 +90,9 @@ class CriRuntime:
         problems = tuple(
             f"{c.type}=false reason:{c.reason} message:{c.message}" for c in answer.status.conditions if not c.status
         )
-        return RuntimeReadiness(met.get("RuntimeReady", False), met.get("NetworkReady", False), problems)
+        return RuntimeReadiness(
+            met.get("RuntimeReady", False), met.get("NetworkReady", False), problems, convert.features(answer)
+        )
 
     async def set_pod_cidr(self, pod_cidr: str) -> None:
         await self._runtime("UpdateRuntimeConfig", runtime_config={"network_config": {"pod_cidr": pod_cidr}})

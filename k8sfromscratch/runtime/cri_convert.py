@@ -17,7 +17,9 @@ from k8sfromscratch.core.pods.runtime_config import (
     SeccompProfile,
     Security,
 )
+from k8sfromscratch.core.pods.runtime_features import HandlerFeatures, RuntimeFeatures
 from k8sfromscratch.core.pods.runtime_state import Container, ContainerState, Sandbox
+from k8sfromscratch.core.pods.user_namespaces import IDS_PER_POD
 from k8sfromscratch.runtime import cri_messages as cri
 from k8sfromscratch.runtime.interface import ContainerUsage, Image, PodIdentity
 
@@ -64,7 +66,6 @@ def sandbox_config(config: SandboxConfig) -> Fields:
                 "namespace_options": _namespaces(config.namespaces),
                 "privileged": config.security.privileged,
                 "readonly_rootfs": config.security.readonly_rootfs,
-                "supplemental_groups": config.security.supplemental_groups,
                 "seccomp": _seccomp(config.security.seccomp),
                 **_user(config.security),
             },
@@ -93,6 +94,10 @@ def container_config(config: ContainerConfig, sandbox: SandboxConfig) -> Fields:
                 "host_path": m.host_path,
                 "readonly": m.readonly,
                 "propagation": cri.MOUNT_PROPAGATIONS[m.propagation],
+                "recursive_read_only": m.is_recursive,
+                # Files then have the same owners in the pod as on the node, whichever IDs the pod has.
+                "uidMappings": _map_ids(sandbox.namespaces),
+                "gidMappings": _map_ids(sandbox.namespaces),
             }
             for m in config.mounts
         ],
@@ -145,7 +150,6 @@ def _container_security(security: Security, namespaces: Namespaces, target_id: s
         "privileged": security.privileged,
         "namespace_options": namespace_options,
         "readonly_rootfs": security.readonly_rootfs,
-        "supplemental_groups": security.supplemental_groups,
         "no_new_privs": security.no_new_privileges,
         "masked_paths": () if is_unmasked else MASKED_PATHS,
         "readonly_paths": () if is_unmasked else READONLY_PATHS,
@@ -169,7 +173,10 @@ def _app_armor(security: Security) -> Fields:
 
 
 def _user(security: Security) -> Fields:
-    fields: Fields = {}
+    fields: Fields = {
+        "supplemental_groups": security.supplemental_groups,
+        "supplemental_groups_policy": cri.GROUPS_STRICT if security.has_strict_groups else cri.GROUPS_MERGE,
+    }
     if security.run_as_user is not None:
         fields["run_as_user"] = {"value": security.run_as_user}
     if security.run_as_group is not None:
@@ -189,11 +196,17 @@ def _namespaces(namespaces: Namespaces) -> Fields:
         if namespaces.shared_pid
         else cri.NAMESPACE_CONTAINER
     )
+    ids = _map_ids(namespaces)
     return {
+        "userns_options": {"mode": cri.NAMESPACE_POD, "uids": ids, "gids": ids} if ids else None,
         "network": cri.NAMESPACE_NODE if namespaces.host_network else cri.NAMESPACE_POD,
         "pid": pid,
         "ipc": cri.NAMESPACE_NODE if namespaces.host_ipc else cri.NAMESPACE_POD,
     }
+
+
+def _map_ids(namespaces: Namespaces) -> list[Fields]:
+    return [] if namespaces.root_id is None else [{"host_id": namespaces.root_id, "length": IDS_PER_POD}]
 
 
 def _with_pod_labels(labels: Any, pod: SandboxConfig) -> dict[str, str]:
@@ -244,7 +257,23 @@ def container_status(status: Any) -> Container:
         image_ref=status.image_ref,
         spec_hash=status.annotations.get(SPEC_HASH_ANNOTATION, ""),
         log_path=status.log_path,
+        user=_describe_user(status.user.linux) if status.user.HasField("linux") else None,
+        recursive_paths=tuple(mount.container_path for mount in status.mounts if mount.recursive_read_only),
     )
+
+
+def _describe_user(user: Any) -> Fields:
+    groups = {"supplementalGroups": list(user.supplemental_groups)} if user.supplemental_groups else {}
+    return {"linux": {"uid": user.uid, "gid": user.gid, **groups}}
+
+
+def features(status: Any) -> RuntimeFeatures:
+    """Converts the features in the runtime's status."""
+    handlers = {
+        handler.name: HandlerFeatures(handler.features.recursive_read_only_mounts, handler.features.user_namespaces)
+        for handler in status.runtime_handlers
+    }
+    return RuntimeFeatures(handlers, status.features.supplemental_groups_policy)
 
 
 def image(item: Any) -> Image:

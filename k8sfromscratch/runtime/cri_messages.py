@@ -2,7 +2,7 @@
 
 The field numbers define the wire format. protobuf ignores received fields that are missing here. Enumerations are
 defined as int32, which has the same wire format. The constants below are their values. Source: the Container Runtime
-Interface, package runtime.v1 (compared with the descriptor in containerd 1.6).
+Interface, package runtime.v1 (compared with the descriptor in containerd 1.6, and newer fields with cri-api 0.36).
 """
 
 from k8sfromscratch.core.rpc.protobuf import load_proto
@@ -11,6 +11,7 @@ PROTOCOLS = {"TCP": 0, "UDP": 1, "SCTP": 2}
 MOUNT_PROPAGATIONS = {"None": 0, "HostToContainer": 1, "Bidirectional": 2}
 PROFILE_TYPES = {"RuntimeDefault": 0, "Unconfined": 1, "Localhost": 2}
 NAMESPACE_POD, NAMESPACE_CONTAINER, NAMESPACE_NODE, NAMESPACE_TARGET = 0, 1, 2, 3
+GROUPS_MERGE, GROUPS_STRICT = 0, 1
 SANDBOX_READY = 0
 CONTAINER_CREATED, CONTAINER_RUNNING, CONTAINER_EXITED = 0, 1, 2
 
@@ -22,7 +23,12 @@ message VersionResponse {
 message StatusRequest { bool verbose = 1; }
 message RuntimeCondition { string type = 1; bool status = 2; string reason = 3; string message = 4; }
 message RuntimeStatus { repeated RuntimeCondition conditions = 1; }
-message StatusResponse { RuntimeStatus status = 1; }
+message RuntimeHandlerFeatures { bool recursive_read_only_mounts = 1; bool user_namespaces = 2; }
+message RuntimeHandler { string name = 1; RuntimeHandlerFeatures features = 2; }
+message RuntimeFeatures { bool supplemental_groups_policy = 1; }
+message StatusResponse {
+    RuntimeStatus status = 1; repeated RuntimeHandler runtime_handlers = 3; RuntimeFeatures features = 4;
+}
 message NetworkConfig { string pod_cidr = 1; }
 message RuntimeConfig { NetworkConfig network_config = 1; }
 message UpdateRuntimeConfigRequest { RuntimeConfig runtime_config = 1; }
@@ -32,7 +38,11 @@ message UInt64Value { uint64 value = 1; }
 message KeyValue { string key = 1; string value = 2; }
 message DNSConfig { repeated string servers = 1; repeated string searches = 2; repeated string options = 3; }
 message PortMapping { int32 protocol = 1; int32 container_port = 2; int32 host_port = 3; string host_ip = 4; }
-message NamespaceOption { int32 network = 1; int32 pid = 2; int32 ipc = 3; string target_id = 4; }
+message IDMapping { uint32 host_id = 1; uint32 container_id = 2; uint32 length = 3; }
+message UserNamespace { int32 mode = 1; repeated IDMapping uids = 2; repeated IDMapping gids = 3; }
+message NamespaceOption {
+    int32 network = 1; int32 pid = 2; int32 ipc = 3; string target_id = 4; UserNamespace userns_options = 5;
+}
 message SecurityProfile { int32 profile_type = 1; string localhost_ref = 2; }
 message Capability {
     repeated string add_capabilities = 1; repeated string drop_capabilities = 2;
@@ -48,7 +58,7 @@ message LinuxContainerResources {
 message LinuxSandboxSecurityContext {
     NamespaceOption namespace_options = 1; Int64Value run_as_user = 3; Int64Value run_as_group = 8;
     bool readonly_rootfs = 4; repeated int64 supplemental_groups = 5; bool privileged = 6;
-    SecurityProfile seccomp = 9;
+    SecurityProfile seccomp = 9; int32 supplemental_groups_policy = 11;
 }
 message LinuxPodSandboxConfig {
     string cgroup_parent = 1; LinuxSandboxSecurityContext security_context = 2;
@@ -85,14 +95,15 @@ message ListPodSandboxResponse { repeated PodSandbox items = 1; }
 message ImageSpec { string image = 1; }
 message Mount {
     string container_path = 1; string host_path = 2; bool readonly = 3; bool selinux_relabel = 4;
-    int32 propagation = 5;
+    int32 propagation = 5; repeated IDMapping uidMappings = 6; repeated IDMapping gidMappings = 7;
+    bool recursive_read_only = 8;
 }
 message LinuxContainerSecurityContext {
     Capability capabilities = 1; bool privileged = 2; NamespaceOption namespace_options = 3;
     Int64Value run_as_user = 5; Int64Value run_as_group = 12; string run_as_username = 6;
     bool readonly_rootfs = 7; repeated int64 supplemental_groups = 8; bool no_new_privs = 11;
     repeated string masked_paths = 13; repeated string readonly_paths = 14; SecurityProfile seccomp = 15;
-    SecurityProfile apparmor = 16;
+    SecurityProfile apparmor = 16; int32 supplemental_groups_policy = 17;
 }
 message LinuxContainerConfig {
     LinuxContainerResources resources = 1; LinuxContainerSecurityContext security_context = 2;
@@ -125,11 +136,13 @@ message Container {
 message ContainerFilter { string id = 1; string pod_sandbox_id = 3; map<string, string> label_selector = 4; }
 message ListContainersRequest { ContainerFilter filter = 1; }
 message ListContainersResponse { repeated Container containers = 1; }
+message LinuxContainerUser { int64 uid = 1; int64 gid = 2; repeated int64 supplemental_groups = 3; }
+message ContainerUser { LinuxContainerUser linux = 1; }
 message ContainerStatus {
     string id = 1; ContainerMetadata metadata = 2; int32 state = 3; int64 created_at = 4; int64 started_at = 5;
     int64 finished_at = 6; int32 exit_code = 7; ImageSpec image = 8; string image_ref = 9; string reason = 10;
     string message = 11; map<string, string> labels = 12; map<string, string> annotations = 13;
-    string log_path = 15;
+    repeated Mount mounts = 14; string log_path = 15; ContainerUser user = 18;
 }
 message ContainerStatusRequest { string container_id = 1; bool verbose = 2; }
 message ContainerStatusResponse { ContainerStatus status = 1; }

@@ -11,12 +11,13 @@ interface for containerd and all other CRI runtimes. `core.pods.runtime_config` 
 """
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Protocol
 
 from k8sfromscratch.core.pods.registry_credentials import RegistryCredentials
 from k8sfromscratch.core.pods.runtime_config import ContainerConfig, Resources, SandboxConfig
+from k8sfromscratch.core.pods.runtime_features import RuntimeFeatures
 from k8sfromscratch.core.pods.runtime_state import Container, Sandbox
 
 
@@ -52,6 +53,7 @@ class RuntimeReadiness:
     runtime: bool
     network: bool
     problems: tuple[str, ...] = ()
+    features: RuntimeFeatures = field(default_factory=RuntimeFeatures)
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,5 +1,6 @@
 """Lists the groups of the nightly run, with the programs, time limits and variables of each."""
 
+import os
 import sys
 from collections.abc import Mapping
 from pathlib import Path
@@ -69,7 +70,7 @@ def _virtual_machines(driver: str) -> tuple[Group, ...]:
 
 
 def _nspawn_labs() -> tuple[Group, ...]:
-    masters, docker = DIRECTORY / "masters", DIRECTORY / "docker"
+    masters, docker, newer = DIRECTORY / "masters", DIRECTORY / "docker", DIRECTORY / "containerd2"
     containers = _pytest(
         "the tests with containers",
         3600,
@@ -108,6 +109,12 @@ def _nspawn_labs() -> tuple[Group, ...]:
             "Pods without a container daemon",
             (containers, _pytest("kfs up --runtime native", 600, "tests/embedded/test_native_node.py")),
             {"KFS_RUNTIME": "native"},
+        ),
+        Group(
+            "containerd2",
+            "Pods with containerd 2",
+            (Step("download", (str(ROOT / "tools" / "containerd-2"), str(newer)), 600), containers),
+            {"PATH": f"{newer / 'bin'}{os.pathsep}{os.environ['PATH']}", "KFS_RUNTIME_FEATURES": "all"},
         ),
         _lab_with_families("dual", "A dual-stack lab", "ipv4,ipv6", "kfs46", "10.80.0.0/24"),
         _lab_with_families("ipv6", "An IPv6-only lab", "ipv6", "kfs6", "10.79.0.0/24"),

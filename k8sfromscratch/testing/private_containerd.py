@@ -72,6 +72,7 @@ class PrivateContainerd:
 
     def __init__(self, subnet: str = "10.213.77.0/24") -> None:
         self.base = Path(tempfile.mkdtemp(prefix="kfs-ctd-"))
+        self.base.chmod(0o711)  # the users of pods with a user namespace must reach their root directory
         self.endpoint = f"unix://{self.base}/containerd.sock"
         self._subnet = subnet
         self._process: subprocess.Popen[bytes] | None = None

@@ -17,6 +17,7 @@ from k8sfromscratch.core.pods.app_armor import requires_app_armor
 from k8sfromscratch.core.pods.eviction import EVICTED
 from k8sfromscratch.core.pods.pressure import is_refused
 from k8sfromscratch.core.pods.runtime_state import Ending
+from k8sfromscratch.core.pods.spec import has_strict_groups
 from k8sfromscratch.core.pods.sysctls import forbidden_sysctl
 from k8sfromscratch.core.scheduling import filters
 from k8sfromscratch.core.scheduling.cluster import Cluster
@@ -63,7 +64,8 @@ def _problems(pod: Object, node: Object, others: Iterable[Object], policy: NodeP
         )
     if (pod["spec"].get("os") or {}).get("name", "linux") != "linux":
         yield "PodOSNotSupported", "Failed to admit pod as the OS field doesn't match node OS"
-    if (pod["spec"].get("securityContext") or {}).get("supplementalGroupsPolicy") == "Strict":
+    features = (node.get("status") or {}).get("features") or {}
+    if has_strict_groups(pod) and not features.get("supplementalGroupsPolicy"):
         yield "SupplementalGroupsPolicyNotSupported", "SupplementalGroupsPolicy=Strict is not supported in this node"
     yield from _failed_predicates(pod, node, others)
     if requires_app_armor(pod) and not policy.has_app_armor:

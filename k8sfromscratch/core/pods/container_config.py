@@ -75,12 +75,14 @@ def log_directory(pod: Object, root: str) -> str:
 
 
 def build_sandbox_config(
-    pod: Object, attempt: int, node: NodeFacts, runtime_class: Object | None = None
+    pod: Object, attempt: int, node: NodeFacts, runtime_class: Object | None = None, root_id: int | None = None
 ) -> SandboxConfig:
-    """Builds the configuration of a sandbox. `runtime_class` is the pod's RuntimeClass, if it has one."""
+    """Builds the configuration of a sandbox. `runtime_class` is the pod's RuntimeClass, if it has one.
+
+    A pod with `hostUsers: false` needs `root_id`, the first of its IDs on the node.
+    """
     meta, body = pod["metadata"], pod["spec"]
-    if body.get("hostUsers") is False:
-        raise ConfigError("hostUsers: false: user namespaces are not supported")
+    assert spec.has_user_namespace(pod) == (root_id is not None), "the caller reserves the IDs"
     context = body.get("securityContext") or {}
     privileged = any((c.get("securityContext") or {}).get("privileged") for c in spec.all_containers(pod))
     # A pod on the host's network also uses the host's name. Runtimes reject another one.
@@ -104,11 +106,12 @@ def build_sandbox_config(
         annotations=meta.get("annotations") or {},
         cgroup_parent=pod_group(pod),
         sysctls={to_dotted(s["name"]): str(s["value"]) for s in context.get("sysctls") or []},
-        namespaces=_namespaces(body),
+        namespaces=_namespaces(body, root_id),
         security=Security(
             run_as_user=context.get("runAsUser"),
             run_as_group=context.get("runAsGroup") if context.get("runAsUser") is not None else None,
             supplemental_groups=_groups(context),
+            has_strict_groups=spec.has_strict_groups(pod),
             privileged=privileged,
             seccomp=SeccompProfile("RuntimeDefault"),
         ),
@@ -116,12 +119,13 @@ def build_sandbox_config(
     )
 
 
-def _namespaces(body: Object) -> Namespaces:
+def _namespaces(body: Object, root_id: int | None) -> Namespaces:
     return Namespaces(
         host_network=bool(body.get("hostNetwork")),
         host_pid=bool(body.get("hostPID")),
         host_ipc=bool(body.get("hostIPC")),
         shared_pid=bool(body.get("shareProcessNamespace")),
+        root_id=root_id,
     )
 
 
@@ -222,6 +226,7 @@ def merge_security_contexts(pod: Object, container: Object, node: NodeFacts) -> 
         run_as_user=effective.get("runAsUser"),
         run_as_group=effective.get("runAsGroup"),
         supplemental_groups=_groups(of_pod),
+        has_strict_groups=spec.has_strict_groups(pod),
         privileged=privileged,
         readonly_rootfs=bool(own.get("readOnlyRootFilesystem")),
         no_new_privileges=own.get("allowPrivilegeEscalation") is False,

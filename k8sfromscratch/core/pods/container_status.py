@@ -77,14 +77,20 @@ def _build_base_status(pod: Object, container: Object, report: Report) -> Object
     if name in report.device_health:
         status["allocatedResourcesStatus"] = list(report.device_health[name])
     if container.get("volumeMounts"):
-        status["volumeMounts"] = [_mounted(mount) for mount in container["volumeMounts"]]
+        status["volumeMounts"] = [_mounted(mount, current) for mount in container["volumeMounts"]]
+    if current is not None and current.user is not None:
+        status["user"] = current.user
     return status
 
 
-def _mounted(mount: Object) -> Object:
-    """Describes a mount. What is mounted below a read-only one can be writable."""
+def _mounted(mount: Object, current: Container | None) -> Object:
+    """Describes a mount. `IfPossible` counts as disabled until the runtime has enabled it."""
+    is_recursive = mount.get("recursiveReadOnly") == "Enabled" or (
+        current is not None and mount["mountPath"] in current.recursive_paths
+    )
+    mode = "Enabled" if is_recursive else "Disabled"
     described = {"name": mount["name"], "mountPath": mount["mountPath"]}
-    return described | ({"readOnly": True, "recursiveReadOnly": "Disabled"} if mount.get("readOnly") else {})
+    return described | ({"readOnly": True, "recursiveReadOnly": mode} if mount.get("readOnly") else {})
 
 
 def allocated_to(pod: Object, report: Report) -> PodResources:

@@ -33,22 +33,28 @@ class AppArmorProfile:
 class Namespaces:
     """Which of the host's namespaces the pod uses.
 
-    With `shared_pid`, all containers of the pod share one process namespace.
+    With `shared_pid`, all containers of the pod share one process namespace. With `root_id`, the pod has a user namespace,
+    and its user and group 0 have this ID on the node.
     """
 
     host_network: bool = False
     host_pid: bool = False
     host_ipc: bool = False
     shared_pid: bool = False
+    root_id: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class Security:
-    """Security settings of one container. If a value is None, the image or the runtime decides."""
+    """Security settings of one container. If a value is None, the image or the runtime decides.
+
+    With `has_strict_groups`, the user does not get the groups that the image's /etc/group lists for it.
+    """
 
     run_as_user: int | None = None
     run_as_group: int | None = None
     supplemental_groups: tuple[int, ...] = ()
+    has_strict_groups: bool = False
     privileged: bool = False
     readonly_rootfs: bool = False
     no_new_privileges: bool = False
@@ -122,12 +128,16 @@ class SandboxConfig:
 
 @dataclass(frozen=True, slots=True)
 class Mount:
-    """A mount in a container. `propagation` is None, HostToContainer or Bidirectional, like in a volume mount."""
+    """A mount in a container. `propagation` is None, HostToContainer or Bidirectional, like in a volume mount.
+
+    With `is_recursive`, the mounts below a read-only one are read-only too.
+    """
 
     container_path: str
     host_path: str
     readonly: bool = False
     propagation: str = "None"
+    is_recursive: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -41,7 +41,8 @@ class Container:
     `attempt` is the restart count at its creation. `image` is the name from which it was created, `image_ref` the
     resolved image. `spec_hash` is the result of `spec_hash()` for its specification, or empty if that is unknown.
     `resources` are the requests and limits that the runtime applies, or None if they are unknown. `must_restart` is true
-    if the kubelet stopped the container in order to start it again.
+    if the kubelet stopped the container in order to start it again. `user` has the form of the field in a container's
+    status, if the runtime reports it. `recursive_paths` are the mount points that are recursively read-only.
     """
 
     id: str
@@ -61,6 +62,8 @@ class Container:
     log_path: str = ""
     resources: Object | None = None
     must_restart: bool = False
+    user: Object | None = None
+    recursive_paths: tuple[str, ...] = ()
 
     @property
     def alive(self) -> bool:

@@ -113,6 +113,15 @@ def grace_s(pod: Object) -> int:
     return DEFAULT_GRACE_S if own is None else int(own)
 
 
+def has_user_namespace(pod: Object) -> bool:
+    return pod["spec"].get("hostUsers") is False
+
+
+def has_strict_groups(pod: Object) -> bool:
+    """Returns whether the pod's processes may have only the groups that the pod specifies."""
+    return (pod["spec"].get("securityContext") or {}).get("supplementalGroupsPolicy") == "Strict"
+
+
 def is_on_host_network(pod: Object) -> bool:
     return bool(pod.get("spec", {}).get("hostNetwork"))
 

@@ -183,8 +183,6 @@ def test_types_of_host_paths(volumes, tmp_path, kind, made, fits):
 def test_unsupported_volumes_are_rejected(volumes):
     with pytest.raises(ConfigError, match="medium 'HugePages', but the pod does not request huge pages"):
         set_up(volumes, pod_with({"emptyDir": {"medium": "HugePages"}}))
-    with pytest.raises(ConfigError, match="recursiveReadOnly"):
-        mounted(volumes, pod_with({"emptyDir": {}}, recursiveReadOnly="Enabled"))
     with pytest.raises(ConfigError, match="is not one of the pod's"):
         mounted(volumes, make_pod({"name": "app", "volumeMounts": [{"name": "x", "mountPath": "/x"}]}))
 

@@ -184,11 +184,6 @@ def test_configuration_of_a_sandbox():
     )
 
 
-def test_unsupported_fields_are_rejected():
-    with pytest.raises(ConfigError, match="not supported"):
-        build_sandbox_config(make_pod("app", hostUsers=False), 0, NODE)
-
-
 def _probed(**probes) -> HealthTally:
     return HealthTally.of(
         {"name": "app", **{f"{kind}Probe": {"tcpSocket": {"port": 1}, **body} for kind, body in probes.items()}}

@@ -166,6 +166,11 @@ def read_resolver(resolv_conf: Path) -> Dns:
     return parse_resolv_conf(RESOLVED_FILE.read_text())
 
 
+def read_subordinate_ids() -> tuple[str, str]:
+    """Returns the contents of /etc/subuid and /etc/subgid. A missing file counts as empty."""
+    return _read_text("/etc/subuid"), _read_text("/etc/subgid")
+
+
 def read_hosts() -> str:
     """Returns the content of /etc/hosts. Raises OSError."""
     return Path("/etc/hosts").read_text()

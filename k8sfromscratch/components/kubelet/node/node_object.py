@@ -13,6 +13,7 @@ from k8sfromscratch.api.times import format_time
 from k8sfromscratch.components.kubelet.node.machine import Capacity, Identity
 from k8sfromscratch.core.pods.devices import DeviceCount
 from k8sfromscratch.core.pods.huge_pages import name_resource
+from k8sfromscratch.core.pods.runtime_features import describe_features
 from k8sfromscratch.core.pods.thresholds import Amount
 from k8sfromscratch.runtime.interface import Image, RuntimeReadiness, RuntimeVersion
 
@@ -120,6 +121,7 @@ def build_node_status(settings: NodeSettings, found: NodeFindings, old: Object |
         "daemonEndpoints": {"kubeletEndpoint": {"Port": settings.port}},
         "nodeInfo": _build_node_info(found),
         "images": _list_images(found.images),
+        **({} if found.readiness is None else describe_features(found.readiness.features)),
     }
 
 

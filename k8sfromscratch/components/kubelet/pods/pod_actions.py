@@ -21,6 +21,7 @@ from k8sfromscratch.components.kubelet.log_files import make_log_directory
 from k8sfromscratch.components.kubelet.node import machine
 from k8sfromscratch.components.kubelet.pods.context import Context
 from k8sfromscratch.components.kubelet.pods.env_files import read_env_files
+from k8sfromscratch.components.kubelet.pods.user_ids import reserve_user_ids
 from k8sfromscratch.components.kubelet.probes.handlers import HandlerResult, Target
 from k8sfromscratch.components.kubelet.volumes.mount_failure import NODE_FULL, MountFailure
 from k8sfromscratch.core.pods import environment, spec
@@ -35,6 +36,12 @@ from k8sfromscratch.core.pods.probes import UnsupportedProbe, read_probes
 from k8sfromscratch.core.pods.resize import describe_resize
 from k8sfromscratch.core.pods.resources import container_resources, pod_limits
 from k8sfromscratch.core.pods.runtime_config import ContainerConfig, SandboxConfig
+from k8sfromscratch.core.pods.runtime_features import (
+    HandlerFeatures,
+    make_recursive,
+    require_user_namespaces,
+    wants_recursive_read_only,
+)
 from k8sfromscratch.core.pods.runtime_state import Ending, PodRuntime, Sandbox, Waiting
 from k8sfromscratch.linux import cgroups
 from k8sfromscratch.runtime.interface import RuntimeFailure
@@ -108,6 +115,8 @@ class PodActions:
         context = self._context
         context.measurements.started_pods.inc()
         try:
+            if spec.has_user_namespace(pod):
+                require_user_namespaces(await self._find_features(pod))
             config = self._sandbox_config(pod, attempt, self._find_runtime_class(pod))
             await context.groups.update()
             await context.groups.create_pod_group(pod, self.group_limits(pod))
@@ -121,7 +130,9 @@ class PodActions:
     def _sandbox_config(self, pod: Object, attempt: int, runtime_class: Object | None = None) -> SandboxConfig:
         facts = self._context.facts
         dns = replace(facts.dns, host=machine.read_resolver(self._context.resolv_conf))
-        config = build_sandbox_config(pod, attempt, replace(facts, dns=dns), runtime_class)
+        uid = pod["metadata"]["uid"]
+        root_id = reserve_user_ids(self._context.pods_root, uid) if spec.has_user_namespace(pod) else None
+        config = build_sandbox_config(pod, attempt, replace(facts, dns=dns), runtime_class, root_id)
         group = self._context.groups.choose_group(pod)
         return replace(config, cgroup_parent=group.rpartition("/")[2] if is_slice(group) else group)
 
@@ -133,6 +144,11 @@ class PodActions:
         if found is None:
             raise ConfigError(f'failed to get sandbox runtime: runtimeclasses.node.k8s.io "{name}" not found')
         return found
+
+    async def _find_features(self, pod: Object) -> HandlerFeatures:
+        """Returns the features of the runtime's configuration for this pod. Raises ConfigError or RuntimeFailure."""
+        name = (self._find_runtime_class(pod) or {}).get("handler", "")
+        return (await self._context.runtime.readiness()).features.handlers.get(name, HandlerFeatures())
 
     # Starting
 
@@ -159,7 +175,7 @@ class PodActions:
             sandbox_config = self._sandbox_config(pod, sandbox.attempt)
             make_log_directory(Path(sandbox_config.log_directory), action.name)
             container_id = await context.runtime.create_container(sandbox.id, config, sandbox_config)
-        except (RuntimeFailure, OSError) as error:
+        except (ConfigError, RuntimeFailure, OSError) as error:
             raise self._failed(pod, action.name, "CreateContainerError", error) from error
         self._event(pod, action.name, "Normal", "Created", "Container created")
         try:
@@ -220,6 +236,8 @@ class PodActions:
             host_content = machine.read_hosts() if spec.is_on_host_network(pod) else ""
             context.volumes.write_hosts(pod, build_hosts_file(pod, pod_ips, context.facts.dns.domain, host_content))
             mounts = context.volumes.container_mounts(pod, container, attempt, env)
+            if wants_recursive_read_only(container):
+                mounts = make_recursive(mounts, container, await self._find_features(pod))
             return build_container_config(
                 pod,
                 container,

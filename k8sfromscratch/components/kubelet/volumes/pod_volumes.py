@@ -252,8 +252,6 @@ class Volumes:
         volume = next((v for v in pod["spec"].get("volumes") or [] if v["name"] == mount["name"]), None)
         if volume is None:
             raise ConfigError(f"container {container['name']}: volume {mount['name']!r} is not one of the pod's")
-        if mount.get("recursiveReadOnly") == "Enabled":
-            raise ConfigError(f"container {container['name']}: recursiveReadOnly: Enabled is not supported")
         uid = pod["metadata"]["uid"]
         if volume_type(volume) in MOUNTED and self._persistent.find(uid, volume["name"]).is_block_device:
             raise ConfigError(f"volume {volume['name']} has volumeMode Block, but is specified in volumeMounts")
