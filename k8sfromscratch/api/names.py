@@ -134,6 +134,13 @@ def check_wildcard_dns_subdomain(value: str) -> list[str]:
     return _check(value, pattern, message, DNS_SUBDOMAIN_LENGTH_MAX)
 
 
+def check_domain_prefixed_path(value: str) -> list[str]:
+    domain, _, path = value.partition("/")
+    return (
+        [] if path and not check_dns_subdomain(domain) else ['must be a domain-prefixed path (such as "acme.io/foo")']
+    )
+
+
 def check_path_segment(value: str) -> list[str]:
     """Checks a name that only has to be valid in a URL path. Names of RBAC objects can contain colons and capitals."""
     if value in (".", ".."):

@@ -164,15 +164,27 @@ def _set_pod_requests(spec: Object) -> None:
     for name in (*_POD_LEVEL, *(key for key in limits if key.startswith("hugepages-"))):
         if name in (resources.get("requests") or {}):
             continue
-        requests = [
-            (container.get("resources") or {}).get("requests", {}).get(name)
-            for container in spec.get("containers") or ()
-        ]
-        amounts = [parse_quantity(amount) for amount in requests if amount is not None]
-        if amounts:
+        total = sum_container_requests(spec, name)
+        if total is not None:
             form: Form = "BinarySI" if name != "cpu" else "DecimalSI"
-            get_or_create(resources, "requests")[name] = canonicalize_quantity(
-                format_quantity(sum(amounts, Decimal(0)), form)
-            )
+            get_or_create(resources, "requests")[name] = canonicalize_quantity(format_quantity(total, form))
         elif name in limits:
             get_or_create(resources, "requests")[name] = limits[name]
+
+
+def sum_container_requests(spec: Object, name: str) -> Decimal | None:
+    """Returns the largest amount of a resource that containers request at the same time, or None without requests.
+
+    An init container runs together with the sidecars that precede it.
+    """
+    running, peak, is_requested = Decimal(0), Decimal(0), False
+    for key in ("initContainers", "containers"):
+        for container in spec.get(key) or ():
+            amount = ((container.get("resources") or {}).get("requests") or {}).get(name)
+            if amount is None:
+                continue
+            is_requested, total = True, running + parse_quantity(amount)
+            peak = max(peak, total)
+            if key == "containers" or container.get("restartPolicy") == "Always":
+                running = total
+    return peak if is_requested else None

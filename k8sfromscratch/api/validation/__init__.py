@@ -66,6 +66,8 @@ _CREATE: Mapping[Resource, Callable[[Object], list[Cause]]] = {
     r.STORAGE_CLASSES: volumes.validate_storage_class,
     r.VOLUME_ATTACHMENTS: csi.validate_volume_attachment,
     r.CSI_DRIVERS: csi.validate_csi_driver,
+    r.CSI_STORAGE_CAPACITIES: csi.validate_storage_capacity,
+    r.VOLUME_ATTRIBUTES_CLASSES: csi.validate_volume_attributes_class,
     r.CSI_NODES: csi.validate_csi_node,
     r.INGRESS_CLASSES: network.validate_ingress_class,
     r.IP_ADDRESSES: partial(_validate_range, r.IP_ADDRESSES),
@@ -114,6 +116,7 @@ _UPDATE: Mapping[Resource, Callable[[Object, Object], list[Cause]]] = {
     r.SERVICES: network.validate_service_update,
     r.NETWORK_POLICIES: network.validate_network_policy_update,
     r.ENDPOINT_SLICES: network.validate_endpoint_slice_update,
+    r.INGRESSES: network.validate_ingress_update,
     r.INGRESS_CLASSES: network.validate_ingress_class_update,
     r.IP_ADDRESSES: partial(_validate_range, r.IP_ADDRESSES),
     r.SERVICE_CIDRS: partial(_validate_range, r.SERVICE_CIDRS),
@@ -141,6 +144,16 @@ _UPDATE: Mapping[Resource, Callable[[Object, Object], list[Cause]]] = {
 }
 """The functions that validate updates. Updates of other kinds are validated like new objects."""
 
+_MAY_KEEP_INVALID = frozenset(
+    {
+        r.PODS, r.POD_TEMPLATES, r.REPLICATION_CONTROLLERS, r.DEPLOYMENTS, r.REPLICA_SETS, r.STATEFUL_SETS, r.DAEMON_SETS,
+        r.JOBS, r.CRON_JOBS, r.SERVICES, r.ENDPOINTS, r.ENDPOINT_SLICES, r.INGRESSES, r.INGRESS_CLASSES,
+        r.PERSISTENT_VOLUMES, r.PERSISTENT_VOLUME_CLAIMS, r.STORAGE_CLASSES, r.CSI_DRIVERS, r.CSI_NODES,
+        r.CSI_STORAGE_CAPACITIES, r.VOLUME_ATTACHMENTS, r.VOLUME_ATTRIBUTES_CLASSES,
+    }
+)  # fmt: skip
+"""The kinds that earlier releases validated with fewer rules."""
+
 
 def validate_create(resource: Resource, obj: Object, version: Resource | None = None) -> list[Cause]:
     """Validates a new object of the stored version.
@@ -154,14 +167,27 @@ def validate_create(resource: Resource, obj: Object, version: Resource | None = 
 def validate_update(
     resource: Resource, new: Object, old: Object, subresource: str = "", version: Resource | None = None
 ) -> list[Cause]:
-    causes = validate_metadata_update(resource, new, old)
+    """Validates an update. Objects of some kinds can keep invalid values that an earlier release has stored.
+
+    Otherwise, a new rule for an immutable field would prevent the removal of the object's finalizers.
+    """
+    causes = _validate_changed_object(resource, new, old, subresource, version)
+    if causes and resource in _MAY_KEEP_INVALID:
+        stored = _CREATE[resource](old)
+        causes = [cause for cause in causes if cause not in stored]
+    return validate_metadata_update(resource, new, old) + causes
+
+
+def _validate_changed_object(
+    resource: Resource, new: Object, old: Object, subresource: str, version: Resource | None
+) -> list[Cause]:
     if resource == r.PODS:
-        return causes + pods.validate_pod_update(new, old, subresource)
+        return pods.validate_pod_update(new, old, subresource)
     if resource == r.RESOURCE_CLAIMS and subresource == "status":
-        return causes + devices.validate_resource_claim_status(new, old)
+        return devices.validate_resource_claim_status(new, old)
     if subresource:
-        return causes
+        return []
     update, create = _UPDATE.get(version or resource) or _UPDATE.get(resource), _CREATE.get(resource)
     if update is not None:
-        return causes + update(new, old)
-    return causes + (create(new) if create else [])
+        return update(new, old)
+    return create(new) if create else []

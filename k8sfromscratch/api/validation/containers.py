@@ -3,7 +3,7 @@
 Source: validateContainerCommon and the functions that it calls in pkg/apis/core/validation.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from k8sfromscratch.api import names
@@ -23,6 +23,7 @@ from k8sfromscratch.api.validation.field import (
     iterate_items,
     not_found,
     required,
+    validate_descending_path,
 )
 from k8sfromscratch.api.validation.restart_rules import validate_restart_policy
 from k8sfromscratch.api.validation.security import validate_container_security
@@ -91,7 +92,7 @@ def validate_containers(spec: Object, path: str, volumes: Volumes) -> list[Cause
         causes += (
             _validate_container(container, at, volumes)
             + _validate_probes(container, at)
-            + _validate_lifecycle(container, at)
+            + _validate_lifecycle(container, at, spec)
         )
         causes += validate_restart_policy(container, at)
     return causes
@@ -103,7 +104,7 @@ def validate_init_containers(spec: Object, path: str, volumes: Volumes) -> list[
         causes += _validate_container(container, at, volumes)
         causes += validate_restart_policy(container, at)
         if container.get("restartPolicy") == "Always":
-            causes += _validate_probes(container, at) + _validate_lifecycle(container, at)
+            causes += _validate_probes(container, at) + _validate_lifecycle(container, at, spec)
             continue
         only = "may not be set for init containers without restartPolicy=Always"
         causes += [
@@ -141,9 +142,17 @@ def check_unique_names(spec: Object, path: str) -> list[Cause]:
 
 
 def check_unique_host_ports(spec: Object, path: str) -> list[Cause]:
+    """Rejects a host port that two containers use at the same time. Each init container is checked alone."""
+    causes = _find_duplicate_host_ports(iterate_items(spec, "containers", path))
+    for init_container in iterate_items(spec, "initContainers", path):
+        causes += _find_duplicate_host_ports([init_container])
+    return causes
+
+
+def _find_duplicate_host_ports(containers: Iterable[tuple[str, Object]]) -> list[Cause]:
     return find_duplicates(
         (f"{at_port}.hostPort", f"{port.get('protocol', 'TCP')}/{port.get('hostIP', '')}/{port['hostPort']}")
-        for at, container in iterate_items(spec, "containers", path)
+        for at, container in containers
         for at_port, port in iterate_items(container, "ports", at)
         if port.get("hostPort")
     )
@@ -213,8 +222,14 @@ def _validate_env(container: Object, path: str, volumes: Volumes) -> list[Cause]
             causes.append(invalid(f"{path}.envFrom", "", "must specify one of: `configMapRef` or `secretRef`"))
         elif len(sources) > 1:
             causes.append(invalid(f"{path}.envFrom", "", "may not have more than one field specified at a time"))
-        causes += [required(f"{at}.{key}.name") for key in sources if not source[key].get("name")]
+        for key in sources:
+            causes += check_required_string(f"{at}.{key}.name", source[key].get("name"), _check_name_prefix)
     return causes
+
+
+def _check_name_prefix(name: str) -> list[str]:
+    """Checks the name of an `envFrom` source, which can end with a dash."""
+    return names.check_dns_subdomain(f"{name[:-1]}a" if len(name) > 1 and name.endswith("-") else name)
 
 
 def _validate_env_source(variable: Object, path: str, volumes: Volumes) -> list[Cause]:
@@ -361,14 +376,32 @@ def _validate_mounts(container: Object, path: str, volumes: Volumes) -> list[Cau
         elif device.get("name") and not volumes[device["name"]].keys() & {"persistentVolumeClaim", "ephemeral"}:
             detail = "can only use volume source type of PersistentVolumeClaim or Ephemeral for block mode"
             causes.append(invalid(f"{at}.name", device["name"], detail))
-    return causes
+    return causes + _check_device_conflicts(container, path) if container.get("volumeDevices") else causes
 
 
-def validate_descending_path(path: str, value: str) -> list[Cause]:
-    """Validates a relative path that does not leave its parent."""
-    if value.startswith("/"):
-        return [invalid(path, value, "must be a relative path")]
-    return [invalid(path, value, "must not contain '..'")] if ".." in value.split("/") else []
+def _check_device_conflicts(container: Object, path: str) -> list[Cause]:
+    """Rejects a device that shares its volume or its path with another device or with a mount."""
+    causes: list[Cause] = []
+    mounts, devices = (list(iterate_items(container, key, path)) for key in ("volumeMounts", "volumeDevices"))
+    for mount_key, device_key, role in (("name", "name", ""), ("mountPath", "devicePath", "as a path ")):
+        earlier: set[str] = set()
+        for at, device in devices:
+            value, field = device.get(device_key, ""), f"{at}.{device_key}"
+            if value in earlier:
+                causes.append(invalid(field, value, "must be unique"))
+            earlier.add(value)
+            if any(mount.get(mount_key) == value for _, mount in mounts):
+                causes.append(invalid(field, value, f"must not already exist {role}in volumeMounts"))
+        causes += [
+            invalid(f"{at}.{mount_key}", mount[mount_key], f"must not already exist {role}in volumeDevices")
+            for at, mount in mounts
+            if mount.get(mount_key) in earlier
+        ]
+    return causes + [
+        invalid(f"{at}.devicePath", device["devicePath"], "can not contain backsteps ('..')")
+        for at, device in devices
+        if ".." in device.get("devicePath", "").split("/")
+    ]
 
 
 # -- resources
@@ -389,7 +422,7 @@ def validate_resources(requirements: Object, path: str) -> list[Cause]:
     for name, amount in requests.items():
         limit = limits.get(name)
         if limit is None:
-            if "/" in name or name.startswith("hugepages-"):
+            if _is_extended(name) or name.startswith("hugepages-"):
                 causes.append(required(f"{path}.limits", "Limit must be set for non overcommitable resources"))
         elif not _can_overcommit(name) and parse_quantity(amount) != parse_quantity(limit):
             causes.append(invalid(f"{path}.requests", amount, f"must be equal to {name} limit of {limit}"))
@@ -410,11 +443,18 @@ def _is_multiple(amount: str, page_size: str) -> bool:
 
 
 def _can_overcommit(name: str) -> bool:
-    return name in _STANDARD_RESOURCES
+    return name in _STANDARD_RESOURCES or "kubernetes.io/" in name
+
+
+def _is_extended(name: str) -> bool:
+    """Returns whether a resource has a domain other than that of Kubernetes."""
+    return "/" in name and "kubernetes.io/" not in name
 
 
 def _validate_resource_name(path: str, name: str) -> list[Cause]:
     causes = check_string(path, name, names.check_qualified_name)
+    if name.startswith("requests.") and _is_extended(name):
+        causes.append(invalid(path, name, "doesn't follow extended resource name standard"))
     if "/" in name or name in _STANDARD_RESOURCES or name.startswith("hugepages-"):
         return causes
     if not causes and name not in QUOTA_RESOURCES:
@@ -426,7 +466,7 @@ def validate_resource_amount(path: str, name: str, amount: str) -> list[Cause]:
     value = parse_quantity(amount)
     if value < 0:
         return [invalid(path, amount, NOT_NEGATIVE)]
-    if ("/" in name or name in COUNTED_RESOURCES) and value % 1:
+    if (_is_extended(name) or name in COUNTED_RESOURCES) and value % 1:
         return [invalid(path, amount, "must be an integer")]
     return []
 
@@ -455,14 +495,23 @@ def _validate_probes(container: Object, path: str) -> list[Cause]:
     return causes
 
 
-def _validate_lifecycle(container: Object, path: str) -> list[Cause]:
+def _validate_lifecycle(container: Object, path: str, spec: Object) -> list[Cause]:
     hooks = container.get("lifecycle") or {}
-    return [
-        cause
-        for key in ("postStart", "preStop")
-        if key in hooks
-        for cause in _validate_handler(hooks[key], f"{path}.lifecycle.{key}", _LIFECYCLE_HANDLERS)
-    ]
+    causes: list[Cause] = []
+    for key in ("postStart", "preStop"):
+        if key in hooks:
+            at = f"{path}.lifecycle.{key}"
+            causes += _validate_handler(hooks[key], at, _LIFECYCLE_HANDLERS)
+            if "sleep" in hooks[key]:
+                causes += _validate_sleep(hooks[key]["sleep"].get("seconds", 0), f"{at}.sleep", spec)
+    return causes
+
+
+def _validate_sleep(sleep_s: int, path: str, spec: Object) -> list[Cause]:
+    grace_s = spec.get("terminationGracePeriodSeconds", 30)
+    if 0 <= sleep_s <= max(grace_s, 0):
+        return []
+    return [invalid(path, sleep_s, f"must be non-negative and less than terminationGracePeriodSeconds ({grace_s})")]
 
 
 def _validate_handler(parent: Mapping[str, Any], path: str, kinds: tuple[str, ...]) -> list[Cause]:
@@ -488,5 +537,4 @@ def _validate_handler(parent: Mapping[str, Any], path: str, kinds: tuple[str, ..
         case "grpc":
             return causes + validate_port_number(f"{at}.port", handler.get("port", 0))
         case _:
-            seconds = handler.get("seconds", 0)
-            return causes if seconds >= 0 else [*causes, invalid(f"{at}.seconds", seconds, NOT_NEGATIVE)]
+            return causes

@@ -1,4 +1,4 @@
-"""Validates CSIDrivers, CSINodes and VolumeAttachments.
+"""Validates CSIDrivers, CSINodes, CSIStorageCapacities, VolumeAttachments and VolumeAttributesClasses.
 
 Source: pkg/apis/storage/validation.
 """
@@ -8,8 +8,14 @@ from k8sfromscratch.api.errors import Cause
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.validation.field import (
     check_immutable,
+    check_not_negative,
+    check_optional_enum,
+    check_optional_string,
+    check_required_string,
     check_string,
+    duplicate,
     find_duplicates,
+    invalid,
     iterate_items,
     not_supported,
     required,
@@ -21,8 +27,28 @@ _FIXED_DRIVER_FIELDS = {"attachRequired": "attachedRequired", "volumeLifecycleMo
 
 
 def validate_csi_driver(obj: Object) -> list[Cause]:
-    modes = (obj.get("spec") or {}).get("volumeLifecycleModes") or ()
-    return [not_supported("spec.volumeLifecycleModes", mode, _MODES) for mode in modes if mode not in _MODES]
+    spec = obj.get("spec") or {}
+    modes = spec.get("volumeLifecycleModes") or ()
+    causes = [not_supported("spec.volumeLifecycleModes", mode, _MODES) for mode in modes if mode not in _MODES]
+    causes += check_optional_enum(
+        "spec.fsGroupPolicy", spec.get("fsGroupPolicy"), ("File", "None", "ReadWriteOnceWithFSType")
+    )
+    return causes + _validate_token_requests(spec)
+
+
+def _validate_token_requests(spec: Object) -> list[Cause]:
+    causes = []
+    audiences: set[str] = set()
+    for at, request in iterate_items(spec, "tokenRequests", "spec"):
+        audience, lifetime_s = request.get("audience", ""), request.get("expirationSeconds", 600)
+        if audience in audiences:
+            causes.append(duplicate(f"{at}.audience", audience))
+        elif lifetime_s < 600:
+            causes.append(
+                invalid(f"{at}.expirationSeconds", lifetime_s, "may not specify a duration less than 10 minutes")
+            )
+        audiences.add(audience)
+    return causes
 
 
 def validate_csi_driver_update(new: Object, old: Object) -> list[Cause]:
@@ -36,6 +62,11 @@ def validate_csi_driver_update(new: Object, old: Object) -> list[Cause]:
 def validate_csi_node(obj: Object) -> list[Cause]:
     drivers = list(iterate_items(obj.get("spec") or {}, "drivers", "spec"))
     causes = [required(f"{at}.{key}") for at, driver in drivers for key in ("name", "nodeID") if not driver.get(key)]
+    for at, driver in drivers:
+        causes += check_optional_string(f"{at}.name", driver.get("name", "").lower() or None, names.check_dns_subdomain)
+        causes += check_not_negative(driver.get("allocatable") or {}, f"{at}.allocatable", "count")
+        for key in driver.get("topologyKeys") or ():
+            causes += check_string(at, key, names.check_qualified_name)
     return causes + find_duplicates((f"{at}.name", driver.get("name", "")) for at, driver in drivers)
 
 
@@ -47,8 +78,17 @@ def validate_volume_attachment(obj: Object) -> list[Cause]:
     source = spec.get("source") or {}
     if len([key for key in ("inlineVolumeSpec", "persistentVolumeName") if source.get(key)]) != 1:
         causes.append(required("spec.source", "must specify exactly one of inlineVolumeSpec and persistentVolumeName"))
-    return causes
+    volume = source.get("persistentVolumeName") or None
+    return causes + check_optional_string("spec.source.persistentVolumeName", volume, names.check_dns_subdomain)
 
 
 def validate_volume_attachment_update(new: Object, old: Object) -> list[Cause]:
     return validate_volume_attachment(new) + check_immutable("spec", new.get("spec"), old.get("spec"))
+
+
+def validate_storage_capacity(obj: Object) -> list[Cause]:
+    return check_string("storageClassName", obj.get("storageClassName", ""), names.check_dns_subdomain)
+
+
+def validate_volume_attributes_class(obj: Object) -> list[Cause]:
+    return check_required_string("driverName", obj.get("driverName", "").lower(), names.check_qualified_name)

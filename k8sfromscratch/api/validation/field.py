@@ -88,6 +88,15 @@ def check_required_string(path: str, value: str | None, check: Check) -> list[Ca
     return check_string(path, value, check) if value else [required(path)]
 
 
+def check_optional_string(path: str, value: str | None, check: Check) -> list[Cause]:
+    """Checks a string that may be absent. An empty string is checked like any other."""
+    return [] if value is None else check_string(path, value, check)
+
+
+def check_required_keys(parent: Mapping[str, Any], path: str, *keys: str) -> list[Cause]:
+    return [required(f"{path}.{key}") for key in keys if not parent.get(key)]
+
+
 def check_enum(path: str, value: str | None, supported: Iterable[str]) -> list[Cause]:
     """Checks an enum that has a default. A missing value is therefore `Required`."""
     if not value:
@@ -125,3 +134,10 @@ def find_duplicates(values: Iterable[tuple[str, Any]]) -> list[Cause]:
         elif value:
             seen.add(value)
     return causes
+
+
+def validate_descending_path(path: str, value: str) -> list[Cause]:
+    """Validates a relative path that does not leave its parent."""
+    if value.startswith("/"):
+        return [invalid(path, value, "must be a relative path")]
+    return [invalid(path, value, "must not contain '..'")] if ".." in value.split("/") else []

@@ -26,6 +26,7 @@ ANNOTATIONS_BYTES_MAX = 256 * 1024
 _NAMES: Mapping[str, Check] = {
     "namespaces": names.check_dns_label,
     "services": names.check_dns_label,
+    "statefulsets.apps": names.check_dns_label,
     "roles.rbac.authorization.k8s.io": names.check_path_segment,
     "rolebindings.rbac.authorization.k8s.io": names.check_path_segment,
     "clusterroles.rbac.authorization.k8s.io": names.check_path_segment,

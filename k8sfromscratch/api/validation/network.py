@@ -15,6 +15,8 @@ from k8sfromscratch.api.validation.field import (
     check_enum,
     check_immutable,
     check_optional_enum,
+    check_optional_string,
+    check_required_keys,
     check_required_string,
     check_string,
     duplicate,
@@ -66,7 +68,7 @@ def _validate_service_spec(obj: Object) -> list[Cause]:
         causes.append(forbidden("spec.LoadBalancerSourceRanges", "may only be used when `type` is 'LoadBalancer'"))
     for index, block in enumerate(spec.get("loadBalancerSourceRanges") or ()):
         causes += check_string(f"spec.loadBalancerSourceRanges[{index}]", block.strip(), names.check_cidr)
-    causes += _validate_external_traffic(spec, kind)
+    causes += _validate_external_traffic(spec, kind) + _validate_load_balancer(spec, kind)
     causes += check_optional_enum("spec.internalTrafficPolicy", spec.get("internalTrafficPolicy"), ("Cluster", "Local"))
     for index, family in enumerate(spec.get("ipFamilies") or ()):
         causes += check_optional_enum(f"spec.ipFamilies[{index}]", family, ("IPv4", "IPv6"))
@@ -75,6 +77,22 @@ def _validate_service_spec(obj: Object) -> list[Cause]:
     return causes + check_optional_enum(
         "spec.ipFamilyPolicy", spec.get("ipFamilyPolicy"), ("PreferDualStack", "RequireDualStack", "SingleStack")
     )
+
+
+def _validate_load_balancer(spec: Object, kind: str) -> list[Cause]:
+    if kind == "LoadBalancer":
+        return check_optional_string(
+            "spec.loadBalancerClass", spec.get("loadBalancerClass"), names.check_qualified_name
+        )
+    return [
+        forbidden(f"spec.{key}", "may only be used when `type` is 'LoadBalancer'")
+        for key in ("allocateLoadBalancerNodePorts", "loadBalancerClass")
+        if key in spec
+    ]
+
+
+def _validate_app_protocol(port: Object, path: str) -> list[Cause]:
+    return check_optional_string(f"{path}.appProtocol", port.get("appProtocol"), names.check_qualified_name)
 
 
 def _validate_external_traffic(spec: Object, kind: str) -> list[Cause]:
@@ -127,6 +145,7 @@ def _validate_service_ports(spec: Object, kind: str) -> list[Cause]:
         causes += validate_port_number(f"{at}.port", port.get("port", 0))
         causes += check_enum(f"{at}.protocol", port.get("protocol"), PROTOCOLS)
         causes += validate_port_reference(f"{at}.targetPort", port.get("targetPort") or port.get("port") or 0)
+        causes += _validate_app_protocol(port, at)
         key = (port.get("protocol"), port.get("port"))
         if key in seen:
             causes.append(duplicate(at, {name: port[name] for name in ("protocol", "port") if name in port}))
@@ -231,6 +250,7 @@ def validate_endpoints(obj: Object) -> list[Cause]:
             causes += validate_port_number(f"{at_port}.port", port.get("port", 0)) + check_enum(
                 f"{at_port}.protocol", port.get("protocol"), PROTOCOLS
             )
+            causes += _validate_app_protocol(port, at_port)
     return causes
 
 
@@ -258,7 +278,7 @@ def validate_endpoint_slice(obj: Object) -> list[Cause]:
     for at, port in iterate_items(obj, "ports", ""):
         if port.get("name"):
             causes += check_string(f"{at}.name", port["name"], names.check_dns_label)
-        causes += check_enum(f"{at}.protocol", port.get("protocol"), PROTOCOLS)
+        causes += check_enum(f"{at}.protocol", port.get("protocol"), PROTOCOLS) + _validate_app_protocol(port, at)
     return causes + find_duplicates(
         (f"{at}.name", port.get("name", "")) for at, port in iterate_items(obj, "ports", "")
     )
@@ -281,6 +301,20 @@ def validate_endpoint_slice_update(new: Object, old: Object) -> list[Cause]:
 
 
 def validate_ingress(obj: Object) -> list[Cause]:
+    causes = _validate_ingress_spec(obj)
+    annotated = ((obj.get("metadata") or {}).get("annotations") or {}).get("kubernetes.io/ingress.class")
+    if annotated is not None and (obj.get("spec") or {}).get("ingressClassName", annotated) != annotated:
+        detail = "must match `ingressClassName` when both are specified"
+        causes.append(invalid("annotations.kubernetes.io/ingress.class", annotated, detail))
+    return causes
+
+
+def validate_ingress_update(new: Object, old: Object) -> list[Cause]:
+    """Validates an update. Only a new Ingress needs equal classes in its annotation and its spec."""
+    return _validate_ingress_spec(new)
+
+
+def _validate_ingress_spec(obj: Object) -> list[Cause]:
     spec = obj.get("spec") or {}
     causes: list[Cause] = []
     if not spec.get("rules") and "defaultBackend" not in spec:
@@ -301,6 +335,7 @@ def validate_ingress(obj: Object) -> list[Cause]:
         for at_path, path in iterate_items(http or {}, "paths", f"{at}.http"):
             causes += _validate_ingress_path(path, at_path)
     for at, tls in iterate_items(spec, "tls", "spec"):
+        causes += check_optional_string(f"{at}.secretName", tls.get("secretName") or None, names.check_dns_subdomain)
         for index, host in enumerate(tls.get("hosts") or ()):
             causes += check_string(
                 f"{at}.hosts[{index}]",
@@ -337,7 +372,7 @@ def _validate_backend(backend: Object, path: str) -> list[Cause]:
     if "service" in backend and "resource" in backend:
         return [invalid(path, "", "cannot set both resource and service backends")]
     if "resource" in backend:
-        return [required(f"{path}.resource.{key}") for key in ("kind", "name") if not backend["resource"].get(key)]
+        return _validate_typed_reference(backend["resource"], f"{path}.resource")
     service = backend.get("service")
     if service is None:
         return [invalid(path, "", "resource or service backend is required")]
@@ -354,14 +389,20 @@ def _validate_backend(backend: Object, path: str) -> list[Cause]:
     return causes
 
 
+def _validate_typed_reference(reference: Object, path: str) -> list[Cause]:
+    causes = check_optional_string(f"{path}.apiGroup", reference.get("apiGroup"), names.check_dns_subdomain)
+    return causes + check_required_keys(reference, path, "kind", "name")
+
+
 def validate_ingress_class(obj: Object) -> list[Cause]:
-    controller = (obj.get("spec") or {}).get("controller", "")
-    if not controller:
-        return [required("spec.controller")]
-    domain, slash, path = controller.partition("/")
-    if not slash or not path or names.check_dns_subdomain(domain):
-        return [invalid("spec.controller", controller, 'must be a domain-prefixed path (such as "acme.io/foo")')]
-    return []
+    spec = obj.get("spec") or {}
+    causes = check_required_string("spec.controller", spec.get("controller"), names.check_domain_prefixed_path)
+    if "parameters" in spec:
+        parameters, at = spec["parameters"], "spec.parameters"
+        causes += _validate_typed_reference(parameters, at)
+        causes += check_optional_enum(f"{at}.scope", parameters.get("scope"), ("Cluster", "Namespace"))
+        causes += check_optional_string(f"{at}.namespace", parameters.get("namespace"), names.check_dns_label)
+    return causes
 
 
 def validate_ingress_class_update(new: Object, old: Object) -> list[Cause]:

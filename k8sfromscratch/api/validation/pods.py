@@ -3,6 +3,8 @@
 Source: ValidatePodSpec, ValidatePodUpdate in pkg/apis/core/validation.
 """
 
+import re
+
 from k8sfromscratch.api import names
 from k8sfromscratch.api.errors import Cause
 from k8sfromscratch.api.objects import Object
@@ -41,6 +43,8 @@ NAMESERVERS_MAX = 3
 SEARCHES_MAX = 32
 SEARCH_LENGTH_MAX = 2048
 
+_DELETION_COST = "controller.kubernetes.io/pod-deletion-cost"
+
 RESTART_POLICIES = ("Always", "OnFailure", "Never")
 _DNS_POLICIES = ("ClusterFirstWithHostNet", "ClusterFirst", "Default", "None")
 TAINT_EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
@@ -53,7 +57,14 @@ def validate_pod(obj: Object) -> list[Cause]:
         causes.append(forbidden("spec.ephemeralContainers", "cannot be set on create"))
     if spec.get("nodeName") and spec.get("schedulingGates"):
         causes.append(forbidden("spec.nodeName", "cannot be set until all schedulingGates have been cleared"))
-    return causes
+    return causes + _validate_deletion_cost(obj.get("metadata") or {}, "metadata")
+
+
+def _validate_deletion_cost(meta: Object, path: str) -> list[Cause]:
+    cost = (meta.get("annotations") or {}).get(_DELETION_COST)
+    if cost is None or (re.fullmatch(r"0|-[0-9]{1,10}|[1-9][0-9]{0,9}", cost) and -(2**31) <= int(cost) < 2**31):
+        return []
+    return [invalid(f"{path}.annotations[{_DELETION_COST}]", cost, "must be a 32bit integer")]
 
 
 def validate_pod_template(template: Object, path: str) -> list[Cause]:
@@ -86,7 +97,7 @@ def _validate_pod_spec(spec: Object, path: str) -> list[Cause]:
     causes += check_enum(f"{path}.restartPolicy", spec.get("restartPolicy"), RESTART_POLICIES)
     causes += check_enum(f"{path}.dnsPolicy", spec.get("dnsPolicy"), _DNS_POLICIES)
     causes += validate_labels(spec.get("nodeSelector"), f"{path}.nodeSelector")
-    causes += c.validate_resources(spec.get("resources") or {}, f"{path}.resources") + validate_pod_claims(spec, path)
+    causes += _validate_rare_fields(spec, path) + validate_pod_claims(spec, path)
     causes += _validate_host(spec, path) + _validate_names(spec, path) + _validate_dns(spec, path)
     causes += validate_affinity(spec.get("affinity") or {}, f"{path}.affinity")
     causes += validate_tolerations(spec, path) + _validate_topology_spread(spec, path)
@@ -94,6 +105,20 @@ def _validate_pod_spec(spec: Object, path: str) -> list[Cause]:
 
 
 _validate_cached_spec = ResultCache(_validate_pod_spec, keep=lambda causes: not causes)
+
+
+def _validate_rare_fields(spec: Object, path: str) -> list[Cause]:
+    """Validates the resources and the operating system of a pod. Imports the rules at the first use."""
+    causes: list[Cause] = []
+    if spec.get("resources"):
+        from k8sfromscratch.api.validation.pod_resources import validate_pod_resources
+
+        causes += validate_pod_resources(spec, f"{path}.resources")
+    if "os" in spec:
+        from k8sfromscratch.api.validation.pod_os import validate_pod_os
+
+        causes += validate_pod_os(spec, path)
+    return causes
 
 
 def _validate_names(spec: Object, path: str) -> list[Cause]:
@@ -237,7 +262,26 @@ def _validate_pod_affinity_term(term: Object, path: str) -> list[Cause]:
     key = term.get("topologyKey", "")
     if not key:
         causes.append(required(f"{path}.topologyKey", "can not be empty"))
+    causes += _validate_label_keys(term, path, "matchLabelKeys") + _validate_label_keys(term, path, "mismatchLabelKeys")
+    causes += [
+        invalid(f"{path}.matchLabelKeys[{index}]", label, "exists in both matchLabelKeys and mismatchLabelKeys")
+        for index, label in enumerate(term.get("matchLabelKeys") or ())
+        if label in (term.get("mismatchLabelKeys") or ())
+    ]
     return causes + check_string(f"{path}.topologyKey", key, names.check_qualified_name)
+
+
+def _validate_label_keys(term: Object, path: str, key: str) -> list[Cause]:
+    """Validates the keys of the pod's own labels that extend the selector of a term or a constraint."""
+    if not term.get(key):
+        return []
+    if "labelSelector" not in term:
+        return [forbidden(f"{path}.{key}", "must not be specified when labelSelector is not set")]
+    return [
+        cause
+        for index, label in enumerate(term[key])
+        for cause in check_string(f"{path}.{key}[{index}]", label, names.check_qualified_name)
+    ]
 
 
 def validate_tolerations(spec: Object, path: str) -> list[Cause]:
@@ -273,11 +317,8 @@ def _validate_topology_spread(spec: Object, path: str) -> list[Cause]:
         if constraint.get("maxSkew", 0) <= 0:
             causes.append(invalid(f"{at}.maxSkew", constraint.get("maxSkew", 0), "must be greater than zero"))
         key, action = constraint.get("topologyKey", ""), constraint.get("whenUnsatisfiable", "")
-        causes += (
-            check_string(f"{at}.topologyKey", key, names.check_qualified_name)
-            if key
-            else [required(f"{at}.topologyKey", "can not be empty")]
-        )
+        if not key:
+            causes.append(required(f"{at}.topologyKey", "can not be empty"))
         causes += check_optional_enum(f"{at}.whenUnsatisfiable", action, ("DoNotSchedule", "ScheduleAnyway"))
         if (key, action) in seen:
             # Upstream's cause contains the path of the first constraint.
@@ -287,6 +328,10 @@ def _validate_topology_spread(spec: Object, path: str) -> list[Cause]:
         domains_min = constraint.get("minDomains")
         if domains_min is not None and domains_min <= 0:
             causes.append(invalid(f"{at}.minDomains", domains_min, "must be greater than zero"))
+        if domains_min is not None and action != "DoNotSchedule":
+            detail = f"can only use minDomains if whenUnsatisfiable=DoNotSchedule, not {action}"
+            causes.append(invalid(f"{at}.minDomains", domains_min, detail))
+        causes += _validate_label_keys(constraint, at, "matchLabelKeys")
         for policy in ("nodeAffinityPolicy", "nodeTaintsPolicy"):
             causes += check_optional_enum(f"{at}.{policy}", constraint.get(policy), ("Honor", "Ignore"))
     return causes
@@ -305,7 +350,8 @@ _MAY_CHANGE = (
 def validate_pod_update(new: Object, old: Object, subresource: str) -> list[Cause]:
     match subresource:
         case "":
-            return _validate_spec_update(new.get("spec") or {}, old.get("spec") or {})
+            causes = _validate_deletion_cost(new.get("metadata") or {}, "metadata")
+            return causes + _validate_spec_update(new.get("spec") or {}, old.get("spec") or {})
         case "ephemeralcontainers":
             if is_mirror_pod(old):
                 return [forbidden(NO_FIELD, "static pods do not support ephemeral containers")]

@@ -19,6 +19,7 @@ from k8sfromscratch.api.validation.field import (
     invalid,
     iterate_items,
     required,
+    validate_descending_path,
 )
 
 ID_MAX = 2**31 - 1
@@ -28,6 +29,7 @@ _SYSCTL_LENGTH_MAX = 253
 _SYSCTL_SEGMENT = "[a-z0-9]([-_a-z0-9]*[a-z0-9])?"
 # The kernel accepts net.ipv4.x and net/ipv4/x.
 _SYSCTL = re.compile(rf"({_SYSCTL_SEGMENT}[./])*{_SYSCTL_SEGMENT}")
+_IPC_SYSCTLS = ("kernel.shm", "kernel.msg", "kernel.sem", "fs.mqueue.")
 _PROFILES = ("Localhost", "RuntimeDefault", "Unconfined")
 
 
@@ -55,6 +57,8 @@ def validate_pod_security(spec: Object, path: str) -> list[Cause]:
                     f"must have at most {_SYSCTL_LENGTH_MAX} characters and match regex {form}",
                 )
             )
+        else:
+            causes += _check_sysctl_namespace(name, f"{at_sysctl}.name", spec)
     causes += find_duplicates(
         (f"{at_sysctl}.name", sysctl.get("name", "")) for at_sysctl, sysctl in iterate_items(context, "sysctls", at)
     )
@@ -64,12 +68,24 @@ def validate_pod_security(spec: Object, path: str) -> list[Cause]:
     causes += check_optional_enum(
         f"{at}.supplementalGroupsPolicy", context.get("supplementalGroupsPolicy"), ("Merge", "Strict")
     )
+    causes += check_optional_enum(
+        f"{at}.seLinuxChangePolicy", context.get("seLinuxChangePolicy"), ("MountOption", "Recursive")
+    )
     causes += _validate_user_namespace(spec, path)
     return (
         causes
         + _validate_profiles(context, at)
         + _validate_windows(context.get("windowsOptions") or {}, f"{at}.windowsOptions")
     )
+
+
+def _check_sysctl_namespace(name: str, path: str, spec: Object) -> list[Cause]:
+    """Rejects a sysctl that would change the node, because the pod shares the sysctl's namespace with it."""
+    return [
+        invalid(path, name, f"may not be specified when '{key}' is true")
+        for key, prefixes in (("hostNetwork", ("net.",)), ("hostIPC", _IPC_SYSCTLS))
+        if spec.get(key) and name.replace("/", ".").startswith(prefixes)
+    ]
 
 
 def _validate_user_namespace(spec: Object, path: str) -> list[Cause]:
@@ -128,6 +144,10 @@ def _validate_profiles(context: Mapping[str, Any], path: str) -> list[Cause]:
             causes.append(
                 invalid(f"{at}.localhostProfile", profile, f"can only be set when {profile_name} type is Localhost")
             )
+        elif file and key == "seccompProfile":
+            causes += validate_descending_path(f"{at}.localhostProfile", file)
+        elif file and file != file.strip():
+            causes.append(invalid(f"{at}.localhostProfile", file, "must not be padded with whitespace"))
     return causes
 
 

@@ -88,4 +88,7 @@ def validate_node_selector_term(term: Object, path: str) -> list[Cause]:
             )
         if expression.get("key") != "metadata.name":
             causes.append(invalid(f"{at}.key", expression.get("key", ""), "not a valid field selector key"))
+            continue
+        for index, name in enumerate(expression.get("values") or ()):
+            causes += check_string(f"{at}.values[{index}]", name, names.check_dns_subdomain)
     return causes

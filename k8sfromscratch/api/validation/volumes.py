@@ -12,7 +12,6 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.quantity import parse_quantity
 from k8sfromscratch.api.validation import projections
 from k8sfromscratch.api.validation.containers import (
-    validate_descending_path,
     validate_field_reference,
     validate_resource_field_reference,
 )
@@ -20,6 +19,8 @@ from k8sfromscratch.api.validation.field import (
     check_enum,
     check_immutable,
     check_optional_enum,
+    check_optional_string,
+    check_required_keys,
     check_required_string,
     check_string,
     find_duplicates,
@@ -28,7 +29,9 @@ from k8sfromscratch.api.validation.field import (
     iterate_items,
     not_supported,
     required,
+    validate_descending_path,
 )
+from k8sfromscratch.api.validation.metadata import validate_annotations, validate_labels
 from k8sfromscratch.api.validation.selectors import validate_label_selector, validate_node_selector
 
 FILE_MODE_MAX = 0o777
@@ -55,6 +58,13 @@ _REQUIRED_FIELDS: Mapping[str, tuple[str, ...]] = {
     "azureDisk": ("diskName", "diskURI"),
     "cinder": ("volumeID",),
     "flexVolume": ("driver",),
+    "gitRepo": ("repository",),
+    "photonPersistentDisk": ("pdID",),
+    "portworxVolume": ("volumeID",),
+    "quobyte": ("volume",),
+    "scaleIO": ("gateway", "system", "volumeName"),
+    "storageos": ("volumeName",),
+    "vsphereVolume": ("volumePath",),
     "local": ("path",),
     "image": ("reference",),
     "ephemeral": ("volumeClaimTemplate",),
@@ -93,6 +103,10 @@ def validate_source(volume: Mapping[str, Any], path: str) -> list[Cause]:
             causes.append(invalid(f"{at}.path", value.get("path", ""), "must be an absolute path"))
         case "csi":
             causes += check_string(f"{at}.driver", value.get("driver", "").lower(), names.check_dns_subdomain)
+        case "iscsi" | "fc" if not 0 <= value.get("lun", 0) <= 255:
+            causes.append(invalid(f"{at}.lun", value["lun"], "must be between 0 and 255, inclusive"))
+        case "ephemeral" if value.get("volumeClaimTemplate"):
+            causes += _validate_claim_template(value["volumeClaimTemplate"], f"{at}.volumeClaimTemplate")
         case "secret" | "configMap":
             causes += _validate_mode(value, f"{at}.defaultMode", "defaultMode") + _validate_keys(value, at)
         case "downwardAPI":
@@ -101,6 +115,24 @@ def validate_source(volume: Mapping[str, Any], path: str) -> list[Cause]:
             causes += _validate_mode(value, f"{at}.defaultMode", "defaultMode") + _validate_projected(value, at)
         case "image":
             causes += check_enum(f"{at}.pullPolicy", value.get("pullPolicy"), ("Always", "IfNotPresent", "Never"))
+    return causes
+
+
+def _validate_claim_template(template: Object, path: str) -> list[Cause]:
+    meta, at = template.get("metadata") or {}, f"{path}.metadata"
+    causes = validate_labels(meta.get("labels"), f"{at}.labels")
+    causes += validate_annotations(meta.get("annotations"), f"{at}.annotations")
+    causes += [
+        forbidden(f"{at}.{key}", "cannot be set") for key in meta if meta[key] and key not in ("labels", "annotations")
+    ]
+    return causes + validate_claim_spec(template.get("spec") or {}, f"{path}.spec")
+
+
+def _validate_file_path(path: str, value: str) -> list[Cause]:
+    """Validates the path of a file that the kubelet writes. The kubelet's own entries start with two dots."""
+    causes = validate_descending_path(path, value)
+    if value.startswith("..") and not value.startswith("../"):
+        causes.append(invalid(path, value, "must not start with '..'"))
     return causes
 
 
@@ -115,9 +147,7 @@ def _validate_keys(source: Mapping[str, Any], path: str) -> list[Cause]:
     causes: list[Cause] = []
     for at, item in iterate_items(source, "items", path):
         causes += [required(f"{at}.{key}") for key in ("key", "path") if not item.get(key)]
-        causes += validate_descending_path(f"{at}.path", item.get("path", "")) + _validate_mode(
-            item, f"{at}.mode", "mode"
-        )
+        causes += _validate_file_path(f"{at}.path", item.get("path", "")) + _validate_mode(item, f"{at}.mode", "mode")
     return causes
 
 
@@ -129,7 +159,7 @@ def _validate_downward(source: Mapping[str, Any], path: str) -> list[Cause]:
     causes: list[Cause] = []
     for item in source.get("items") or ():
         causes += [] if item.get("path") else [required(f"{path}.path")]
-        causes += validate_descending_path(f"{path}.path", item.get("path", "")) + _validate_mode(
+        causes += _validate_file_path(f"{path}.path", item.get("path", "")) + _validate_mode(
             item, f"{path}.mode", "mode"
         )
         if "fieldRef" in item:
@@ -152,8 +182,6 @@ def _validate_projected(volume: Mapping[str, Any], path: str) -> list[Cause]:
     files: set[str] = set()
     for at, projection in iterate_items(volume, "sources", path):
         sources = [key for key in _PROJECTED if key in projection]
-        if not sources:
-            causes.append(required(at, "must specify a volume type"))
         causes += [forbidden(at, "may not specify more than 1 volume type") for _ in sources[1:]]
         for key in sources[:1]:
             value, inner = projection[key], f"{at}.{key}"
@@ -170,7 +198,7 @@ def _validate_projected(volume: Mapping[str, Any], path: str) -> list[Cause]:
                 case "podCertificate":
                     causes += projections.validate_pod_certificate(value, inner)
             for field in projections.list_path_fields(key, value):
-                causes += validate_descending_path(f"{inner}.{field}", value[field])
+                causes += _validate_file_path(f"{inner}.{field}", value[field])
             for file in _list_files(key, value) if key != "serviceAccountToken" else ():
                 if file in files:
                     causes.append(invalid(path, value.get("name", ""), "conflicting duplicate paths"))
@@ -180,7 +208,7 @@ def _validate_projected(volume: Mapping[str, Any], path: str) -> list[Cause]:
 
 def _validate_token(token: Mapping[str, Any], path: str, inner: str) -> list[Cause]:
     causes = [] if token.get("path") else [required(f"{path}.path")]
-    causes += validate_descending_path(f"{path}.path", token.get("path", ""))
+    causes += _validate_file_path(f"{path}.path", token.get("path", ""))
     if token.get("expirationSeconds", 600) < 600:
         causes.append(
             invalid(
@@ -189,6 +217,9 @@ def _validate_token(token: Mapping[str, Any], path: str, inner: str) -> list[Cau
                 "may not specify a duration less than 10 minutes",
             )
         )
+    elif token.get("expirationSeconds", 0) > 2**32:
+        detail = "may not specify a duration larger than 2^32 seconds"
+        causes.append(invalid(f"{inner}.expirationSeconds", token["expirationSeconds"], detail))
     return causes
 
 
@@ -202,6 +233,12 @@ def _list_files(key: str, source: Mapping[str, Any]) -> list[str]:
 # -- persistent volumes, claims, classes
 
 ACCESS_MODES = ("ReadOnlyMany", "ReadWriteMany", "ReadWriteOnce", "ReadWriteOncePod")
+_CSI_SECRETS = (
+    "controllerPublishSecretRef",
+    "controllerExpandSecretRef",
+    "nodePublishSecretRef",
+    "nodeExpandSecretRef",
+)
 _PV_FIELDS = frozenset(
     {
         "capacity",
@@ -259,9 +296,31 @@ def validate_persistent_volume(obj: Object) -> list[Cause]:
         causes += check_string("spec.storageClassName", spec["storageClassName"], names.check_dns_subdomain)
     if "required" in (spec.get("nodeAffinity") or {}):
         causes += validate_node_selector(spec["nodeAffinity"]["required"], "spec.nodeAffinity.required")
+    elif "nodeAffinity" in spec:
+        causes.append(required("spec.nodeAffinity.required", "must specify required node constraints"))
+    causes += _validate_csi_volume(spec)
     if "local" in spec and not spec.get("nodeAffinity"):
         causes.append(required("spec.nodeAffinity", "Local volume requires node affinity"))
     return causes + check_optional_enum("spec.volumeMode", spec.get("volumeMode"), ("Block", "Filesystem"))
+
+
+def _validate_csi_volume(spec: Object) -> list[Cause]:
+    """Validates the handle, the Secrets and the attributes class of a persistent volume."""
+    causes: list[Cause] = []
+    name, csi = spec.get("volumeAttributesClassName"), spec.get("csi")
+    if name == "":
+        causes.append(required("spec.volumeAttributesClassName", "an empty string is disallowed"))
+    else:
+        causes += check_optional_string("spec.volumeAttributesClassName", name, names.check_dns_subdomain)
+    if csi is None:
+        detail = "has to be specified when using volumeAttributesClassName"
+        return causes if name is None else [*causes, required("spec.csi", detail)]
+    for key in _CSI_SECRETS:
+        if key in csi:
+            at = f"spec.csi.{key}"
+            causes += check_required_string(f"{at}.name", csi[key].get("name"), names.check_dns_subdomain)
+            causes += check_required_string(f"{at}.namespace", csi[key].get("namespace"), names.check_dns_label)
+    return causes + check_required_keys(csi, "spec.csi", "volumeHandle")
 
 
 def validate_persistent_volume_update(new: Object, old: Object) -> list[Cause]:
@@ -292,8 +351,30 @@ def validate_claim_spec(spec: Object, path: str) -> list[Cause]:
     causes += validate_label_selector(spec.get("selector"), f"{path}.selector")
     for key in ("dataSource", "dataSourceRef"):
         if key in spec:
-            causes += [required(f"{path}.{key}.{field}") for field in ("name", "kind") if not spec[key].get(field)]
+            causes += _validate_data_source(spec[key], f"{path}.{key}")
+    if (
+        "dataSource" in spec
+        and "dataSourceRef" in spec
+        and _identify(spec["dataSource"]) != _identify(spec["dataSourceRef"])
+    ):
+        causes.append(invalid(path, {}, "must match dataSourceRef"))
+    attributes = spec.get("volumeAttributesClassName") or None
+    causes += check_optional_string(f"{path}.volumeAttributesClassName", attributes, names.check_dns_subdomain)
     return causes + check_optional_enum(f"{path}.volumeMode", spec.get("volumeMode"), ("Block", "Filesystem"))
+
+
+def _identify(source: Object) -> list[str]:
+    return [source.get(key) or "" for key in ("apiGroup", "kind", "name")]
+
+
+def _validate_data_source(source: Object, path: str) -> list[Cause]:
+    causes = check_required_keys(source, path, "name", "kind")
+    if source.get("apiGroup"):
+        return causes + check_string(f"{path}.apiGroup", source["apiGroup"], names.check_dns_subdomain)
+    if source.get("kind") != "PersistentVolumeClaim":
+        detail = "must be 'PersistentVolumeClaim' when referencing the default apiGroup"
+        causes.append(invalid(path, source.get("kind", ""), detail))
+    return causes
 
 
 def validate_persistent_volume_claim_update(new: Object, old: Object) -> list[Cause]:
@@ -336,7 +417,20 @@ def validate_storage_class(obj: Object) -> list[Cause]:
     )
     causes += [invalid("parameters", "", "field can not be empty.") for key in obj.get("parameters") or () if not key]
     causes += check_optional_enum("reclaimPolicy", obj.get("reclaimPolicy") or None, ("Delete", "Retain"))
+    for at, term in iterate_items(obj, "allowedTopologies", ""):
+        causes += _validate_topology_term(term, at)
     return causes + check_enum("volumeBindingMode", obj.get("volumeBindingMode"), ("Immediate", "WaitForFirstConsumer"))
+
+
+def _validate_topology_term(term: Object, path: str) -> list[Cause]:
+    causes: list[Cause] = []
+    expressions = list(iterate_items(term, "matchLabelExpressions", path))
+    for at, expression in expressions:
+        causes += check_required_keys(expression, at, "values") + find_duplicates(
+            iterate_items(expression, "values", at)
+        )
+        causes += check_string(f"{at}.key", expression.get("key", ""), names.check_qualified_name)
+    return causes + find_duplicates((f"{at}.key", expression.get("key")) for at, expression in expressions)
 
 
 def validate_storage_class_update(new: Object, old: Object) -> list[Cause]:

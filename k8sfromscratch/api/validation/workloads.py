@@ -17,6 +17,7 @@ from k8sfromscratch.api.validation.field import (
     check_immutable,
     check_not_negative,
     check_optional_enum,
+    check_required_string,
     check_string,
     forbidden,
     invalid,
@@ -30,6 +31,7 @@ from k8sfromscratch.api.validation.pods import validate_pod_template
 from k8sfromscratch.api.validation.selectors import is_empty, matches, validate_label_selector
 from k8sfromscratch.api.validation.volumes import validate_claim_spec
 
+INDEXED_PARALLELISM_MAX = 100_000
 CRON_JOB_NAME_LENGTH_MAX = 52
 """The name of a Job can have 63 characters. CronJobs append 11 characters with the scheduled time."""
 
@@ -196,6 +198,13 @@ def validate_daemon_set_update(new: Object, old: Object) -> list[Cause]:
 def validate_stateful_set(obj: Object) -> list[Cause]:
     spec = obj.get("spec") or {}
     causes = check_not_negative(spec, "spec", "replicas", "minReadySeconds", "revisionHistoryLimit")
+    causes += check_not_negative(spec.get("ordinals") or {}, "spec.ordinals", "start")
+    if spec.get("serviceName"):
+        causes += check_string("spec.serviceName", spec["serviceName"], names.check_dns_label)
+    for key, retention in (spec.get("persistentVolumeClaimRetentionPolicy") or {}).items():
+        causes += check_optional_enum(
+            f"spec.persistentVolumeClaimRetentionPolicy.{key}", retention, ("Retain", "Delete")
+        )
     policy = spec.get("podManagementPolicy")
     if not policy:
         causes.append(required("spec.podManagementPolicy"))
@@ -299,6 +308,13 @@ def validate_job_spec(spec: Object, path: str) -> list[Cause]:
     causes += check_optional_enum(f"{path}.completionMode", mode, ("NonIndexed", "Indexed"))
     if mode == "Indexed" and "completions" not in spec:
         causes.append(required(f"{path}.completions", "when completion mode is Indexed"))
+    if mode == "Indexed" and spec.get("parallelism", 0) > INDEXED_PARALLELISM_MAX:
+        detail = f"must be less than or equal to {INDEXED_PARALLELISM_MAX} when completion mode is Indexed"
+        causes.append(invalid(f"{path}.parallelism", spec["parallelism"], detail))
+    replacements = ("Failed",) if "podFailurePolicy" in spec else ("Failed", "TerminatingOrFailed")
+    causes += check_optional_enum(f"{path}.podReplacementPolicy", spec.get("podReplacementPolicy"), replacements)
+    if "managedBy" in spec:
+        causes += check_required_string(f"{path}.managedBy", spec["managedBy"], names.check_domain_prefixed_path)
     if mode != "Indexed" and "backoffLimitPerIndex" in spec:
         causes.append(
             invalid(f"{path}.backoffLimitPerIndex", spec["backoffLimitPerIndex"], "requires indexed completion mode")

@@ -173,6 +173,8 @@ def keep_allocated(service: Object, old: Object) -> None:
         _drop_unchanged(spec, before, "clusterIP", "clusterIPs", "ipFamilies", "ipFamilyPolicy")
     if _is_external(before) and not _is_external(spec):
         _drop_unchanged(spec, before, "externalTrafficPolicy")
+    if spec.get("type") != "LoadBalancer":
+        _drop_unchanged(spec, before, "allocateLoadBalancerNodePorts", "loadBalancerClass")
     service["spec"] = spec
 
 

@@ -22,7 +22,7 @@ from k8sfromscratch.process import pki
 from k8sfromscratch.testing.recorded import corpus
 from k8sfromscratch.testing.recorded.corpus import HttpRequest, Step
 
-_GATES = "ContainerRestartRules=true,EnvFiles=true,HostnameOverride=true,ImageVolume=true"
+_GATES = "ContainerRestartRules=true,EnvFiles=true,HostnameOverride=true,ImageVolume=true,SELinuxMount=true"
 """Features that are off by default in the recorded release, and on in the one that we serve."""
 
 _START_S = 60.0
