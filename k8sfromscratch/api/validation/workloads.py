@@ -232,7 +232,7 @@ def validate_stateful_set(obj: Object) -> list[Cause]:
     # Containers can mount the claims that the controller creates for each pod.
     template = spec.get("template") or {}
     claims = [
-        {"name": (item.get("metadata") or {}).get("name", ""), "emptyDir": {}}
+        {"name": (item.get("metadata") or {}).get("name", ""), "persistentVolumeClaim": {"claimName": "claim"}}
         for item in spec.get("volumeClaimTemplates") or ()
     ]
     if claims:

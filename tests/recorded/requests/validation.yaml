@@ -100,6 +100,14 @@ scenarios:
           - {name: g, vsphereVolume: {}}
           - {name: h, fc: {targetWWNs: [a], lun: 256}}
   invalid-workloads:
+    claim as a device:
+      POST: /apis/apps/v1/namespaces/${ns}/statefulsets
+      body: statefulset
+      set:
+        metadata/name: device
+        spec/template/spec/containers/0/volumeDevices: [{name: data, devicePath: /dev/data}]
+        spec/volumeClaimTemplates: [{metadata: {name: data}, spec: {volumeMode: Block, accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}]
+      keep: [kind]
     name with dots: {POST: "/apis/apps/v1/namespaces/${ns}/statefulsets", body: statefulset, set: {metadata/name: a.b}}
     statefulset:
       POST: /apis/apps/v1/namespaces/${ns}/statefulsets
