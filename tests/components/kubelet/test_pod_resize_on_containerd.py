@@ -130,7 +130,7 @@ def test_a_pod_is_resized_as_a_whole(run_story):
             paths = [Path(hierarchy) / group / name for name in names for hierarchy in list_hierarchies()]
             return [int(path.read_text().split()[0]) for path in paths if path.exists()]
 
-        inner = {"name": "app", "resources": {"limits": {"cpu": "200m"}}}
+        inner = {"name": "app", "resources": {"requests": {"cpu": "100m"}, "limits": {"cpu": "200m"}}}
         await cluster.create("web", inner, resources=limits("200m", "64Mi"))
         pod = await cluster.running("web")
         assert read_limits(pod) == [20_000, 64 * MIB]
