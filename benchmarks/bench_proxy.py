@@ -5,7 +5,7 @@
     start    from the start of the process until a connection to each of 100 Services succeeds
     change   from the request that changes an EndpointSlice until a connection reaches the new endpoint
 
-Needs root. Runs in a network namespace of its own, where one socket accepts the connections to all endpoints. Upstream's
+Needs root. Runs in a network namespace of its own. One socket accepts the connections to all endpoints. Upstream's
 kube-proxy is measured in its mode nftables if it is in PATH. Exits with 1 if our results miss their targets.
 """
 

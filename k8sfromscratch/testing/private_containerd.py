@@ -128,6 +128,11 @@ class PrivateContainerd:
             await runtime.close()
 
     @property
+    def keeps_exit_codes(self) -> bool:
+        """Whether the runtime knows the exit code of a container that ended during `restart`. See `findings/`."""
+        return " 1.6." in subprocess.run(["containerd", "--version"], check=True, capture_output=True, text=True).stdout
+
+    @property
     def log(self) -> str:
         return (self.base / "log").read_text()
 

@@ -15,6 +15,7 @@ class PrivateNative(PrivateContainerd):
     """`restart` restarts the server, and the containers continue to run."""
 
     other_handler = "native"
+    keeps_exit_codes = True
 
     def start(self) -> None:
         super().start()

@@ -128,11 +128,11 @@ class Cluster:
         found = (await self.client.list(EVENTS, "default"))["items"]
         return [(e["reason"], e["message"]) for e in found if e["involvedObject"]["name"] == name]
 
-    async def event_with(self, name: str, reason: str, words: str) -> None:
-        """Waits for an event. Events are written later than the corresponding status."""
+    async def event_with(self, name: str, reason: str, *texts: str) -> None:
+        """Waits for an event with one of the texts. Events are written later than the corresponding status."""
 
         async def look() -> bool:
-            return any(why == reason and words in message for why, message in await self.events(name))
+            return any(why == reason and text in message for why, message in await self.events(name) for text in texts)
 
         await self.until(look)
 

@@ -1,7 +1,6 @@
 """Images from a registry that requires a password."""
 
 import json
-import os
 from base64 import b64encode
 from dataclasses import replace
 
@@ -11,8 +10,8 @@ from k8sfromscratch.api.registry import SECRETS
 from k8sfromscratch.core.pods.credential_providers import Provider
 from tests.components.kubelet.image_registry import serve_image
 
-UNAUTHORIZED = "no basic auth credentials" if os.environ.get("KFS_RUNTIME") == "docker" else "401 Unauthorized"
-"""What the runtime reports if the registry requires credentials."""
+UNAUTHORIZED = ("no basic auth credentials", "401 Unauthorized")
+"""What a runtime reports if the registry requires credentials. Docker and containerd 2 use the first text."""
 PASSWORD = b64encode(b"reader:word").decode()
 
 
@@ -32,7 +31,7 @@ def test_an_image_is_pulled_with_the_pods_secrets(run_story, containerd, kind):
             container = {"name": "app", "image": f"{address}/app:1", "imagePullPolicy": "Always"}
             await cluster.create("without", container, imagePullSecrets=[{"name": "absent"}])
             await cluster.event_with("without", "FailedToRetrieveImagePullSecret", "(absent)")
-            await cluster.event_with("without", "Failed", UNAUTHORIZED)
+            await cluster.event_with("without", "Failed", *UNAUTHORIZED)
             await cluster.create("with", container, imagePullSecrets=[{"name": "absent"}, {"name": "registry"}])
             await cluster.running("with")
 
@@ -45,7 +44,7 @@ def test_an_image_is_pulled_with_the_pods_secrets(run_story, containerd, kind):
             await cluster.create("never", never)
             await cluster.running("another")
             await cluster.event_with("another", "Pulled", "already present on machine and can be accessed by the pod")
-            await cluster.event_with("stranger", "Failed", UNAUTHORIZED)
+            await cluster.event_with("stranger", "Failed", *UNAUTHORIZED)
             await cluster.event_with("never", "ErrImageNeverPull", "does not have the proper credentials")
 
     run_story(story)
