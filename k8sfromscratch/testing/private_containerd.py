@@ -16,7 +16,7 @@ from pathlib import Path
 
 from k8sfromscratch.lab.oci import ImageConfig, write_archive
 from k8sfromscratch.runtime.cri import CriRuntime
-from k8sfromscratch.runtime.interface import NotInRuntime
+from k8sfromscratch.runtime.interface import RuntimeFailure
 from k8sfromscratch.testing.busybox_image import make_busybox_layer
 
 PROGRAMS = ("containerd", "ctr", "runc", "busybox")
@@ -108,6 +108,9 @@ class PrivateContainerd:
                 asyncio.run(self._remove_pods())
         finally:
             self._end()
+            self._delete_files()
+
+    def _delete_files(self) -> None:
         for point in reversed(Path("/proc/self/mountinfo").read_text().splitlines()):
             path = point.split(" ")[4]
             if path.startswith(f"{self.base}/"):
@@ -122,7 +125,8 @@ class PrivateContainerd:
                 await runtime.stop_sandbox(sandbox.id)
                 try:
                     await runtime.remove_sandbox(sandbox.id)
-                except NotInRuntime:  # a kubelet that still runs has removed one of its containers at the same time
+                except RuntimeFailure:  # a kubelet that still runs removes one of its containers at the same time
+                    await asyncio.sleep(1)
                     await runtime.remove_sandbox(sandbox.id)
         finally:
             await runtime.close()

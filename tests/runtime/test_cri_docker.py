@@ -11,6 +11,9 @@ from k8sfromscratch.lab.image_transfer import DockerImages, send_images
 from k8sfromscratch.lab.oci import ImageConfig, make_layer, write_archive
 from k8sfromscratch.runtime.cri import CriRuntime
 from k8sfromscratch.testing.private_containerd import PrivateContainerd
+from tests.runtime.test_cri_containerd import against, running, sandbox, start
+
+__all__ = ["sandbox"]
 
 
 @pytest.fixture
@@ -31,6 +34,16 @@ def test_images_that_no_registry_provides_stay(containerd: PrivateContainerd) ->
             await runtime.close()
 
     asyncio.run(main())
+
+
+def test_a_container_can_be_removed_by_several_requests_at_once(containerd: PrivateContainerd, sandbox) -> None:
+    async def story(runtime: CriRuntime) -> None:
+        async with running(runtime, sandbox) as sandbox_id:
+            container_id = await start(runtime, sandbox_id, sandbox)
+            await asyncio.gather(*(runtime.remove_container(container_id) for _ in range(5)))
+            assert await runtime.list_containers() == []
+
+    against(containerd, story)
 
 
 def test_kfs_image_load_sends_only_missing_layers(containerd: PrivateContainerd, tmp_path: Path) -> None:

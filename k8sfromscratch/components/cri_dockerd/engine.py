@@ -85,9 +85,21 @@ class Engine:
         return found
 
     async def remove(self, container_id: str) -> None:
-        """Removes a container with its anonymous volumes, and ends its process. Does nothing if it does not exist."""
+        """Removes a container with its anonymous volumes, and ends its process. Does nothing if it does not exist.
+
+        If another request is removing it, waits for that one.
+        """
+
+        def remove(client: Any) -> None:
+            try:
+                client.remove_container(container_id, v=True, force=True)
+            except APIError as error:
+                if "already in progress" not in str(error.explanation):
+                    raise
+                client.wait(container_id, timeout=TIMEOUT_S, condition="removed")
+
         with ignored_if_missing():
-            await self.call(lambda client: client.remove_container(container_id, v=True, force=True))
+            await self.call(remove)
 
     async def supports_cdi(self) -> bool:
         """Returns whether dockerd itself adds CDI devices: from Docker 25 on, if its configuration enables it."""
