@@ -23,6 +23,7 @@ from enum import Enum
 from pathlib import Path
 from typing import Any
 
+import yaml
 from measuring import cpu_s, free_port, process, rss_mb, server_python
 
 from k8sfromscratch.process import pki
@@ -30,6 +31,8 @@ from k8sfromscratch.process import pki
 ADMIN_TOKEN, CLIENT_TOKEN, CLIENT = "admin-token", "client-token", "load"
 NAMESPACE = "bench"
 START_S = 60.0
+QUICK = ("--kube-api-qps=5000", "--kube-api-burst=5000")
+"""Upstream's clients are limited to 20 to 50 requests per second by default, which would decide the comparison."""
 
 
 class Peer(Enum):
@@ -134,6 +137,23 @@ def running(peer: Peer, folder: Path, more: Sequence[str] = (), *, our_etcd: boo
         cluster.ready_s, cluster.ready_cpu_s = time.monotonic() - started_s, sum(cluster.cpu_s())
         _prepare(cluster)
         yield cluster
+
+
+def write_kubeconfig(file: Path, port: int, ca_file: Path | None) -> Path:
+    cluster = {"server": f"https://127.0.0.1:{port}"}
+    trust = {"certificate-authority": str(ca_file)} if ca_file else {"insecure-skip-tls-verify": True}
+    config = {
+        "clusters": [{"name": "c", "cluster": {**cluster, **trust}}],
+        "users": [{"name": "u", "user": {"token": ADMIN_TOKEN}}],
+        "contexts": [{"name": "x", "context": {"cluster": "c", "user": "u"}}],
+        "current-context": "x",
+    }
+    file.write_text(yaml.safe_dump(config))
+    return file
+
+
+def client_flags(kubeconfig: Path) -> list[str]:
+    return [f"--kubeconfig={kubeconfig}", "--leader-elect=false", "--secure-port=0"]
 
 
 def _wait_ready(cluster: Cluster) -> None:

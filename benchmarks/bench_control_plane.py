@@ -22,8 +22,7 @@ from contextlib import ExitStack, aclosing
 from dataclasses import dataclass
 from pathlib import Path
 
-import yaml
-from apiserver_peers import ADMIN_TOKEN, NAMESPACE, Cluster, Peer, running
+from apiserver_peers import NAMESPACE, QUICK, Cluster, Peer, client_flags, running, write_kubeconfig
 from measuring import cpu_s, process, rss_mb, server_python
 
 from k8sfromscratch.api.objects import Object
@@ -36,15 +35,13 @@ from k8sfromscratch.process.clock import Env
 NODE_COUNT = 20
 WITHIN_S = 600.0
 READ_EVERY_S = 0.05
-QUICK = ("--kube-api-qps=5000", "--kube-api-burst=5000")
-"""Upstream's clients are limited to 20 to 50 requests per second by default, which would decide the comparison."""
 UPSTREAM = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
 MODES = {"separate": Peer.OURS, "single": Peer.OURS_IN_ONE, "upstream": Peer.UPSTREAM}
 
 
 @dataclass(frozen=True)
 class Figures:
-    """Processor time and elapsed time in seconds; memory in MB before the first pod; response time in milliseconds."""
+    """Processor time and elapsed time in seconds; memory with etcd in MB before the first pod; response time in milliseconds."""
 
     deployment_cpu_s: float
     deployment_s: float
@@ -60,23 +57,6 @@ class Figures:
         )
 
 
-def write_kubeconfig(file: Path, port: int, ca_file: Path | None) -> Path:
-    cluster = {"server": f"https://127.0.0.1:{port}"}
-    trust = {"certificate-authority": str(ca_file)} if ca_file else {"insecure-skip-tls-verify": True}
-    config = {
-        "clusters": [{"name": "c", "cluster": {**cluster, **trust}}],
-        "users": [{"name": "u", "user": {"token": ADMIN_TOKEN}}],
-        "contexts": [{"name": "x", "context": {"cluster": "c", "user": "u"}}],
-        "current-context": "x",
-    }
-    file.write_text(yaml.safe_dump(config))
-    return file
-
-
-def client_flags(kubeconfig: Path) -> list[str]:
-    return [f"--kubeconfig={kubeconfig}", "--leader-elect=false", "--secure-port=0"]
-
-
 def start_clients(mode: str, folder: Path, kubeconfig: Path, stack: ExitStack) -> Iterator[int]:
     """Starts the controller manager and the scheduler, if they are separate processes. Yields their process IDs."""
     if mode == "single":
@@ -87,12 +67,6 @@ def start_clients(mode: str, folder: Path, kubeconfig: Path, stack: ExitStack) -
         yield stack.enter_context(
             process([*command, *client_flags(kubeconfig), *(QUICK if mode == "upstream" else ())], log)
         ).pid
-
-
-async def until(client: Client, check: Callable[[], object]) -> None:
-    async with asyncio.timeout(WITHIN_S):
-        while not check():
-            await asyncio.sleep(0.05)
 
 
 async def read_again_and_again(client: Client, times_s: list[float]) -> None:
@@ -120,7 +94,7 @@ def pod_template(**spec: object) -> Object:
     return {"metadata": {"labels": {"app": "web"}}, "spec": {"containers": [container], **spec}}
 
 
-async def measure(kubeconfig: Path, pids: Sequence[int], pods: int, jobs: int) -> Figures:
+async def measure(kubeconfig: Path, pids: Sequence[int], etcd_pid: int, pods: int, jobs: int) -> Figures:
     client = client_from_kubeconfig(kubeconfig)
 
     def spent_s() -> float:
@@ -131,7 +105,7 @@ async def measure(kubeconfig: Path, pids: Sequence[int], pods: int, jobs: int) -
             while len((await client.list(NODES))["items"]) < NODE_COUNT:
                 await asyncio.sleep(0.2)
         await asyncio.sleep(3)  # the informers of all controllers are complete
-        idle_mb = sum(rss_mb(pid) for pid in pids)
+        idle_mb = sum(rss_mb(pid) for pid in (*pids, etcd_pid))
         times_s: list[float] = []
         reading = asyncio.create_task(read_again_and_again(client, times_s))
         selector = {"matchLabels": {"app": "web"}}
@@ -176,7 +150,7 @@ def run_mode(mode: str, pods: int, jobs: int) -> Figures:
         pids = [servers.apiserver.pid, *start_clients(mode, folder, kubeconfig, stack)]
         log = stack.enter_context((folder / "nodes.log").open("wb"))
         stack.enter_context(process([sys.executable, __file__, "--nodes-of", str(kubeconfig)], log))
-        return asyncio.run(measure(kubeconfig, pids, pods, jobs))
+        return asyncio.run(measure(kubeconfig, pids, servers.etcd.pid, pods, jobs))
 
 
 async def run_nodes(kubeconfig: str) -> None:
@@ -198,6 +172,7 @@ def main() -> None:
     modes = [mode for mode in MODES if given.only in (None, mode) and (mode != "upstream" or has_upstream)]
     print(
         f"| control plane | {given.pods:,} pods: processor s | elapsed s | {given.jobs:,} Jobs: processor s | elapsed s |"
+        " idle, with etcd: MB | read: ms |"
     )
     for mode in modes:
         print(run_mode(mode, given.pods, given.jobs).row(mode), flush=True)

@@ -6,22 +6,25 @@ Starts etcd, our apiserver and our scheduler as processes. The nodes are only ob
 in place of their kubelets. Each kind of pod is created at once; "whole process" is the scheduler's processor time until
 the last one is bound (or reported as unschedulable), divided by the number of pods. "Decision" is the part that selects
 a node, measured in this process on an equal cluster. Exits with 1 if a decision misses its target.
+
+Upstream's preemption is measured too if `kube-apiserver` and `kube-scheduler` are in PATH.
 """
 
 import argparse
 import asyncio
 import random
+import shutil
 import sys
 import tempfile
 import time
 from collections.abc import Awaitable, Callable, Iterable
 from contextlib import aclosing
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Any
 
-import yaml
-from apiserver_peers import ADMIN_TOKEN, NAMESPACE, Peer, running
+from apiserver_peers import NAMESPACE, QUICK, Peer, client_flags, running, upstream_apiserver, write_kubeconfig
 from measuring import cpu_s, process, server_python
 
 from k8sfromscratch.api.errors import NotFound
@@ -217,32 +220,12 @@ async def measure(kubeconfig: Path, pid: int, nodes: int, cpu: str, work: Callab
         await client.close()
 
 
-def with_scheduler(nodes: int, cpu: str, work: Callable[[Cluster], Awaitable[None]]) -> None:
-    with tempfile.TemporaryDirectory(prefix="kfs-bench-") as folder, running(Peer.OURS, Path(folder)) as servers:
-        kubeconfig = Path(folder) / "scheduler.kubeconfig"
-        config = {
-            "clusters": [
-                {
-                    "name": "c",
-                    "cluster": {
-                        "server": f"https://127.0.0.1:{servers.port}",
-                        "certificate-authority": str(servers.ca_file),
-                    },
-                }
-            ],
-            "users": [{"name": "u", "user": {"token": ADMIN_TOKEN}}],
-            "contexts": [{"name": "x", "context": {"cluster": "c", "user": "u"}}],
-            "current-context": "x",
-        }
-        kubeconfig.write_text(yaml.safe_dump(config))
-        argv = [
-            *server_python(),
-            "-m",
-            "k8sfromscratch.components.scheduler",
-            f"--kubeconfig={kubeconfig}",
-            "--leader-elect=false",
-            "--secure-port=0",
-        ]
+def with_scheduler(peer: Peer, nodes: int, cpu: str, work: Callable[[Cluster], Awaitable[None]]) -> None:
+    ours = [*server_python(), "-m", "k8sfromscratch.components.scheduler"]
+    program = ["kube-scheduler", *QUICK] if peer is Peer.UPSTREAM else ours
+    with tempfile.TemporaryDirectory(prefix="kfs-bench-") as folder, running(peer, Path(folder)) as servers:
+        kubeconfig = write_kubeconfig(Path(folder) / "scheduler.kubeconfig", servers.port, servers.ca_file)
+        argv = [*program, *client_flags(kubeconfig)]
         with (Path(folder) / "scheduler.log").open("wb") as log, process(argv, log) as scheduler:
             asyncio.run(measure(kubeconfig, scheduler.pid, nodes, cpu, work))
 
@@ -269,17 +252,19 @@ def main() -> None:
             whole_ms = await process_ms(cluster, kind, given.pods)
             print(f"| {kind} | {found_ms:.2f} | ≤ {WANTED_MS[kind]} | {whole_ms:.2f} |", flush=True)
 
-    async def evictions(cluster: Cluster) -> None:
+    async def evictions(name: str, cluster: Cluster) -> None:
         wall_s, spent_s = await preemption(cluster)
         print(
-            f"\npreemption: {PREEMPTION_PODS} pods on {PREEMPTION_NODES} full nodes in {wall_s:.1f} s, processor time"
+            f"\npreemption, {name}: {PREEMPTION_PODS} pods on {PREEMPTION_NODES} full nodes in {wall_s:.1f} s, processor time"
             f" {spent_s:.2f} s"
         )
 
     if kinds:
-        with_scheduler(given.nodes, NODE_CPU, costs)
+        with_scheduler(Peer.OURS, given.nodes, NODE_CPU, costs)
     if given.only in (None, "preemption"):
-        with_scheduler(PREEMPTION_NODES, "4", evictions)
+        with_scheduler(Peer.OURS, PREEMPTION_NODES, "4", partial(evictions, "ours"))
+        if upstream_apiserver() and shutil.which("kube-scheduler"):
+            with_scheduler(Peer.UPSTREAM, PREEMPTION_NODES, "4", partial(evictions, "upstream"))
     if missed:
         raise SystemExit(1)
 
