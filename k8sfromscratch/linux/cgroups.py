@@ -7,6 +7,7 @@ path in the hierarchy, such as `/kubepods/pod1`. The functions require root and 
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from functools import cache
 from pathlib import Path
 
 CPU_PERIOD_US = 100_000
@@ -144,8 +145,12 @@ def _make_v2(controller: str, hierarchy: Path, group: str) -> Path:
     return directory
 
 
+@cache
 def _list_mounts() -> list[tuple[str, str, list[str]]]:
-    """Returns the mount point, version and options of each hierarchy."""
+    """Returns the mount point, version and options of each hierarchy.
+
+    They are mounted when the machine boots, so this reads them once. The table of mounts grows with each pod.
+    """
     lines = [line.split() for line in Path("/proc/self/mounts").read_text().splitlines()]
     return [
         (mount_point, kind, options.split(","))

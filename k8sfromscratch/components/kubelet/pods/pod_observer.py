@@ -4,6 +4,7 @@ Listing returns the sandboxes and containers, but not addresses, exit codes and 
 object. The observer sends it only after the object's state has changed.
 """
 
+import asyncio
 import os
 from dataclasses import replace
 from pathlib import Path
@@ -38,13 +39,11 @@ class PodObserver:
         `pod` defines which containers use the end of their log as message. Its status contains the resources of
         containers that an earlier kubelet has resized. Raises RuntimeFailure.
         """
-        sandboxes = [
-            await self._sandbox(sandbox) for _, sandbox in await self._context.runtime.list_sandboxes(self._uid)
-        ]
-        containers = [
-            await self._container(container, pod)
-            for _, container in await self._context.runtime.list_containers(self._uid)
-        ]
+        runtime = self._context.runtime
+        # The order of the two lists does not matter, because the pod's worker creates nothing while it waits for them.
+        listed = await asyncio.gather(runtime.list_sandboxes(self._uid), runtime.list_containers(self._uid))
+        sandboxes = [await self._sandbox(sandbox) for _, sandbox in listed[0]]
+        containers = [await self._container(container, pod) for _, container in listed[1]]
         self._sandboxes = {s.id: s for s in sandboxes}
         self._containers = {c.id: c for c in containers}
         return PodRuntime(tuple(sandboxes), tuple(containers))
