@@ -28,7 +28,8 @@ def build_pod(name: str, *, has_claim: bool) -> dict[str, Any]:
         "imagePullPolicy": "IfNotPresent",
         "command": ["sleep", "3600"],
     }
-    spec: dict[str, Any] = {"containers": [container], "terminationGracePeriodSeconds": 0}
+    # With 0, a deleted pod would disappear at once, and its end would disturb the next measurement.
+    spec: dict[str, Any] = {"containers": [container], "terminationGracePeriodSeconds": 1}
     if has_claim:
         container["volumeMounts"] = [{"name": "data", "mountPath": "/data"}]
         spec["volumes"] = [{"name": "data", "persistentVolumeClaim": {"claimName": name}}]

@@ -14,6 +14,8 @@ from k8sfromscratch.core.pods.storage_limits import PodStorage
 from k8sfromscratch.linux.command import run_command
 from k8sfromscratch.runtime.interface import Runtime
 
+_DISK_USAGE = ("nice", "-n", "19", "du", "-sx0")
+"""Without `nice`, the program would have the kubelet's high priority."""
 TIMEOUT_S = 60.0
 
 
@@ -56,7 +58,7 @@ async def _measure(directories: list[Path], unit: str) -> dict[Path, int]:
     if not present:
         return {}
     # A file that disappears meanwhile makes the exit code 1.
-    done = await run_command("du", "-sx0", unit, "--", *present, timeout_s=TIMEOUT_S, check=False)
+    done = await run_command(*_DISK_USAGE, unit, "--", *present, timeout_s=TIMEOUT_S, check=False)
     lines = done.stdout.decode(errors="surrogateescape").split("\0")
     pairs: list[tuple[str, str, str]] = [line.partition("\t") for line in lines if line]
     return {Path(path): int(size) for size, _, path in pairs}

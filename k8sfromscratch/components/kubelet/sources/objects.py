@@ -5,10 +5,12 @@ this to one request per object and minute, even if many pods use it. Tokens are 
 passed.
 """
 
+import asyncio
 import json
 from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from weakref import WeakValueDictionary
 
 from k8sfromscratch.api.errors import NotFound
 from k8sfromscratch.api.objects import Object
@@ -50,6 +52,7 @@ class Sources:
         self._client = client
         self._env = env
         self._objects: dict[tuple[str, str, str], _CachedObject] = {}
+        self._reading: WeakValueDictionary[tuple[str, str, str], asyncio.Lock] = WeakValueDictionary()
         self._tokens: dict[tuple[str, str, str, TokenRequest], Token] = {}
         self._bundles: tuple[datetime, list[Object]] | None = None
         self.certificates = PodCertificates(client, env)
@@ -70,8 +73,13 @@ class Sources:
         return config_maps, secrets
 
     async def _get(self, kind: str, namespace: str, name: str, age_max_s: float) -> Object | None:
-        key = (kind, namespace, name)
-        now = self._env.clock.now()
+        """Pods that start together share one request. Nearly all of them mount the ConfigMap with the cluster's CA."""
+        key, now = (kind, namespace, name), self._env.clock.now()
+        async with self._reading.setdefault(key, asyncio.Lock()):
+            return await self._read(key, now, age_max_s)
+
+    async def _read(self, key: tuple[str, str, str], now: datetime, age_max_s: float) -> Object | None:
+        kind, namespace, name = key
         cached = self._objects.get(key)
         if cached is not None and now - cached.moment <= timedelta(seconds=age_max_s):
             return cached.object
