@@ -3,7 +3,7 @@
     python benchmarks/bench_volumes.py [--runs 10] [--claims 100] [--kubeconfig FILE]
 
     alone     one pod with a new claim, compared with the same pod without one
-    together  many claims with their pods, from the first request until all pods are Running
+    together  many claims with their pods, from the first request until all pods are Running; then without claims
 
 Creates a separate lab and removes it at the end, or uses the cluster of a kubeconfig file. Exits with 1 if a result
 misses its target.
@@ -50,9 +50,9 @@ async def measure_alone(client: Client, runs: int) -> dict[bool, list[float]]:
     return times
 
 
-async def measure_together(client: Client, count: int) -> float:
+async def measure_together(client: Client, count: int, *, has_claim: bool) -> float:
     began_s = time.monotonic()
-    await asyncio.gather(*(start(client, f"pod-{number}", has_claim=True) for number in range(count)))
+    await asyncio.gather(*(start(client, f"pod-{number}", has_claim=has_claim) for number in range(count)))
     await wait_until_running(client, count, POLL_MANY_S)
     took_s = time.monotonic() - began_s
     await clean(client)
@@ -66,8 +66,9 @@ async def measure(kubeconfig: Path, runs: int, count: int) -> bool:
         without_s, with_s = (statistics.median(times[has_claim]) for has_claim in (False, True))
         ratio = with_s / without_s
         print(f"one pod: {without_s:.2f} s, with a new claim {with_s:.2f} s: {ratio:.2f} ×, at most {RATIO_MAX} ×")
-        together_s = await measure_together(client, count)
+        together_s = await measure_together(client, count, has_claim=True)
         print(f"{count} claims with pods: {together_s:.1f} s, at most {TOGETHER_MAX_S:.0f} s")
+        print(f"{count} pods without claims: {await measure_together(client, count, has_claim=False):.1f} s")
         return ratio <= RATIO_MAX and together_s <= TOGETHER_MAX_S
 
 

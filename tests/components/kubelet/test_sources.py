@@ -21,7 +21,9 @@ def test_pods_that_start_together_read_an_object_once() -> None:
     async def start_pods() -> None:
         apiserver = SlowApiserver()
         sources, names = Sources(apiserver, Env()), ["ca", "other", "ca", "ca"]
-        found = await asyncio.gather(*(sources.fetch("default", [Reference("ConfigMap", n)], 3600) for n in names))
+        found = await asyncio.gather(
+            *(sources.fetch("default", [Reference("ConfigMap", n, False)], 3600) for n in names)
+        )
         assert found == [({name: {"data": {"name": name}}}, {}) for name in names]
         assert apiserver.names == ["ca", "other"]
 
