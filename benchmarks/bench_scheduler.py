@@ -184,9 +184,9 @@ async def preemption(cluster: Cluster) -> tuple[float, float]:
     return time.monotonic() - started_s, cpu_s(cluster.scheduler_pid) - before_s
 
 
-async def follow(client: Client, changes: asyncio.Condition, pods: dict[str, Object]) -> None:
+async def follow(client: Client, version: str, changes: asyncio.Condition, pods: dict[str, Object]) -> None:
     """Keeps `pods` up to date and deletes evicted pods in place of their kubelets."""
-    async with aclosing(client.watch(PODS, NAMESPACE, resource_version="0")) as events:
+    async with aclosing(client.watch(PODS, NAMESPACE, resource_version=version)) as events:
         async for event in events:
             if event.type == "BOOKMARK":
                 continue
@@ -209,7 +209,8 @@ async def measure(kubeconfig: Path, pid: int, nodes: int, cpu: str, work: Callab
     cluster = Cluster(client, pid, asyncio.Condition(), {})
     try:
         await create_all(client, NODES, (a_node(number, cpu) for number in range(nodes)))
-        follower = asyncio.create_task(follow(client, cluster.changes, cluster.pods))
+        version = (await client.list(PODS, NAMESPACE))["metadata"]["resourceVersion"]
+        follower = asyncio.create_task(follow(client, version, cluster.changes, cluster.pods))
         await create_all(client, PODS, [a_pod("first", 0)])
         await cluster.settled(["first-0"], is_bound)  # the scheduler has started and knows the nodes
         await client.delete(PODS, "first-0", NAMESPACE, grace_period_s=0)
