@@ -148,13 +148,14 @@ def main() -> None:
     parser.add_argument(
         "--short", action="store_true", help="run one round with a fifth of the pods, to check that the benchmark works"
     )
-    parser.add_argument("--only", choices=[peer.name.lower() for peer in Peer], help="measure only this one")
+    known = [Peer.OURS, Peer.OURS_ALL, Peer.UPSTREAM]
+    parser.add_argument("--only", choices=[peer.name.lower() for peer in known], help="measure only this one")
     given = parser.parse_args()
     for program, package in (("wrk", "wrk"), ("etcd", "etcd-server")):
         if shutil.which(program) is None:
             print(f"Skipped: {program} is not installed (apt-get install {package})")
             return
-    peers = list(Peer) if given.only is None else [Peer[given.only.upper()]]
+    peers = known if given.only is None else [Peer[given.only.upper()]]
     if Peer.UPSTREAM in peers and upstream_apiserver() is None:
         print(
             "Upstream's kube-apiserver is not installed (benchmarks/build_upstream.sh builds it): measuring only ours"
