@@ -2,7 +2,7 @@
 
     python benchmarks/bench_scheduler.py [--nodes 5000] [--pods 500] [--only deployment]
 
-Starts etcd, our apiserver and our scheduler as processes. The nodes are only objects: this program deletes evicted pods
+Starts our etcd, our apiserver and our scheduler as processes. The nodes are only objects: this program deletes evicted pods
 in place of their kubelets. Each kind of pod is created at once; "whole process" is the scheduler's processor time until
 the last one is bound (or reported as unschedulable), divided by the number of pods. "Decision" is the part that selects
 a node, measured in this process on an equal cluster. Exits with 1 if a decision misses its target.
@@ -18,7 +18,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Awaitable, Callable, Iterable
-from contextlib import aclosing
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -31,12 +31,13 @@ from k8sfromscratch.api.errors import NotFound
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import NODES, PODS, PRIORITY_CLASSES, REPLICA_SETS
 from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.client import Client, client_from_kubeconfig
+from k8sfromscratch.client import Client, Informer, client_from_kubeconfig
 from k8sfromscratch.core.scheduling.algorithm import Placed
 from k8sfromscratch.core.scheduling.cluster import Cluster as SchedulerCluster
 from k8sfromscratch.core.scheduling.nominations import Nominations
 from k8sfromscratch.core.scheduling.pod import read_pod
 from k8sfromscratch.core.scheduling.topology_spread import default_constraints
+from k8sfromscratch.process.clock import Env
 
 CONNECTIONS = 32
 SETTLE_S = 200.0
@@ -52,7 +53,7 @@ class Cluster:
     scheduler_pid: int
     changes: asyncio.Condition
     pods: dict[str, Object]
-    """All pods by name, as the watch shows them."""
+    """The last state of each pod, by name."""
 
     async def settled(self, names: Iterable[str], is_done: Callable[[Object], bool]) -> None:
         left = set(names)
@@ -184,24 +185,20 @@ async def preemption(cluster: Cluster) -> tuple[float, float]:
     return time.monotonic() - started_s, cpu_s(cluster.scheduler_pid) - before_s
 
 
-async def follow(client: Client, version: str, changes: asyncio.Condition, pods: dict[str, Object]) -> None:
-    """Keeps `pods` up to date and deletes evicted pods in place of their kubelets."""
-    async with aclosing(client.watch(PODS, NAMESPACE, resource_version=version)) as events:
-        async for event in events:
-            if event.type == "BOOKMARK":
-                continue
-            name = event.object["metadata"]["name"]
-            async with changes:
-                if event.type == "DELETED":
-                    pods.pop(name, None)
-                else:
-                    pods[name] = event.object
-                changes.notify_all()
-            if event.type == "MODIFIED" and event.object["metadata"].get("deletionTimestamp"):
-                try:
-                    await client.delete(PODS, name, NAMESPACE, grace_period_s=0)
-                except NotFound:
-                    continue
+async def follow(cluster: Cluster) -> None:
+    """Keeps the cluster's `pods` up to date and deletes evicted pods in place of their kubelets."""
+    informer, changes = Informer(cluster.client, PODS, Env(), namespace=NAMESPACE), asyncio.Queue[Object]()
+    informer.add_handler(lambda old, new: changes.put_nowait(new) if new else None)
+    async with asyncio.TaskGroup() as tasks:
+        tasks.create_task(informer.run())
+        while True:
+            pod = await changes.get()
+            async with cluster.changes:
+                cluster.pods[pod["metadata"]["name"]] = pod
+                cluster.changes.notify_all()
+            if pod["metadata"].get("deletionTimestamp"):
+                with suppress(NotFound):
+                    await cluster.client.delete(PODS, pod["metadata"]["name"], NAMESPACE, grace_period_s=0)
 
 
 async def measure(kubeconfig: Path, pid: int, nodes: int, cpu: str, work: Callable[[Cluster], Awaitable[None]]) -> None:
@@ -209,8 +206,7 @@ async def measure(kubeconfig: Path, pid: int, nodes: int, cpu: str, work: Callab
     cluster = Cluster(client, pid, asyncio.Condition(), {})
     try:
         await create_all(client, NODES, (a_node(number, cpu) for number in range(nodes)))
-        version = (await client.list(PODS, NAMESPACE))["metadata"]["resourceVersion"]
-        follower = asyncio.create_task(follow(client, version, cluster.changes, cluster.pods))
+        follower = asyncio.create_task(follow(cluster))
         await create_all(client, PODS, [a_pod("first", 0)])
         await cluster.settled(["first-0"], is_bound)  # the scheduler has started and knows the nodes
         await client.delete(PODS, "first-0", NAMESPACE, grace_period_s=0)
@@ -224,7 +220,10 @@ async def measure(kubeconfig: Path, pid: int, nodes: int, cpu: str, work: Callab
 def with_scheduler(peer: Peer, nodes: int, cpu: str, work: Callable[[Cluster], Awaitable[None]]) -> None:
     ours = [*server_python(), "-m", "k8sfromscratch.components.scheduler"]
     program = ["kube-scheduler", *QUICK] if peer is Peer.UPSTREAM else ours
-    with tempfile.TemporaryDirectory(prefix="kfs-bench-") as folder, running(peer, Path(folder)) as servers:
+    with (
+        tempfile.TemporaryDirectory(prefix="kfs-bench-") as folder,
+        running(peer, Path(folder), our_etcd=True) as servers,
+    ):
         kubeconfig = write_kubeconfig(Path(folder) / "scheduler.kubeconfig", servers.port, servers.ca_file)
         argv = [*program, *client_flags(kubeconfig)]
         with (Path(folder) / "scheduler.log").open("wb") as log, process(argv, log) as scheduler:
