@@ -103,7 +103,7 @@ def _build_ports_of_service(
 ) -> Iterable[ServicePort]:
     meta, spec = service["metadata"], service.get("spec") or {}
     labels = meta.get("labels") or {}
-    cluster_ip = _find_first(spec.get("clusterIPs") or [spec.get("clusterIP") or ""], version)
+    cluster_ip = next(iter(_read_addresses(spec.get("clusterIPs") or [spec.get("clusterIP") or ""], version)), "")
     if not cluster_ip or spec.get("type") == "ExternalName" or PROXY_NAME_LABEL in labels or HEADLESS_LABEL in labels:
         return
     ingress = ((service.get("status") or {}).get("loadBalancer") or {}).get("ingress") or ()
@@ -119,7 +119,7 @@ def _build_ports_of_service(
         )
     service_slices = by_service.get(f"{meta['namespace']}/{meta['name']}", [])
     for port in spec.get("ports") or ():
-        found = _find_endpoints(service_slices, port.get("name") or "", port.get("protocol") or "TCP", node)
+        found = _find_endpoints(service_slices, port.get("name") or "", port.get("protocol") or "TCP", node, version)
         closest = _select_closest([(e, hints) for e, ready, _, hints in found if ready], node, zone)
         usable = closest or [e for e, _, serving, _ in found if serving]
         local_endpoints = [e for e, ready, _, _ in found if ready and e.local] or [
@@ -133,9 +133,9 @@ def _build_ports_of_service(
             port=int(port["port"]),
             cluster_ip=cluster_ip,
             node_port=int(port.get("nodePort") or 0),
-            external_ips=tuple(sorted(ip for ip in spec.get("externalIPs") or () if _find_first([ip], version))),
-            balancer_ips=tuple(sorted(ip for ip in balanced if _find_first([ip], version))),
-            source_ranges=tuple(sorted(spec.get("loadBalancerSourceRanges") or ())),
+            external_ips=tuple(sorted(_read_addresses(spec.get("externalIPs") or (), version))),
+            balancer_ips=tuple(sorted(_read_addresses(balanced, version))),
+            source_ranges=_read_ranges(spec.get("loadBalancerSourceRanges") or ()),
             affinity_timeout_s=affinity_s,
             cluster_endpoints=tuple(
                 sorted(local_endpoints if spec.get("internalTrafficPolicy") == "Local" else usable)
@@ -161,7 +161,7 @@ def _select_closest(ready: list[tuple[Endpoint, Object | None]], node: str, zone
 
 
 def _find_endpoints(
-    slices: Iterable[Object], name: str, protocol: str, node: str
+    slices: Iterable[Object], name: str, protocol: str, node: str, version: int
 ) -> list[tuple[Endpoint, bool, bool, Object | None]]:
     """Returns each endpoint once, whether it is ready, whether it is terminating but still serves, and its hints.
 
@@ -184,7 +184,7 @@ def _find_endpoints(
             terminating = bool(conditions.get("terminating"))
             ready = conditions.get("ready") is not False and not terminating
             serving = terminating and bool(conditions.get("serving", True))
-            for address in (endpoint.get("addresses") or ())[:1]:
+            for address in _read_addresses((endpoint.get("addresses") or ())[:1], version):
                 key = (address, int(number))
                 known = found.get(key)
                 if known is None or (ready and not known[1]):
@@ -193,15 +193,24 @@ def _find_endpoints(
     return list(found.values())
 
 
-def _find_first(addresses: Iterable[str], version: int) -> str:
-    """Returns the first address of the family, or an empty string.
+def _read_addresses(texts: Iterable[str], version: int) -> list[str]:
+    """Returns the different addresses of the family in their canonical spelling.
 
-    The list may also contain addresses of the other family and "None".
+    Omits all other texts, such as "None" and addresses with a zone. nft would reject the rules of all Services because of
+    one such text, or because of two spellings of one address.
     """
-    read = ipaddress.IPv4Address if version == 4 else ipaddress.IPv6Address
-    for address in addresses:
+    read, found = ipaddress.IPv4Address if version == 4 else ipaddress.IPv6Address, {}
+    for text in texts:
         try:
-            return str(read(address))
+            address = read(text)
         except ValueError:
             continue
-    return ""
+        if "%" not in text:
+            found[text if version == 4 else str(address)] = None  # IPv4 has only one valid spelling
+    return [*found]
+
+
+def _read_ranges(texts: Iterable[str]) -> tuple[str, ...]:
+    """Returns the ranges in their canonical spelling. The API has checked that Python can read them."""
+    networks = (ipaddress.ip_network(text.strip(), strict=False) for text in texts)
+    return tuple(sorted({f"{type(n.network_address)(n.network_address.packed)}/{n.prefixlen}" for n in networks}))

@@ -105,6 +105,24 @@ def test_random_changes_lead_to_the_table_of_a_new_start(node: None, seed: int) 
     asyncio.run(compare())
 
 
+def test_unusual_spellings_of_addresses_do_not_prevent_the_rules(node: None) -> None:
+    services, slices = Objects(), Objects()
+    rules = PacketRules("fd00:244::/32", FLAGS, services, slices)
+    asyncio.run(rules.update([], ""))
+    ranges = ["2001:DB8::5/32", " 2001:db8:1::/48", "2001:db8::/032", "10.0.0.0/255.0.0.0"]
+    for number, external in enumerate(["2001:db8::1", "2001:DB8:0::1"]):
+        spec = {"clusterIP": f"fd00:96::{number + 1}", "externalIPs": [external], "loadBalancerSourceRanges": ranges}
+        status = {"loadBalancer": {"ingress": [{"ip": "fe80::1%eth0"}, {"ip": "text"}, {"ip": "2001:db8::02"}]}}
+        services.set({**build_service(number, type="LoadBalancer", **spec), "status": status})
+        endpoints = [{"addresses": [address]} for address in ("fd00:244::2", "fd00:244:0::2")]
+        slices.set({**build_slice(f"web-{number}", number, []), "addressType": "IPv6", "endpoints": endpoints})
+    assert not asyncio.run(rules.update([], ""))
+    port = rules.ports["default/web-1"]
+    assert (port.external_ips, port.balancer_ips, port.serving) == (("2001:db8::1",), ("2001:db8::2",), {"fd00:244::2"})
+    services.set(build_service(0), is_deleted=True)
+    assert not asyncio.run(rules.update([], ""))
+
+
 def test_a_change_costs_the_same_with_many_services(monkeypatch: pytest.MonkeyPatch) -> None:
     transactions, computed = [], []
 
