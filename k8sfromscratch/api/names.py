@@ -275,4 +275,5 @@ def check_cidr(value: str) -> list[str]:
         ipaddress.ip_network(value, strict=False)
     except ValueError:
         return [_CIDR_MESSAGE]
-    return [] if "/" in value else [_CIDR_MESSAGE]
+    # Python also accepts a mask instead of the length, and a zone.
+    return [] if value.partition("/")[2].isdecimal() and "%" not in value else [_CIDR_MESSAGE]

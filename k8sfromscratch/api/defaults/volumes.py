@@ -7,6 +7,8 @@ from k8sfromscratch.api.objects import Object
 FILE_MODE = 0o644
 TOKEN_LIFETIME_S = 3600
 
+_DATA_SOURCES = (("", "PersistentVolumeClaim"), ("snapshot.storage.k8s.io", "VolumeSnapshot"))
+
 
 def set_volume_defaults(volume: Object) -> None:
     """Sets the defaults of a pod's volume. A volume without a source is an emptyDir."""
@@ -65,10 +67,16 @@ def set_persistent_volume_claim_defaults(obj: Object) -> None:
 
 
 def _complete_data_source(spec: Object) -> None:
-    """Copies `dataSource` to `dataSourceRef`, or back. Only `dataSourceRef` can refer to another namespace."""
+    """Copies `dataSource` to `dataSourceRef`, or back. Only `dataSourceRef` can refer to another namespace.
+
+    Without `dataSourceRef`, upstream ignores a `dataSource` that is neither a claim nor a snapshot.
+    """
     old, new = spec.get("dataSource"), spec.get("dataSourceRef")
-    if old and not new:
-        spec["dataSourceRef"] = dict(old)
+    if old is not None and not new:
+        if (old.get("apiGroup") or "", old.get("kind")) in _DATA_SOURCES:
+            spec["dataSourceRef"] = dict(old)
+        else:
+            del spec["dataSource"]
     elif new and not old and not new.get("namespace"):
         spec["dataSource"] = dict(new)
 

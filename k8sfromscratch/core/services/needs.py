@@ -155,19 +155,16 @@ def keep_allocated(service: Object, old: Object) -> None:
             _with_node_port(port, ports.get((port.get("protocol", "TCP"), port["port"])))
             for port in spec.get("ports") or []
         ]
-        if (
-            spec.get("externalTrafficPolicy") == "Local"
-            and not spec.get("healthCheckNodePort")
-            and before.get("healthCheckNodePort")
-        ):
-            spec["healthCheckNodePort"] = before["healthCheckNodePort"]
     elif not needs_node_ports(spec) and needs_node_ports(before):
         # Node ports of the former type are released. Validation rejects node ports that the user sets for a ClusterIP
         # Service.
         spec["ports"] = [
             {key: value for key, value in port.items() if key != "nodePort"} for port in spec.get("ports") or []
         ]
-        spec.pop("healthCheckNodePort", None)
+    if spec.get("type") != "LoadBalancer" or spec.get("externalTrafficPolicy") != "Local":
+        _drop_unchanged(spec, before, "healthCheckNodePort")
+    elif not spec.get("healthCheckNodePort") and before.get("healthCheckNodePort"):
+        spec["healthCheckNodePort"] = before["healthCheckNodePort"]
     # Fields that are unchanged since the former type, but not valid for the new one, are removed without an error.
     if spec.get("type") == "ExternalName" and before.get("type") != "ExternalName":
         _drop_unchanged(spec, before, "clusterIP", "clusterIPs", "ipFamilies", "ipFamilyPolicy")

@@ -170,3 +170,10 @@ scenarios:
     exception outside: {POST: , body: policy, set: {metadata/name: x, spec/ingress/0/from/0: {ipBlock: {cidr: 10.0.0.0/8, except: [11.0.0.0/16]}}}}
     selector: {POST: , body: policy, set: {metadata/name: x, spec/podSelector: {matchExpressions: [{key: a, operator: Like}]}}}
     type: {POST: , body: policy, set: {metadata/name: x, spec/policyTypes: [Sideways]}}
+  health-check-ports:
+    local: {POST: , body: service, set: {spec/type: LoadBalancer, spec/externalTrafficPolicy: Local}}
+    to the policy Cluster: {PATCH: ./web, as: merge, body: {spec: {externalTrafficPolicy: Cluster}}}
+    back to Local: {PATCH: ./web, as: merge, body: {spec: {externalTrafficPolicy: Local}}}
+    to NodePort: {PATCH: ./web, as: merge, body: {spec: {type: NodePort}}}
+    without node ports: {POST: , body: service, set: {metadata/name: direct, spec/type: LoadBalancer, spec/externalTrafficPolicy: Local, spec/allocateLoadBalancerNodePorts: false}}
+    to ClusterIP: {PATCH: ./direct, as: merge, body: {spec: {type: ClusterIP}}}

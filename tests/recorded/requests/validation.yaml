@@ -173,3 +173,7 @@ scenarios:
     attachment: {POST: /apis/storage.k8s.io/v1/volumeattachments, body: storage, set: {kind: VolumeAttachment, spec: {attacher: a, nodeName: a, source: {persistentVolumeName: A_b}}}}
     capacity: {POST: "/apis/storage.k8s.io/v1/namespaces/${ns}/csistoragecapacities", body: storage, set: {kind: CSIStorageCapacity, storageClassName: A_b}}
     attributes: {POST: /apis/storage.k8s.io/v1/volumeattributesclasses, body: storage, set: {kind: VolumeAttributesClass, parameters: {a: b}}}
+  values-that-are-dropped:
+    empty data source: {POST: "/api/v1/namespaces/${ns}/persistentvolumeclaims", body: claim, set: {spec/dataSource: {}}}
+    unknown data source: {POST: "/api/v1/namespaces/${ns}/persistentvolumeclaims", body: claim, set: {metadata/name: b, spec/dataSource: {kind: VolumeSnapshot, name: x}}}
+    range with a mask: {POST: "/api/v1/namespaces/${ns}/services", body: service, set: {spec/type: LoadBalancer, spec/loadBalancerSourceRanges: [10.0.0.0/255.0.0.0]}}
