@@ -255,6 +255,7 @@ deviations:
     in:
       - "pods/pod-spec/alias name"
       - "services/service-faults/source range"
+      - "validation/values-that-are-dropped/range with a mask"
   - why: "Choice: an update of a status validates only the metadata, because controllers report what they observe"
     differs:
       - "code 422 → 200"

@@ -67,7 +67,7 @@ def _validate_service_spec(obj: Object) -> list[Cause]:
     if spec.get("loadBalancerSourceRanges") and kind != "LoadBalancer":
         causes.append(forbidden("spec.LoadBalancerSourceRanges", "may only be used when `type` is 'LoadBalancer'"))
     for index, block in enumerate(spec.get("loadBalancerSourceRanges") or ()):
-        causes += check_string(f"spec.LoadBalancerSourceRanges[{index}]", block.strip(), names.check_cidr)
+        causes += check_string(f"spec.loadBalancerSourceRanges[{index}]", block.strip(), names.check_cidr)
     causes += _validate_external_traffic(spec, kind) + _validate_load_balancer(spec, kind)
     causes += check_optional_enum("spec.internalTrafficPolicy", spec.get("internalTrafficPolicy"), ("Cluster", "Local"))
     for index, family in enumerate(spec.get("ipFamilies") or ()):
@@ -437,7 +437,7 @@ def _iterate_blocks(obj: Object) -> Iterator[tuple[str, str]]:
     """Yields the address ranges of a Service or a NetworkPolicy with their paths."""
     spec = obj.get("spec") or {}
     for index, block in enumerate(spec.get("loadBalancerSourceRanges") or ()):
-        yield f"spec.LoadBalancerSourceRanges[{index}]", block.strip()
+        yield f"spec.loadBalancerSourceRanges[{index}]", block.strip()
     for key, peers in (("ingress", "from"), ("egress", "to")):
         for at, rule in iterate_items(spec, key, "spec"):
             for at_peer, peer in iterate_items(rule, peers, at):
