@@ -199,7 +199,8 @@ def _read_addresses(texts: Iterable[str], version: int) -> list[str]:
     Omits all other texts, such as "None" and addresses with a zone. nft would reject the rules of all Services because of
     one such text, or because of two spellings of one address.
     """
-    read, found = ipaddress.IPv4Address if version == 4 else ipaddress.IPv6Address, {}
+    read = ipaddress.IPv4Address if version == 4 else ipaddress.IPv6Address
+    found: dict[str, None] = {}
     for text in texts:
         try:
             address = read(text)
