@@ -1,6 +1,7 @@
 """Running pods after a restart of the kubelet: they keep their containers and their cgroups."""
 
 import asyncio
+import os
 
 from k8sfromscratch.client import Informer
 from k8sfromscratch.components.kubelet.node.pod_groups import locate_pod_group
@@ -55,5 +56,41 @@ def test_a_restarted_kubelet_ends_no_pod_before_it_has_read_all_pods(run_story, 
         (kept,) = [container for _, container in await made.runtime.list_containers(before["metadata"]["uid"])]
         assert before["status"]["containerStatuses"][0]["containerID"].endswith(f"://{kept.id}")
         assert kept.alive
+
+    run_story(story)
+
+
+def test_restarts_under_load_stop_no_container_and_lose_no_exit_code(run_story, containerd, tmp_path):
+    """Eight pods work and write logs. Half of them end while the kubelet and the runtime are stopped."""
+    volumes = [{"name": "signal", "hostPath": {"path": str(tmp_path)}}]
+    codes = {f"pod-{number}": number for number in range(8)}
+    ending = [name for name, code in codes.items() if code % 2 == 0]
+
+    def end_pods() -> None:
+        for name in ending:
+            os.mkfifo(tmp_path / name)
+        (tmp_path / "end").touch()
+        for name in ending:
+            (tmp_path / name).read_text()  # waits for the container's last command
+
+    async def story(cluster):
+        for name, code in codes.items():
+            file = "end" if name in ending else "never"
+            work = f"until test -e /signal/{file}; do echo working; sleep 0.1; done"
+            command = ["sh", "-c", f"{work}; echo > /signal/{name}; exit {code}"]
+            app = {"name": "app", "command": command, "volumeMounts": [{"name": "signal", "mountPath": "/signal"}]}
+            await cluster.create(name, app, volumes=volumes, restartPolicy="Never")
+        before = {name: (await cluster.running(name))["status"]["containerStatuses"][0] for name in codes}
+        await cluster.stop_kubelet()
+        await asyncio.to_thread(containerd.restart, while_stopped=end_pods)
+        await cluster.start_kubelet()
+        for name in ending:
+            pod = await cluster.pod_where(name, lambda status: status["phase"] != "Running")
+            code = pod["status"]["containerStatuses"][0]["state"]["terminated"]["exitCode"]
+            assert code == codes[name] or (code == 255 and not containerd.keeps_exit_codes)
+        for name in codes.keys() - ending:
+            (status,) = (await cluster.running(name))["status"]["containerStatuses"]
+            assert (status["containerID"], status["state"]) == (before[name]["containerID"], before[name]["state"])
+            assert await cluster.exec(name, "echo", "alive") == "alive\n"
 
     run_story(story)
