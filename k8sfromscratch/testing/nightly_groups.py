@@ -37,7 +37,8 @@ def _virtual_machines(driver: str) -> tuple[Group, ...]:
     suite = _lab_tests(5400, "--timeout=1800", *(() if is_fast else (f"-m={EMULATED}",)))
     # Vagrant's machines have the same kernel and disk as those of libvirt, but another network.
     network = _pytest("the lab's network", 3600, "tests/lab/test_lab_network.py", "--timeout=1800", f"-m={EMULATED}")
-    size = {"LAB_WORKERS": "2" if is_fast else "1"}
+    # QEMU emulates one processor more efficiently than two, and a busy master then leaves a core to the worker.
+    size = {"LAB_WORKERS": "2"} if is_fast else {"LAB_WORKERS": "1", "LAB_CPUS": "1"}
     libvirt = {**_lab_variables("libvirt", "kfsn", "10.83.0.0/24", DIRECTORY / "lab"), **size}
     vagrant = {
         **size,
