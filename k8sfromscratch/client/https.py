@@ -29,7 +29,8 @@ from k8sfromscratch.process.tls import CertificateReload, TlsError
 
 log = logging.getLogger(__name__)
 
-CONNECTIONS_MAX = 256
+IDLE_S = 60.0
+"""An unused connection stays open for this time. Our servers close it after 75 s, and upstream's apiserver after 90 s."""
 CONNECT_S = 10.0
 _TIMEOUT = aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_S)
 UNTAKEN_S = 30.0
@@ -156,7 +157,8 @@ class HttpsTransport:
     def _open(self) -> aiohttp.ClientSession:
         if self._session is None:
             connector = aiohttp.TCPConnector(
-                limit=CONNECTIONS_MAX,
+                limit=0,  # each watch keeps a connection, so with a limit they could block all requests
+                keepalive_timeout=IDLE_S,
                 ssl=self._tls if self._tls is not None else True,
                 ttl_dns_cache=30,
                 socket_factory=_socket,

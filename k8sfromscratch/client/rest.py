@@ -7,6 +7,7 @@ possible. The caller handles all other errors.
 
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping, Sequence
+from contextlib import nullcontext
 from typing import Any, Literal
 from urllib.parse import quote
 
@@ -16,6 +17,7 @@ from k8sfromscratch.api.errors import ApiError, BadRequest, Gone, from_status
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.client.request_slots import RequestSlots
 from k8sfromscratch.client.transport import NotConnected, Query, Reply, Transport, TransportError
 
 PatchType = Literal["merge", "strategic", "json", "apply"]
@@ -50,10 +52,20 @@ class WatchEvent:
 
 
 class Client:
-    """Client for all resources of an apiserver. If `is_metadata_only`, the objects are PartialObjectMetadata."""
+    """Client for all resources of an apiserver. If `is_metadata_only`, the objects are PartialObjectMetadata.
 
-    def __init__(self, transport: Transport, *, user_agent: str = "kfs", is_metadata_only: bool = False) -> None:
-        self._transport = transport
+    `slots` limits the concurrent requests. They wait before the transport, so that a leader's fence sees them last.
+    """
+
+    def __init__(
+        self,
+        transport: Transport,
+        *,
+        user_agent: str = "kfs",
+        is_metadata_only: bool = False,
+        slots: RequestSlots | None = None,
+    ) -> None:
+        self._transport, self._slots = transport, slots
         self._is_metadata_only = is_metadata_only
         accept = _METADATA.format("PartialObjectMetadata") if is_metadata_only else "application/json"
         self._headers = {"Accept": accept, "User-Agent": user_agent}
@@ -63,12 +75,16 @@ class Client:
 
     def for_metadata(self) -> "Client":
         """Returns a client with the same connection that reads only the metadata of objects."""
-        return Client(self._transport, user_agent=self._headers["User-Agent"], is_metadata_only=True)
+        return Client(self._transport, user_agent=self._headers["User-Agent"], is_metadata_only=True, slots=self._slots)
 
     def through(self, wrap: Callable[[Transport], Transport]) -> "Client":
-        """Returns a client with the same headers that sends its requests through `wrap(transport)`."""
+        """Returns a client with the same headers that sends its requests through `wrap(transport)`.
+
+        It has its own slots, so that a leader's writes do not delay the renewal of its lease.
+        """
         user_agent, is_metadata_only = self._headers["User-Agent"], self._is_metadata_only
-        return Client(wrap(self._transport), user_agent=user_agent, is_metadata_only=is_metadata_only)
+        slots = None if self._slots is None else RequestSlots(self._slots.count)
+        return Client(wrap(self._transport), user_agent=user_agent, is_metadata_only=is_metadata_only, slots=slots)
 
     async def get(
         self,
@@ -285,7 +301,8 @@ class Client:
             headers = {**headers, "Content-Type": content_type}
         for attempt in range(1, TRIES_MAX + 1):
             try:
-                reply = await self._transport.request(method, path, query=query, headers=headers, body=body)
+                async with self._slots or nullcontext():
+                    reply = await self._transport.request(method, path, query=query, headers=headers, body=body)
             except NotConnected:
                 if method != "GET" or attempt == TRIES_MAX:
                     raise

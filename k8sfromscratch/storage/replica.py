@@ -36,6 +36,10 @@ log = logging.getLogger(__name__)
 LOG_FAILED = "the write-ahead log failed"
 QUICK_S = 0.001
 """The longest sync that may block the event loop."""
+MANY_ENTRIES = 16
+"""Before it applies so many entries, the event loop lets the log's thread start its sync. Otherwise that thread would get
+Python's interpreter lock only afterwards, and the event loop would then wait for the disk without other work.
+"""
 
 
 SYNC_BUCKETS_S = tuple(0.001 * 2**exponent for exponent in range(14))
@@ -150,7 +154,10 @@ class Replica:
         if ready.snapshot is not None:
             self.writing = loop.create_task(self._install(ready, ready.snapshot, state), name="snapshot")
         else:
+            self._wal.syncing.clear()
             self.writing = loop.run_in_executor(self._disk, self._append, ready.entries, state)
+            if len(ready.committed_entries) >= MANY_ENTRIES:
+                self._wal.syncing.wait(QUICK_S)
         self.writing.add_done_callback(lambda done: self._written(ready, done))
         if ready.snapshot is None:
             self._apply(ready)

@@ -16,6 +16,7 @@ Logs of the first two formats (FIRST.wal) are from versions without Raft. `old_r
 import fcntl
 import os
 import struct
+import threading
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -81,6 +82,8 @@ class Wal:
         """The size and salt of the current segment."""
         self._state = HardState()
         self.next_index = 1
+        self.syncing = threading.Event()
+        """Set when a frame is written and only waits for the disk, which does not need Python's interpreter lock."""
 
     def lock(self) -> None:
         """Locks the log until `close`, because two writing processes would destroy it. Raises WalError."""
@@ -208,6 +211,7 @@ class Wal:
     def _write(self, body: bytes) -> None:
         data = frames.encode_frame(body, self._salt, self._size)
         _write_all(self._file, data)
+        self.syncing.set()
         if self._is_synced:
             _sync(self._file)
         self._size += len(data)

@@ -27,6 +27,7 @@ from k8sfromscratch.client import (
 from k8sfromscratch.client.component_metrics import measure_requests, register_component
 from k8sfromscratch.client.delegated_access import DelegatedAccess, path_guard
 from k8sfromscratch.client.kubeconfig import Connect, transport_for
+from k8sfromscratch.client.request_slots import RequestSlots
 from k8sfromscratch.components.controller_manager.controller import Context
 from k8sfromscratch.components.controller_manager.identities import OWN, AccountTransport, account_of
 from k8sfromscratch.components.controller_manager.metrics import WorkQueueMetrics
@@ -111,6 +112,7 @@ async def run(flags: "ControllerManagerFlags", env: Env, connect: Connect = tran
                 Client(
                     AccountTransport(without_credentials, client, account, env.clock),
                     user_agent=f"{USER_AGENT}/{account}",
+                    slots=RequestSlots(),
                 )
             )
 

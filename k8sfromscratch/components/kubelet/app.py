@@ -5,6 +5,7 @@ from prometheus_client import CollectorRegistry
 from k8sfromscratch.client import Client, KubeconfigError, load_kubeconfig
 from k8sfromscratch.client.component_metrics import measure_requests, register_component
 from k8sfromscratch.client.kubeconfig import transport_for
+from k8sfromscratch.client.request_slots import RequestSlots
 from k8sfromscratch.components.kubelet.agent import run_kubelet
 from k8sfromscratch.components.kubelet.config import KubeletFlags
 from k8sfromscratch.components.kubelet.node.certificates import (
@@ -32,7 +33,7 @@ async def run(flags: KubeletFlags, env: Env) -> None:
         access = load_kubeconfig(flags.kubeconfig)
         if flags.rotate_certificates:
             access = with_stored_certificate(access, options.rotated[0].path, env.clock.now())
-        client = Client(connect(access), user_agent="kubelet")
+        client = Client(connect(access), user_agent="kubelet", slots=RequestSlots())
     except (KubeconfigError, PkiError, OSError, InvalidProviderConfig, ConfigurationError) as error:
         raise StartError(str(error)) from error
     runtime = CriRuntime(flags.container_runtime_endpoint)

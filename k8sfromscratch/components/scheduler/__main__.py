@@ -3,6 +3,7 @@
 from collections.abc import Awaitable
 
 from k8sfromscratch.components.scheduler.config import SchedulerFlags
+from k8sfromscratch.process import memory
 from k8sfromscratch.process.clock import Env
 from k8sfromscratch.process.service import run_service
 
@@ -11,6 +12,7 @@ def run(flags: SchedulerFlags, env: Env) -> Awaitable[None]:
     """Imports the component after the flags are parsed, so that `--help` is fast."""
     from k8sfromscratch.components.scheduler import app
 
+    memory.tune()
     return app.run(flags, env)
 
 

@@ -36,6 +36,13 @@ _PAUSE_PER_WATCHER_S = 50e-6
 Watches therefore use at most half of the processor.
 """
 _PAUSE_S_MAX = 0.025
+BUSY_EVENTS = 100
+"""A resource with this number of events within a second is busy."""
+BUSY_PAUSE_S = 0.01
+"""The shortest pause after watchers of a busy resource got several events at once. Each write wakes another process.
+
+A client that waits for the event of each change before it makes the next one gets single events, and no such pause.
+"""
 
 _ADDED, _MODIFIED, _DELETED = (
     b'{"type":"ADDED","object":',
@@ -113,6 +120,10 @@ class ResourceCache:
         self._listeners: dict[Listener, None] = {}
         self._wake_timer: asyncio.TimerHandle | None = None
         self._pause_end_s = 0.0
+        self._changes_at_wake = 0
+        self._is_busy = False
+        self._counted_since = (0.0, 0)
+        """The time and the value of `changes` when the count for `_is_busy` began."""
         self._joined_lines: dict[tuple[int, int, str | None], bytes] = {}
 
     # Objects
@@ -275,9 +286,19 @@ class ResourceCache:
             self._wake_timer = None
         listeners, self._listeners = self._listeners, {}
         pause_s = min(len(listeners) * _PAUSE_PER_WATCHER_S, _PAUSE_S_MAX)
-        self._pause_end_s = asyncio.get_running_loop().time() + pause_s
+        now_s = asyncio.get_running_loop().time()
+        if self._measure_load(now_s) and self.changes - self._changes_at_wake > 1:
+            pause_s = max(pause_s, BUSY_PAUSE_S)
+        self._pause_end_s, self._changes_at_wake = now_s + pause_s, self.changes
         for listener in listeners:
             listener.wake()
+
+    def _measure_load(self, now_s: float) -> bool:
+        """Returns whether the resource is busy."""
+        since_s, changes = self._counted_since
+        if now_s - since_s > 1 or self.changes - changes >= BUSY_EVENTS:
+            self._is_busy, self._counted_since = now_s - since_s <= 1, (now_s, self.changes)
+        return self._is_busy
 
     @property
     def is_waking(self) -> bool:

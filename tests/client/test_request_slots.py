@@ -1,0 +1,113 @@
+"""The limit for the concurrent requests of a client, and the connections that it needs."""
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack
+
+import pytest
+
+from k8sfromscratch.api.registry import PODS
+from k8sfromscratch.client import Client
+from k8sfromscratch.client.https import HttpsTransport
+from k8sfromscratch.client.lease_fence import FencedTransport, LeaseFence, NotLeading
+from k8sfromscratch.client.request_slots import WAIT_MAX_S, RequestSlots
+from k8sfromscratch.client.transport import Reply
+from k8sfromscratch.process.clock import Env
+from k8sfromscratch.process.http import Request, Response
+from k8sfromscratch.process.server import serve
+from k8sfromscratch.testing.virtual import run_virtual
+
+
+class SlowServer:
+    """A transport that answers after `delay_s`, and records when each request started."""
+
+    def __init__(self, delay_s: float) -> None:
+        self.delay_s = delay_s
+        self.started_s: dict[str, float] = {}
+        self._zero_s = asyncio.get_running_loop().time()
+
+    async def request(self, method: str, path: str, **more: object) -> Reply:
+        self.started_s[path.rpartition("/")[2]] = asyncio.get_running_loop().time() - self._zero_s
+        await asyncio.sleep(self.delay_s)
+        return Reply(200, {}, b"{}")
+
+
+def start_deletions(client: Client, names: str) -> list[asyncio.Task]:
+    return [asyncio.create_task(client.delete(PODS, name, "default")) for name in names]
+
+
+def test_requests_start_in_the_order_of_their_arrival() -> None:
+    async def main(env: Env) -> None:
+        server = SlowServer(0.01)
+        await asyncio.gather(*start_deletions(Client(server, slots=RequestSlots(2)), "abcde"))
+        assert server.started_s == pytest.approx({"a": 0, "b": 0, "c": 0.01, "d": 0.01, "e": 0.02}, abs=1e-4)
+
+    run_virtual(main)
+
+
+def test_slow_requests_delay_others_only_briefly() -> None:
+    async def main(env: Env) -> None:
+        server = SlowServer(30)
+        client = Client(server, slots=RequestSlots(1))
+        await asyncio.gather(*start_deletions(client, "abc"))
+        assert server.started_s == pytest.approx({"a": 0, "b": WAIT_MAX_S, "c": WAIT_MAX_S}, abs=1e-4)
+        server.delay_s = 0.01
+        await asyncio.gather(*start_deletions(client, "de"))
+        assert server.started_s["e"] - server.started_s["d"] == pytest.approx(0.01, abs=1e-4), "the limit applies again"
+
+    run_virtual(main)
+
+
+@pytest.mark.parametrize("has_slot", [False, True])
+def test_a_canceled_request_keeps_no_slot(has_slot: bool) -> None:
+    async def main(env: Env) -> None:
+        slots, server = RequestSlots(1), SlowServer(0.01)
+        async with slots:
+            canceled, last = start_deletions(Client(server, slots=slots), "ab")
+            await asyncio.sleep(0.01)
+            if not has_slot:
+                canceled.cancel()
+        canceled.cancel()
+        await last
+        assert server.started_s == pytest.approx({"b": 0.01}, abs=1e-4)
+
+    run_virtual(main)
+
+
+def test_a_write_that_waited_for_a_slot_needs_the_lease_afterwards() -> None:
+    async def main(env: Env) -> None:
+        server, fence = SlowServer(0.01), LeaseFence(env.clock)
+        fence.open_until(env.clock.boottime() + 10)
+        client = Client(server, slots=RequestSlots(1)).through(lambda inner: FencedTransport(inner, fence))
+        first, second = start_deletions(client, "ab")
+        await asyncio.sleep(0.005)
+        fence.close()
+        await first
+        with pytest.raises(NotLeading):
+            await second
+        assert list(server.started_s) == ["a"]
+
+    run_virtual(main)
+
+
+def test_requests_are_sent_while_hundreds_of_watches_are_open() -> None:
+    """The garbage collector has a watch for each CustomResourceDefinition, and some operators install hundreds."""
+
+    async def wait_forever() -> AsyncIterator[bytes]:
+        yield b""
+        await asyncio.Event().wait()
+
+    async def handle(request: Request) -> Response:
+        return Response(200, wait_forever() if request.path == "/watch" else b"{}")
+
+    async def main() -> None:
+        server = await serve(handle, host="127.0.0.1", port=0)
+        transport = HttpsTransport(f"http://127.0.0.1:{server.port}")
+        async with asyncio.timeout(30), AsyncExitStack() as watches:
+            watches.push_async_callback(server.close, 0.1)
+            watches.push_async_callback(transport.close)
+            for _ in range(300):
+                await watches.enter_async_context(transport.stream("GET", "/watch"))
+            assert (await transport.request("PUT", "/lease")).status == 200
+
+    asyncio.run(main())
