@@ -16,6 +16,8 @@ log = logging.getLogger(__name__)
 Objects = list[Object]
 Keys = list[str]
 IndexFunction = Callable[[Object], Iterable[str]]
+Places = tuple[tuple[str, str], ...]
+"""The indexes that contain an object, each with a value."""
 
 
 def object_key(obj: Mapping[str, Any]) -> str:
@@ -35,6 +37,7 @@ class Store:
         self._objects: dict[str, Object] = {}
         self._indexers: dict[str, IndexFunction] = dict(indexers or {})
         self._indexes: dict[str, dict[str, dict[str, None]]] = {name: {} for name in self._indexers}
+        self._places: dict[str, Places] = {}
 
     def get(self, key: str) -> Object | None:
         return self._objects.get(key)
@@ -60,48 +63,45 @@ class Store:
         """Stores the object. Returns the previous version, or None."""
         key = object_key(obj)
         old = self._objects.get(key)
-        if old is not None:
-            self._unindex(key, old)
         self._objects[key] = obj
-        for name, function in self._indexers.items():
-            for value in _groups(name, function, obj):
-                self._indexes[name].setdefault(value, {})[key] = None
+        self._index(key, self._find_places(obj))
         return old
 
     def remove(self, key: str) -> Object | None:
-        old = self._objects.pop(key, None)
-        if old is not None:
-            self._unindex(key, old)
-        return old
+        self._index(key, ())
+        return self._objects.pop(key, None)
 
     def add_indexers(self, indexers: Mapping[str, IndexFunction]) -> None:
         """Adds indexes and fills them with the stored objects. Existing indexes with the same name are kept."""
-        for name, function in indexers.items():
-            if name in self._indexers:
-                continue
-            self._indexers[name] = function
-            index = self._indexes[name] = {}
+        added = {name: function for name, function in indexers.items() if name not in self._indexers}
+        if added:
+            self._indexers |= added
+            self._indexes |= {name: {} for name in added}
             for key, obj in self._objects.items():
-                for value in _groups(name, function, obj):
-                    index.setdefault(value, {})[key] = None
+                self._index(key, self._find_places(obj))
 
-    def _unindex(self, key: str, old: Object) -> None:
+    def _find_places(self, obj: Object) -> Places:
+        places: Places = ()
         for name, function in self._indexers.items():
-            index = self._indexes[name]
-            for value in _groups(name, function, old):
-                held = index.get(value)
-                if held is not None:
-                    held.pop(key, None)
-                    if not held:
-                        del index[value]
+            try:
+                if values := function(obj):
+                    places += tuple([(name, value) for value in values])
+            except Exception:  # `informer` describes the contract
+                log.exception("%s: the function of index %s failed", object_key(obj), name)
+        return places
 
-
-def _groups(index: str, function: IndexFunction, obj: Object) -> Iterable[str]:
-    """Returns the object's values in an index, or no values if the function fails (`informer` describes the
-    contract).
-    """
-    try:
-        return [*function(obj)]
-    except Exception:
-        log.exception("%s: the function of index %s failed", object_key(obj), index)
-        return ()
+    def _index(self, key: str, places: Places) -> None:
+        before = self._places.get(key, ())
+        if places == before:
+            return
+        for name, value in dict.fromkeys(before):
+            held = self._indexes[name][value]
+            del held[key]
+            if not held:
+                del self._indexes[name][value]
+        for name, value in places:
+            self._indexes[name].setdefault(value, {})[key] = None
+        if places:
+            self._places[key] = places
+        else:
+            del self._places[key]

@@ -56,6 +56,10 @@ class Controller:
     retry_after_s: float | None = None
     """Delay after a failure. By default, it grows with each failure."""
     first_keys: tuple[str, ...] = ()
+    count_inputs: Callable[[str], int] = lambda key: 0
+    """Returns the number of objects whose changes trigger a key, such as the pods of a Job. With many, the runner pauses
+    between the plans.
+    """
     count_creation: Callable[[Object, bool], None] | None = None
     """Receives each object that the controller creates, and whether that succeeded. For metrics."""
     background: Callable[[Callable[[str], None]], Coroutine[Any, Any, None]] | None = None
@@ -94,6 +98,8 @@ class Context:
 
 BY_NAMESPACE = "namespace"
 BY_CONTROLLER = "controller"
+BY_LABEL = "label"
+"""Pods by each of their labels, and Services by one label of their selector, see `of_label`."""
 BY_NODE = "node"
 BY_SERVICE = "service"
 BY_JOB = "job"
@@ -118,6 +124,19 @@ def orphans_of(namespace: str) -> str:
 def _by_controller(obj: Object) -> Iterable[str]:
     reference = objects.controller_of(obj)
     return (reference["uid"],) if reference is not None else (orphans_of(objects.namespace(obj)),)
+
+
+def of_label(namespace: str, name: str, value: str) -> str:
+    """Returns the index value of a label in a namespace, in the index by label."""
+    return f"{namespace}/{name}={value}"
+
+
+def _by_label(obj: Object) -> Iterable[str]:
+    namespace = objects.namespace(obj)
+    if obj["kind"] == "Pod":
+        return [of_label(namespace, name, value) for name, value in objects.labels(obj).items()]
+    selector = objects.spec(obj).get("selector") if obj["kind"] == "Service" else None
+    return (of_label(namespace, *min(selector.items())),) if selector else ()
 
 
 def _by_node(obj: Object) -> Iterable[str]:
@@ -186,6 +205,7 @@ def _by_class_if_unbound(obj: Object) -> Iterable[str]:
 INDEXERS: Mapping[str, Callable[[Object], Iterable[str]]] = {
     BY_NAMESPACE: lambda obj: (objects.namespace(obj),),
     BY_CONTROLLER: _by_controller,
+    BY_LABEL: _by_label,
     BY_NODE: _by_node,
     BY_SERVICE: _by_service,
     BY_JOB: _by_job,
@@ -231,6 +251,21 @@ def dependent_keys(resource: Resource, owners: Informer) -> KeysOf:
         return dict.fromkeys(keys)
 
     return keys_of
+
+
+def count_dependents(owners: Informer, dependents: Informer) -> Callable[[str], int]:
+    """Returns a function that counts the objects that the owner with a key controls."""
+
+    def count(key: str) -> int:
+        owner = owners.store.get(key)
+        return dependents.store.count(BY_CONTROLLER, objects.uid(owner)) if owner is not None else 0
+
+    return count
+
+
+def count_in_namespace(informer: Informer) -> Callable[[str], int]:
+    """Returns a function that counts the objects in the namespace of a key."""
+    return lambda key: informer.store.count(BY_NAMESPACE, key.partition("/")[0])
 
 
 def candidates(informer: Informer, owner: Object) -> list[Object]:

@@ -6,6 +6,9 @@ informers ──changes──► WorkQueue ──key──► worker ──► a
                            ├── after `requeue_after_s`: the plan requested it (with `is_routine`, through a timer for each key)
                            └── at the next change of a cache: own writes were missing
 
+A Job with 1,000 pods is triggered thousands of times, and each plan reads all its pods. To keep this work linear, a key
+with many inputs pauses after each plan. The changes during the pause need only one plan.
+
 No failure ends the controller. The runner logs and counts it, and retries the key.
 """
 
@@ -28,6 +31,12 @@ log = logging.getLogger(__name__)
 
 BLOCKED_RECHECK_S = 5.0
 """Delay before a key with missing writes is checked again if no watch event arrives."""
+
+MANY_INPUTS = 100
+PAUSE_PER_INPUT_S = 100e-6
+"""About ten times as long as a plan needs for one pod."""
+PAUSE_MAX_S = 1.0
+"""Upstream's Job controller collects the changes of pods for this time."""
 
 SHARED = ""
 """The key under which the writes of a serial controller are recorded, since each plan waits for all of them."""
@@ -110,7 +119,15 @@ class Runner:
             finally:
                 del self._started_at[key]
                 self._metrics.work_duration.labels(name).observe(self._env.clock.monotonic() - started)
-                self.queue.done(key)
+                self._release(key)
+
+    def _release(self, key: str) -> None:
+        """Allows the next plan of the key: immediately, or after its pause."""
+        inputs = self.controller.count_inputs(key)
+        if inputs < MANY_INPUTS:
+            self.queue.done(key)
+        else:
+            self._env.clock.call_later(min(inputs * PAUSE_PER_INPUT_S, PAUSE_MAX_S), partial(self.queue.done, key))
 
     async def _reconcile(self, key: str) -> None:
         writes_key = SHARED if self.controller.serial else key

@@ -52,6 +52,30 @@ def test_frequent_events_are_sent_together() -> None:
     run_virtual(main)
 
 
+@pytest.mark.parametrize(("together", "wakes"), [(1, range(1000, 1001)), (2, range(100, 200))])
+def test_events_of_a_busy_resource_wait_only_if_several_arrive_together(together: int, wakes: range) -> None:
+    async def main(env: Env) -> None:
+        loop, cache, woken = asyncio.get_running_loop(), new_cache(), []
+
+        async def watch() -> None:
+            listener = Listener(cache)
+            while True:
+                await listener.wait(3600 + loop.time())
+                woken.append(cache.changes)
+
+        watching = asyncio.create_task(watch())
+        for step in range(1000):
+            await asyncio.sleep(0.001)
+            for revision in range(step * together + 1, (step + 1) * together + 1):
+                cache.put(f"default/{revision}", STORED % b"a", revision)
+            cache.wake_soon()
+        await asyncio.sleep(cache_module.BUSY_PAUSE_S + 0.001)
+        assert len(woken) in wakes and woken[-1] == 1000 * together
+        watching.cancel()
+
+    run_virtual(main)
+
+
 def test_a_listener_wakes_after_its_timeout() -> None:
     async def main(env: Env) -> None:
         loop, cache = asyncio.get_running_loop(), new_cache()

@@ -14,7 +14,14 @@ from k8sfromscratch.api.registry import (
     STATEFUL_SETS,
 )
 from k8sfromscratch.client import Informer
-from k8sfromscratch.components.controller_manager.controller import BY_NAMESPACE, Context, Controller, Trigger, own_key
+from k8sfromscratch.components.controller_manager.controller import (
+    BY_NAMESPACE,
+    Context,
+    Controller,
+    Trigger,
+    count_in_namespace,
+    own_key,
+)
 from k8sfromscratch.components.controller_manager.discovery import find_by_kind
 from k8sfromscratch.core.reconcile import disruption, objects
 from k8sfromscratch.core.reconcile.disruption import Scales
@@ -50,7 +57,12 @@ def disruption_controller(context: Context) -> Controller:
 
     triggers = (Trigger(budgets, own_key), Trigger(pods, budgets_of_pod))
     return Controller(
-        "disruption-controller", plan, triggers, reads=tuple(owners.values()), event_source="controllermanager"
+        "disruption-controller",
+        plan,
+        triggers,
+        reads=tuple(owners.values()),
+        event_source="controllermanager",
+        count_inputs=count_in_namespace(pods),
     )
 
 

@@ -13,6 +13,7 @@ from k8sfromscratch.components.controller_manager.controller import (
     Controller,
     Trigger,
     candidates,
+    count_dependents,
     dependent_keys,
     own_key,
 )
@@ -46,7 +47,7 @@ def job_controller(context: Context) -> Controller:
         return job.plan(current_job, candidates(pods, current_job) if current_job is not None else (), strays, now)
 
     triggers = (Trigger(jobs, own_key), Trigger(pods, dependent_keys(JOBS, jobs)), Trigger(pods, stray_keys))
-    return Controller("job-controller", plan, triggers)
+    return Controller("job-controller", plan, triggers, count_inputs=count_dependents(jobs, pods))
 
 
 def cronjob_controller(context: Context) -> Controller:

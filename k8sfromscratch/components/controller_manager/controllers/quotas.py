@@ -10,7 +10,14 @@ from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PODS, RESOURCE
 from k8sfromscratch.api.reserved_requests import build_reserved_spec
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client import Informer
-from k8sfromscratch.components.controller_manager.controller import BY_NAMESPACE, Context, Controller, KeysOf, Trigger
+from k8sfromscratch.components.controller_manager.controller import (
+    BY_NAMESPACE,
+    Context,
+    Controller,
+    KeysOf,
+    Trigger,
+    count_in_namespace,
+)
 from k8sfromscratch.components.controller_manager.discovery import discover
 from k8sfromscratch.core.reconcile import objects, resource_quota
 from k8sfromscratch.core.reconcile.plan import Plan
@@ -38,7 +45,12 @@ def resourcequota_controller(context: Context) -> Controller:
         resync_s = resource_quota.RESYNC_S if present.keys() <= watched.keys() else resource_quota.UNWATCHED_RESYNC_S
         return resource_quota.plan(quota, present, now, resync_s=resync_s)
 
-    return Controller("resourcequota-controller", plan, _build_triggers(quotas, watched))
+    return Controller(
+        "resourcequota-controller",
+        plan,
+        _build_triggers(quotas, watched),
+        count_inputs=count_in_namespace(watched[PODS]),
+    )
 
 
 def _build_triggers(quotas: Informer, watched: Mapping[Resource, Informer]) -> tuple[Trigger, ...]:

@@ -1,7 +1,8 @@
 """Controllers for the EndpointSlices, Endpoints and load balancer addresses of Services."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from datetime import datetime
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from k8sfromscratch.api.conditions import condition_of
@@ -9,12 +10,13 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import CONFIG_MAPS, ENDPOINT_SLICES, ENDPOINTS, NODES, PODS, SERVICES
 from k8sfromscratch.client import Informer
 from k8sfromscratch.components.controller_manager.controller import (
-    BY_NAMESPACE,
+    BY_LABEL,
     BY_SERVICE,
     Context,
     Controller,
     KeysOf,
     Trigger,
+    of_label,
     own_key,
 )
 from k8sfromscratch.core.configuration import ConfigurationError
@@ -52,11 +54,11 @@ def endpointslice_controller(context: Context) -> Controller:
             for endpoint_slice in slices.store.by_index(BY_SERVICE, key)
             if objects.labels(endpoint_slice).get(endpointslice.MANAGED_BY) == endpointslice.CONTROLLER
         ]
-        in_namespace = pods.store.by_index(BY_NAMESPACE, objects.namespace(service))
-        used = {objects.spec(pod).get("nodeName", "") for pod in in_namespace}
+        labeled = pods.store.by_index(BY_LABEL, _find_rarest_label(service, pods))
+        used = {objects.spec(pod).get("nodeName", "") for pod in labeled}
         names = nodes.store.keys() if zone_hints.is_requested(service) else used
         known = {name: node for name in names if (node := nodes.store.get(name)) is not None}
-        return endpointslice.plan(service, in_namespace, managed, known, now)
+        return endpointslice.plan(service, labeled, managed, known, now)
 
     def keys_of_node(old: Object | None, new: Object | None) -> Iterable[str]:
         """Returns the Services whose hints can depend on the change of the node."""
@@ -75,7 +77,7 @@ def endpointslice_controller(context: Context) -> Controller:
         Trigger(slices, _slice_keys),
         Trigger(nodes, keys_of_node),
     )
-    return Controller("endpointslice-controller", plan, triggers)
+    return Controller("endpointslice-controller", plan, triggers, count_inputs=_count_labeled(services, pods))
 
 
 def endpointslice_mirroring_controller(context: Context) -> Controller:
@@ -101,11 +103,11 @@ def endpoints_controller(context: Context) -> Controller:
 
     async def plan(key: str, now: datetime) -> Plan:
         service = services.store.get(key)
-        in_namespace = pods.store.by_index(BY_NAMESPACE, objects.namespace(service)) if service is not None else []
-        return endpoints.plan(service, in_namespace, present.store.get(key), now)
+        labeled = pods.store.by_index(BY_LABEL, _find_rarest_label(service, pods))
+        return endpoints.plan(service, labeled, present.store.get(key), now)
 
     triggers = (Trigger(services, own_key), Trigger(pods, _backend_keys(services)), Trigger(present, own_key))
-    return Controller("endpoints-controller", plan, triggers)
+    return Controller("endpoints-controller", plan, triggers, count_inputs=_count_labeled(services, pods))
 
 
 def service_lb_controller(context: Context) -> Controller:
@@ -155,6 +157,20 @@ def _service_of(endpoint_slice: Object) -> str | None:
     return objects.labels(endpoint_slice).get(endpointslice.SERVICE_NAME)
 
 
+def _find_rarest_label(service: Object | None, pods: Informer) -> str:
+    """Returns the index value of the selector's label that the fewest pods have. Without a selector, no pod has it."""
+    if service is None:
+        return ""
+    values = (
+        of_label(objects.namespace(service), *label) for label in (objects.spec(service).get("selector") or {}).items()
+    )
+    return min(values, key=partial(pods.store.count, BY_LABEL), default="")
+
+
+def _count_labeled(services: Informer, pods: Informer) -> Callable[[str], int]:
+    return lambda key: pods.store.count(BY_LABEL, _find_rarest_label(services.store.get(key), pods))
+
+
 def _backend_keys(services: Informer) -> KeysOf:
     """Returns a function that finds the Services that select a pod, before or after a change that affects their
     endpoints.
@@ -163,13 +179,14 @@ def _backend_keys(services: Informer) -> KeysOf:
     def keys_of(old: Object | None, new: Object | None) -> Iterable[str]:
         if old is not None and new is not None and _relevant_fields(old) == _relevant_fields(new):
             return ()
-        present = new if new is not None else old
-        in_namespace = services.store.by_index(BY_NAMESPACE, objects.namespace(present)) if present is not None else []
-        return [
+        return dict.fromkeys(
             objects.key(service)
-            for service in in_namespace
-            if any(obj is not None and service_backends.selects(service, obj) for obj in (old, new))
-        ]
+            for pod in (old, new)
+            if pod is not None
+            for label in objects.labels(pod).items()
+            for service in services.store.by_index(BY_LABEL, of_label(objects.namespace(pod), *label))
+            if service_backends.selects(service, pod)
+        )
 
     return keys_of
 

@@ -27,6 +27,7 @@ from k8sfromscratch.components.controller_manager.controller import (
     Controller,
     Trigger,
     candidates,
+    count_dependents,
     dependent_keys,
     orphans_of,
     own_key,
@@ -116,7 +117,8 @@ def _replicas_controller(context: Context, name: str, resource: Resource) -> Con
                 return quick_plan
         return replicaset.plan(replica_set, candidates(pods, replica_set), related(replica_set), now, resource=resource)
 
-    return Controller(name, plan, (Trigger(sets, own_key), Trigger(pods, dependent_keys(resource, sets))))
+    triggers = (Trigger(sets, own_key), Trigger(pods, dependent_keys(resource, sets)))
+    return Controller(name, plan, triggers, count_inputs=count_dependents(sets, pods))
 
 
 def daemonset_controller(context: Context) -> Controller:
@@ -145,7 +147,7 @@ def daemonset_controller(context: Context) -> Controller:
         Trigger(nodes, keys_of_node),
         Trigger(revisions, dependent_keys(DAEMON_SETS, sets)),
     )
-    return Controller("daemonset-controller", plan, triggers)
+    return Controller("daemonset-controller", plan, triggers, count_inputs=lambda key: len(nodes.store))
 
 
 def statefulset_controller(context: Context) -> Controller:
@@ -176,7 +178,7 @@ def statefulset_controller(context: Context) -> Controller:
         Trigger(revisions, dependent_keys(STATEFUL_SETS, sets)),
         Trigger(claims, keys_of_claim),
     )
-    return Controller("statefulset-controller", plan, triggers)
+    return Controller("statefulset-controller", plan, triggers, count_inputs=count_dependents(sets, pods))
 
 
 def _find_revisions(informer: Informer, owner: Object) -> tuple[list[Object], set[str]]:
