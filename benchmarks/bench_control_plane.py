@@ -23,7 +23,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from apiserver_peers import NAMESPACE, QUICK, Cluster, Peer, client_flags, running, write_kubeconfig
-from measuring import cpu_s, process, rss_mb, server_python
+from measuring import cpu_s, process, rss_mb, server_python, total_memory_mb
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import DEPLOYMENTS, JOBS, NODES, SERVICE_ACCOUNTS
@@ -48,12 +48,15 @@ class Figures:
     jobs_cpu_s: float
     jobs_s: float
     idle_mb: float
+    """The sum of the processes' resident memory."""
+    idle_once_mb: float
+    """The same, but shared libraries count once."""
     read_ms: float
 
     def row(self, name: str) -> str:
         return (
             f"| {name} | {self.deployment_cpu_s:.1f} | {self.deployment_s:.1f} | {self.jobs_cpu_s:.1f} |"
-            f" {self.jobs_s:.1f} | {self.idle_mb:.0f} | {self.read_ms:.0f} |"
+            f" {self.jobs_s:.1f} | {self.idle_mb:.0f} | {self.idle_once_mb:.0f} | {self.read_ms:.0f} |"
         )
 
 
@@ -106,6 +109,7 @@ async def measure(kubeconfig: Path, pids: Sequence[int], etcd_pid: int, pods: in
                 await asyncio.sleep(0.2)
         await asyncio.sleep(3)  # the informers of all controllers are complete
         idle_mb = sum(rss_mb(pid) for pid in (*pids, etcd_pid))
+        idle_once_mb = total_memory_mb((*pids, etcd_pid))
         times_s: list[float] = []
         reading = asyncio.create_task(read_again_and_again(client, times_s))
         selector = {"matchLabels": {"app": "web"}}
@@ -135,7 +139,8 @@ async def measure(kubeconfig: Path, pids: Sequence[int], etcd_pid: int, pods: in
             lambda found: sum(job.get("status", {}).get("succeeded", 0) for job in found.values()) == jobs,
         )
         p99_ms = statistics.quantiles(times_s, n=100)[98] * 1000
-        return Figures(deployment_cpu_s, deployment_s, spent_s() - cpu, time.monotonic() - start, idle_mb, p99_ms)
+        jobs_cpu_s, jobs_s = spent_s() - cpu, time.monotonic() - start
+        return Figures(deployment_cpu_s, deployment_s, jobs_cpu_s, jobs_s, idle_mb, idle_once_mb, p99_ms)
     finally:
         await client.close()
 
@@ -172,7 +177,7 @@ def main() -> None:
     modes = [mode for mode in MODES if given.only in (None, mode) and (mode != "upstream" or has_upstream)]
     print(
         f"| control plane | {given.pods:,} pods: processor s | elapsed s | {given.jobs:,} Jobs: processor s | elapsed s |"
-        " idle, with etcd: MB | read: ms |"
+        " idle, with etcd: MB | shared libraries once: MB | read: ms |"
     )
     for mode in modes:
         print(run_mode(mode, given.pods, given.jobs).row(mode), flush=True)

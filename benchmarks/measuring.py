@@ -103,6 +103,23 @@ def rss_mb(pid: int) -> float:
     return next(int(line.split()[1]) / 1024 for line in status.splitlines() if line.startswith("VmRSS:"))
 
 
+def total_memory_mb(pids: Sequence[int]) -> float:
+    """Returns the resident memory of several processes. Unlike in a sum of `rss_mb`, a shared library counts once."""
+    own_kb, mapping = 0, ""
+    files_kb: dict[str, int] = {}
+    for pid in pids:
+        for line in Path(f"/proc/{pid}/smaps").read_text().splitlines():
+            name, *words = line.split()
+            if not name.endswith(":"):
+                mapping = " ".join(words[1:4])  # offset, device and inode
+            elif name == "Rss:":
+                resident_kb = int(words[0])
+            elif name == "Anonymous:":
+                own_kb += int(words[0])
+                files_kb[mapping] = max(files_kb.get(mapping, 0), resident_kb - int(words[0]))
+    return (own_kb + sum(files_kb.values())) / 1024
+
+
 def children_cpu_s() -> float:
     """Returns the processor time of this process's ended child processes, which are the load generators."""
     spent = os.times()

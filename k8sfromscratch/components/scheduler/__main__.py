@@ -1,5 +1,6 @@
 """`python -m k8sfromscratch.components.scheduler`"""
 
+import os
 from collections.abc import Awaitable
 
 from k8sfromscratch.components.scheduler.config import SchedulerFlags
@@ -10,6 +11,8 @@ from k8sfromscratch.process.service import run_service
 
 def run(flags: SchedulerFlags, env: Env) -> Awaitable[None]:
     """Imports the component after the flags are parsed, so that `--help` is fast."""
+    # Otherwise numpy starts a thread for each processor, for linear algebra that the scheduler does not use.
+    os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
     from k8sfromscratch.components.scheduler import app
 
     memory.tune()
