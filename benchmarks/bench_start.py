@@ -37,7 +37,7 @@ ROWS = {
 
 def request(port: int, path: str, body: Any = None) -> Any:
     """Returns the parsed answer, or None without an answer or with an error."""
-    context = ssl.create_default_context()
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # the default context needs 25 ms to load the system's CAs
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE  # the CA does not exist before the start
     connection = http.client.HTTPSConnection("127.0.0.1", port, context=context, timeout=10)
     headers = {"Authorization": f"Bearer {TOKEN}", "Content-Type": "application/json"}

@@ -326,6 +326,7 @@ async def _serve(arguments: argparse.Namespace, folder: Path) -> None:
 
         gc.freeze()  # so that `tune` does not search the objects of the start for cycles
         memory.tune()
+        memory.limit_numpy_threads()
         gc.enable()
         importing = asyncio.create_task(import_late_modules(), name="late imports")
         await stop.wait()

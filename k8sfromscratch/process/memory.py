@@ -11,6 +11,7 @@ of 1 KiB.
 
 import ctypes
 import gc
+import os
 
 YOUNG_MAX = 50_000
 """Number of new objects that starts a search for cycles. They use a few MB at most."""
@@ -32,3 +33,11 @@ def tune() -> None:
     if mallopt is not None:  # glibc only
         mallopt(_M_TRIM_THRESHOLD, KEPT_BYTES)
         mallopt(_M_MMAP_THRESHOLD, KEPT_BYTES)
+
+
+def limit_numpy_threads() -> None:
+    """Prevents numpy's threads for linear algebra, which the scheduler does not use. Call it before numpy is imported.
+
+    There is one for each further processor. Each reserves 40 MB of addresses, and uses 50 ms of processor time.
+    """
+    os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
