@@ -15,7 +15,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from k8sfromscratch.api.records import record
-from k8sfromscratch.client.request_slots import RequestSlots
 from k8sfromscratch.client.rest import Client
 from k8sfromscratch.client.transport import Transport
 from k8sfromscratch.core.configuration import ConfigurationError
@@ -186,11 +185,17 @@ def client_from_kubeconfig(
     access = load_kubeconfig(path, context=context)
     if token is not None:
         access = replace(access.without_credentials(), token=token)
-    return Client(connect(access), user_agent=user_agent, slots=RequestSlots())
+    return _create_client(connect(access), user_agent)
 
 
 def client_in_cluster(*, user_agent: str = "kfs") -> Client:
-    return Client(transport_for(in_cluster()), user_agent=user_agent, slots=RequestSlots())
+    return _create_client(transport_for(in_cluster()), user_agent)
+
+
+def _create_client(transport: Transport, user_agent: str) -> Client:
+    from k8sfromscratch.client.request_slots import RequestSlots  # an embedded cluster starts without it
+
+    return Client(transport, user_agent=user_agent, slots=RequestSlots())
 
 
 def client_for_addon(kubeconfig: str, *, user_agent: str) -> Client:

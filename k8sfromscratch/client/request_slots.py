@@ -1,7 +1,7 @@
 """Limits the concurrent requests of a client, so that a few open connections serve all of them.
 
 In HTTP/1.1 each concurrent request needs its own connection, and a TLS handshake costs as much as three requests. More
-concurrent requests do not end sooner either: they wait in the apiserver, where they delay those of other clients.
+concurrent requests do not end sooner either: they wait in the apiserver and delay those of other clients.
 
     a slot is free              the request starts
     all slots are in use        it waits for one, in the order of arrival
@@ -21,13 +21,17 @@ class RequestSlots:
     """`async with slots:` encloses one request."""
 
     def __init__(self, count: int = SLOTS) -> None:
-        self.count = count
+        self._count = count
         self._running = 0
-        """Includes the requests that started without a slot, so it can exceed `count`."""
+        """Includes the requests that started without a slot, so it can exceed `_count`."""
         self._waiting: deque[asyncio.Future[None]] = deque()
 
+    def create_separate(self) -> "RequestSlots":
+        """Returns the same number of free slots, for another client."""
+        return RequestSlots(self._count)
+
     async def __aenter__(self) -> None:
-        if self._running < self.count:
+        if self._running < self._count:
             self._running += 1
             return
         loop = asyncio.get_running_loop()
@@ -55,5 +59,5 @@ class RequestSlots:
 
     def _end(self) -> None:
         self._running -= 1
-        while self._waiting and self._running < self.count:
+        while self._waiting and self._running < self._count:
             self._start(self._waiting.popleft())

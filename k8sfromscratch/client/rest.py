@@ -8,7 +8,7 @@ possible. The caller handles all other errors.
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping, Sequence
 from contextlib import nullcontext
-from typing import Any, Literal
+from typing import TYPE_CHECKING, Any, Literal
 from urllib.parse import quote
 
 import orjson
@@ -17,8 +17,10 @@ from k8sfromscratch.api.errors import ApiError, BadRequest, Gone, from_status
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.client.request_slots import RequestSlots
 from k8sfromscratch.client.transport import NotConnected, Query, Reply, Transport, TransportError
+
+if TYPE_CHECKING:
+    from k8sfromscratch.client.request_slots import RequestSlots
 
 PatchType = Literal["merge", "strategic", "json", "apply"]
 
@@ -63,7 +65,7 @@ class Client:
         *,
         user_agent: str = "kfs",
         is_metadata_only: bool = False,
-        slots: RequestSlots | None = None,
+        slots: "RequestSlots | None" = None,
     ) -> None:
         self._transport, self._slots = transport, slots
         self._is_metadata_only = is_metadata_only
@@ -83,7 +85,7 @@ class Client:
         It has its own slots, so that a leader's writes do not delay the renewal of its lease.
         """
         user_agent, is_metadata_only = self._headers["User-Agent"], self._is_metadata_only
-        slots = None if self._slots is None else RequestSlots(self._slots.count)
+        slots = None if self._slots is None else self._slots.create_separate()
         return Client(wrap(self._transport), user_agent=user_agent, is_metadata_only=is_metadata_only, slots=slots)
 
     async def get(
