@@ -12,6 +12,8 @@ machines = [
             "ssh_known_hosts_file": os.environ["VM_KNOWN_HOSTS"],
             "ssh_strict_host_key_checking": "accept-new",
             "_sudo": True,
+            "node_name": "machine",
+            "node_address": "10.0.2.15",  # of every guest in QEMU's user network
         },
     )
 ]
