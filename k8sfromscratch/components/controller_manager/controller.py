@@ -5,9 +5,10 @@ names the object to plan: `namespace/name`, a uid, or a fixed word if one plan c
 the event.
 """
 
-from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
+from functools import partial
 from typing import Any
 
 from prometheus_client import CollectorRegistry
@@ -99,7 +100,9 @@ class Context:
 BY_NAMESPACE = "namespace"
 BY_CONTROLLER = "controller"
 BY_LABEL = "label"
-"""Pods by each of their labels, and Services by one label of their selector, see `of_label`."""
+"""Pods by each of their labels. Services and PodDisruptionBudgets by one label of their selector, see `of_label`. A
+budget whose selector has no `matchLabels` has its namespace as the value.
+"""
 BY_NODE = "node"
 BY_SERVICE = "service"
 BY_JOB = "job"
@@ -135,8 +138,33 @@ def _by_label(obj: Object) -> Iterable[str]:
     namespace = objects.namespace(obj)
     if obj["kind"] == "Pod":
         return [of_label(namespace, name, value) for name, value in objects.labels(obj).items()]
-    selector = objects.spec(obj).get("selector") if obj["kind"] == "Service" else None
-    return (of_label(namespace, *min(selector.items())),) if selector else ()
+    if obj["kind"] not in ("Service", "PodDisruptionBudget"):
+        return ()
+    if required := _list_required_labels(obj):
+        return (min(required),)
+    return () if obj["kind"] == "Service" else (namespace,)
+
+
+def _list_required_labels(obj: Object) -> list[str]:
+    """Returns the index values of the labels that a Service or PodDisruptionBudget requires of each of its pods."""
+    selector = objects.spec(obj).get("selector") or {}
+    labels = selector if obj["kind"] == "Service" else selector.get("matchLabels") or {}
+    return [of_label(objects.namespace(obj), *label) for label in labels.items()]
+
+
+def find_rarest_label(obj: Object | None, pods: Informer) -> str:
+    """Returns the index value of the selector's label that the fewest pods have. It is empty if there is no label.
+
+    `obj` is a Service or PodDisruptionBudget.
+    """
+    required = _list_required_labels(obj) if obj is not None else ()
+    return min(required, key=partial(pods.store.count, BY_LABEL), default="")
+
+
+def find_possible_selectors(informer: Informer, pod: Object) -> list[Object]:
+    """Returns the Services or PodDisruptionBudgets that may select the pod. The caller checks their selectors."""
+    values = (objects.namespace(pod), *_by_label(pod))
+    return [obj for value in values for obj in informer.store.by_index(BY_LABEL, value)]
 
 
 def _by_node(obj: Object) -> Iterable[str]:
@@ -266,6 +294,25 @@ def count_dependents(owners: Informer, dependents: Informer) -> Callable[[str], 
 def count_in_namespace(informer: Informer) -> Callable[[str], int]:
     """Returns a function that counts the objects in the namespace of a key."""
     return lambda key: informer.store.count(BY_NAMESPACE, key.partition("/")[0])
+
+
+class InNamespace(Mapping[str, Object]):
+    """The cached objects of a namespace, by name. Nothing is copied, so a lookup does not depend on their number."""
+
+    def __init__(self, informer: Informer, namespace: str) -> None:
+        self._store, self._namespace = informer.store, namespace
+
+    def __getitem__(self, name: str) -> Object:
+        obj = self._store.get(f"{self._namespace}/{name}")
+        if obj is None:
+            raise KeyError(name)
+        return obj
+
+    def __iter__(self) -> Iterator[str]:
+        return map(objects.name, self._store.by_index(BY_NAMESPACE, self._namespace))
+
+    def __len__(self) -> int:
+        return self._store.count(BY_NAMESPACE, self._namespace)
 
 
 def candidates(informer: Informer, owner: Object) -> list[Object]:

@@ -34,7 +34,6 @@ BLOCKED_RECHECK_S = 5.0
 
 MANY_INPUTS = 100
 PAUSE_PER_INPUT_S = 100e-6
-"""About ten times as long as a plan needs for one pod."""
 PAUSE_MAX_S = 1.0
 """Upstream's Job controller collects the changes of pods for this time."""
 

@@ -4,7 +4,16 @@ import asyncio
 
 import pytest
 
-from k8sfromscratch.api.registry import DAEMON_SETS, ENDPOINT_SLICES, JOBS, NODES, PODS, SERVICES
+from k8sfromscratch.api.registry import (
+    DAEMON_SETS,
+    ENDPOINT_SLICES,
+    JOBS,
+    NODES,
+    POD_DISRUPTION_BUDGETS,
+    PODS,
+    SERVICES,
+    STATEFUL_SETS,
+)
 from k8sfromscratch.client.store import Store
 from k8sfromscratch.components.controller_manager.options import Options
 from tests.components.controller_manager.conftest import workload
@@ -56,11 +65,39 @@ async def create_small_services(cluster, count: int) -> None:
     await create_pods(cluster, [f"a{number // 5}" for number in range(count)])
 
 
+async def create_stateful_set(cluster, count: int, name: str = "db") -> None:
+    labels = {"app": name}
+    storage = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+    spec = {
+        "replicas": count,
+        "podManagementPolicy": "Parallel",
+        "selector": {"matchLabels": labels},
+        "template": {**workload()["template"], "metadata": {"labels": labels}},
+        "volumeClaimTemplates": [{"metadata": {"name": "data"}, "spec": storage}],
+    }
+    await cluster.apply(STATEFUL_SETS, name, spec)
+
+
+async def create_small_stateful_sets(cluster, count: int) -> None:
+    for number in range(count // 5):
+        await create_stateful_set(cluster, 5, f"db{number}")
+
+
+async def create_small_budgets(cluster, count: int) -> None:
+    for number in range(count // 5):
+        spec = {"minAvailable": 1, "selector": {"matchLabels": {"app": f"a{number}"}}}
+        await cluster.apply(POD_DISRUPTION_BUDGETS, f"b{number}", spec)
+    await create_pods(cluster, [f"a{number // 5}" for number in range(count)])
+
+
 @pytest.mark.parametrize(
     ("controller", "create"),
     [
         ("job-controller", create_job),
         ("daemonset-controller", create_daemon_set),
+        ("statefulset-controller", create_stateful_set),
+        ("statefulset-controller", create_small_stateful_sets),
+        ("disruption-controller", create_small_budgets),
         ("endpoints-controller", create_large_service),
         ("endpointslice-controller", create_large_service),
         ("endpointslice-controller", create_small_services),

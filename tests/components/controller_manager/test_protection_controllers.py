@@ -61,6 +61,33 @@ def test_a_drain_respects_the_disruption_budget(play, make_workload):
     play(story)
 
 
+@pytest.mark.parametrize(
+    ("selector", "counts"),
+    [
+        ({"matchLabels": {"app": "web", "tier": "front"}}, (2, 1)),
+        ({"matchExpressions": [{"key": "tier", "operator": "In", "values": ["front"]}]}, (2, 1)),
+        ({"matchLabels": {"app": "web"}, "matchExpressions": [{"key": "tier", "operator": "DoesNotExist"}]}, (0, 1)),
+        ({}, (2, 2)),
+    ],
+)
+def test_a_budget_follows_the_labels_of_pods(play, make_workload, selector, counts):
+    async def story(cluster):
+        async def expects(count):
+            status = (await cluster.get(POD_DISRUPTION_BUDGETS, "web")).get("status", {})
+            return status.get("observedGeneration") == 1 and status["expectedPods"] == count
+
+        await cluster.apply(POD_DISRUPTION_BUDGETS, "web", {"selector": selector, "minAvailable": 1})
+        await cluster.until(lambda: expects(0))
+        for name in ("a", "b"):
+            metadata = {"labels": {"app": "web", "tier": "front"}}
+            await cluster.apply(PODS, name, make_workload()["template"]["spec"], metadata=metadata)
+        await cluster.until(lambda: expects(counts[0]))
+        await cluster.client.patch(PODS, "a", {"metadata": {"labels": {"tier": None}}}, "default")
+        await cluster.until(lambda: expects(counts[1]))
+
+    play(story, nodes=0)
+
+
 def test_a_deleted_claim_is_kept_until_its_pod_has_ended(play):
     async def story(cluster):
         await cluster.apply(

@@ -15,11 +15,13 @@ from k8sfromscratch.api.registry import (
 )
 from k8sfromscratch.client import Informer
 from k8sfromscratch.components.controller_manager.controller import (
+    BY_LABEL,
     BY_NAMESPACE,
     Context,
     Controller,
     Trigger,
-    count_in_namespace,
+    find_possible_selectors,
+    find_rarest_label,
     own_key,
 )
 from k8sfromscratch.components.controller_manager.discovery import find_by_kind
@@ -37,21 +39,24 @@ def disruption_controller(context: Context) -> Controller:
     owners = {(resource.api_version, resource.kind): context.informer(resource) for resource in _OWNERS}
 
     def budgets_of_pod(old: Object | None, new: Object | None) -> Iterable[str]:
-        present = new if new is not None else old
-        budgets_in_namespace = (
-            budgets.store.by_index(BY_NAMESPACE, objects.namespace(present)) if present is not None else []
-        )
-        return [
+        return dict.fromkeys(
             objects.key(budget)
-            for budget in budgets_in_namespace
-            if any(obj is not None and _selects(budget, obj) for obj in (old, new))
-        ]
+            for pod in (old, new)
+            if pod is not None
+            for budget in find_possible_selectors(budgets, pod)
+            if _selects(budget, pod)
+        )
+
+    def locate_pods(key: str) -> tuple[str, str]:
+        """Returns an index and a value under which all pods of a budget are, with as few others as possible."""
+        label = find_rarest_label(budgets.store.get(key), pods)
+        return (BY_LABEL, label) if label else (BY_NAMESPACE, key.partition("/")[0])
 
     async def plan(key: str, now: datetime) -> Plan:
         budget = budgets.store.get(key)
         if budget is None:
             return Plan()
-        mine = [pod for pod in pods.store.by_index(BY_NAMESPACE, objects.namespace(budget)) if _selects(budget, pod)]
+        mine = [pod for pod in pods.store.by_index(*locate_pods(key)) if _selects(budget, pod)]
         scales = await _read_scales(context, owners, mine) if disruption.needs_scales(budget) else Scales({})
         return disruption.plan(budget, mine, scales, now)
 
@@ -62,7 +67,7 @@ def disruption_controller(context: Context) -> Controller:
         triggers,
         reads=tuple(owners.values()),
         event_source="controllermanager",
-        count_inputs=count_in_namespace(pods),
+        count_inputs=lambda key: pods.store.count(*locate_pods(key)),
     )
 
 

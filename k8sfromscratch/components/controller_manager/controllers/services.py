@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Iterable, Sequence
 from datetime import datetime
-from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from k8sfromscratch.api.conditions import condition_of
@@ -16,7 +15,8 @@ from k8sfromscratch.components.controller_manager.controller import (
     Controller,
     KeysOf,
     Trigger,
-    of_label,
+    find_possible_selectors,
+    find_rarest_label,
     own_key,
 )
 from k8sfromscratch.core.configuration import ConfigurationError
@@ -54,7 +54,7 @@ def endpointslice_controller(context: Context) -> Controller:
             for endpoint_slice in slices.store.by_index(BY_SERVICE, key)
             if objects.labels(endpoint_slice).get(endpointslice.MANAGED_BY) == endpointslice.CONTROLLER
         ]
-        labeled = pods.store.by_index(BY_LABEL, _find_rarest_label(service, pods))
+        labeled = pods.store.by_index(BY_LABEL, find_rarest_label(service, pods))
         used = {objects.spec(pod).get("nodeName", "") for pod in labeled}
         names = nodes.store.keys() if zone_hints.is_requested(service) else used
         known = {name: node for name in names if (node := nodes.store.get(name)) is not None}
@@ -103,7 +103,7 @@ def endpoints_controller(context: Context) -> Controller:
 
     async def plan(key: str, now: datetime) -> Plan:
         service = services.store.get(key)
-        labeled = pods.store.by_index(BY_LABEL, _find_rarest_label(service, pods))
+        labeled = pods.store.by_index(BY_LABEL, find_rarest_label(service, pods))
         return endpoints.plan(service, labeled, present.store.get(key), now)
 
     triggers = (Trigger(services, own_key), Trigger(pods, _backend_keys(services)), Trigger(present, own_key))
@@ -157,18 +157,8 @@ def _service_of(endpoint_slice: Object) -> str | None:
     return objects.labels(endpoint_slice).get(endpointslice.SERVICE_NAME)
 
 
-def _find_rarest_label(service: Object | None, pods: Informer) -> str:
-    """Returns the index value of the selector's label that the fewest pods have. Without a selector, no pod has it."""
-    if service is None:
-        return ""
-    values = (
-        of_label(objects.namespace(service), *label) for label in (objects.spec(service).get("selector") or {}).items()
-    )
-    return min(values, key=partial(pods.store.count, BY_LABEL), default="")
-
-
 def _count_labeled(services: Informer, pods: Informer) -> Callable[[str], int]:
-    return lambda key: pods.store.count(BY_LABEL, _find_rarest_label(services.store.get(key), pods))
+    return lambda key: pods.store.count(BY_LABEL, find_rarest_label(services.store.get(key), pods))
 
 
 def _backend_keys(services: Informer) -> KeysOf:
@@ -183,8 +173,7 @@ def _backend_keys(services: Informer) -> KeysOf:
             objects.key(service)
             for pod in (old, new)
             if pod is not None
-            for label in objects.labels(pod).items()
-            for service in services.store.by_index(BY_LABEL, of_label(objects.namespace(pod), *label))
+            for service in find_possible_selectors(services, pod)
             if service_backends.selects(service, pod)
         )
 

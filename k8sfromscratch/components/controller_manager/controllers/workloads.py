@@ -1,6 +1,6 @@
 """Controllers for Deployments, ReplicaSets, ReplicationControllers, DaemonSets and StatefulSets."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from datetime import datetime
 from functools import partial
 from typing import Any
@@ -25,6 +25,7 @@ from k8sfromscratch.components.controller_manager.controller import (
     BY_REPLICA_STATE,
     Context,
     Controller,
+    InNamespace,
     Trigger,
     candidates,
     count_dependents,
@@ -160,9 +161,7 @@ def statefulset_controller(context: Context) -> Controller:
         if stateful_set is None:
             return Plan()
         owned, names = _find_revisions(revisions, stateful_set)
-        near = {
-            objects.name(claim): claim for claim in claims.store.by_index(BY_NAMESPACE, objects.namespace(stateful_set))
-        }
+        near = InNamespace(claims, objects.namespace(stateful_set))
         return statefulset.plan(stateful_set, candidates(pods, stateful_set), near, owned, names, now)
 
     def keys_of_claim(old: Object | None, new: Object | None) -> Iterable[str]:
@@ -181,10 +180,9 @@ def statefulset_controller(context: Context) -> Controller:
     return Controller("statefulset-controller", plan, triggers, count_inputs=count_dependents(sets, pods))
 
 
-def _find_revisions(informer: Informer, owner: Object) -> tuple[list[Object], set[str]]:
+def _find_revisions(informer: Informer, owner: Object) -> tuple[list[Object], Collection[str]]:
     """Returns the owner's ControllerRevisions, and the names of all in its namespace."""
-    near = informer.store.by_index(BY_NAMESPACE, objects.namespace(owner))
-    return informer.store.by_index(BY_CONTROLLER, objects.uid(owner)), {objects.name(one) for one in near}
+    return informer.store.by_index(BY_CONTROLLER, objects.uid(owner)), InNamespace(informer, objects.namespace(owner))
 
 
 def _placement_fields(node: Object) -> tuple[Any, ...]:
