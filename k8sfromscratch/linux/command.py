@@ -6,6 +6,8 @@ from pathlib import Path
 
 OUTPUT_SHOWN_MAX = 2000
 """Maximum number of characters of a failed program's output in the error message."""
+LOW_PRIORITY = ("nice", "-n", "19")
+"""Precedes a program that can work for a long time. Otherwise it would inherit the kubelet's high priority."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,6 +1,7 @@
 """Files below /var/log at the kubelet's path /logs/. `tests/lab` reads journals."""
 
 import asyncio
+import os
 
 import pytest
 
@@ -43,6 +44,15 @@ def test_a_service_without_a_journal_may_have_a_file(directory):
     assert read(logs, query="web") == "started\n"
     assert read(logs, query="db") == "\nlog not found for db\n"
     assert "try without specifying options" in read(logs, query="web", tailLines="1")
+
+
+def test_the_journal_is_read_with_a_low_priority(directory, tmp_path, monkeypatch):
+    program = tmp_path / "journalctl"
+    program.write_text("#!/bin/sh\necho db.service\nnice\n")
+    program.chmod(0o755)
+    monkeypatch.setenv("PATH", f"{tmp_path}{os.pathsep}{os.environ['PATH']}")
+    output = read(NodeLogs(has_queries=True, directory=directory), query="db")
+    assert int(output.split()[1]) == min(os.nice(0) + 19, 19)
 
 
 @pytest.mark.parametrize("path", ["missing", "link.log", "../secret", "apt/../../secret"])

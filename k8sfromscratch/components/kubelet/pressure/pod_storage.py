@@ -11,11 +11,10 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.core.pods import spec
 from k8sfromscratch.core.pods.container_config import log_directory
 from k8sfromscratch.core.pods.storage_limits import PodStorage
-from k8sfromscratch.linux.command import run_command
+from k8sfromscratch.linux.command import LOW_PRIORITY, run_command
 from k8sfromscratch.runtime.interface import Runtime
 
-_DISK_USAGE = ("nice", "-n", "19", "du", "-sx0")
-"""Without `nice`, the program would have the kubelet's high priority."""
+_DISK_USAGE = (*LOW_PRIORITY, "du", "-sx0")
 TIMEOUT_S = 60.0
 
 

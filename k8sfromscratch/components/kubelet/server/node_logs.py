@@ -17,7 +17,7 @@ from urllib.parse import quote
 from k8sfromscratch.api.errors import MethodNotAllowed, NotAcceptable, NotFound
 from k8sfromscratch.core.node_logs import LogQuery, build_journal_command, list_file_names, parse_query
 from k8sfromscratch.linux.beneath import Directory
-from k8sfromscratch.linux.command import CommandError, run_command
+from k8sfromscratch.linux.command import LOW_PRIORITY, CommandError, run_command
 from k8sfromscratch.process.http import Request, Response
 
 LOG_DIRECTORY = Path("/var/log")
@@ -91,16 +91,20 @@ class NodeLogs:
 
 async def _has_journal(service: str) -> bool:
     try:
-        units = (await run_command("journalctl", "--field=_SYSTEMD_UNIT", timeout_s=JOURNAL_TIMEOUT_S)).stdout
+        units = await run_command(*LOW_PRIORITY, "journalctl", "--field=_SYSTEMD_UNIT", timeout_s=JOURNAL_TIMEOUT_S)
     except CommandError:
         return False
-    return f"{service}.service".encode() in units.split()
+    return f"{service}.service".encode() in units.stdout.split()
 
 
 async def _run(command: list[str]) -> AsyncIterator[bytes]:
     """Yields the output of journalctl while it runs. Ends it after JOURNAL_TIMEOUT_S, or if the client disconnects."""
     process = await asyncio.create_subprocess_exec(
-        *command, stdin=asyncio.subprocess.DEVNULL, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT
+        *LOW_PRIORITY,
+        *command,
+        stdin=asyncio.subprocess.DEVNULL,
+        stdout=asyncio.subprocess.PIPE,
+        stderr=asyncio.subprocess.STDOUT,
     )
     assert process.stdout is not None  # it is a pipe
     deadline = asyncio.get_running_loop().time() + JOURNAL_TIMEOUT_S
