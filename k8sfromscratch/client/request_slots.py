@@ -1,6 +1,6 @@
 """Limits the concurrent requests of a client, so that a few open connections serve all of them.
 
-In HTTP/1.1 each concurrent request needs its own connection, and a TLS handshake costs as much as three requests. More
+In HTTP/1.1 each concurrent request needs its own connection, and a TLS handshake costs more than a request. More
 concurrent requests do not end sooner either: they wait in the apiserver and delay those of other clients.
 
     a slot is free              the request starts

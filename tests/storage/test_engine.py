@@ -13,7 +13,7 @@ import pytest
 from k8sfromscratch.core.mvcc.types import Compare, DeleteOp, PutOp, RangeOp
 from k8sfromscratch.core.raft.types import Entry, HardState
 from k8sfromscratch.process.clock import Env
-from k8sfromscratch.storage import database, pipeline, proposals, replica
+from k8sfromscratch.storage import database, pipeline, proposals, replica, wal
 from k8sfromscratch.storage.durable import DurableStorage
 from k8sfromscratch.storage.engine import QUOTA_BYTES, Engine
 from k8sfromscratch.storage.interface import NoSpace, Unavailable
@@ -320,6 +320,55 @@ def test_failed_defragmentation_does_not_affect_the_engine(tmp_path: Path, monke
         await storage.txn([], [PutOp(b"b", b"2")])
         await storage._engine.database.defragment()
         assert (await storage.range(RangeOp(b"\0", b"\0"))).count == 3 and not running.done()
+        await closed(storage, running)
+
+    run(scenario)
+
+
+def test_one_frame_is_applied_while_the_next_is_synced(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The second frame's thread starts late. The event loop waits until the frame is written, but not for its sync."""
+    monkeypatch.setattr(replica, "QUICK_S", 20)
+    first_sync, second_sync, second_written = Gate(), Gate(), threading.Event()
+    append, write_all, sync = Wal.append, wal._write_all, wal._sync
+    gates: list[Gate] = []
+
+    def late_append(log: Wal, entries: Sequence[Entry], state: HardState | None) -> None:
+        threading.Event().wait(0.05)
+        append(log, entries, state)
+
+    def noting_write(file: int, data: bytes) -> None:
+        write_all(file, data)
+        if gates == [second_sync]:
+            second_written.set()
+
+    def held_sync(file: int) -> None:
+        if gates:
+            gates.pop(0).pass_through()
+        sync(file)
+
+    async def scenario() -> None:
+        storage, running = await opened(tmp_path)
+
+        def put_many(prefix: bytes) -> list["asyncio.Task[Any]"]:
+            keys = [b"%s%d" % (prefix, number) for number in range(replica.MANY_ENTRIES)]
+            return [asyncio.create_task(storage.txn([], [PutOp(key, b"")])) for key in keys]
+
+        await storage.txn([], [PutOp(b"start", b"")])
+        gates.extend((first_sync, second_sync))
+        monkeypatch.setattr(Wal, "append", late_append)
+        monkeypatch.setattr(wal, "_write_all", noting_write)
+        monkeypatch.setattr(wal, "_sync", held_sync)
+        first = put_many(b"a")
+        assert await asyncio.to_thread(first_sync.reached.wait, 20)
+        second = put_many(b"b")
+        await asyncio.sleep(0)
+        first_sync.open()
+        await asyncio.gather(*first)
+        assert second_written.is_set()
+        assert await asyncio.to_thread(second_sync.reached.wait, 20)
+        assert not any(write.done() for write in second)
+        second_sync.open()
+        await asyncio.gather(*second)
         await closed(storage, running)
 
     run(scenario)
