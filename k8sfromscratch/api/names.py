@@ -208,6 +208,10 @@ def check_port_name(value: str) -> list[str]:
     return messages
 
 
+def check_c_identifier(value: str) -> list[str]:
+    return [] if _compile(_C_IDENTIFIER).fullmatch(value) else [_C_IDENTIFIER_MESSAGE]
+
+
 def check_environment_name(value: str) -> list[str]:
     """Checks the name of an environment variable: all printable ASCII characters except `=` (KEP-4369)."""
     if _PRINTABLE_ASCII.fullmatch(value) is None:

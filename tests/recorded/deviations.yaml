@@ -336,3 +336,20 @@ deviations:
       - "code 201 → 422"
     in:
       - "pods/pod-restart-rules/rules of an init container without policy"
+  - why: "Gap: fields that have no effect here are not fully validated: old volume drivers such as `iscsi`, `windowsOptions`, and `inlineVolumeSpec`"
+    differs:
+      - "code 422 → 201"
+    in:
+      - "rare_kinds/fields-without-effect/old driver"
+      - "rare_kinds/fields-without-effect/windows"
+      - "rare_kinds/fields-without-effect/inline attachment"
+  - why: "later releases have the effect None for taints of devices"
+    differs:
+      - "message*"
+    in:
+      - "rare_kinds/invalid-rare-fields/device effect"
+  - why: "later releases set the default of a StatefulSet's maxUnavailable"
+    differs:
+      - "+object.spec.updateStrategy.rollingUpdate.maxUnavailable"
+    in:
+      - "rare_kinds/invalid-rare-fields/unlimited history"

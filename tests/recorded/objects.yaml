@@ -312,7 +312,7 @@ later: # contain fields that upstream's release drops or does not know
   DeviceClass: [{spec: {extendedResourceName: a.example.com/b}}]
   EndpointSlice: [{addressType: IPv4, endpoints: [{addresses: [10.0.0.1], deprecatedTopology: {a: b}}]}]
   HorizontalPodAutoscaler: [{spec: {maxReplicas: 3, scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: a}, behavior: {scaleDown: {tolerance: 100m}}}}]
-  PriorityLevelConfiguration: [{metadata: {name: exempt2}, spec: {type: Exempt, exempt: {nominalConcurrencyShares: 1, lendablePercent: 1}}}]
+  PriorityLevelConfiguration: [{metadata: {name: exempt}, spec: {type: Exempt, exempt: {nominalConcurrencyShares: 1, lendablePercent: 1}}}]
   ResourceClaim:
     - spec:
         devices:

@@ -163,6 +163,8 @@ def unexplained(kind: str) -> list[str]:
 
     async def test(api: Api) -> None:
         base = load_seeds().base(kind)
+        if kind == "PriorityLevelConfiguration":  # only this default object can have the type Exempt
+            await api.remove(kind, {"metadata": {"name": "exempt"}})
         for obj in sorted(objects()[kind], key=lambda obj: obj.subresource):
             sent, theirs = orjson.dumps(obj.sent).decode(), {"code": 200, "object": {}}
             try:

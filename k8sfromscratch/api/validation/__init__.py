@@ -43,6 +43,13 @@ def _validate_range(resource: Resource, new: Object, old: Object | None = None) 
     return rules.validate_service_cidr(new) if old is None else rules.validate_service_cidr_update(new, old)
 
 
+def _validate_flow_control(resource: Resource, obj: Object) -> list[Cause]:
+    """Validates a FlowSchema or a priority level. Imports the rules at the first use, like `_validate_range`."""
+    from k8sfromscratch.api.validation import flow_control as rules
+
+    return rules.validate_flow_schema(obj) if resource == r.FLOW_SCHEMAS else rules.validate_priority_level(obj)
+
+
 _CREATE: Mapping[Resource, Callable[[Object], list[Cause]]] = {
     r.PODS: pods.validate_pod,
     r.POD_TEMPLATES: workloads.validate_pod_template_object,
@@ -96,6 +103,8 @@ _CREATE: Mapping[Resource, Callable[[Object], list[Cause]]] = {
     r.RESOURCE_CLAIM_TEMPLATES: devices.validate_resource_claim_template,
     r.RESOURCE_SLICES: devices.validate_resource_slice,
     r.RUNTIME_CLASSES: cluster.validate_runtime_class,
+    r.FLOW_SCHEMAS: partial(_validate_flow_control, r.FLOW_SCHEMAS),
+    r.PRIORITY_LEVEL_CONFIGURATIONS: partial(_validate_flow_control, r.PRIORITY_LEVEL_CONFIGURATIONS),
     r.API_SERVICES: cluster.validate_api_service,
     r.MUTATING_WEBHOOK_CONFIGURATIONS: webhooks.validate_webhook_configuration,
     r.VALIDATING_WEBHOOK_CONFIGURATIONS: webhooks.validate_webhook_configuration,
@@ -149,7 +158,9 @@ _MAY_KEEP_INVALID = frozenset(
         r.PODS, r.POD_TEMPLATES, r.REPLICATION_CONTROLLERS, r.DEPLOYMENTS, r.REPLICA_SETS, r.STATEFUL_SETS, r.DAEMON_SETS,
         r.JOBS, r.CRON_JOBS, r.SERVICES, r.ENDPOINTS, r.ENDPOINT_SLICES, r.INGRESSES, r.INGRESS_CLASSES,
         r.PERSISTENT_VOLUMES, r.PERSISTENT_VOLUME_CLAIMS, r.STORAGE_CLASSES, r.CSI_DRIVERS, r.CSI_NODES,
-        r.CSI_STORAGE_CAPACITIES, r.VOLUME_ATTACHMENTS, r.VOLUME_ATTRIBUTES_CLASSES,
+        r.CSI_STORAGE_CAPACITIES, r.VOLUME_ATTACHMENTS, r.VOLUME_ATTRIBUTES_CLASSES, r.FLOW_SCHEMAS,
+        r.PRIORITY_LEVEL_CONFIGURATIONS, r.RESOURCE_QUOTAS, r.RESOURCE_SLICES, r.MUTATING_ADMISSION_POLICIES,
+        r.MUTATING_ADMISSION_POLICY_BINDINGS, r.VALIDATING_ADMISSION_POLICIES, r.VALIDATING_ADMISSION_POLICY_BINDINGS,
     }
 )  # fmt: skip
 """The kinds that earlier releases validated with fewer rules."""

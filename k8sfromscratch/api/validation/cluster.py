@@ -11,6 +11,7 @@ import orjson
 from k8sfromscratch.api import names
 from k8sfromscratch.api.errors import Cause
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.validation.containers import validate_resources
 from k8sfromscratch.api.validation.field import (
     NOT_NEGATIVE,
     check_enum,
@@ -26,7 +27,8 @@ from k8sfromscratch.api.validation.field import (
     required,
     too_long,
 )
-from k8sfromscratch.api.validation.pods import validate_taints
+from k8sfromscratch.api.validation.metadata import validate_labels
+from k8sfromscratch.api.validation.pods import validate_taints, validate_tolerations
 from k8sfromscratch.api.validation.selectors import validate_label_selector
 
 DATA_BYTES_MAX = 1024 * 1024
@@ -298,7 +300,12 @@ def validate_priority_class_update(new: Object, old: Object) -> list[Cause]:
 
 
 def validate_runtime_class(obj: Object) -> list[Cause]:
-    return check_string("handler", obj.get("handler", ""), names.check_dns_label)
+    causes = check_string("handler", obj.get("handler", ""), names.check_dns_label)
+    if overhead := (obj.get("overhead") or {}).get("podFixed"):
+        causes += validate_resources({"limits": overhead}, "overhead")
+    scheduling = obj.get("scheduling") or {}
+    causes += validate_labels(scheduling.get("nodeSelector"), "scheduling.nodeSelector")
+    return causes + validate_tolerations(scheduling, "scheduling.tolerations")  # upstream's paths repeat the word
 
 
 def validate_runtime_class_update(new: Object, old: Object) -> list[Cause]:

@@ -12,7 +12,10 @@ from k8sfromscratch.api.extended_resources import is_extended
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.validation.field import (
     check_immutable,
+    check_optional_enum,
+    check_optional_string,
     check_required_string,
+    check_string,
     find_duplicates,
     forbidden,
     invalid,
@@ -27,6 +30,7 @@ REQUESTS_MAX = CONSTRAINTS_MAX = CONFIG_MAX = SELECTORS_MAX = RESULTS_MAX = 32
 OPTIONS_MAX = 8
 CONSUMERS_MAX = 256
 DEVICES_MAX, DEVICES_WITH_TAINTS_MAX = 128, 64
+_EFFECTS = ("NoExecute", "NoSchedule", "None")
 _MODES = ("All", "ExactCount")
 _NODE_FIELDS = ("nodeName", "nodeSelector", "allNodes", "perDeviceNodeSelection")
 _SEMVER = re.compile(
@@ -94,10 +98,20 @@ def _validate_claim_spec(spec: Object, path: str) -> list[Cause]:
         if not constraint.get("matchAttribute") and not constraint.get("distinctAttribute"):
             reason = 'exactly one of "matchAttribute" or "distinctAttribute" is required, but multiple fields are set'
             causes.append(required(at, reason))
+        for key in ("matchAttribute", "distinctAttribute"):
+            causes += _validate_attribute_name(f"{at}.{key}", constraint[key]) if constraint.get(key) else []
     for at, config in iterate_items(devices, "config", at_devices):
         causes += _check_request_names(f"{at}.requests", config.get("requests") or (), known)
         causes += _validate_configuration(config, at)
     return causes
+
+
+def _validate_attribute_name(path: str, name: str) -> list[Cause]:
+    """Validates `DOMAIN/IDENTIFIER`. A constraint spans drivers, so their names cannot be the default domain."""
+    domain, slash, identifier = name.partition("/")
+    if not slash:
+        return [*check_string(path, name, names.check_c_identifier), invalid(path, name, "must include a domain")]
+    return check_string(path, domain, _check_driver) + check_string(path, identifier, names.check_c_identifier)
 
 
 def _validate_options(request: Object, path: str) -> list[Cause]:
@@ -127,7 +141,20 @@ def _validate_option(option: Object, path: str) -> list[Cause]:
         causes.append(invalid(f"{path}.count", count, "must not be specified when allocationMode is 'All'"))
     elif mode == "ExactCount" and count <= 0:
         causes.append(invalid(f"{path}.count", count, "must be greater than zero"))
+    for at, toleration in iterate_items(option, "tolerations", path):
+        causes += _validate_toleration(toleration, at)
     return causes
+
+
+def _validate_toleration(toleration: Object, path: str) -> list[Cause]:
+    operator, value = toleration.get("operator"), toleration.get("value") or ""
+    causes = check_optional_string(f"{path}.key", toleration.get("key") or None, names.check_qualified_name)
+    causes += check_optional_enum(f"{path}.operator", operator, ("Equal", "Exists"))
+    if operator == "Equal":
+        causes += check_string(f"{path}.value", value, names.check_label_value)
+    elif operator == "Exists" and value:
+        causes.append(invalid(f"{path}.value", value, "must be empty for operator `Exists`"))
+    return causes + check_optional_enum(f"{path}.effect", toleration.get("effect") or None, _EFFECTS)
 
 
 def _validate_selectors(parent: Object, path: str) -> list[Cause]:
@@ -223,7 +250,7 @@ def _validate_pool(pool: Object) -> list[Cause]:
 def _validate_placement(spec: Object) -> list[Cause]:
     present = [f"`{key}`" for key in _NODE_FIELDS if spec.get(key)]
     text = f"exactly one of {', '.join(f'`{key}`' for key in _NODE_FIELDS)} is required"
-    causes: list[Cause] = []
+    causes = check_optional_string("spec.nodeName", spec.get("nodeName") or None, names.check_dns_subdomain)
     if spec.get("nodeSelector"):
         causes += validate_node_selector(spec["nodeSelector"], "spec.nodeSelector")
         terms = spec["nodeSelector"].get("nodeSelectorTerms") or []

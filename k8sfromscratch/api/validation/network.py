@@ -272,6 +272,8 @@ def validate_endpoint_slice(obj: Object) -> list[Cause]:
             causes += check_string(f"{at}.hostname", endpoint["hostname"], names.check_dns_label)
         if endpoint.get("nodeName"):
             causes += check_string(f"{at}.nodeName", endpoint["nodeName"], names.check_dns_subdomain)
+        if "hints" in endpoint:
+            causes += _validate_hints(endpoint["hints"], f"{at}.hints")
     count = len(obj.get("ports") or ())
     if count > SLICE_PORTS_MAX:
         return [*causes, too_many("ports", count, SLICE_PORTS_MAX)]
@@ -282,6 +284,14 @@ def validate_endpoint_slice(obj: Object) -> list[Cause]:
     return causes + find_duplicates(
         (f"{at}.name", port.get("name", "")) for at, port in iterate_items(obj, "ports", "")
     )
+
+
+def _validate_hints(hints: Object, path: str) -> list[Cause]:
+    causes: list[Cause] = []
+    for key, check in (("forZones", names.check_label_value), ("forNodes", names.check_dns_subdomain)):
+        named = [(f"{at}.name", hint.get("name", "")) for at, hint in iterate_items(hints, key, path)]
+        causes += [cause for at, name in named for cause in check_string(at, name, check)] + find_duplicates(named)
+    return causes
 
 
 def _validate_slice_address(path: str, address: str, kind: str) -> list[Cause]:

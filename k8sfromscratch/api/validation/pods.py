@@ -9,7 +9,7 @@ from k8sfromscratch.api import names
 from k8sfromscratch.api.errors import Cause
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.result_cache import ResultCache
-from k8sfromscratch.api.static_pods import is_mirror_pod
+from k8sfromscratch.api.static_pods import MIRROR_ANNOTATION, is_mirror_pod
 from k8sfromscratch.api.validation import containers as c
 from k8sfromscratch.api.validation import volumes as v
 from k8sfromscratch.api.validation.field import (
@@ -57,7 +57,11 @@ def validate_pod(obj: Object) -> list[Cause]:
         causes.append(forbidden("spec.ephemeralContainers", "cannot be set on create"))
     if spec.get("nodeName") and spec.get("schedulingGates"):
         causes.append(forbidden("spec.nodeName", "cannot be set until all schedulingGates have been cleared"))
-    return causes + _validate_deletion_cost(obj.get("metadata") or {}, "metadata")
+    meta = obj.get("metadata") or {}
+    if (mirror := (meta.get("annotations") or {}).get(MIRROR_ANNOTATION)) is not None and not spec.get("nodeName"):
+        detail = "must set spec.nodeName if mirror pod annotation is set"
+        causes.append(invalid(f"metadata.annotations[{MIRROR_ANNOTATION}]", mirror, detail))
+    return causes + _validate_deletion_cost(meta, "metadata")
 
 
 def _validate_deletion_cost(meta: Object, path: str) -> list[Cause]:

@@ -6,11 +6,13 @@ Source: pkg/apis/admissionregistration/validation.
 import re
 
 from k8sfromscratch.api.errors import Cause
-from k8sfromscratch.api.names import check_qualified_name
+from k8sfromscratch.api.names import check_dns_1035_label, check_dns_subdomain, check_qualified_name
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.validation.field import (
     check_enum,
     check_optional_enum,
+    check_required_string,
+    check_string,
     find_duplicates,
     forbidden,
     invalid,
@@ -101,7 +103,7 @@ def _validate_policy(spec: Object) -> list[Cause]:
     causes = check_optional_enum("spec.failurePolicy", spec.get("failurePolicy"), ("Fail", "Ignore"))
     kind = spec.get("paramKind")
     if kind is not None:
-        causes += [required(f"spec.paramKind.{key}") for key in ("apiVersion", "kind") if not kind.get(key)]
+        causes += _validate_param_kind(kind, "spec.paramKind")
     match_constraints = spec.get("matchConstraints")
     causes += (
         [required("spec.matchConstraints")]
@@ -117,9 +119,21 @@ def _validate_policy(spec: Object) -> list[Cause]:
     return causes
 
 
+def _validate_param_kind(kind: Object, path: str) -> list[Cause]:
+    at = f"{path}.apiVersion"
+    group, _, version = (kind.get("apiVersion") or "").rpartition("/")
+    causes = check_string(at, group, check_dns_subdomain) if group else []
+    causes += check_required_string(at, version, check_dns_1035_label)
+    return causes + check_required_string(f"{path}.kind", kind.get("kind"), _check_kind)
+
+
+def _check_kind(kind: str) -> list[str]:
+    return [f"may have mixed case, but should otherwise match: {why}" for why in check_dns_1035_label(kind.lower())]
+
+
 def validate_mutating_admission_policy_binding(obj: Object) -> list[Cause]:
     spec = obj.get("spec") or {}
-    causes = [] if spec.get("policyName") else [required("spec.policyName")]
+    causes = check_required_string("spec.policyName", spec.get("policyName"), check_dns_subdomain)
     reference = spec.get("paramRef")
     if reference is not None:
         causes += _validate_param_ref(reference, "spec.paramRef")

@@ -17,6 +17,7 @@ from k8sfromscratch.api.validation.field import (
     forbidden,
     invalid,
     iterate_items,
+    required,
 )
 
 _SCOPES = frozenset(
@@ -29,6 +30,11 @@ _SCOPES = frozenset(
         "CrossNamespacePodAffinity",
         "VolumeAttributesClass",
     }
+)
+_SCOPES_WITH_VALUES = frozenset({"PriorityClass", "VolumeAttributesClass"})
+_ONLY_EXISTS = (
+    "must be 'Exists' when scope is any of ResourceQuotaScopeTerminating, ResourceQuotaScopeNotTerminating,"
+    " ResourceQuotaScopeBestEffort, ResourceQuotaScopeNotBestEffort or ResourceQuotaScopeCrossNamespacePodAffinity"
 )
 _CONTRADICTIONS = ({"BestEffort", "NotBestEffort"}, {"Terminating", "NotTerminating"})
 _POD_RESOURCES = frozenset(
@@ -46,7 +52,26 @@ def validate_resource_quota(obj: Object) -> list[Cause]:
         causes += _validate_resource(f"spec.hard[{name}]", name, QUOTA_RESOURCES, "quota") + validate_resource_amount(
             f"spec.hard[{name}]", name, amount
         )
+    for requirement in (spec.get("scopeSelector") or {}).get("matchExpressions") or ():
+        causes += _validate_scope_requirement(requirement)
     return causes + _validate_scopes(spec.get("scopes") or [], hard)
+
+
+def _validate_scope_requirement(requirement: Object) -> list[Cause]:
+    path = "spec.scopeSelector.matchExpressions"
+    scope, operator, values = (requirement.get(key) or "" for key in ("scopeName", "operator", "values"))
+    causes = [] if scope in _SCOPES else [invalid(f"{path}.scopeName", scope, "unsupported scope")]
+    if scope in _SCOPES - _SCOPES_WITH_VALUES and operator != "Exists":
+        causes.append(invalid(f"{path}.operator", operator, _ONLY_EXISTS))
+    if operator not in ("In", "NotIn", "Exists", "DoesNotExist"):
+        causes.append(invalid(f"{path}.operator", operator, "not a valid selector operator"))
+    elif operator in ("In", "NotIn") and not values:
+        detail = "must be at least one value when `operator` is 'In' or 'NotIn' for scope selector"
+        causes.append(required(f"{path}.values", detail))
+    elif operator in ("Exists", "DoesNotExist") and values:
+        detail = "must be no value when `operator` is 'Exist' or 'DoesNotExist' for scope selector"
+        causes.append(invalid(f"{path}.values", values, detail))
+    return causes
 
 
 def _validate_scopes(scopes: list[str], hard: Iterable[str]) -> list[Cause]:

@@ -103,6 +103,8 @@ def validate_source(volume: Mapping[str, Any], path: str) -> list[Cause]:
             causes.append(invalid(f"{at}.path", value.get("path", ""), "must be an absolute path"))
         case "csi":
             causes += check_string(f"{at}.driver", value.get("driver", "").lower(), names.check_dns_subdomain)
+            if "volumeHandle" not in value and "nodePublishSecretRef" in value:  # only inline volumes have no handle
+                causes += check_required_keys(value["nodePublishSecretRef"], f"{at}.nodePublishSecretRef", "name")
         case "iscsi" | "fc" if not 0 <= value.get("lun", 0) <= 255:
             causes.append(invalid(f"{at}.lun", value["lun"], "must be between 0 and 255, inclusive"))
         case "ephemeral" if value.get("volumeClaimTemplate"):

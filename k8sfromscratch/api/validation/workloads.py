@@ -197,7 +197,7 @@ def validate_daemon_set_update(new: Object, old: Object) -> list[Cause]:
 
 def validate_stateful_set(obj: Object) -> list[Cause]:
     spec = obj.get("spec") or {}
-    causes = check_not_negative(spec, "spec", "replicas", "minReadySeconds", "revisionHistoryLimit")
+    causes = check_not_negative(spec, "spec", "replicas", "minReadySeconds")
     causes += check_not_negative(spec.get("ordinals") or {}, "spec.ordinals", "start")
     if spec.get("serviceName"):
         causes += check_string("spec.serviceName", spec["serviceName"], names.check_dns_label)

@@ -94,10 +94,10 @@ def build_history(
 
 
 def delete_surplus(owner: Object, others: Sequence[Object], in_use: Collection[str]) -> tuple[Step, ...]:
-    """Deletes the lowest revisions beyond `revisionHistoryLimit` that no pod uses."""
+    """Deletes the lowest revisions beyond `revisionHistoryLimit` that no pod uses. A negative limit keeps all."""
     limit = objects.spec(owner).get("revisionHistoryLimit", 10)
     unused = [revision for revision in others if revision_hash(revision) not in in_use]
-    doomed = unused[: max(len(unused) - limit, 0)]
+    doomed = unused[: max(len(unused) - limit, 0)] if limit >= 0 else []
     return tuple(
         Delete(CONTROLLER_REVISIONS, objects.namespace(revision), objects.name(revision), objects.uid(revision))
         for revision in doomed

@@ -82,7 +82,10 @@ def test_schemas_report_whether_their_level_exists(with_api: RunWithApi) -> None
         await api.json("POST", f"{GROUP}/flowschemas", {"metadata": {"name": "own"}, "spec": spec}, status=201)
         missing = await condition_becomes("own", "True")
         assert missing["reason"] == "NotFound" and missing["message"].endswith("but there is no such object")
-        level = {"metadata": {"name": "later"}, "spec": {"type": "Exempt"}}
+        level = {
+            "metadata": {"name": "later"},
+            "spec": {"type": "Limited", "limited": {"limitResponse": {"type": "Reject"}}},
+        }
         await api.json("POST", f"{GROUP}/prioritylevelconfigurations", level, status=201)
         assert (await condition_becomes("own", "False"))["reason"] == "Found"
 

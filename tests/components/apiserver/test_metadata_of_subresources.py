@@ -16,7 +16,7 @@ DEFINITION = {
         {"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": {"type": "object"}}},
     ],
 }
-LEVEL = {"type": "Exempt"}
+LEVEL = {"type": "Limited", "limited": {"limitResponse": {"type": "Reject"}}}
 ATTACHMENT = {"attacher": "example.com", "nodeName": "n", "source": {"persistentVolumeName": "v"}}
 
 CASES = [

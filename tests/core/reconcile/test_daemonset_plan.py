@@ -218,3 +218,10 @@ def test_unused_old_revisions_are_deleted(make):
     used = pod_on(make, ds, "n1", olds[0])
     _, _, plan = run(make, ds, [used], [*olds, present], [make.node("n1"), make.node("n2")])
     assert [s.name for s in plan.steps if isinstance(s, Delete)] == [olds[1]["metadata"]["name"]]
+
+
+def test_a_negative_limit_keeps_all_revisions(make):
+    """Only StatefulSets can have it, but both kinds share the function."""
+    revisions = [revision_of(make, daemon_set(make, image=f"i:{n}"), n) for n in (1, 2)]
+    assert history.delete_surplus(daemon_set(make, revisionHistoryLimit=-1), revisions, ()) == ()
+    assert len(history.delete_surplus(daemon_set(make, revisionHistoryLimit=0), revisions, ())) == 2
