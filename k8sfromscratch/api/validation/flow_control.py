@@ -115,7 +115,7 @@ def _validate_list(rule: Object, path: str, key: str, if_empty: str, plural: str
 
 
 def _list_names(rule: Object, key: str) -> list[str]:
-    """Returns the values of a list, or none if it contains `*`."""
+    """Returns the values of a list. The result is empty if the list contains `*`."""
     values = rule.get(key) or []
     return [] if "*" in values else values
 
@@ -203,7 +203,7 @@ def _validate_lendable(level: Object, path: str) -> list[Cause]:
 
 
 def _validate_response(response: Object, path: str) -> list[Cause]:
-    """Upstream's messages say `Limited` where the type is `Queue`."""
+    """Upstream's messages name the type `Limited` instead of `Queue`."""
     kind, at = response.get("type", ""), f"{path}.queuing"
     if kind == "Queue" and "queuing" not in response:
         return [required(at, "must not be empty if limited.limitResponse.type is Limited")]
