@@ -135,7 +135,7 @@ async def pause_the_leader(env: Env, pause_s: float) -> None:
         assert REPLICAS <= pods.most <= REPLICAS + SURGE
 
 
-@pytest.mark.parametrize(("pause_s", "seed"), [(pause_s, seed) for seed, pause_s in product(range(9), (20, 65, 300))])
+@pytest.mark.parametrize(("pause_s", "seed"), [(pause_s, seed) for seed, pause_s in product(range(17), (20, 65, 300))])
 def test_a_paused_leader_reads_its_lease_before_it_writes(pause_s: float, seed: int) -> None:
     """Each run has two pauses: one in the first rollout, and one during an update."""
     run_virtual(lambda env: pause_the_leader(env, pause_s), seed, new_event_loop=ProcessLoop)
