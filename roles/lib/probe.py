@@ -8,7 +8,7 @@ run COMMAND                       the command succeeds
 
 With `--within` it repeats each check until it succeeds. If the time is over, it prints the end of the unit's log. The
 program repeats the checks itself, because starting it ten times a second would overload a machine that is starting all
-its services.
+its services. `--patience=FACTOR` multiplies the time limit of each single answer, for slow machines.
 """
 
 import contextlib
@@ -24,27 +24,29 @@ from typing import Any
 from urllib.parse import urlsplit
 
 KUBECONFIG = Path("/etc/kubernetes/kubelet.kubeconfig")
+OPTIONS = {"--within", "--every", "--patience"}
 LOG_LINES = 40
 DNS_PORT = 53
-ANSWER_S = 5.0
+ANSWER_S, DNS_ANSWER_S, COMMAND_S = 5.0, 1.0, 60.0
 
-Check = Callable[[], bool]
+Check = Callable[[float], bool]
+"""Receives the factor for its time limit."""
 
 
 class Failed(Exception):
     """A check received a wrong response."""
 
 
-def get(url: str, tls: Any) -> tuple[int, bytes]:
+def get(url: str, tls: Any, timeout_s: float) -> tuple[int, bytes]:
     # imported here and below, because DNS checks do not need them
     from http.client import HTTPConnection, HTTPSConnection
 
     parts = urlsplit(url)
     host, port = str(parts.hostname), parts.port
     connection = (
-        HTTPSConnection(host, port, timeout=ANSWER_S, context=tls)
+        HTTPSConnection(host, port, timeout=timeout_s, context=tls)
         if parts.scheme == "https"
-        else HTTPConnection(host, port, timeout=ANSWER_S)
+        else HTTPConnection(host, port, timeout=timeout_s)
     )
     with contextlib.closing(connection):
         connection.request("GET", parts.path)
@@ -55,8 +57,8 @@ def get(url: str, tls: Any) -> tuple[int, bytes]:
 def answers(url: str, ca: str = "") -> Check:
     tls = trusting(cafile=ca) if ca else None
 
-    def check() -> bool:
-        status, body = get(url, tls)
+    def check(patience: float) -> bool:
+        status, body = get(url, tls, ANSWER_S * patience)
         if status != 200:
             raise Failed(f"{url}: {status} {body.decode(errors='replace').strip()[-300:]}")
         return True
@@ -85,8 +87,8 @@ def node_is_ready(name: str) -> Check:
         pair.flush()
         tls.load_cert_chain(pair.name)
 
-    def check() -> bool:
-        status, body = get(f"{cluster['server']}/api/v1/nodes/{name}", tls)
+    def check(patience: float) -> bool:
+        status, body = get(f"{cluster['server']}/api/v1/nodes/{name}", tls, ANSWER_S * patience)
         if status != 200:
             raise Failed(f"the apiserver returned status {status}")
         conditions = {condition["type"]: condition for condition in json.loads(body)["status"].get("conditions", [])}
@@ -107,9 +109,9 @@ def dns_says(server: str, name: str, address: str) -> Check:
         + struct.pack("!HH", kind, 1)
     )
 
-    def check() -> bool:
+    def check(patience: float) -> bool:
         with socket.socket(family, socket.SOCK_DGRAM) as client:
-            client.settimeout(1)
+            client.settimeout(DNS_ANSWER_S * patience)
             client.sendto(struct.pack("!HHHHHH", 4711, 0x0100, 1, 0, 0, 0) + question, (server, DNS_PORT))
             answer = client.recv(512)
         identifier, flags, _questions, answers = struct.unpack("!HHHH", answer[:8])
@@ -124,9 +126,14 @@ def dns_says(server: str, name: str, address: str) -> Check:
 
 
 def succeeds(*command: str) -> Check:
-    def check() -> bool:
+    def check(patience: float) -> bool:
         done = subprocess.run(
-            command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True, timeout=60, check=False
+            command,
+            stdout=subprocess.DEVNULL,
+            stderr=subprocess.PIPE,
+            text=True,
+            timeout=COMMAND_S * patience,
+            check=False,
         )
         if done.returncode != 0:
             raise Failed(done.stderr.strip()[-300:])
@@ -138,7 +145,7 @@ def succeeds(*command: str) -> Check:
 KINDS: dict[str, Callable[..., Check]] = {"http": answers, "node": node_is_ready, "dns": dns_says, "run": succeeds}
 
 
-def wait(make: Callable[[], Check], until_s: float, every_s: float) -> str | None:
+def wait(make: Callable[[], Check], until_s: float, every_s: float, patience: float = 1) -> str | None:
     """Returns None when the check succeeds, or the last problem when the time is over. Creating the check is also
     repeated, because the files that it reads may not exist yet.
     """
@@ -146,7 +153,7 @@ def wait(make: Callable[[], Check], until_s: float, every_s: float) -> str | Non
     while True:
         try:
             check = check or make()
-            if check():
+            if check(patience):
                 return None
             why = "the response is wrong"
         except Exception as error:
@@ -168,7 +175,7 @@ def asked(words: list[str]) -> tuple[dict[str, str], list[tuple[str, list[str]]]
             found.append([])
         else:
             found[-1].append(word)
-    if any(len(one) < 3 or one[1] not in KINDS for one in found) or not options.keys() <= {"--within", "--every"}:
+    if any(len(one) < 3 or one[1] not in KINDS for one in found) or not options.keys() <= OPTIONS:
         raise SystemExit(__doc__)
     return options, [(unit, check) for unit, *check in found]
 
@@ -178,7 +185,7 @@ def main(argv: list[str]) -> int:
     within_s, every_s = float(options.get("--within", 0)), float(options.get("--every", 1))
     until_s = time.monotonic() + within_s
     for unit, (kind, *arguments) in checks:
-        why = wait(partial(KINDS[kind], *arguments), until_s, every_s)
+        why = wait(partial(KINDS[kind], *arguments), until_s, every_s, float(options.get("--patience", 1)))
         if why is None:
             continue
         if within_s:

@@ -86,10 +86,11 @@ def healthy(units: Mapping[str, str], timeout_s: int = 60) -> Generator[str, Non
     The host's `patience` multiplies all times. A virtual machine without KVM is ten times slower, and frequent checks
     would slow it down further.
     """
-    if host.get_fact(Answers, check=probe(units)):
-        return
     patience = getattr(host.data, "patience", None) or 1
-    yield probe(units, f"--within={timeout_s * patience:g}", f"--every={POLL_S * patience:g}")
+    slow = (f"--patience={patience:g}",) if patience != 1 else ()
+    if host.get_fact(Answers, check=probe(units, *slow)):
+        return
+    yield probe(units, *slow, f"--within={timeout_s * patience:g}", f"--every={POLL_S * patience:g}")
 
 
 def probe(units: Mapping[str, str], *options: str) -> str:

@@ -70,11 +70,27 @@ def test_it_names_the_unhealthy_unit_and_the_reason(
     asked: list[list[str]] = []
     monkeypatch.setattr(program.subprocess, "run", lambda argv, **_: asked.append(argv))
     checks = ["well.service", "dns", "127.0.0.1", "x", "y", ",", "bad.service", "http", server.url]
-    monkeypatch.setitem(program.KINDS, "dns", lambda *_: lambda: True)
+    monkeypatch.setitem(program.KINDS, "dns", lambda *_: lambda _: True)
     assert program.main(["--within=0.05", "--every=0.01", *checks]) == 1
     said = capsys.readouterr().out
     assert said.startswith("bad.service is not healthy after 0.05 s") and "500 etcd failed" in said
     assert asked == [["journalctl", "--no-pager", "--lines=40", "--unit=bad.service"]]
+
+
+def test_patience_multiplies_the_time_for_one_answer(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Otherwise the first check of a slow, healthy machine fails, and a second deployment reports a change."""
+    respond = Handler.do_GET
+
+    def respond_late(handler: Handler) -> None:
+        threading.Event().wait(0.1)
+        respond(handler)
+
+    monkeypatch.setattr(Handler, "do_GET", respond_late)
+    monkeypatch.setattr(program, "ANSWER_S", 0.001)
+    monkeypatch.setattr(program, "COMMAND_S", 0.001)
+    checks = ["a.service", "run", "sleep", "0.1", ",", "b.service", "http", server.url]
+    assert program.main(checks) == 1
+    assert program.main(["--patience=30000", *checks]) == 0
 
 
 def test_files_of_a_check_may_be_created_later(tmp_path: Path) -> None:
@@ -85,7 +101,7 @@ def test_files_of_a_check_may_be_created_later(tmp_path: Path) -> None:
         made.append(1)
         if len(made) < 3:
             raise FileNotFoundError(marker)
-        return lambda: True
+        return lambda _: True
 
     assert program.wait(make, until_s=float("inf"), every_s=0.0) is None
     assert len(made) == 3
@@ -112,7 +128,7 @@ def test_dns_must_return_the_expected_address(
         thread = threading.Thread(target=answer)
         thread.start()
         monkeypatch.setattr(program, "DNS_PORT", server.getsockname()[1])
-        assert program.dns_says("127.0.0.1", "kubernetes.default.svc.cluster.local", "10.96.0.1")() is holds
+        assert program.dns_says("127.0.0.1", "kubernetes.default.svc.cluster.local", "10.96.0.1")(1) is holds
         thread.join()
 
 
