@@ -193,7 +193,7 @@ _COMMANDS: list[tuple[str, Callable[..., None]]] = [
     (r"/opt/k8sfromscratch/bin/python -m compileall .+", _nothing),
     (r"echo (\S+) > (\S+)", Machine._write_stamp),
     (r"/opt/k8sfromscratch/bin/python /usr/local/lib/k8sfromscratch/apply.py (.+)", Machine._apply),
-    (r"\S+/python \S+/probe.py --within=.+", lambda self: setattr(self, "healthy", True)),
+    (r"\S+/python \S+/probe.py (?:--patience=\S+ )?--within=.+", lambda self: setattr(self, "healthy", True)),
 ]
 
 

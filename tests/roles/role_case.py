@@ -209,7 +209,8 @@ _WORDS: list[tuple[str, str]] = [
     (r"docker load --quiet --input \S+/([^/ ]+) && rm \S+", r"load \1"),
     (r"\S+/python \S+/apply.py (.+)", r"apply \1"),
     (
-        r"\S+/python \S+/probe.py --within=(\d+) --every=\S+ (\S+)(?: [^,]+)?(?: , (\S+) [^,]+)?(?: , (\S+) [^,]+)?",
+        r"\S+/python \S+/probe.py (?:--patience=\S+ )?--within=(\d+) --every=\S+"
+        r" (\S+)(?: [^,]+)?(?: , (\S+) [^,]+)?(?: , (\S+) [^,]+)?",
         r"wait up to \1 s for \2 \3 \4",
     ),
     (r"echo '\w+: (.*)' >&2; exit 1", r"fail: \1"),

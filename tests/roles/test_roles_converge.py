@@ -219,4 +219,4 @@ def test_slow_machines_get_more_time_and_fewer_checks(master: Machine, data: dic
         return run_role(module, module.role, machine)[0]
 
     assert " --within=60 --every=0.1 etcd.service " in said(None)
-    assert " --within=300 --every=0.5 etcd.service " in said(5)
+    assert " --patience=5 --within=300 --every=0.5 etcd.service " in said(5)
