@@ -1,5 +1,6 @@
-"""Checks the health of services. Runs on a machine: `probe.py [--within=SECONDS --every=SECONDS] UNIT CHECK [, UNIT
-CHECK]…`. Exits with 0 if all checks succeed.
+"""Checks the health of services. Runs on a machine, and exits with 0 if all checks succeed.
+
+probe.py [--within=SECONDS --every=SECONDS] [--patience=FACTOR] UNIT CHECK [, UNIT CHECK]…
 
 http URL [CA]                     the URL returns status 200
 node NAME                         the Node is Ready (read with the kubelet's credentials)

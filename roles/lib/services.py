@@ -87,7 +87,7 @@ def healthy(units: Mapping[str, str], timeout_s: int = 60) -> Generator[str, Non
     would slow it down further.
     """
     patience = getattr(host.data, "patience", None) or 1
-    slow = (f"--patience={patience:g}",) if patience != 1 else ()
+    slow = (f"--patience={patience:g}",) if patience > 1 else ()
     if host.get_fact(Answers, check=probe(units, *slow)):
         return
     yield probe(units, *slow, f"--within={timeout_s * patience:g}", f"--every={POLL_S * patience:g}")

@@ -5,7 +5,7 @@
 
 The objects have been decoded, completed with defaults and admitted before. The metadata of all kinds is validated.
 Kinds that are not in the tables have no other rules. Updates of the status are only validated for their metadata,
-because a status reports facts. The status of a ResourceClaim also contains decisions.
+because a status reports facts. Exceptions are the addresses of a pod and the decisions in a ResourceClaim.
 """
 
 from collections.abc import Callable, Mapping

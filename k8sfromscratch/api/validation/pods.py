@@ -362,8 +362,21 @@ def validate_pod_update(new: Object, old: Object, subresource: str) -> list[Caus
             return _validate_ephemeral_update(new.get("spec") or {}, old.get("spec") or {})
         case "resize":
             return validate_pod_spec(new.get("spec") or {}, "spec") + validate_pod_resize(new, old)
+        case "status":
+            stored = _validate_addresses(old.get("status") or {})
+            return [cause for cause in _validate_addresses(new.get("status") or {}) if cause not in stored]
         case _:
             return []
+
+
+def _validate_addresses(status: Object) -> list[Cause]:
+    """Validates the addresses in a status. One node writes them, and all other nodes use them in packet rules."""
+    return [
+        cause
+        for key in ("podIPs", "hostIPs")
+        for at, entry in iterate_items(status, key, "status")
+        for cause in check_string(at, entry.get("ip", ""), names.check_ip_address)
+    ]
 
 
 def _validate_spec_update(new: Object, old: Object) -> list[Cause]:

@@ -40,7 +40,7 @@ ZONE_LABEL = "topology.kubernetes.io/zone"
 
 
 class ProxyMetrics:
-    """Metrics with upstream's names."""
+    """Metrics. They have upstream's names if upstream has them."""
 
     def __init__(self, registry: CollectorRegistry) -> None:
         self.sync = Histogram(
@@ -56,6 +56,9 @@ class ProxyMetrics:
             registry=registry,
         )
         self.services = Gauge("kubeproxy_sync_proxy_rules_service_ports", "Service ports served", registry=registry)
+        self.rejected = Gauge(
+            "kubeproxy_sync_proxy_rules_rejected_services", "Services whose rules nft rejects", registry=registry
+        )
 
 
 class Proxy:
@@ -115,6 +118,7 @@ class Proxy:
             if await rules.update(select_family(node_ips, rules.version), zone):
                 self._metrics.full.inc()
         self._metrics.services.set(sum(len(rules.ports) for rules in self._rules))
+        self._metrics.rejected.set(len({key for rules in self._rules for key in rules.rejected}))
         ports = {rules.version: rules.ports for rules in self._rules}
         await self._load_balancers.update(services, ports, node, node_ips)
         for rules in self._rules:

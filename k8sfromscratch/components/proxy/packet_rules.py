@@ -1,7 +1,8 @@
 """Writes the nftables table of one IP family, and removes connections to endpoints that no longer serve.
 
 An update computes and writes only the rules of the Services that have changed. If nft rejects this transaction, for
-example because another program has removed the table, the update writes the whole table again.
+example because another program has removed the table, the update writes the whole table again. If nft rejects that
+too, the update omits the Services that cause it, so that one Service cannot stop the updates of all others.
 """
 
 import logging
@@ -41,6 +42,8 @@ class PacketRules:
         self._removed: list[ServicePort] = []
         """Ports whose connections have not been removed yet."""
         self._changed: set[str] = set()
+        self.rejected: set[str] = set()
+        """Keys of the Services that have no rules, because nft rejects them. Each update checks them again."""
         self._zone = ""
         self._written: TableParts | None = None
         slices.store.add_indexers({BY_SERVICE: find_service_keys})
@@ -59,13 +62,15 @@ class PacketRules:
         if zone != self._zone:
             self._zone = zone
             self._changed.update(self._by_service)
-        changed, self._changed = self._changed, set()
+        changed, self._changed = self._changed | self.rejected, set()
         for key in changed:
             self._read_service(key)
         settings = ProxySettings(
             self._cluster_cidr, tuple(node_ips), self._flags.masquerade_all, self._flags.iptables_masquerade_bit
         )
         written, self._written = self._written, None
+        if self.rejected:
+            await self._omit_rejected(self.rejected, settings)
         if written is not None:
             # Without changes, adding a chain that exists checks the table. `nft list` would read all its elements.
             check = f"add chain {settings.family.keyword} {TABLE} services\n"
@@ -75,17 +80,61 @@ class PacketRules:
                 return False
             except CommandError as error:
                 log.warning("cannot change the table %s: %s; writing the whole table", TABLE, error)
+        try:
+            await self._write_table(settings)
+        except CommandError:
+            if not await self._omit_rejected(self._by_service, settings):
+                raise
+            await self._write_table(settings)
+        return True
+
+    async def _write_table(self, settings: ProxySettings) -> None:
+        parts, transaction = self._build_table(self._by_service, settings)
+        await _write(transaction)
+        self._written = parts
+
+    def _build_table(self, keys: Iterable[str], settings: ProxySettings) -> tuple[TableParts, str]:
+        """Returns a table with only these Services, and the transaction that creates it."""
         parts = TableParts(TABLE, settings.family.keyword)
         empty = create_transaction(build_rules({}, replace(settings, node_ips=())))
-        await _write(empty + self._replace(parts, self._by_service, settings))
-        self._written = parts
-        return True
+        return parts, empty + self._replace(parts, keys, settings)
+
+    async def _omit_rejected(self, keys: Iterable[str], settings: ProxySettings) -> bool:
+        """Omits those of the Services that nft rejects, and returns whether there are any.
+
+        Raises CommandError if nft rejects even a table without Services.
+        """
+        await _write(self._build_table((), settings)[1], "--check")
+        suspects = {*keys}
+        found = await self._find_rejected(sorted(suspects), settings)
+        for key, error in found.items():
+            if key not in self.rejected:
+                log.error("Service %s is not served, because nft rejects its rules: %s", key, error)
+            self._set_ports(key, {})
+        self.rejected = self.rejected - suspects | found.keys()
+        return bool(found)
+
+    async def _find_rejected(self, keys: list[str], settings: ProxySettings) -> dict[str, CommandError]:
+        """Searches by bisection. Does not change the kernel's table."""
+        try:
+            await _write(self._build_table(keys, settings)[1], "--check")
+        except CommandError as error:
+            if len(keys) <= 1:
+                return dict.fromkeys(keys, error)
+            middle = len(keys) // 2
+            return await self._find_rejected(keys[:middle], settings) | await self._find_rejected(
+                keys[middle:], settings
+            )
+        return {}
 
     def _read_service(self, key: str) -> None:
         service, ports = self._services.get(key), {}
         if service is not None:
             slices = self._slices.by_index(BY_SERVICE, key)
             ports = build_service_ports([service], slices, self._flags.hostname_override, self.version, self._zone)
+        self._set_ports(key, ports)
+
+    def _set_ports(self, key: str, ports: dict[str, ServicePort]) -> None:
         for old in self._by_service.pop(key, ()):
             del self.ports[old.name]
             if old.name not in ports:
@@ -116,5 +165,5 @@ class PacketRules:
             log.warning("cannot remove connections to endpoints that no longer serve: %s", error)
 
 
-async def _write(transaction: str) -> None:
-    await run_command("nft", "-f", "-", stdin=transaction.encode())
+async def _write(transaction: str, *options: str) -> None:
+    await run_command("nft", *options, "-f", "-", stdin=transaction.encode())

@@ -15,7 +15,7 @@ dual-stack Service gets an address of each family.
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
+from ipaddress import IPv4Address, IPv6Address
 from itertools import chain, islice
 from typing import Annotated, Any, Literal
 
@@ -23,7 +23,7 @@ from pydantic import AfterValidator, Field
 
 from k8sfromscratch.core.configuration import ConfigurationError
 from k8sfromscratch.core.configuration_model import ConfigurationModel
-from k8sfromscratch.core.network.families import get_version, select_family
+from k8sfromscratch.core.network.families import get_version, parse_address, parse_network, select_family
 from k8sfromscratch.core.network.policies.ranges import AddressRange
 
 ADDRESS_ANNOTATIONS = ("metallb.io/loadBalancerIPs", "metallb.universe.tf/loadBalancerIPs")
@@ -57,7 +57,7 @@ class AddressPool(ConfigurationModel):
 
     def __contains__(self, address: str) -> bool:
         try:
-            found = ip_address(address)
+            found = parse_address(address)
         except ValueError:
             return False
         ranges = map(parse_range, self.addresses)
@@ -91,9 +91,9 @@ def parse_range(text: str) -> AddressRange:
     """Reads `192.0.2.0/28`, `192.0.2.10-192.0.2.20` or the same for IPv6. Raises ValueError."""
     first, dash, last = text.partition("-")
     if not dash:
-        network = ip_network(text.strip())
+        network = parse_network(text.strip())
         return AddressRange(network.version, int(network[0]), int(network[-1]))
-    low, high = ip_address(first.strip()), ip_address(last.strip())
+    low, high = parse_address(first.strip()), parse_address(last.strip())
     if low.version != high.version:
         raise ValueError(f"{text}: the addresses belong to different IP families")
     if int(low) > int(high):
@@ -156,7 +156,7 @@ def _select_addresses(
 def _normalize(address: str) -> str:
     """Returns the usual notation of an IPv6 address. Other text stays unchanged: no pool contains it."""
     try:
-        return str(ip_address(address.strip()))
+        return str(parse_address(address.strip()))
     except ValueError:
         return address.strip()
 

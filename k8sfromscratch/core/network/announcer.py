@@ -20,9 +20,10 @@ import hashlib
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field
 from functools import lru_cache
-from ipaddress import ip_address
 
 import orjson
+
+from k8sfromscratch.core.network.families import parse_address
 
 HEARTBEAT_S = 0.25
 SILENCE_S = 1.0
@@ -57,7 +58,9 @@ class Heartbeat:
             raise ValueError("a field of the heartbeat has the wrong type")
         if not all(type(generation) is int and generation > 0 for generation in held.values()):
             raise ValueError("a generation is not a positive number")
-        return cls(node, {str(ip_address(a)): g for a, g in held.items()}, tuple(str(ip_address(a)) for a in released))
+        return cls(
+            node, {str(parse_address(a)): g for a, g in held.items()}, tuple(str(parse_address(a)) for a in released)
+        )
 
 
 @dataclass(slots=True)

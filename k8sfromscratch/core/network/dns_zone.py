@@ -31,6 +31,7 @@ from k8sfromscratch.core.network.dns_names import (
     parse_reverse_name,
 )
 from k8sfromscratch.core.network.dns_records import AAAA, ANY, CNAME, NS, PTR, SOA, SRV, TXT, A, Record
+from k8sfromscratch.core.network.service_endpoints import list_slice_ports
 from k8sfromscratch.core.selectors.labels import EVERYTHING, Selector
 
 Object = Mapping[str, Any]
@@ -263,8 +264,7 @@ class Zone:
         for item in slices:
             ports = tuple(
                 (port.get("name") or "", port.get("protocol") or "TCP", int(port["port"]))
-                for port in item.get("ports") or ()
-                if port.get("port")
+                for port in list_slice_ports(item)
             )
             for endpoint in item.get("endpoints") or ():
                 if not publish_all and (endpoint.get("conditions") or {}).get("ready") is False:

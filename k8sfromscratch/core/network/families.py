@@ -1,7 +1,24 @@
-"""IP families of a cluster: one range for each family, and the family of an address."""
+"""IP families of a cluster: one range for each family, the family of an address, and the parsers for addresses."""
 
 from collections.abc import Iterable, Sequence
-from ipaddress import ip_network
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
+
+
+def parse_address(text: str) -> IPv4Address | IPv6Address:
+    """Returns the address. Its text is safe in the configuration of another program. Raises ValueError."""
+    return ip_address(_reject_zone(text))
+
+
+def parse_network(text: str, *, strict: bool = True) -> IPv4Network | IPv6Network:
+    """Like `parse_address` for a range. With `strict`, the address must be the first one of the range."""
+    return ip_network(_reject_zone(text), strict=strict)
+
+
+def _reject_zone(text: str) -> str:
+    """`ipaddress` accepts almost any text as the zone of an IPv6 address (`fe80::1%eth0`), and prints it again."""
+    if "%" in str(text):
+        raise ValueError(f"{text!r} must not have a zone")
+    return text
 
 
 def get_version(address: str) -> int:
@@ -28,7 +45,7 @@ def format_host(address: str, port: int) -> str:
 
 def check_cluster_cidrs(values: Sequence[str]) -> list[str]:
     """Returns the ranges in their usual notation. Raises ValueError if they are not one range, or one of each family."""
-    networks = [ip_network(value) for value in values]
+    networks = [parse_network(value) for value in values]
     if len({network.version for network in networks}) != len(networks) or not networks:
         raise ValueError(f"one range, or one for each IP family, is needed, not {', '.join(values) or 'none'}")
     return [str(network) for network in networks]

@@ -1,7 +1,8 @@
 """Selects the addresses of a machine on which node ports are open (`--nodeport-addresses` of kube-proxy)."""
 
 from collections.abc import Iterable, Sequence
-from ipaddress import ip_address, ip_network
+
+from k8sfromscratch.core.network.families import parse_address, parse_network
 
 PRIMARY = "primary"
 """Stands for the node's InternalIP of each family. It is the default, and cannot be combined with ranges."""
@@ -13,7 +14,7 @@ def check_node_port_ranges(values: Sequence[str]) -> list[str]:
         raise ValueError(f"{PRIMARY} cannot be combined with ranges")
     if [*values] != [PRIMARY]:
         for value in values:
-            ip_network(value)
+            parse_network(value)
     return [*values]
 
 
@@ -22,10 +23,10 @@ def select_node_port_addresses(ranges: Iterable[str], addresses: Iterable[str]) 
 
     Loopback and link-local addresses are ignored, because packets to them never reach a pod.
     """
-    networks = [ip_network(text) for text in ranges]
+    networks = [parse_network(text) for text in ranges]
     found = []
     for text in addresses:
-        address = ip_address(text)
+        address = parse_address(text)
         if not (address.is_loopback or address.is_link_local) and any(address in network for network in networks):
             found.append(text)
     return found

@@ -12,11 +12,12 @@ IPv6 has its own device `flannel-v6.<VNI>` and the same entries. Its packets tra
 """
 
 import base64
-import ipaddress
 import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, NamedTuple
+
+from k8sfromscratch.core.network.families import parse_address, parse_network
 
 PREFIX = "flannel.alpha.coreos.com"
 BACKEND_TYPE, KUBE_MANAGER = f"{PREFIX}/backend-type", f"{PREFIX}/kube-subnet-manager"
@@ -104,7 +105,7 @@ class Changes:
 
 def family_of(cidr: str) -> Family:
     """Returns the family of an address range. Raises ValueError if the range is not valid."""
-    return FAMILIES[ipaddress.ip_network(cidr).version]
+    return FAMILIES[parse_network(cidr).version]
 
 
 def build_annotations(
@@ -148,23 +149,23 @@ def read_peer(node: Mapping[str, Any], vni: int, family: Family = IPV4, backend:
             return None
         mac = _parse_mac(data.get("VtepMAC")) if backend == VXLAN else ""
         key = _parse_key(data.get("PublicKey")) if backend == WIREGUARD else ""
-        address = ipaddress.ip_address(
-            annotations.get(f"{family.public_ip}-overwrite") or annotations[family.public_ip]
-        )
-        network = ipaddress.ip_network(subnet)
+        address = parse_address(annotations.get(f"{family.public_ip}-overwrite") or annotations[family.public_ip])
+        network = parse_network(subnet)
         if address.version != family.version:
             raise ValueError(f"{address} is not an IPv{family.version} address")
+        if address.is_unspecified or address.is_loopback or address.is_multicast:
+            raise ValueError(f"{address} is not the address of another machine")
         return Peer(name, str(network), str(address), mac, key)
-    except (ValueError, TypeError) as error:
+    except (ValueError, TypeError, OverflowError, RecursionError) as error:
         raise ValueError(f"node {name}: its overlay annotations cannot be used: {error}") from error
 
 
 def split_peers(peers: Iterable[Peer], networks: Iterable[str]) -> tuple[list[Peer], list[Peer]]:
     """Returns the peers in these networks, which need no router or tunnel, and all others."""
     found: tuple[list[Peer], list[Peer]] = [], []
-    ranges = [ipaddress.ip_network(network) for network in networks]
+    ranges = [parse_network(network) for network in networks]
     for peer in peers:
-        is_direct = any(ipaddress.ip_address(peer.public_ip) in network for network in ranges)
+        is_direct = any(parse_address(peer.public_ip) in network for network in ranges)
         found[0 if is_direct else 1].append(peer)
     return found
 
@@ -226,7 +227,7 @@ def build_cni_config(
                 "ipMasq": False,
                 "ipam": {
                     "type": "host-local",
-                    "ranges": [[{"subnet": str(ipaddress.ip_network(subnet))}] for subnet in subnets.values()],
+                    "ranges": [[{"subnet": str(parse_network(subnet))}] for subnet in subnets.values()],
                     "routes": [{"dst": cluster_cidr} for cluster_cidr in subnets],
                 },
             },
@@ -285,6 +286,8 @@ def _parse_mac(value: Any) -> str:
     parts = str(value).lower().split(":")
     if len(parts) != 6 or any(len(p) != 2 or not set(p) <= set("0123456789abcdef") for p in parts):
         raise ValueError(f"VtepMAC {value!r} is not a MAC address")
+    if int(parts[0], 16) & 1 or set(parts) == {"00"}:  # the kernel replaces no FDB entries with these addresses
+        raise ValueError(f"VtepMAC {value!r} is not the address of one device")
     return ":".join(parts)
 
 

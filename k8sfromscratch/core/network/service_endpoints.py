@@ -1,11 +1,19 @@
 """Finds the addresses of a Service's endpoints, and decides to which of them the apiserver may connect."""
 
 import ipaddress
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
+from typing import Any
 
+from k8sfromscratch.api.names import check_port_number
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import ENDPOINT_SLICES
 from k8sfromscratch.core.admission.types import View
+from k8sfromscratch.core.network.families import parse_address
+
+
+def list_slice_ports(endpoint_slice: Mapping[str, Any]) -> list[Object]:
+    """Returns the ports to which a client can connect. Like upstream, the API accepts any number, and ports without one."""
+    return [port for port in endpoint_slice.get("ports") or () if not check_port_number(port.get("port") or 0)]
 
 
 def addresses(view: View, namespace: str, service: str, port_name: str) -> Iterator[tuple[str, int]]:
@@ -29,13 +37,13 @@ def is_simulated(host: str, simulated_pods: ipaddress.IPv4Network | None) -> boo
     if simulated_pods is None:
         return False
     try:
-        return ipaddress.ip_address(host) in simulated_pods
+        return parse_address(host) in simulated_pods
     except ValueError:
         return False
 
 
 def _port(obj: Object, name: str) -> int:
-    return next((int(p["port"]) for p in obj.get("ports") or () if (p.get("name") or "") == name and p.get("port")), 0)
+    return next((int(p["port"]) for p in list_slice_ports(obj) if (p.get("name") or "") == name), 0)
 
 
 def is_proxyable(host: str) -> bool:
@@ -48,7 +56,7 @@ def is_proxyable(host: str) -> bool:
     address.
     """
     try:
-        address = ipaddress.ip_address(host)
+        address = parse_address(host)
     except ValueError:
         return False
     if isinstance(address, ipaddress.IPv6Address) and address.ipv4_mapped is not None:

@@ -16,6 +16,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from k8sfromscratch.api.records import record
+from k8sfromscratch.core.network.families import parse_network
+from k8sfromscratch.core.network.service_endpoints import list_slice_ports
 
 Object = Mapping[str, Any]
 
@@ -171,8 +173,8 @@ def _find_endpoints(
     for item in slices:
         number = next(
             (
-                p.get("port")
-                for p in item.get("ports") or ()
+                p["port"]
+                for p in list_slice_ports(item)
                 if (p.get("name") or "") == name and (p.get("protocol") or "TCP") == protocol
             ),
             None,
@@ -213,5 +215,5 @@ def _read_addresses(texts: Iterable[str], version: int) -> list[str]:
 
 def _read_ranges(texts: Iterable[str]) -> tuple[str, ...]:
     """Returns the ranges in their canonical spelling. The API has checked that Python can read them."""
-    networks = (ipaddress.ip_network(text.strip(), strict=False) for text in texts)
+    networks = (parse_network(text.strip(), strict=False) for text in texts)
     return tuple(sorted({f"{type(n.network_address)(n.network_address.packed)}/{n.prefixlen}" for n in networks}))

@@ -13,12 +13,14 @@ flannel's subnet file contains the subnets of the node's pods. Without a family,
 import ipaddress
 from collections.abc import Collection, Iterable, Mapping
 
+from k8sfromscratch.core.network.families import parse_address, parse_network
+
 _SUBNETS = ("FLANNEL_SUBNET", "FLANNEL_IPV6_SUBNET")
 
 
 def gateway(subnet: str) -> str:
     """Returns the gateway's address: `10.244.1.0/24` → `10.244.1.1/24`."""
-    network = ipaddress.ip_network(subnet)
+    network = parse_network(subnet)
     return f"{network[1]}/{network.prefixlen}"
 
 
@@ -53,6 +55,6 @@ def is_outside(addresses: Iterable[str], subnets: Mapping[str, str]) -> bool:
     `subnets` maps the cluster's range of each family to the node's. Pods on the host's network never have such an
     address.
     """
-    ranges = [(ipaddress.ip_network(cluster), ipaddress.ip_network(own)) for cluster, own in subnets.items()]
-    found: Collection[ipaddress.IPv4Address | ipaddress.IPv6Address] = [ipaddress.ip_address(a) for a in addresses]
+    ranges = [(parse_network(cluster), parse_network(own)) for cluster, own in subnets.items()]
+    found: Collection[ipaddress.IPv4Address | ipaddress.IPv6Address] = [parse_address(a) for a in addresses]
     return any(address in cluster and address not in own for address in found for cluster, own in ranges)

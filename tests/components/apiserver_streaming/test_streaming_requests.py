@@ -525,6 +525,10 @@ def test_the_proxy_forwards_requests_to_pods_and_services(monkeypatch: pytest.Mo
             for name in ("s:http", "s:80", "s", "http:s:http"):
                 assert await w.send("GET", f"/api/v1/namespaces/default/services/{name}/proxy/x") == (200, b"answer")
             assert backend.seen[-1].raw_path == "/x"
+            for port in ({"name": "http"}, {"name": "http", "port": 70000}):
+                unusable = {"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", **body, "ports": [port]}
+                await w.store(b"endpointslices/default/s-1", {**unusable, "metadata": metadata})
+                assert (await w.send("GET", "/api/v1/namespaces/default/services/s/proxy/"))[0] == 503
         finally:
             await listening.close(grace_s=0)
 

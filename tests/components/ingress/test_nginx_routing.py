@@ -282,6 +282,7 @@ def test_names_in_rules_are_quoted(served):
     [
         ("proxy_body_size", "1m; return 200", "must be a size such as 8m"),
         ("rewrite_target", "/x; }", "must be a path"),
+        ("whitelist_source_range", "fe80::1%eth0", "must not have a zone"),
         ("auth_url", "http://auth", "without it the access would be unrestricted"),
         ("auth_type", "basic", "need each other"),
         ("canary_weight", "101", "is higher than"),

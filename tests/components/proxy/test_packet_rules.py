@@ -4,6 +4,7 @@ import asyncio
 import json
 import random
 from collections.abc import Callable, Iterator
+from pathlib import Path
 
 import pytest
 
@@ -14,6 +15,7 @@ from k8sfromscratch.components.proxy import packet_rules
 from k8sfromscratch.components.proxy.config import ProxyFlags
 from k8sfromscratch.components.proxy.packet_rules import PacketRules
 from k8sfromscratch.core.network.services import build_service_ports
+from k8sfromscratch.linux.command import CommandError
 from k8sfromscratch.testing.nft_listing import normalize_listing
 from k8sfromscratch.testing.pod_networks import built, entered, run_in
 
@@ -123,6 +125,54 @@ def test_unusual_spellings_of_addresses_do_not_prevent_the_rules(node: None) -> 
     assert not asyncio.run(rules.update([], ""))
 
 
+@pytest.mark.parametrize("number", [-1, 65536, None])
+def test_endpoints_without_a_usable_port_are_ignored(node: None, number: int | None) -> None:
+    services, slices = Objects(), Objects()
+    services.set(build_service(0))
+    slices.set(build_slice("usable", 0, [1]))
+    slices.set({**build_slice("other", 0, [2]), "ports": [{"port": number}]})
+    rules = PacketRules("10.244.0.0/16", FLAGS, services, slices)
+    asyncio.run(rules.update(NODE_IPS, ""))
+    assert rules.ports["default/web-0"].serving == {"10.244.0.1"}
+
+
+def list_cluster_ips() -> list[str]:
+    listed = json.loads(run_in("node-1", "nft", "-j", "list", "set", "ip", "kube-proxy", "cluster-ips"))
+    return sorted(listed["nftables"][1]["set"].get("elem", ()))
+
+
+def test_a_service_that_nft_rejects_does_not_stop_the_others(node: None, caplog: pytest.LogCaptureFixture) -> None:
+    """The API rejects this protocol. It represents any value that the API accepts and nft does not."""
+    services, slices, unknown = Objects(), Objects(), [{"port": 80, "protocol": "unknown"}]
+    for number in range(5):
+        services.set(build_service(number, ports=unknown) if number in (1, 4) else build_service(number))
+    rules = PacketRules("10.244.0.0/16", FLAGS, services, slices)
+    asyncio.run(rules.update(NODE_IPS, ""))
+    assert rules.rejected == {"default/web-1", "default/web-4"}
+    assert list_cluster_ips() == ["10.96.0.1", "10.96.0.3", "10.96.0.4"]
+
+    services.set(build_service(0), is_deleted=True)
+    assert not asyncio.run(rules.update(NODE_IPS, "")), "known Services need no new table"
+    assert caplog.text.count("Service default/web-1 is not served") == 1
+
+    services.set(build_service(1))
+    services.set(build_service(2, ports=unknown))
+    services.set(build_service(4), is_deleted=True)
+    asyncio.run(rules.update(NODE_IPS, ""))
+    assert rules.rejected == {"default/web-2"}
+    assert list_cluster_ips() == ["10.96.0.2", "10.96.0.4"]
+
+
+def test_no_service_is_omitted_if_nft_rejects_everything(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    services = Objects()
+    services.set(build_service(0))
+    rules = PacketRules("10.244.0.0/16", FLAGS, services, Objects())
+    monkeypatch.setenv("PATH", str(tmp_path))
+    with pytest.raises(CommandError, match="nft is not installed"):
+        asyncio.run(rules.update(NODE_IPS, ""))
+    assert ([*rules.ports], rules.rejected) == (["default/web-0"], set())
+
+
 def test_a_change_costs_the_same_with_many_services(monkeypatch: pytest.MonkeyPatch) -> None:
     transactions, computed = [], []
 
@@ -163,5 +213,4 @@ def test_a_removed_table_is_written_again(node: None, has_change: bool) -> None:
     if has_change:
         services.set(build_service(1))
     assert asyncio.run(rules.update(NODE_IPS, ""))
-    listed = json.loads(run_in("node-1", "nft", "-j", "list", "set", "ip", "kube-proxy", "cluster-ips"))
-    assert len(listed["nftables"][1]["set"]["elem"]) == 1 + has_change
+    assert len(list_cluster_ips()) == 1 + has_change

@@ -58,7 +58,7 @@ SLICES = {
         },
         {
             "metadata": {"namespace": "default", "labels": {"kubernetes.io/service-name": "db"}},
-            "ports": [{"name": "sql", "port": 5432, "protocol": "TCP"}],
+            "ports": [{"name": "sql", "port": 5432, "protocol": "TCP"}, {"name": "too-high", "port": 70000}],
             "endpoints": [{"addresses": ["fd00:244::"], "targetRef": {"kind": "Pod", "name": "db-x"}}],
         },
     ]
@@ -156,6 +156,11 @@ def test_missing_names(name: str) -> None:
     message = ask(name, "A")
     assert message.rcode() == dns.rcode.NXDOMAIN
     assert [rrset.rdtype for rrset in message.authority] == [dns.rdatatype.SOA]
+
+
+def test_a_port_with_an_impossible_number_has_no_record() -> None:
+    assert ask("_too-high._tcp.db.default.svc.cluster.local", "SRV").rcode() == dns.rcode.NXDOMAIN
+    assert len(texts(ask("db.default.svc.cluster.local", "SRV"))) == 3
 
 
 def test_addresses_outside_of_the_cluster_are_forwarded() -> None:

@@ -42,6 +42,10 @@ def test_nodes_without_a_subnet_or_with_another_vni_are_no_peers() -> None:
         '{"VNI": 1}',
         '{"VNI": 1, "VtepMAC": "no"}',
         "null",
+        '{"VNI": Infinity}',
+        pytest.param("[" * 10_000, id="nested"),
+        '{"VNI": 1, "VtepMAC": "01:00:5e:00:00:01"}',
+        '{"VNI": 1, "VtepMAC": "00:00:00:00:00:00"}',
         '{"VNI": 1, "VtepMAC": "aa:bb:cc:00:00:1g"}',
     ],
 )
@@ -131,6 +135,15 @@ def test_a_node_has_one_tunnel_endpoint_for_each_family() -> None:
     assert peer.vtep_ip == "fd00:10:244:3::"
     ipv4 = overlay.read_peer(both, 1)
     assert ipv4 is not None and ipv4.public_ip == "192.0.2.1"
+
+
+@pytest.mark.parametrize("address", ["fe80::1%eth0", "::", "::1", "ff02::1"])
+def test_an_endpoint_that_is_no_other_machine_is_rejected(address: str) -> None:
+    other = node("a", "fd00:10:244:3::/64")
+    data = {"VNI": 1, "VtepMAC": "aa:bb:cc:00:00:06"}
+    other["metadata"]["annotations"] |= overlay.build_annotations("vxlan", address, data, overlay.IPV6)
+    with pytest.raises(ValueError, match="node a: its overlay annotations"):
+        overlay.read_peer(other, 1, overlay.IPV6)
 
 
 def test_an_endpoint_of_the_other_family_is_rejected() -> None:

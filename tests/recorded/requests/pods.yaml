@@ -320,6 +320,9 @@ scenarios:
     fewer tolerations: {PATCH: ./web, as: json, body: [{op: remove, path: /spec/tolerations/0}]}
     status by main: {PATCH: ./web, as: merge, body: {status: {phase: Running}}, keep: [status]}
     status: {PATCH: ./web/status, as: merge, body: {status: {phase: Running, podIP: 1.2.3.4}}, keep: [status]}
+    address that is a name: {PATCH: ./web/status, as: merge, body: {status: {podIP: web, podIPs: [{ip: web}]}}}
+    address with a zone: {PATCH: ./web/status, as: merge, body: {status: {podIP: "fe80::1%eth0", podIPs: [{ip: "fe80::1%eth0"}]}}}
+    host address that is a name: {PATCH: ./web/status, as: merge, body: {status: {hostIP: a, hostIPs: [{ip: a}]}}}
     spec by status: {PATCH: ./web/status, as: merge, body: {spec: {restartPolicy: Never}}, keep: [spec/restartPolicy]}
     other name: {PUT: ./web, body: pod, set: {metadata/name: other}}
     other namespace: {PUT: ./web, body: pod, set: {metadata/namespace: other}}

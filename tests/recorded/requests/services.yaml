@@ -122,6 +122,7 @@ scenarios:
     bad address: {POST: , body: slice, set: {metadata/name: x, endpoints: [{addresses: [nonsense]}]}}
     loopback: {POST: , body: slice, set: {metadata/name: x, endpoints: [{addresses: [127.0.0.1]}]}}
     host name: {POST: , body: slice, set: {metadata/name: x, endpoints: [{addresses: [10.1.1.1], hostname: A}]}}
+    any port number: {POST: , body: slice, set: {metadata/name: y, ports: [{name: a, port: 70000}, {name: b}]}}
     same port names: {POST: , body: slice, set: {metadata/name: x, ports: [{name: a, port: 1}, {name: a, port: 2}]}}
     port name: {POST: , body: slice, set: {metadata/name: x, ports: [{name: A_, port: 1}]}}
     protocol: {POST: , body: slice, set: {metadata/name: x, ports: [{port: 1, protocol: X}]}}

@@ -14,18 +14,18 @@ import asyncio
 import random
 import socket
 import zlib
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Callable
 from dataclasses import replace
 from ipaddress import IPv4Network
 from urllib.parse import quote
 
 from k8sfromscratch.api.errors import BadRequest, ServiceUnavailable, not_found
-from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.registry import ENDPOINT_SLICES, NODES, PODS, SERVICES
+from k8sfromscratch.api.registry import NODES, PODS, SERVICES
 from k8sfromscratch.components.apiserver.nodes.fetching import fetch
 from k8sfromscratch.components.apiserver.nodes.kubelet import Endpoint, Kubelets, filter_headers
 from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.core.admission.types import View
+from k8sfromscratch.core.network import service_endpoints
 from k8sfromscratch.core.network.html_links import proxied_url, rewrite_links
 from k8sfromscratch.core.network.service_endpoints import is_proxyable, is_simulated
 from k8sfromscratch.process.http import Response
@@ -109,7 +109,7 @@ class Proxy:
             raise ServiceUnavailable(
                 f'no endpoints available for service "{name}"' if port else f"a port is required for service {name}"
             )
-        choices = list(_list_backends(self._view.list(ENDPOINT_SLICES, namespace), name, wanted.get("name") or ""))
+        choices = list(service_endpoints.addresses(self._view, namespace, name, wanted.get("name") or ""))
         if not choices:
             raise ServiceUnavailable(f'no endpoints available for service "{name}"')
         return self._rng.choice(choices)
@@ -147,20 +147,6 @@ def split_name(name: str) -> tuple[str, str, str]:
     if len(parts) == 3 and parts[0] in ("http", "https", ""):
         return parts[0] or "http", parts[1], parts[2]
     raise BadRequest(f'invalid proxy request name "{name}": [scheme:]name[:port] is expected')
-
-
-def _list_backends(slices: Sequence[Object], service: str, port_name: str) -> list[tuple[str, int]]:
-    backends: list[tuple[str, int]] = []
-    for obj in slices:
-        if (obj["metadata"].get("labels") or {}).get("kubernetes.io/service-name") != service or obj.get(
-            "addressType"
-        ) == "FQDN":
-            continue
-        number = next((int(p["port"]) for p in obj.get("ports") or () if (p.get("name") or "") == port_name), 0)
-        for endpoint in obj.get("endpoints") or () if number else ():
-            if (endpoint.get("conditions") or {}).get("ready") is not False:
-                backends += [(address, number) for address in endpoint["addresses"]]
-    return backends
 
 
 async def _rewrite_response(response: Response, rewrite: Callable[[str], str]) -> Response:

@@ -6,8 +6,9 @@ The values go into nginx's configuration. So each parser accepts only values tha
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from ipaddress import ip_network
 from typing import Any
+
+from k8sfromscratch.core.network.families import parse_network
 
 PREFIX = "nginx.ingress.kubernetes.io/"
 
@@ -80,7 +81,7 @@ def _match(pattern: str, meaning: str) -> Callable[[str], str]:
 
 
 def _read_ranges(text: str) -> tuple[str, ...]:
-    return tuple(str(ip_network(part.strip(), strict=False)) for part in text.split(","))
+    return tuple(str(parse_network(part.strip(), strict=False)) for part in text.split(","))
 
 
 _read_token = _match(r"[A-Za-z0-9_-]{1,256}", "a name of letters, digits, - and _")

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.core.network.service_endpoints import list_slice_ports
 
 FILE_NAME_MAX = 200
 """Length of a file name without its suffix."""
@@ -79,7 +80,7 @@ def find_endpoints(slices: Iterable[Object], port_name: str) -> tuple[str, ...]:
     """Returns the ready endpoints as `ADDRESS:PORT`, or the terminating ones that still serve if no other is ready."""
     ready, serving = set(), set()
     for item in slices:
-        numbers = [p["port"] for p in item.get("ports") or () if (p.get("name") or "") == port_name and p.get("port")]
+        numbers = [p["port"] for p in list_slice_ports(item) if (p.get("name") or "") == port_name]
         for endpoint in item.get("endpoints") or ():
             conditions = endpoint.get("conditions") or {}
             for address in endpoint.get("addresses") or ():

@@ -6,9 +6,10 @@ for the machine itself, the metadata service of a cloud, or Services of other na
 
 from collections.abc import Callable, Iterable
 from contextlib import suppress
-from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.core.network.families import parse_address, parse_network
 
 Address = IPv4Address | IPv6Address
 Network = IPv4Network | IPv6Network
@@ -20,7 +21,7 @@ TRANSLATED = (IPv6Network("64:ff9b::/96"), IPv6Network("::/96"))
 
 def is_external(text: str, networks: Iterable[Network], is_cluster_ip: Callable[[str], bool]) -> bool:
     """Returns whether an IP address is outside of the cluster. `networks` are those of its nodes and pods."""
-    address = _find_ipv4(ip_address(text.partition("%")[0]))
+    address = _find_ipv4(parse_address(text.partition("%")[0]))
     special = address.is_loopback or address.is_link_local or address.is_multicast or address.is_unspecified
     if special or address.is_reserved or address in THIS_NETWORK:
         return False
@@ -35,7 +36,7 @@ def list_networks(nodes: Iterable[Object]) -> list[Network]:
         texts = [item["address"] for item in status.get("addresses") or () if item["type"].endswith("IP")]
         for text in (*texts, *(spec.get("podCIDRs") or ())):
             with suppress(ValueError):  # the apiserver does not check the addresses of nodes
-                found.append(ip_network(text, strict=False))
+                found.append(parse_network(text, strict=False))
     return found
 
 

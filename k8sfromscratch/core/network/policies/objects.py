@@ -3,12 +3,13 @@
 The API has validated the objects and set their defaults, for example `policyTypes` and the protocol TCP.
 """
 
-from collections.abc import Iterable, Mapping
+import contextlib
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from ipaddress import ip_address
 from typing import Any, NamedTuple
 
 from k8sfromscratch.api.static_pods import MIRROR_ANNOTATION
+from k8sfromscratch.core.network.families import parse_address
 from k8sfromscratch.core.network.policies.ranges import AddressRange, read_block
 from k8sfromscratch.core.selectors.labels import EVERYTHING, Selector, parse_object
 
@@ -83,7 +84,7 @@ class Peers:
         """Returns whether an IP block contains the address."""
         if not self.ranges:
             return False
-        value = ip_address(address)
+        value = parse_address(address)
         return any(r.version == value.version and r.first <= int(value) <= r.last for r in self.ranges)
 
 
@@ -132,7 +133,7 @@ def read_pod(obj: Mapping[str, Any]) -> PolicyPod | None:
         metadata["namespace"],
         metadata.get("labels") or {},
         spec.get("nodeName") or "",
-        tuple(str(ip_address(address)) for address in addresses or filter(None, [status.get("podIP")])),
+        tuple(_read_addresses(addresses or [status.get("podIP") or ""])),
         tuple(
             (PortName((port.get("protocol") or "TCP").lower(), port["name"]), port["containerPort"])
             for container in (*(spec.get("containers") or ()), *sidecars)
@@ -141,6 +142,13 @@ def read_pod(obj: Mapping[str, Any]) -> PolicyPod | None:
         ),
         metadata.get("creationTimestamp") or "",
     )
+
+
+def _read_addresses(texts: Iterable[str]) -> Iterator[str]:
+    """Omits other texts. Earlier releases stored any text in the status of a pod."""
+    for text in texts:
+        with contextlib.suppress(ValueError):
+            yield str(parse_address(text))
 
 
 def read_runtime_uid(obj: Mapping[str, Any]) -> str:

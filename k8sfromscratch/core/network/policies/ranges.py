@@ -6,8 +6,10 @@ nftables rejects or merges overlapping intervals, depending on its version. The 
 """
 
 from collections.abc import Iterable
-from ipaddress import IPv4Address, IPv6Address, ip_network
+from ipaddress import IPv4Address, IPv6Address
 from typing import NamedTuple
+
+from k8sfromscratch.core.network.families import parse_network
 
 
 class AddressRange(NamedTuple):
@@ -50,5 +52,5 @@ def merge_ranges(ranges: Iterable[AddressRange]) -> list[AddressRange]:
 
 
 def _read_range(cidr: str) -> AddressRange:
-    network = ip_network(cidr, strict=False)  # earlier releases of the API accepted host bits
+    network = parse_network(cidr, strict=False)  # earlier releases of the API accepted host bits
     return AddressRange(network.version, int(network.network_address), int(network.broadcast_address))

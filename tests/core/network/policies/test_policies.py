@@ -237,6 +237,12 @@ def test_policies_ignore_pods_without_an_address_of_their_own(change: dict[str, 
     assert read_pod({**pod(0, "x", {}, "a", 80), **change}) is None
 
 
+def test_only_addresses_of_a_stored_status_reach_the_rules() -> None:
+    status = {"podIPs": [{"ip": text} for text in ("web", "fd00::1%eth0", "fd00:0::2")]}
+    found = read_pod({**pod(0, "x", {}, "a", 80), "status": status})
+    assert found is not None and found.addresses == ("fd00::2",)
+
+
 def test_an_address_belongs_to_the_newest_pod() -> None:
     old, new = (pod(0, "x", {"app": app}, "b", 80) for app in "12")
     old["metadata"]["creationTimestamp"], new["metadata"]["creationTimestamp"] = "2026-01-01", "2026-01-02"

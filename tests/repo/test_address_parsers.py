@@ -1,0 +1,12 @@
+"""Code that writes rules for nft or nginx parses addresses with `core.network.families`, which rejects zones."""
+
+import re
+from pathlib import Path
+
+NETWORK = Path(__file__).resolve().parents[2] / "k8sfromscratch" / "core" / "network"
+
+
+def test_only_families_and_dns_use_the_parsers_that_accept_zones() -> None:
+    """The address of a name server can have a zone."""
+    users = {path.name for path in NETWORK.rglob("*.py") if re.search(r"\bip_(address|network)\b", path.read_text())}
+    assert {name for name in users if not name.startswith("dns_")} == {"families.py"}
