@@ -40,6 +40,7 @@ from k8sfromscratch.core.network.gateway.listeners import Sources
 from k8sfromscratch.core.network.gateway.nginx_servers import build_extension
 from k8sfromscratch.core.network.gateway.routing import CONTROLLER, GatewayRouting, build_gateway_routing
 from k8sfromscratch.core.network.gateway.services import LABELS, name_service
+from k8sfromscratch.core.network.ingress.annotations import is_canary
 from k8sfromscratch.core.network.ingress.classes import select_ingresses
 from k8sfromscratch.core.network.ingress.cluster import EXTERNAL_NAME, Cluster, MissingPort
 from k8sfromscratch.core.network.ingress.external import is_external, list_networks, shrink_node
@@ -188,8 +189,11 @@ class IngressController:
                 await search(group[:middle])
                 await search(group[middle:])
 
-        # Those that already work come first, so that a new one cannot displace them.
-        await search(sorted(objects, key=lambda item: identify(item) not in self._working))
+        def rank(item: Object) -> tuple[bool, bool]:
+            """A canary has no effect without its main Ingress. A new object must not displace one that works."""
+            return is_canary(item["metadata"].get("annotations") or {}), identify(item) not in self._working
+
+        await search(sorted(objects, key=rank))
         return rejected
 
     def _find_problems(self, objects: Iterable[Object]) -> Iterator[tuple[Object, str]]:

@@ -7,6 +7,7 @@ new endpoints ──► Unix socket ──► endpoints.lua
 
 import asyncio
 import contextlib
+import io
 import logging
 import os
 import pwd
@@ -165,7 +166,7 @@ class Nginx:
         async with (
             asyncio.timeout(REQUEST_S),
             aiohttp.ClientSession(connector=connector, timeout=unlimited, raise_for_status=True) as session,
-            session.post("http://nginx/endpoints", data=lines.encode()) as answer,
+            session.post("http://nginx/endpoints", data=io.BytesIO(lines.encode())) as answer,
         ):
             self._data = dict(data)
             return await answer.read()

@@ -17,14 +17,18 @@ def decode_secret(secret: Object) -> Object:
     return {"metadata": secret["metadata"], "data": decoded}
 
 
+def _refuse_password() -> str:
+    """Keeps OpenSSL from asking on the terminal, and from trying to decrypt the key: nginx has no password either."""
+    raise ValueError("the key is encrypted")
+
+
 def _is_valid_pair(certificate: bytes, key: bytes) -> bool:
     """Returns whether OpenSSL can use the certificate with its key."""
     with tempfile.NamedTemporaryFile() as pair:
         pair.write(certificate.rstrip() + b"\n" + key)
         pair.flush()
         try:
-            # Without a password function, OpenSSL would ask for the password of an encrypted key on the terminal.
-            ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER).load_cert_chain(pair.name, password=lambda: "")
+            ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER).load_cert_chain(pair.name, password=_refuse_password)
             return True
         except (ssl.SSLError, ValueError):
             return False

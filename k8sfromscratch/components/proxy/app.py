@@ -23,7 +23,7 @@ from k8sfromscratch.components.proxy.config import ProxyFlags
 from k8sfromscratch.components.proxy.load_balancers import LoadBalancers
 from k8sfromscratch.components.proxy.packet_rules import PacketRules
 from k8sfromscratch.components.proxy.programming_latency import ProgrammingLatency
-from k8sfromscratch.core.network.families import get_version, select_family
+from k8sfromscratch.core.network.families import get_version, read_addresses, select_family
 from k8sfromscratch.core.network.node_ports import PRIMARY, select_node_port_addresses
 from k8sfromscratch.linux.command import CommandError
 from k8sfromscratch.linux.interfaces import list_addresses
@@ -127,7 +127,7 @@ class Proxy:
     async def _find_node_ips(self, node: Object | None) -> list[str]:
         """Returns the addresses on which node ports are open, with those of the cluster's first family first."""
         versions = [rules.version for rules in self._rules]
-        found = node_addresses(node or {}).get("InternalIP", ())
+        found = [*read_addresses(node_addresses(node or {}).get("InternalIP", ()))]
         if (wanted := self._flags.nodeport_addresses) not in ([], [PRIMARY]):
             found = select_node_port_addresses(wanted, await list_addresses())
         return sorted(

@@ -15,6 +15,7 @@ minimum defines how long clients may cache the answer (RFC 2308).
 The answer for an ExternalName Service contains only its CNAME record. The server adds the records of the target.
 """
 
+import functools
 import ipaddress
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -234,14 +235,24 @@ class Zone:
     def _list_targets(self, records: Iterable[Record], zone: Name) -> list[Record]:
         """Returns the addresses of SRV and NS targets, so that the client needs no second query."""
         extra: dict[tuple[Name, object], Record] = {}
+        list_hosts = functools.cache(self._list_addresses_by_label)
         for record in records:
             if record.type in (SRV, NS):
                 assert isinstance(record.data, tuple)
                 target = record.data[3] if record.type == SRV else record.data
-                for found in self._lookup(target[: -len(zone)], zone) or ():
-                    if found.type in (A, AAAA):
-                        extra[found.name, found.data] = found
+                match target[: -len(zone)]:
+                    case (label, name, namespace, "svc"):
+                        addresses = self._list_addresses(target, list_hosts(namespace, name).get(label, ()))
+                    case relative:
+                        addresses = self._lookup(relative, zone) or []
+                extra |= {(found.name, found.data): found for found in addresses if found.type in (A, AAAA)}
         return list(extra.values())
+
+    def _list_addresses_by_label(self, namespace: str, name: str) -> dict[str, list[str]]:
+        service, addresses = self._find_service(namespace, name), dict[str, list[str]]()
+        for host in self._list_hosts(self.objects.slices(namespace, name), service) if service else ():
+            addresses.setdefault(host.label, []).append(host.address)
+        return addresses
 
     def _list_addresses(self, name: Name, addresses: Iterable[str]) -> list[Record]:
         ttl_s = self.settings.ttl_s
@@ -262,6 +273,8 @@ class Zone:
         publish_all = bool(service["spec"].get("publishNotReadyAddresses"))
         hosts: dict[tuple[str, str], Host] = {}
         for item in slices:
+            if item.get("addressType") == "FQDN":
+                continue
             ports = tuple(
                 (port.get("name") or "", port.get("protocol") or "TCP", int(port["port"]))
                 for port in list_slice_ports(item)

@@ -1,6 +1,7 @@
 """IP families of a cluster: one range for each family, the family of an address, and the parsers for addresses."""
 
-from collections.abc import Iterable, Sequence
+import contextlib
+from collections.abc import Iterable, Iterator, Sequence
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
 
 
@@ -12,6 +13,13 @@ def parse_address(text: str) -> IPv4Address | IPv6Address:
 def parse_network(text: str, *, strict: bool = True) -> IPv4Network | IPv6Network:
     """Like `parse_address` for a range. With `strict`, the address must be the first one of the range."""
     return ip_network(_reject_zone(text), strict=strict)
+
+
+def read_addresses(texts: Iterable[str]) -> Iterator[str]:
+    """Yields the addresses in their canonical spelling and omits other texts. For statuses, which can contain any."""
+    for text in texts:
+        with contextlib.suppress(ValueError):
+            yield str(parse_address(text))
 
 
 def _reject_zone(text: str) -> str:

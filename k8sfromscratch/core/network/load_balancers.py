@@ -17,7 +17,7 @@ from collections.abc import Iterable, Mapping
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.records import record
-from k8sfromscratch.core.network.families import get_version
+from k8sfromscratch.core.network.families import get_version, read_addresses
 from k8sfromscratch.core.network.services import ServicePort
 
 ANNOTATION = "k8sfromscratch.io/address-pool"
@@ -37,9 +37,9 @@ class HealthCheck:
 
 
 def addresses_of(service: Object) -> list[str]:
-    """Returns the addresses in the Service's status."""
+    """Returns the addresses in the Service's status in their canonical spelling. Omits other texts."""
     ingress = ((service.get("status") or {}).get("loadBalancer") or {}).get("ingress") or ()
-    return [item["ip"] for item in ingress if item.get("ip")]
+    return [*read_addresses(item.get("ip") or "" for item in ingress)]
 
 
 def find_announceable(

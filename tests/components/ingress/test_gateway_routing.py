@@ -37,6 +37,17 @@ def headers(**values: str) -> list[dict[str, str]]:
     return [{"name": name.replace("_", "-"), "value": value} for name, value in values.items()]
 
 
+def test_a_port_with_very_many_conditions_serves_all_routes(gateways):
+    """The table has about 70,000 inner tables, which is more than one function of Lua can have."""
+    conditions = headers(**dict.fromkeys("abcdefghijklmnop", "1"))
+    matches = tuple(path(f"/{number}", headers=conditions, queryParams=conditions) for number in range(128))
+    large = route("large", rule("api", matches=matches), hosts=tuple(f"{number}.example" for number in range(16)))
+    gateways.serve(gateway(), large, route("small", rule("web")))
+    query = "&".join(f"{condition['name']}=1" for condition in conditions)
+    assert gateways.send("a.test").service == "web"
+    assert gateways.send(f"7.example/99?{query}", **dict.fromkeys("abcdefghijklmnop", "1")).service == "api"
+
+
 def test_the_most_specific_match_wins(gateways):
     """Hosts and paths come first, then the method, the number of headers, that of parameters, and the route's age."""
     young, old = "2026-02-01T00:00:00Z", "2026-01-01T00:00:00Z"

@@ -82,12 +82,12 @@ class Cluster:
         }
         await self.client.create(ENDPOINT_SLICES, found, namespace="default")
 
-    async def create_ingress(self, name: str, path: str = "/", **annotations: str) -> None:
-        """Creates an Ingress for the host `<name>.example` with the Service `web`."""
+    async def create_ingress(self, name: str, path: str = "/", host: str = "", **annotations: str) -> None:
+        """Creates an Ingress for the host `<host or name>.example` with the Service `web`."""
         backend = {"service": {"name": "web", "port": {"number": 80}}}
         rule = {"http": {"paths": [{"path": path, "pathType": "ImplementationSpecific", "backend": backend}]}}
         named = {f"nginx.ingress.kubernetes.io/{key.replace('_', '-')}": value for key, value in annotations.items()}
-        spec = {"rules": [{"host": f"{name}.example", **rule}]}
+        spec = {"rules": [{"host": f"{host or name}.example", **rule}]}
         await self.client.create(
             INGRESSES, {"metadata": {"name": name, "annotations": named}, "spec": spec}, namespace="default"
         )
@@ -210,6 +210,17 @@ def test_a_rejected_ingress_does_not_affect_others(play: Any, applications: list
 
     async def serves(cluster: Cluster, name: str) -> bool:
         return (await cluster.get(f"{name}.example"))[0] == 200
+
+    play(story)
+
+
+def test_a_rejected_canary_does_not_affect_its_main_ingress(play: Any, applications: list[int]) -> None:
+    async def story(cluster: Cluster) -> None:
+        broken = {"canary": "true", "canary_by_header": "x", "canary_by_header_pattern": "("}
+        await cluster.create_ingress("canary", host="main", **broken)
+        await cluster.create_ingress("main")
+        await until(lambda: cluster.addresses("main"))
+        assert await cluster.get("main.example") == (200, str(applications[0]))
 
     play(story)
 

@@ -1,6 +1,7 @@
 """nginx serves the configuration of Ingresses: with the real program, and requests to it."""
 
 import asyncio
+import base64
 import http.client
 import http.server
 import socket
@@ -15,7 +16,8 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.components.ingress.nginx import Nginx
-from k8sfromscratch.core.network.ingress.cluster import Cluster
+from k8sfromscratch.components.ingress.secrets import decode_secret
+from k8sfromscratch.core.network.ingress.cluster import Cluster, find_endpoints
 from k8sfromscratch.core.network.ingress.nginx_config import NginxSettings
 from k8sfromscratch.core.network.ingress.routes import build_routing
 from k8sfromscratch.testing.ports import free_port
@@ -267,6 +269,22 @@ def test_an_ingress_with_an_unsafe_rule_is_not_served(host, path, reason):
     assert reason in routing.problems["default/a"][0].message
 
 
+def test_slices_with_names_or_impossible_ports_have_no_endpoints():
+    usable = {"addressType": "IPv4", "ports": [{"port": 80}], "endpoints": [{"addresses": ["10.244.0.1"]}]}
+    names = {**usable, "addressType": "FQDN", "endpoints": [{"addresses": ["localhost"]}]}
+    assert find_endpoints([usable, names, {**usable, "ports": [{"port": 70000}]}], "") == ("10.244.0.1:80",)
+
+
+def test_an_encrypted_key_is_never_decrypted(needs, tmp_path):
+    """The password is empty, so trying to decrypt the key would succeed."""
+    needs("openssl")
+    command = "openssl req -x509 -newkey ed25519 -subj /CN=a -passout pass: -keyout tls.key -out tls.crt"
+    subprocess.run(command.split(), cwd=tmp_path, check=True, capture_output=True)
+    assert b"ENCRYPTED" in (tmp_path / "tls.key").read_bytes()
+    data = {file.name: base64.b64encode(file.read_bytes()) for file in tmp_path.glob("tls.*")}
+    assert [*decode_secret({"metadata": {}, "type": "Opaque", "data": data})["data"]] == ["tls.key"]
+
+
 def test_names_in_rules_are_quoted(served):
     """Each text would end a string, a block or a line of nginx's configuration if it was not quoted."""
     texts = ('"', "'", ";", "{", "}", "#", "\\", "$host", "\n")
@@ -283,6 +301,7 @@ def test_names_in_rules_are_quoted(served):
         ("proxy_body_size", "1m; return 200", "must be a size such as 8m"),
         ("rewrite_target", "/x; }", "must be a path"),
         ("whitelist_source_range", "fe80::1%eth0", "must not have a zone"),
+        pytest.param("whitelist_source_range", "::/0," * 25_000 + "::/0", "is above 50000", id="many networks"),
         ("auth_url", "http://auth", "without it the access would be unrestricted"),
         ("auth_type", "basic", "need each other"),
         ("canary_weight", "101", "is higher than"),

@@ -163,6 +163,19 @@ def test_a_port_with_an_impossible_number_has_no_record() -> None:
     assert len(texts(ask("db.default.svc.cluster.local", "SRV"))) == 3
 
 
+def test_slices_with_names_have_no_records() -> None:
+    names = {"addressType": "FQDN", "endpoints": [{"addresses": ["db.example"]}]}
+    zone = Zone(SETTINGS, replace(OBJECTS, slices=lambda *key: [*SLICES[key], names]))
+    assert texts(ask("db.default.svc.cluster.local", "A", zone=zone)) == ["10.244.1.5", "10.244.2.6"]
+
+
+def test_an_srv_answer_does_not_read_the_slices_for_each_target() -> None:
+    reads = []
+    zone = Zone(SETTINGS, replace(OBJECTS, slices=lambda *key: reads.append(key) or SLICES[key]))
+    assert len(ask("db.default.svc.cluster.local", "SRV", zone=zone).additional) == 3
+    assert len(reads) == 2
+
+
 def test_addresses_outside_of_the_cluster_are_forwarded() -> None:
     assert ZONE.answer(ours.parse_query(dns.message.make_query("1.2.0.192.in-addr.arpa", "PTR").to_wire())) is None
 

@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.core.network.gateway.budget import Budget
 from k8sfromscratch.core.network.gateway.conditions import Condition
 from k8sfromscratch.core.network.gateway.filters import Table
 from k8sfromscratch.core.network.gateway.hostnames import intersect
@@ -82,7 +83,7 @@ class GatewayRouting:
 
 def build_gateway_routing(gateways: Iterable[Object], routes: Iterable[Object], sources: Sources) -> GatewayRouting:
     """Returns the routing for these Gateways. Routes without one of them as a parent are ignored."""
-    routing = GatewayRouting()
+    routing, budget = GatewayRouting(), Budget()
     for gateway in gateways:
         listeners = read_listeners(gateway, sources)
         accepted, ports = check_gateway(gateway, listeners), dict[int, PortTable | StreamTable]()
@@ -97,24 +98,26 @@ def build_gateway_routing(gateways: Iterable[Object], routes: Iterable[Object], 
             compiled = compile_route(route, sources)
             if route["kind"] not in STREAM_KINDS:
                 routing.backends |= compiled.backends
-            states = [ParentState(ref, _attach(route, ref, state, compiled, sources)) for ref, state in parents]
+            states = [ParentState(ref, _attach(route, ref, state, compiled, sources, budget)) for ref, state in parents]
             routing.routes.append((route, states))
     return routing
 
 
 def _attach(
-    route: Object, ref: Mapping[str, Any], state: GatewayState, compiled: Compiled, sources: Sources
+    route: Object, ref: Mapping[str, Any], state: GatewayState, compiled: Compiled, sources: Sources, budget: Budget
 ) -> list[Condition]:
     """Adds the route to the listeners that the reference selects. Returns the route's conditions at this parent."""
     accepted, chosen = _select_listeners(route, ref, state, sources)
     if accepted.is_true and not compiled.rules:
         accepted, chosen = Condition("Accepted", False, "UnsupportedValue", "; ".join(compiled.dropped)), []
+    key = f"{route['kind']}/{_key(route)}"
+    chosen = [(listener, hostnames) for listener, hostnames in chosen if key not in listener.routes]
+    if chosen and (problem := budget.take(route["metadata"]["namespace"], compiled, [names for _, names in chosen])):
+        accepted, chosen = Condition("Accepted", False, "UnsupportedValue", problem), []
     for listener, hostnames in chosen:
-        key = f"{route['kind']}/{_key(route)}"
-        if key not in listener.routes:
-            listener.routes.add(key)
-            if listener.is_served and listener.port in state.ports:
-                state.ports[listener.port].add(listener, hostnames, compiled)
+        listener.routes.add(key)
+        if listener.is_served and listener.port in state.ports:
+            state.ports[listener.port].add(listener, hostnames, compiled)
     conditions = [accepted]
     if compiled.unresolved is None:
         conditions.append(Condition("ResolvedRefs", True, "ResolvedRefs"))

@@ -187,6 +187,6 @@ def _read_regex(pattern: str) -> str:
     """Returns the expression for a complete text. Raises Unsupported."""
     try:
         re.compile(pattern)
-    except re.error as error:
+    except (re.error, OverflowError, RecursionError, ValueError) as error:
         raise Unsupported(f'"{pattern}" is not a valid regular expression: {error}') from error
     return f"^(?:{pattern})$"

@@ -47,7 +47,8 @@ def plan_services(
 ) -> tuple[list[Object], list[str]]:
     """Returns the Services to create or update, and the names of those to delete. Those to update have a uid.
 
-    `services` are all Services with LABELS in the namespace of nginx's pods. `selector` selects these pods.
+    `services` are all Services with LABELS in the namespace of nginx's pods. `selector` selects these pods. If nginx
+    has no free port for a listener, the listener gets none until another Gateway releases one.
     """
     present = {service["metadata"]["name"]: service for service in services}
     used = {number for service in present.values() for number in read_ports(service).values()}
@@ -57,8 +58,9 @@ def plan_services(
         if state.ports:
             name = name_service(key)
             known = read_ports(present.get(name))
-            ports = {port: known.get(port) or next(free) for port in sorted(state.ports)}
-            wanted[name] = _build_service(name, key, state.gateway, ports, selector)
+            ports = {port: known.get(port) or next(free, 0) for port in sorted(state.ports)}
+            if ports := {port: number for port, number in ports.items() if number}:
+                wanted[name] = _build_service(name, key, state.gateway, ports, selector)
     updated = {name: _merge(present[name], service) if name in present else service for name, service in wanted.items()}
     changed = [service for name, service in updated.items() if service != present.get(name)]
     return changed, [name for name in present if name not in wanted]

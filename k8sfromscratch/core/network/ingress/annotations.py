@@ -120,6 +120,14 @@ RESTRICTIONS = re.compile(r"auth-|denylist-|limit-|satisfy|enable-modsecurity|mo
 """Unsupported annotations that would protect the application. An Ingress with one of them is not served."""
 
 
+def is_canary(annotations: Mapping[str, str]) -> bool:
+    """Returns whether the annotations are valid, and those of a canary."""
+    try:
+        return read_options(annotations)[0].canary
+    except Invalid:
+        return False
+
+
 def read_options(annotations: Mapping[str, str]) -> tuple[Options, list[str]]:
     """Returns the settings, and the names of the annotations that are ignored. Raises Invalid."""
     values: dict[str, Any] = {}

@@ -80,6 +80,8 @@ def find_endpoints(slices: Iterable[Object], port_name: str) -> tuple[str, ...]:
     """Returns the ready endpoints as `ADDRESS:PORT`, or the terminating ones that still serve if no other is ready."""
     ready, serving = set(), set()
     for item in slices:
+        if item.get("addressType") == "FQDN":  # the API does not check to which addresses such names lead
+            continue
         numbers = [p["port"] for p in list_slice_ports(item) if (p.get("name") or "") == port_name]
         for endpoint in item.get("endpoints") or ():
             conditions = endpoint.get("conditions") or {}

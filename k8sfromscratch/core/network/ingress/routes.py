@@ -23,6 +23,8 @@ REJECTED = "Rejected"
 """Reason of problems because of which an Ingress is not served."""
 UNSUPPORTED = "unsupported"
 """Backend without endpoints, for references to other objects than Services."""
+RANGE_USES_MAX = 50_000
+"""nginx's configuration repeats the allowed networks of an Ingress for each of its hosts and paths."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -147,6 +149,9 @@ class _Reader:
 
     def add(self, options: Options) -> None:
         """Raises Invalid before it changes the routing."""
+        places = sum(1 + len((rule.get("http") or {}).get("paths") or ()) for rule in self._spec.get("rules") or ())
+        if places * len(options.whitelist_source_range) > RANGE_USES_MAX:
+            raise Invalid(f"the number of allowed networks times that of hosts and paths is above {RANGE_USES_MAX}")
         users_file = self._add_users(options)
         fallback = None
         if self._spec.get("defaultBackend"):

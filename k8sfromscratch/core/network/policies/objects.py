@@ -3,13 +3,12 @@
 The API has validated the objects and set their defaults, for example `policyTypes` and the protocol TCP.
 """
 
-import contextlib
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from k8sfromscratch.api.static_pods import MIRROR_ANNOTATION
-from k8sfromscratch.core.network.families import parse_address
+from k8sfromscratch.core.network.families import parse_address, read_addresses
 from k8sfromscratch.core.network.policies.ranges import AddressRange, read_block
 from k8sfromscratch.core.selectors.labels import EVERYTHING, Selector, parse_object
 
@@ -133,7 +132,7 @@ def read_pod(obj: Mapping[str, Any]) -> PolicyPod | None:
         metadata["namespace"],
         metadata.get("labels") or {},
         spec.get("nodeName") or "",
-        tuple(_read_addresses(addresses or [status.get("podIP") or ""])),
+        tuple(read_addresses(addresses or [status.get("podIP") or ""])),
         tuple(
             (PortName((port.get("protocol") or "TCP").lower(), port["name"]), port["containerPort"])
             for container in (*(spec.get("containers") or ()), *sidecars)
@@ -142,13 +141,6 @@ def read_pod(obj: Mapping[str, Any]) -> PolicyPod | None:
         ),
         metadata.get("creationTimestamp") or "",
     )
-
-
-def _read_addresses(texts: Iterable[str]) -> Iterator[str]:
-    """Omits other texts. Earlier releases stored any text in the status of a pod."""
-    for text in texts:
-        with contextlib.suppress(ValueError):
-            yield str(parse_address(text))
 
 
 def read_runtime_uid(obj: Mapping[str, Any]) -> str:

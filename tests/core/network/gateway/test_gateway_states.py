@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 
+from k8sfromscratch.core.network.gateway import services
 from k8sfromscratch.core.network.gateway.listeners import Sources
 from k8sfromscratch.core.network.gateway.lua_table import encode_lua
 from k8sfromscratch.core.network.gateway.routing import CONTROLLER, GatewayRouting, build_gateway_routing
@@ -309,3 +310,34 @@ def test_texts_cannot_leave_their_string():
     assert (
         encode_lua({"a": ['"]]\n\\ä', 1, 0.5, True], "b": None}) == '{["a"]={"\\034]]\\010\\092\\195\\164",1,0.5,true}}'
     )
+
+
+@pytest.mark.parametrize(
+    "pattern", ["(", "/a{4294967296}", "(?a)(?u)x", pytest.param("(" * 500 + ")" * 500, id="deep")]
+)
+def test_a_route_with_an_unusable_expression_is_not_accepted(pattern):
+    found = route(rules=[{"matches": [{"path": {"type": "RegularExpression", "value": pattern}}]}])
+    assert state_of_route(found)[1]["Accepted"] == "!UnsupportedValue"
+
+
+def test_large_routes_leave_room_for_those_of_other_namespaces():
+    def build_large(namespace: str, name: str) -> Table:
+        headers = [{"name": f"h{number}", "value": "x" * 4096} for number in range(12)]
+        hostnames = [f"{number}.example" for number in range(16)]
+        found = route(namespace, hostnames=hostnames, rules=[{"matches": [{"headers": headers}]}])
+        return {**found, "metadata": {"namespace": namespace, "name": name}}
+
+    routes = [build_large(namespace, name) for namespace in "abcd" for name in "123"]
+    shared = gateway({**HTTP, "allowedRoutes": {"namespaces": {"from": "All"}}})
+    routing = build_gateway_routing([shared], [*routes, route("e")], sources())
+    accepted = [parents[0].conditions[0] for _, parents in routing.routes]
+    assert "".join("+" if condition.is_true else "-" for condition in accepted) == "++-" * 3 + "+--" + "+"
+    assert "this namespace would need more than 2 MiB" in accepted[2].message
+    assert "all routes would need more than 6 MiB" in accepted[10].message
+
+
+def test_gateways_get_the_ports_that_are_left(monkeypatch):
+    monkeypatch.setattr(services, "LAST_PORT", services.FIRST_PORT + 3)
+    gateways = [{**gateway(HTTP, https()), "metadata": {"namespace": "default", "name": name}} for name in "abc"]
+    created, _ = plan_services(build_gateway_routing(gateways, [], sources()).gateways, [], {"app": "nginx"})
+    assert [[*read_ports(service)] for service in created] == [[80, 443], [80]]
