@@ -21,6 +21,13 @@ def is_static_pod(pod: Object) -> bool:
     return _annotations(pod).get(SOURCE_ANNOTATION) == "file" and not is_mirror_pod(pod)
 
 
+def correct_source(pod: Object) -> Object:
+    """Returns a pod of the API without the claim to be static. Its author could otherwise exempt it from evictions."""
+    if not is_static_pod(pod):
+        return pod
+    return {**pod, "metadata": {**pod["metadata"], "annotations": {**_annotations(pod), SOURCE_ANNOTATION: "api"}}}
+
+
 def is_mirror_of(mirror: Object, static: Object) -> bool:
     """Returns whether the mirror pod represents the present content of the static pod."""
     return bool(_annotations(mirror).get(MIRROR_ANNOTATION) == static["metadata"]["uid"])

@@ -151,3 +151,23 @@ def test_names_of_extended_resources(name, is_valid):
     fault = f'spec.extendedResourceName: Invalid value: "{name}": must be a valid extended resource name'
     device_class = build(r.DEVICE_CLASSES, f"{{extendedResourceName: {name}}}")
     assert list_faults(validate_create(r.DEVICE_CLASSES, device_class)) == ([] if is_valid else [fault])
+
+
+@pytest.mark.parametrize(
+    ("fields", "invalid"),
+    [
+        ("sharedCounters: [{name: a, counters: {memory: {value: '1'}}}]", []),
+        ("sharedCounters: [{name: a}]", ["spec.sharedCounters[0].counters"]),
+        (
+            "devices: [{name: a, consumesCounters: [{}]}]",
+            ["spec.devices[0].consumesCounters[0].counterSet", "spec.devices[0].consumesCounters[0].counters"],
+        ),
+        (
+            "devices: [{name: a, capacity: {m: {value: '8', requestPolicy: {validRange: {min: '1', step: '0'}}}}}]",
+            ["spec.devices[0].capacity[m].requestPolicy.validRange.step"],
+        ),
+    ],
+)
+def test_slices_have_the_counters_and_steps_that_the_scheduler_needs(fields, invalid):
+    found = validate_create(r.RESOURCE_SLICES, build(r.RESOURCE_SLICES, f"{{{POOL}, nodeName: a, {fields}}}"))
+    assert [cause.field for cause in found] == invalid

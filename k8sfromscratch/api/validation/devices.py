@@ -10,6 +10,7 @@ from k8sfromscratch.api import names
 from k8sfromscratch.api.errors import Cause
 from k8sfromscratch.api.extended_resources import is_extended
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.quantity import parse_quantity
 from k8sfromscratch.api.validation.field import (
     check_immutable,
     check_optional_enum,
@@ -222,7 +223,14 @@ def validate_resource_slice(obj: Object) -> list[Cause]:
     causes += find_duplicates((at, device.get("name")) for at, device in iterate_items(spec, "devices", "spec"))
     for at, device in iterate_items(spec, "devices", "spec"):
         causes += _validate_device(device, at, is_placed_alone=bool(spec.get("perDeviceNodeSelection")))
+    for at, counter_set in iterate_items(spec, "sharedCounters", "spec"):
+        causes += _validate_counters(counter_set, at, "name")
     return causes
+
+
+def _validate_counters(counter_set: Object, path: str, name_key: str) -> list[Cause]:
+    causes = check_required_string(f"{path}.{name_key}", counter_set.get(name_key), names.check_dns_label)
+    return causes if counter_set.get("counters") else [*causes, required(f"{path}.counters")]
 
 
 def validate_resource_slice_update(new: Object, old: Object) -> list[Cause]:
@@ -277,6 +285,13 @@ def _validate_device(device: Object, path: str, *, is_placed_alone: bool) -> lis
     elif present and not is_placed_alone:
         text = f"{fields} and `allNodes` can only be set if `perDeviceNodeSelection` is set to true in the ResourceSlice spec"
         causes.append(invalid(path, None, text))
+    for at, consumption in iterate_items(device, "consumesCounters", path):
+        causes += _validate_counters(consumption, at, "counterSet")
+    for name, capacity in (device.get("capacity") or {}).items():
+        step = ((capacity.get("requestPolicy") or {}).get("validRange") or {}).get("step")
+        if step is not None and parse_quantity(step) <= 0:
+            at = f"{path}.capacity[{name}].requestPolicy.validRange.step"
+            causes.append(invalid(at, step, "must be greater than zero"))
     return causes + [*_validate_attributes(device.get("attributes") or {}, f"{path}.attributes")]
 
 

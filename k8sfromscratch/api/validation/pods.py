@@ -58,9 +58,7 @@ def validate_pod(obj: Object) -> list[Cause]:
     if spec.get("nodeName") and spec.get("schedulingGates"):
         causes.append(forbidden("spec.nodeName", "cannot be set until all schedulingGates have been cleared"))
     meta = obj.get("metadata") or {}
-    if (mirror := (meta.get("annotations") or {}).get(MIRROR_ANNOTATION)) is not None and not spec.get("nodeName"):
-        detail = "must set spec.nodeName if mirror pod annotation is set"
-        causes.append(invalid(f"metadata.annotations[{MIRROR_ANNOTATION}]", mirror, detail))
+    causes += _validate_mirror_node(meta, spec)
     return causes + _validate_deletion_cost(meta, "metadata")
 
 
@@ -352,6 +350,28 @@ _MAY_CHANGE = (
 
 
 def validate_pod_update(new: Object, old: Object, subresource: str) -> list[Cause]:
+    return _validate_mirror_update(new, old) + _validate_changed_pod(new, old, subresource)
+
+
+def _validate_mirror_node(meta: Object, spec: Object) -> list[Cause]:
+    if (mirror := (meta.get("annotations") or {}).get(MIRROR_ANNOTATION)) is None or spec.get("nodeName"):
+        return []
+    detail = "must set spec.nodeName if mirror pod annotation is set"
+    return [invalid(f"metadata.annotations[{MIRROR_ANNOTATION}]", mirror, detail)]
+
+
+def _validate_mirror_update(new: Object, old: Object) -> list[Cause]:
+    value, before = (
+        ((pod.get("metadata") or {}).get("annotations") or {}).get(MIRROR_ANNOTATION) for pod in (new, old)
+    )
+    if value == before:
+        return []
+    change = "add" if before is None else "remove or update"
+    cause = forbidden(f"metadata.annotations[{MIRROR_ANNOTATION}]", f"may not {change} mirror pod annotation")
+    return [cause, *_validate_mirror_node(new.get("metadata") or {}, new.get("spec") or {})]
+
+
+def _validate_changed_pod(new: Object, old: Object, subresource: str) -> list[Cause]:
     match subresource:
         case "":
             causes = _validate_deletion_cost(new.get("metadata") or {}, "metadata")

@@ -17,13 +17,14 @@ from pathlib import Path
 from typing import Any
 
 from prometheus_client import CollectorRegistry
+from pyroute2.netlink.exceptions import NetlinkError
 
 from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.nodes import node_addresses
 from k8sfromscratch.api.registry import NODES
 from k8sfromscratch.client import Client, Informers, KubeconfigError, client_from_kubeconfig
 from k8sfromscratch.client.transport import TransportError
-from k8sfromscratch.components.flannel.backends import Backend, Place, build_backend
+from k8sfromscratch.components.flannel.backends import Backend, Place, UnreachablePeers, build_backend
 from k8sfromscratch.components.flannel.config import FlannelFlags
 from k8sfromscratch.components.flannel.policies import PolicyEnforcer, PolicyMetrics, remove_rules
 from k8sfromscratch.components.flannel.subnet_change import finish_change
@@ -81,7 +82,7 @@ class Flannel:
                 delay_s = self._flags.iptables_resync
                 try:
                     self.is_joined = await self._update()
-                except (ApiError, TransportError, CommandError, RuntimeFailure, OSError) as error:
+                except (ApiError, TransportError, CommandError, RuntimeFailure, NetlinkError, OSError) as error:
                     log.warning("cannot join the overlay: %s; retrying", error)
                     self.is_joined, delay_s = False, RETRY_S
                 with contextlib.suppress(TimeoutError):
@@ -113,13 +114,20 @@ class Flannel:
             data = await backend.prepare(places[family], mtus[-1])
             annotations |= overlay.build_annotations(self._flags.backend, public_ip, data, family)
         await self._publish(own_node, annotations)
+        unreachable = None
         for family, place in places.items():
-            await self._backends[family].connect(place, self._list_peers(family))
+            try:
+                await self._backends[family].connect(place, self._list_peers(family))
+            except UnreachablePeers as error:  # one such node must not keep all others from starting pods
+                unreachable = error
             await self._update_firewall(family, place.cluster_cidr)
         mtu = min(mtus)
         conflist = json.dumps(overlay.build_cni_config(subnets, mtu), indent=2) + "\n"
         _write_if_changed(Path(self._flags.cni_conf_file), conflist)
-        return await self._finish_subnet_change(subnets, mtu)
+        is_finished = await self._finish_subnet_change(subnets, mtu)
+        if unreachable is not None:
+            raise unreachable
+        return is_finished
 
     def _public_ip(self, own_node: Mapping[str, Any], family: overlay.Family) -> str:
         """Returns this machine's address for the other nodes. Raises OSError if the node has none yet."""
@@ -145,6 +153,8 @@ class Flannel:
                 continue
             try:
                 peer = overlay.read_peer(node, self._flags.vni, family, self._flags.backend)
+                if peer is not None:
+                    overlay.check_subnet(peer, self._ranges[family])
             except ValueError as error:
                 self._log_once(f"{name} {family.device}", str(error))
                 continue

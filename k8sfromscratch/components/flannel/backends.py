@@ -14,6 +14,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Protocol
 
+from pyroute2.netlink.exceptions import NetlinkError
+
 from k8sfromscratch.components.flannel.config import FlannelFlags
 from k8sfromscratch.core.network import overlay
 from k8sfromscratch.core.network.wireguard import build_commands, build_tunnels, parse_dump
@@ -25,6 +27,10 @@ log = logging.getLogger(__name__)
 
 WIREGUARD_OVERHEAD_BYTES = 80
 """Headers of the outer packet: IPv6 40, UDP 8, WireGuard 32."""
+
+
+class UnreachablePeers(DeviceError):
+    """Some nodes cannot be reached. The entries for all others are complete."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,7 +110,7 @@ class HostGatewayBackend:
         await self._routes.remove(place.uplink.index, stale)
         if others:
             names = ", ".join(f"{peer.node} ({peer.public_ip})" for peer in others)
-            raise DeviceError(
+            raise UnreachablePeers(
                 f"the backend host-gw cannot reach nodes in other networks: {names}; use vxlan with --direct-routing"
             )
 
@@ -166,7 +172,10 @@ async def _put_direct_routes(routes: HostRoutes, place: Place, peers: Sequence[o
     """Adds routes to these peers. Returns the routes that are no longer needed."""
     present, wanted = await routes.read(place.uplink.index, place.cluster_cidr), {p.subnet: p.public_ip for p in peers}
     changed = {subnet: gateway for subnet, gateway in wanted.items() if present.get(subnet) != gateway}
-    if changed:
-        await routes.put(place.uplink.index, changed)
-        log.info("added direct routes to %s", changed)
+    for subnet, gateway in changed.items():
+        try:
+            await routes.put(place.uplink.index, {subnet: gateway})
+            log.info("added a direct route to %s through %s", subnet, gateway)
+        except NetlinkError as error:  # each node chooses its own address, so this must not affect other routes
+            log.error("cannot add a direct route to %s through %s: %s", subnet, gateway, error)
     return {subnet: gateway for subnet, gateway in present.items() if subnet not in wanted}

@@ -29,7 +29,6 @@ from k8sfromscratch.core.network.policies.objects import (
     PolicyPod,
     read_pod,
     read_policy,
-    read_runtime_uid,
     reduce_pod,
 )
 from k8sfromscratch.core.network.policies.planner import TABLE
@@ -184,11 +183,13 @@ class PolicyEnforcer:
         self._changed.set()
 
     def _on_pod(self, old: Object | None, new: Object | None) -> None:
-        uid = read_runtime_uid(new or old or {})
-        before, pod = self._pods.pop(uid, None), None if new is None else read_pod(new)
-        if pod is not None:
-            self._pods[uid] = pod
-        if pod != before:
+        before = None
+        if old is not None:
+            before = self._pods.pop(old["metadata"]["uid"], None)
+        pod = None if new is None else read_pod(new)
+        if new is not None and pod is not None:
+            self._pods[new["metadata"]["uid"]] = pod
+        if pod != before or (old and new and old["metadata"]["uid"] != new["metadata"]["uid"]):
             self._changed.set()
 
     def _on_policy(self, old: Object | None, new: Object | None) -> None:

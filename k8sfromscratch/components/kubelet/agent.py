@@ -7,6 +7,7 @@ from contextlib import suppress
 from prometheus_client import CollectorRegistry
 
 from k8sfromscratch.api.registry import CSI_DRIVERS, PODS, RUNTIME_CLASSES, SERVICES
+from k8sfromscratch.api.static_pods import correct_source
 from k8sfromscratch.client import Client, EventRecorder, Informers
 from k8sfromscratch.components.kubelet.devices.manager import DeviceManager
 from k8sfromscratch.components.kubelet.dra.claims import DraClaims
@@ -110,7 +111,9 @@ class _Kubelet:
         self._reporter = NodeReporter(client, env, runtime, options.node, options.root, register=options.register)
         self._handlers = Handlers(runtime)
         self._sources = Sources(client, env)
-        self._node_pods = NodePods(self._informers.get(PODS, field_selector=f"spec.nodeName={name}"))
+        self._node_pods = NodePods(
+            self._informers.get(PODS, field_selector=f"spec.nodeName={name}", transform=correct_source)
+        )
         self._groups = PodGroups(
             self._node_pods,
             limits,

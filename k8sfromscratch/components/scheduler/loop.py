@@ -285,8 +285,8 @@ class Scheduler:
 
         Then binds the pod or reports the failure.
         """
+        pod, started = waiting.pod, self._now()
         try:
-            pod, started = waiting.pod, self._now()
             if pod.resource_claims and is_waiting_for_controller(pod, self.cluster.devices):
                 self.queue.failed(pod.key, frozenset({PLUGIN}), started)
             elif pod.key in self.queue.in_flight:
@@ -312,6 +312,9 @@ class Scheduler:
                         self._metrics.schedule(waiting.attempts, self._now() - waiting.first_active_at)
                 else:
                     await self._refuse(pod, result, started)
+        except Exception as error:  # one pod, or an object that it uses, must not stop the scheduling of all others
+            log.exception("scheduling %s failed", pod.key)
+            await self._report_error(pod, f"the scheduler failed: {error!r}; see its log", started)
         finally:
             self._slots.release()
 
@@ -338,7 +341,7 @@ class Scheduler:
         return is_bound
 
     async def _report_error(self, pod: PodInfo, message: str, started: float) -> None:
-        """Schedules the pod again, and reports why its binding failed."""
+        """Schedules the pod again, and reports why the attempt failed."""
         self._retry(pod, started)
         if pod.key in self.queue.waiting:
             self._recorders[pod.profile.name].event(_reference(pod), "Warning", "FailedScheduling", message)

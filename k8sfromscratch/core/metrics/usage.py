@@ -71,9 +71,18 @@ NAMES = frozenset(
 
 def read_answer(text: str, now: datetime) -> NodeReading:
     """Reads the answer of `/metrics/resource`. `now` is the time of samples without their own. Raises ValueError."""
+    try:
+        return _read_samples(text, now)
+    except OverflowError as error:
+        raise ValueError(f"a time is out of range: {error}") from error
+
+
+def _read_samples(text: str, now: datetime) -> NodeReading:
     node = Reading(now)
     containers: dict[ContainerKey, Reading] = {}
     for name, sample in parse(text, NAMES):
+        if not abs(sample.value) < 2**63:  # also true for NaN
+            raise ValueError(f"{name} has the impossible value {sample.value}")
         subject, _, what = name.partition("_")
         reading = node
         if subject == "container":

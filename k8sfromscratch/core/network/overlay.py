@@ -160,6 +160,13 @@ def read_peer(node: Mapping[str, Any], vni: int, family: Family = IPV4, backend:
         raise ValueError(f"node {name}: its overlay annotations cannot be used: {error}") from error
 
 
+def check_subnet(peer: Peer, cluster_cidr: str) -> None:
+    """Raises ValueError if the peer's subnet is not a part of the cluster's range. A route to it would divert other traffic."""
+    subnet, cluster = parse_network(peer.subnet), parse_network(cluster_cidr)
+    if subnet[0] not in cluster or subnet[-1] not in cluster:
+        raise ValueError(f"node {peer.node}: its podCIDR {peer.subnet} is not in the cluster's range {cluster_cidr}")
+
+
 def split_peers(peers: Iterable[Peer], networks: Iterable[str]) -> tuple[list[Peer], list[Peer]]:
     """Returns the peers in these networks, which need no router or tunnel, and all others."""
     found: tuple[list[Peer], list[Peer]] = [], []
@@ -292,6 +299,7 @@ def _parse_mac(value: Any) -> str:
 
 
 def _parse_key(value: Any) -> str:
-    if len(base64.b64decode(str(value), validate=True)) != 32:
+    key = base64.b64decode(str(value), validate=True)
+    if len(key) != 32 or base64.b64encode(key).decode() != value:  # `wg` rejects unused bits that are not 0
         raise ValueError(f"PublicKey {value!r} is not a key of WireGuard")
     return str(value)

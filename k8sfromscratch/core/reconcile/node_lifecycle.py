@@ -204,7 +204,9 @@ def eviction_allowed_in_s(node: Object, nodes: Sequence[Object], now: datetime, 
         rate = options.secondary_eviction_rate if len(members) > options.large_cluster_size_threshold else 0.0
     if rate <= 0:
         return options.monitor_period_s
-    last = max((taints.evicting_since(other) or "" for other in members), default="")
+    # A kubelet can register its node with any time. The minute allows for the clocks of several masters.
+    latest = format_time(now + timedelta(minutes=1))
+    last = max((since for other in members if (since := taints.evicting_since(other) or "") <= latest), default="")
     return max(seconds_until(parse_time(last) + timedelta(seconds=1 / rate), now), 0.0) if last else 0.0
 
 

@@ -11,7 +11,7 @@ one comparison per value. `cache` and the counts are notified of each change, an
 """
 
 import dataclasses
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 import numpy as np
@@ -116,8 +116,7 @@ class Cluster:
             row = self._new_row(name)
         self._shown[row] = shown
         wanted = {r: amount_of(r, q) for r, q in shown["allocatable"].items()}
-        for resource in wanted:
-            self.column(resource)
+        self._add_columns(wanted)
         self.allocatable[row] = [wanted.get(resource, 0) for resource in self.resources]
         if shown["labels"] != before.get("labels"):
             self._set_labels(row, shown["labels"])
@@ -177,8 +176,7 @@ class Cluster:
         Adds an empty column for a resource that no node offers.
         """
         if not requests.keys() <= self.resources.keys():
-            for resource in requests:
-                self.column(resource)
+            self._add_columns(requests)
         return np.array([requests.get(resource, 0) for resource in self.resources], dtype=np.int64)
 
     def domains(self, topology_key: str) -> Domains | None:
@@ -289,16 +287,22 @@ class Cluster:
 
     def column(self, resource: str) -> int:
         """Returns the column of a resource, and adds one if it is new."""
-        index = self.resources.get(resource)
-        if index is None:
-            index = self.resources[resource] = len(self.resources)
-            empty = np.zeros((len(self.valid), 1), dtype=np.int64)
-            self.allocatable = np.hstack([self.allocatable, empty])
-            self.requested = np.hstack([self.requested, empty])
-            self.requested_by_priority = {
-                priority: np.hstack([share, empty]) for priority, share in self.requested_by_priority.items()
-            }
-        return index
+        if resource not in self.resources:
+            self._add_columns([resource])
+        return self.resources[resource]
+
+    def _add_columns(self, resources: Iterable[str]) -> None:
+        """Adds empty columns for the new resources. Copies the arrays only once."""
+        if not (new := [resource for resource in resources if resource not in self.resources]):
+            return
+        for resource in new:
+            self.resources[resource] = len(self.resources)
+        empty = np.zeros((len(self.valid), len(new)), dtype=np.int64)
+        self.allocatable = np.hstack([self.allocatable, empty])
+        self.requested = np.hstack([self.requested, empty])
+        self.requested_by_priority = {
+            priority: np.hstack([share, empty]) for priority, share in self.requested_by_priority.items()
+        }
 
     def _set_labels(self, row: int, labels: Mapping[str, str]) -> None:
         for key, column in self.labels.items():

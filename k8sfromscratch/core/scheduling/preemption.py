@@ -70,14 +70,14 @@ def preempt(
 
 def _fits_without_lower_priorities(pod: PodInfo, cluster: Cluster) -> Mask:
     """Returns the rows with enough resources for the pod if all pods of lower priority were evicted."""
+    wanted, devices = needed_resources(pod, cluster), device_columns(pod, cluster)  # these can add columns
     free = (cluster.allocatable - cluster.requested)[: cluster.rows]
     lower = np.zeros_like(free)
     for priority, requested in cluster.requested_by_priority.items():
         if priority < pod.priority:
             lower += requested[: cluster.rows]
-    wanted = needed_resources(pod, cluster)
     enough: Mask = (free + lower >= wanted) | (wanted == 0)
-    for column in device_columns(pod, cluster):
+    for column in devices:
         enough[:, column] |= cluster.allocatable[: cluster.rows, column] == 0
     fitting: Mask = enough.all(axis=1) & (lower[:, cluster.resources["pods"]] > 0)
     return fitting

@@ -33,7 +33,9 @@ async def main():
             place = Place(given["cidr"], given["subnet"], public_ip, uplink)
             data = await backend.prepare(place, uplink.mtu - backend.overhead_bytes)
             print(json.dumps(data), flush=True)
-            await backend.connect(place, [Peer("other", *json.loads(sys.stdin.readline()))])
+            # The kernel rejects the broadcast address as a gateway.
+            odd = [Peer("odd", "10.244.7.0/24", "192.0.2.255", "aa:00:00:00:00:07", "B" * 42 + "A=")] * (family.version == 4)
+            await backend.connect(place, [*odd, Peer("other", *json.loads(sys.stdin.readline()))])
             print("connected", flush=True)
 
 is_wireguard = flags.backend == "wireguard"

@@ -141,6 +141,25 @@ def test_policies_apply_when_they_change(play: Any) -> None:
     play(story)
 
 
+def test_a_pod_cannot_pose_as_the_mirror_of_another_one(play: Any) -> None:
+    async def story(node: Node) -> None:
+        client, server = await node.start_pod(CLIENT), await node.start_pod(SERVER)
+        node.assign_address(client)
+        node.assign_address(server)
+        async with node.enforcer():
+            await node.wait_until(connects=True)
+            metadata = {"name": "other", "annotations": {"kubernetes.io/config.mirror": server["metadata"]["uid"]}}
+            spec = {"nodeName": "node-1", "containers": [{"name": "c", "image": "i"}]}
+            await node.client.create(PODS, {"metadata": metadata, "spec": spec}, namespace="default")
+            await node.client.create(NETWORK_POLICIES, DENY_ALL, namespace="default")
+            await node.wait_until(connects=False)
+            await node.client.delete(PODS, "other", "default", grace_period_s=0)
+            await node.client.delete(NETWORK_POLICIES, "deny-all", "default")
+            await node.wait_until(connects=True)
+
+    play(story)
+
+
 def test_a_pod_cannot_communicate_before_its_policies_apply(play: Any) -> None:
     async def story(node: Node) -> None:
         await node.client.create(NETWORK_POLICIES, DENY_ALL, namespace="default")

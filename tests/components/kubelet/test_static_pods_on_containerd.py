@@ -66,6 +66,23 @@ def test_a_static_pod_runs_without_an_apiserver_and_appears_in_the_api_later(run
     run_story(story, manifests=manifests)
 
 
+def test_a_pod_of_the_api_cannot_claim_to_be_static(run_story):
+    async def story(cluster):
+        source = {"fieldRef": {"fieldPath": "metadata.annotations['kubernetes.io/config.source']"}}
+        container = {"name": "app", "image": "busybox", "imagePullPolicy": "IfNotPresent"}
+        container |= {
+            "command": ["sh", "-c", f"echo $SOURCE; {FOREVER}"],
+            "env": [{"name": "SOURCE", "valueFrom": source}],
+        }
+        metadata = {"name": "web", "annotations": {"kubernetes.io/config.source": "file"}}
+        spec = {"nodeName": "n1", "containers": [container], "automountServiceAccountToken": False}
+        await cluster.client.create(PODS, {"metadata": metadata, "spec": spec}, namespace="default")
+        await cluster.running("web")
+        await cluster.logged("web", "api\n")
+
+    run_story(story)
+
+
 def test_a_mirror_pod_follows_its_manifest(run_story, tmp_path):
     manifests = tmp_path / "manifests"
     manifests.mkdir()

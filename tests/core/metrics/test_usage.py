@@ -75,3 +75,9 @@ def test_a_pod_is_complete_or_missing() -> None:
 def test_the_start_of_a_container_counts_as_a_reading(before, after, cpu_n) -> None:
     usage = compute_usage(before, after)
     assert (usage and usage.cpu_n) == cpu_n
+
+
+@pytest.mark.parametrize("sample", ["NaN", "+Inf", "1e300", f"1 {10**18}"])
+def test_an_answer_with_an_impossible_sample_is_rejected(sample: str) -> None:
+    with pytest.raises(ValueError, match=r"impossible value|out of range"):
+        read_answer(f"node_cpu_usage_seconds_total {sample}", NOW)

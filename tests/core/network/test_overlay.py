@@ -146,6 +146,22 @@ def test_an_endpoint_that_is_no_other_machine_is_rejected(address: str) -> None:
         overlay.read_peer(other, 1, overlay.IPV6)
 
 
+@pytest.mark.parametrize("subnet", ["0.0.0.0/0", "192.0.2.0/25", "10.244.0.0/15"])
+def test_a_subnet_outside_of_the_clusters_range_is_rejected(subnet: str) -> None:
+    overlay.check_subnet(overlay.Peer("a", "10.244.255.0/24", "192.0.2.1"), "10.244.0.0/16")
+    with pytest.raises(ValueError, match="is not in the cluster's range"):
+        overlay.check_subnet(overlay.Peer("a", subnet, "192.0.2.1"), "10.244.0.0/16")
+
+
+def test_a_key_that_wg_rejects_is_rejected() -> None:
+    other = node("a", "10.244.3.0/24")
+    other["metadata"]["annotations"] |= overlay.build_annotations(
+        "wireguard", "192.0.2.1", {"PublicKey": "A" * 42 + "B="}
+    )
+    with pytest.raises(ValueError, match="is not a key of WireGuard"):
+        overlay.read_peer(other, 1, backend="wireguard")
+
+
 def test_an_endpoint_of_the_other_family_is_rejected() -> None:
     wrong = node("a", "10.244.3.0/24", ip="2001:db8::1")
     with pytest.raises(ValueError, match="2001:db8::1 is not an IPv4 address"):

@@ -125,6 +125,13 @@ def test_no_pods_are_evicted_if_all_nodes_are_unreachable(make):
     assert [t["effect"] for t in patch.patch["spec"]["taints"]] == ["NoSchedule"]
 
 
+@pytest.mark.parametrize("time", ["9000-01-01T00:00:00Z", "9999-12-31T23:59:59Z"])
+def test_a_taint_from_the_future_does_not_delay_other_nodes(make, time):
+    other = make.node("n2", ready="False", taints=[{"key": taints.NOT_READY, "effect": "NoExecute", "timeAdded": time}])
+    ready = [make.node(f"ok{i}") for i in range(5)]
+    assert node_lifecycle.eviction_allowed_in_s(make.node(ready="Unknown"), [other, *ready], make.now, OPTIONS) == 0
+
+
 def test_nodes_of_a_zone_get_taints_one_after_another(make):
     earlier = make.node(
         "n2", ready="Unknown", taints=[{"key": taints.UNREACHABLE, "effect": "NoExecute", "timeAdded": make.at(-4)}]

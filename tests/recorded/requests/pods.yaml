@@ -323,6 +323,7 @@ scenarios:
     address that is a name: {PATCH: ./web/status, as: merge, body: {status: {podIP: web, podIPs: [{ip: web}]}}}
     address with a zone: {PATCH: ./web/status, as: merge, body: {status: {podIP: "fe80::1%eth0", podIPs: [{ip: "fe80::1%eth0"}]}}}
     host address that is a name: {PATCH: ./web/status, as: merge, body: {status: {hostIP: a, hostIPs: [{ip: a}]}}}
+    becomes a mirror: {PATCH: ./web/status, as: merge, body: {metadata: {annotations: {kubernetes.io/config.mirror: a}}}}
     spec by status: {PATCH: ./web/status, as: merge, body: {spec: {restartPolicy: Never}}, keep: [spec/restartPolicy]}
     other name: {PUT: ./web, body: pod, set: {metadata/name: other}}
     other namespace: {PUT: ./web, body: pod, set: {metadata/namespace: other}}

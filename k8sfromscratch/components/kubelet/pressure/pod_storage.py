@@ -4,6 +4,7 @@ The result is in bytes or in inodes. The runtime knows the size of the layers. `
 links, and stays on the file system.
 """
 
+import os
 from collections.abc import Iterable
 from pathlib import Path
 
@@ -53,7 +54,7 @@ async def measure_storage(
 
 async def _measure(directories: list[Path], unit: str) -> dict[Path, int]:
     """Returns the size of each directory on the disk. Directories that do not exist are missing."""
-    present = [str(directory) for directory in directories if directory.is_dir()]
+    present = [str(directory) for directory in directories if os.path.isdir(directory)]  # accepts too long names
     if not present:
         return {}
     # A file that disappears meanwhile makes the exit code 1.

@@ -35,16 +35,20 @@ def locate_pods(
 ) -> dict[str, LocatedPod]:
     """Returns all pods by their addresses.
 
-    `pods` are the cluster's pods by the runtime's uid, `namespaces` the labels of the namespaces, and `assigned` the addresses on
+    `pods` are the cluster's pods by their uid, `namespaces` the labels of the namespaces, and `assigned` the addresses on
     `node` with the uid of their pod. Addresses of unknown pods are omitted.
     """
     newest: dict[str, PolicyPod] = {}
+    mirrors: dict[str, PolicyPod] = {}
     for pod in pods.values():
         if pod.node != node:
             for address in pod.addresses:
                 if address not in newest or newest[address].created <= pod.created:
                     newest[address] = pod
-    newest |= {address: pods[uid] for address, uid in assigned.items() if uid in pods}
+        elif pod.static_uid and pod.created <= mirrors.get(pod.static_uid, pod).created:
+            mirrors[pod.static_uid] = pod
+    # A pod that claims to be the mirror of another pod must not replace it.
+    newest |= {address: found for address, uid in assigned.items() if (found := pods.get(uid) or mirrors.get(uid))}
     return {
         address: LocatedPod(pod, namespaces[pod.namespace])
         for address, pod in newest.items()

@@ -47,6 +47,8 @@ class PolicyPod:
     ports: tuple[tuple[PortName, int], ...]
     created: str
     """`metadata.creationTimestamp`. If two pods have the same address, it belongs to the newer one."""
+    static_uid: str = ""
+    """For a mirror pod, the uid by which the container runtime knows it. Anyone can write any uid here."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -140,13 +142,8 @@ def read_pod(obj: Mapping[str, Any]) -> PolicyPod | None:
             if port.get("name")
         ),
         metadata.get("creationTimestamp") or "",
+        (metadata.get("annotations") or {}).get(MIRROR_ANNOTATION) or "",
     )
-
-
-def read_runtime_uid(obj: Mapping[str, Any]) -> str:
-    """Returns the uid that the container runtime knows. A static pod and its mirror in the API have different ones."""
-    metadata = obj["metadata"]
-    return (metadata.get("annotations") or {}).get(MIRROR_ANNOTATION) or metadata["uid"]
 
 
 def reduce_pod(obj: Mapping[str, Any]) -> dict[str, Any]:

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from k8sfromscratch.api.defaults.network import set_network_policy_defaults
 from k8sfromscratch.core.network.nft_table import IPV4, IPV6, Table, update_transaction
 from k8sfromscratch.core.network.policies.assignments import locate_pods, read_result
-from k8sfromscratch.core.network.policies.objects import PortName, read_pod, read_policy, read_runtime_uid, reduce_pod
+from k8sfromscratch.core.network.policies.objects import PortName, read_pod, read_policy, reduce_pod
 from k8sfromscratch.core.network.policies.planner import LocatedPod, PolicyPlanner
 from k8sfromscratch.core.network.policies.ranges import merge_ranges, read_block
 from k8sfromscratch.core.network.policies.tables import PolicyTables
@@ -283,10 +283,14 @@ def test_the_reduced_pod_contains_everything_that_policies_need() -> None:
 
 
 def test_the_runtime_knows_a_mirror_pod_by_the_uid_of_its_static_pod() -> None:
-    mirror = pod(0, "x", {}, "a", 80)
-    mirror["metadata"]["annotations"] = {"kubernetes.io/config.mirror": "hash", "other": "x"}
-    assert read_runtime_uid(reduce_pod(mirror)) == "hash"
-    assert read_runtime_uid(reduce_pod(pod(0, "x", {}, "a", 80))) == "uid-0"
+    def build_mirror(app: str, node: str, created: str) -> Any:
+        mirror = pod(0, "x", {"app": app}, node, 80)
+        mirror["metadata"] |= {"annotations": {"kubernetes.io/config.mirror": "hash"}, "creationTimestamp": created}
+        return read_pod(reduce_pod(mirror))
+
+    mirrors = [build_mirror("elsewhere", "b", "1"), build_mirror("real", "a", "2"), build_mirror("newer", "a", "3")]
+    located = locate_pods(dict(zip("123", mirrors, strict=True)), NAMESPACES, "a", {"10.244.9.9": "hash"})
+    assert located["10.244.9.9"].pod.labels == {"app": "real"}
 
 
 def test_the_address_of_a_pod_in_a_result_of_the_cni_plugin() -> None:

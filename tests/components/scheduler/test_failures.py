@@ -1,0 +1,52 @@
+"""One pod does not stop the scheduling of others."""
+
+import asyncio
+
+import pytest
+
+from k8sfromscratch.api.registry import PODS
+from k8sfromscratch.client import Client
+from k8sfromscratch.core.scheduling import nominations
+from k8sfromscratch.core.scheduling.algorithm import schedule
+from k8sfromscratch.process.clock import Env
+from k8sfromscratch.testing.virtual import run_virtual
+from tests.components.scheduler.test_preemption import a_pod, full_cluster, running
+
+
+async def read_reason(client: Client, name: str) -> str:
+    """Returns why the pod is not scheduled, after a later pod has started."""
+    await client.create(PODS, a_pod("later", "1"))
+    await running(client, "later", 1, timeout_s=60)
+    await asyncio.sleep(1)
+    conditions = (await client.get(PODS, name, "default"))["status"]["conditions"]
+    return next(condition["reason"] for condition in conditions if condition["type"] == "PodScheduled")
+
+
+def test_a_pod_with_an_unknown_resource_and_a_missing_claim_is_unschedulable() -> None:
+    async def main(env: Env) -> None:
+        async with full_cluster(env, 2) as client:
+            pod = a_pod("early", "1", volumes=[{"name": "v", "persistentVolumeClaim": {"claimName": "missing"}}])
+            pod["spec"]["containers"][0]["resources"]["limits"] = {"example.com/gpu": "1"}
+            await client.create(PODS, pod)
+            assert await read_reason(client, "early") == "Unschedulable"
+
+    run_virtual(main)
+
+
+def test_a_failed_decision_is_reported_and_repeated(monkeypatch: pytest.MonkeyPatch) -> None:
+    failing = {"early"}
+
+    def fail_for_some(pod, *arguments, **options):
+        if pod.name in failing:
+            raise KeyError("counters")
+        return schedule(pod, *arguments, **options)
+
+    async def main(env: Env) -> None:
+        async with full_cluster(env, 2) as client:
+            await client.create(PODS, a_pod("early", "1"))
+            assert await read_reason(client, "early") == "SchedulerError"
+            failing.clear()
+            await running(client, "early", 1, timeout_s=60)
+
+    monkeypatch.setattr(nominations, "schedule", fail_for_some)
+    run_virtual(main)
