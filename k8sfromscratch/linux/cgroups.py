@@ -10,6 +10,8 @@ from dataclasses import dataclass, replace
 from functools import cache
 from pathlib import Path
 
+from k8sfromscratch.linux.kernel_tables import read_lines
+
 CPU_PERIOD_US = 100_000
 _UNLIMITED_V1 = 1 << 62
 """Version 1 returns a number near 2⁶³ for a group without a memory limit."""
@@ -151,7 +153,7 @@ def _list_mounts() -> list[tuple[str, str, list[str]]]:
 
     They are mounted when the machine boots, so this reads them once. The table of mounts grows with each pod.
     """
-    lines = [line.split() for line in Path("/proc/self/mounts").read_text().splitlines()]
+    lines = [line.split(" ") for line in read_lines("/proc/self/mounts")]
     return [
         (mount_point, kind, options.split(","))
         for _, mount_point, kind, options, *_ in lines

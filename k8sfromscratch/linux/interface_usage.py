@@ -1,7 +1,9 @@
 """Reads the counters of network interfaces, also in the network namespace of another process."""
 
+import os
 from dataclasses import dataclass
-from pathlib import Path
+
+from k8sfromscratch.linux.kernel_tables import read_lines
 
 LOOPBACK = "lo"
 
@@ -23,13 +25,14 @@ class Interface:
 def read_interfaces(pid: int | str = "self") -> dict[str, Interface]:
     """Returns the interfaces in the network namespace of a process, without loopback. Empty if it has ended."""
     try:
-        lines = Path(f"/proc/{pid}/net/dev").read_text().splitlines()[2:]
+        lines = read_lines(f"/proc/{pid}/net/dev")[2:]
     except OSError:
         return {}
     interfaces = {}
     for line in lines:
         name, _, rest = line.partition(":")
         values = [int(word) for word in rest.split()]
-        if name.strip() != LOOPBACK:
-            interfaces[name.strip()] = Interface(*values[:4], *values[8:12])
+        name = os.fsencode(name.strip(" ")).decode(errors="replace")
+        if name != LOOPBACK:
+            interfaces[name] = Interface(*values[:4], *values[8:12])
     return interfaces

@@ -14,6 +14,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from k8sfromscratch.linux.beneath import Directory
+from k8sfromscratch.linux.kernel_tables import read_lines
 
 _MS_RDONLY, _MS_NOSUID, _MS_NODEV, _MS_NOEXEC, _MS_BIND, _MS_REC = 1 << 0, 1 << 1, 1 << 2, 1 << 3, 1 << 12, 1 << 14
 _MS_PRIVATE, _MS_SLAVE, _MS_SHARED = 1 << 18, 1 << 19, 1 << 20
@@ -150,8 +151,7 @@ def _check(result: int, target: int) -> None:
 
 
 def _table() -> list[str]:
-    lines = Path("/proc/self/mountinfo").read_text().splitlines()
-    return [_unescape(line.split(" ")[4]) for line in lines]
+    return [_unescape(line.split(" ")[4]) for line in read_lines("/proc/self/mountinfo")]
 
 
 def _unescape(field: str) -> str:

@@ -58,5 +58,5 @@ def _delete_if_left(lock: Path) -> None:
 def _has_mounts(folder: Path) -> bool:
     mounts = Path("/proc/self/mountinfo")
     return mounts.exists() and any(
-        line.split(" ")[4].startswith(f"{folder}/") for line in mounts.read_text().splitlines()
+        line.split(b" ")[4].startswith(bytes(folder) + b"/") for line in mounts.read_bytes().split(b"\n") if line
     )

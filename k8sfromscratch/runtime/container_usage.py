@@ -1,6 +1,8 @@
 """Reads what a container uses: its cgroup, and the directory with the files that it has written."""
 
+import errno
 import os
+import subprocess
 import time
 from typing import Any
 
@@ -48,6 +50,16 @@ def measure(directory: str) -> tuple[int, int]:
                         size_bytes += status.st_blocks * 512
                     if entry.is_dir(follow_symlinks=False):
                         pending.append(entry.path)
-        except FileNotFoundError:
+        except (FileNotFoundError, NotADirectoryError):
             continue  # the container removes files at the same time
+        except OSError as error:
+            if error.errno != errno.ENAMETOOLONG:
+                raise
+            return _run_du(directory, "--block-size=1"), _run_du(directory, "--inodes")
     return size_bytes, len(seen) + 1
+
+
+def _run_du(directory: str, unit: str) -> int:
+    """`du` also reaches files whose paths are too long for system calls. Starting it for each container would be slow."""
+    done = subprocess.run(["du", "-s", unit, "--", directory], capture_output=True, check=False)
+    return int(done.stdout.partition(b"\t")[0] or 0)  # prints nothing if the container has just been removed

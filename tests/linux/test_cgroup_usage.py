@@ -83,3 +83,13 @@ def test_interfaces_of_a_process_are_read() -> None:
     assert "lo" not in interfaces
     assert all(interface.received_bytes >= interface.received_packets for interface in interfaces.values())
     assert read_interfaces(-1) == {}
+
+
+def test_an_interface_can_have_any_name(needs) -> None:
+    needs("ip", "unshare", root=True)
+    script = b'ip link set lo name "$0" && echo renamed && read -r _'
+    with subprocess.Popen(
+        ["unshare", "--net", "sh", "-c", script, b"a\x1c\xff"], stdin=subprocess.PIPE, stdout=subprocess.PIPE
+    ) as pod:
+        assert pod.stdout is not None and pod.stdout.readline() == b"renamed\n"
+        assert "a\x1c\ufffd" in read_interfaces(pod.pid)

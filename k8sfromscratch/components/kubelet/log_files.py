@@ -115,7 +115,11 @@ def make_log_directory(pod_directory: Path, container: str = "") -> None:
 
 def delete_logs(pod_directory: Path) -> None:
     with Directory.at(_root(pod_directory, _POD), make_mode=0o755) as root:
-        root.delete(_below(pod_directory, _POD))
+        try:
+            root.delete(_below(pod_directory, _POD))
+        except OSError as error:
+            if error.errno != errno.ENAMETOOLONG:  # a pod with such a name never had a directory
+                raise
 
 
 def _root(path: Path, names: int) -> Path:

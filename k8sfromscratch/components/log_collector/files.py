@@ -8,7 +8,9 @@ Containers can change both directories. `linux.beneath` therefore opens all file
 """
 
 import logging
+import os
 import re
+from collections import Counter
 from collections.abc import Callable, Iterator
 from fnmatch import fnmatchcase
 from pathlib import Path, PurePosixPath
@@ -25,6 +27,8 @@ from k8sfromscratch.process.clock import Clock
 log = logging.getLogger(__name__)
 
 ANNOTATION = "k8sfromscratch.io/log-files"
+FILES_PER_POD_MAX = 200
+"""Each file needs a descriptor, and one pod must not use those of all others."""
 _CONTAINER_LOG = re.compile(r"(\d+)\.log(\..+)?")
 
 
@@ -49,6 +53,7 @@ class LogFiles:
         self._tails: dict[tuple[str, int], tuple[Tail, ContainerLines | PlainLines]] = {}
         """Directory and inode -> the open file, and the parser with the parts of its last line."""
         self._origins: dict[tuple[str, int], Origin] = {}
+        self._crowded: set[str] = set()
 
     def scan(self) -> None:
         """Opens new files, and closes deleted ones that have been read to their end."""
@@ -56,21 +61,26 @@ class LogFiles:
             root = Directory.at(self._root)
         except FileNotFoundError:
             return
+        counts, crowded = Counter(origin.uid for origin in self._origins.values()), set[str]()
         with root:
             for path, origin in self._find(root):
-                status = root.status(path)
-                if status is None:
-                    continue
                 directory = path.rpartition("/")[0]
-                key = directory, status.st_ino
-                self._origins[key] = origin
-                if key not in self._tails:
-                    try:
-                        tail = Tail(root.open_file(path), directory, self._positions)
-                    except OSError as error:
-                        log.debug("%s/%s is not read: %s", self._root, path, error)
+                try:
+                    if (status := root.status(path)) is None:
                         continue
-                    self._tails[key] = tail, self._create_parser()
+                    key = directory, status.st_ino
+                    if key not in self._tails:
+                        if counts[origin.uid] >= FILES_PER_POD_MAX:
+                            crowded.add(f"{origin.namespace}/{origin.pod}")
+                            continue
+                        self._tails[key] = Tail(root.open_file(path), directory, self._positions), self._create_parser()
+                        counts[origin.uid] += 1
+                    self._origins[key] = origin
+                except OSError as error:
+                    log.debug("%s/%s is not read: %s", self._root, path, error)
+        for pod in crowded - self._crowded:
+            log.warning("pod %s has more than %d log files; the others are not read", pod, FILES_PER_POD_MAX)
+        self._crowded = crowded
 
     def read(self, count_max: int) -> list[Record]:
         """Returns the next records of all files, about `count_max`."""
@@ -141,7 +151,7 @@ def find_pod_files(pods: PodMetadata, root: Directory) -> Iterator[Found]:
                     continue  # the application has not created the directory yet
                 origin = pods.build_origin("files", metadata["namespace"], metadata["name"], metadata["uid"], container)
                 for name in matching:
-                    inside = f"{pattern.rpartition('/')[0]}/{name}"
+                    inside = f"{pattern.rpartition('/')[0]}/{os.fsencode(name).decode(errors='replace')}"
                     yield Found(f"{directory}/{name}", origin._replace(detail=inside))
 
 
@@ -150,11 +160,13 @@ def find_host_paths(pod: Object, pattern: str) -> Iterator[tuple[str, str]]:
 
     Containers that share a volume have the same files, which are read once.
     """
+    place = PurePosixPath(pattern)
+    if ".." in place.parts:  # could lead to the volume of another pod
+        return
     volumes: dict[str, Any] = {volume["name"]: volume for volume in pod["spec"].get("volumes") or ()}
     seen = set()
     for container in pod["spec"]["containers"]:
         for mount in container.get("volumeMounts") or ():
-            place = PurePosixPath(pattern)
             if "emptyDir" not in volumes.get(mount["name"], {}) or not place.is_relative_to(mount["mountPath"]):
                 continue
             inside = PurePosixPath(mount.get("subPath") or "") / place.relative_to(mount["mountPath"])

@@ -21,7 +21,7 @@ class PodMetadata:
     def find(self, uid: str) -> Object | None:
         """Returns the pod with this uid. For a static pod, this is the hash of its manifest."""
         found = [] if self._pods is None else self._pods.store.by_index("uid", uid)
-        return found[0] if found else None
+        return min(found, key=lambda pod: pod["metadata"]["uid"] != uid, default=None)  # any pod can name any uid
 
     def list(self) -> list[Object]:
         return [] if self._pods is None else self._pods.store.list()

@@ -12,7 +12,7 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.core.pods import spec
 from k8sfromscratch.core.pods.app_armor import profile_of
 from k8sfromscratch.core.pods.cgroup_tree import pod_group
-from k8sfromscratch.core.pods.environment import ConfigError, expand
+from k8sfromscratch.core.pods.environment import ConfigError, expand_words
 from k8sfromscratch.core.pods.huge_pages import find_limits
 from k8sfromscratch.core.pods.names import ClusterDns, build_pod_dns, fully_qualified_name, host_name
 from k8sfromscratch.core.pods.resources import container_resources
@@ -162,8 +162,8 @@ def build_container_config(
         name=name,
         attempt=attempt,
         image=image_ref,
-        command=tuple(expand(word, env) for word in container.get("command") or ()),
-        args=tuple(expand(word, env) for word in container.get("args") or ()),
+        command=expand_words(container.get("command") or (), env),
+        args=expand_words(container.get("args") or (), env),
         working_dir=container.get("workingDir") or "",
         env=tuple(env.items()),
         mounts=(*plugin_devices.mounts, *mounts),

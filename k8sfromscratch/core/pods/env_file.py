@@ -13,7 +13,7 @@ import re
 
 _BLANK = re.compile(r"[ \t]*(?:#[^\n]*)?(?:\n|\Z)")
 _ASSIGNMENT = re.compile(
-    r"""[ \t]* (?P<name> [^=\n]*[^=\s]) =
+    r"""[ \t]*+ (?P<name> [^=\n]*[^=\s]) =
         (?: '(?P<value>[^']*)' | (?=[ \t]) )
         [ \t]* (?: (?<=[ \t])\#[^\n]* )? (?:\n|\Z)""",
     re.VERBOSE,

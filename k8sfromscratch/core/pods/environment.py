@@ -16,6 +16,11 @@ from k8sfromscratch.api.quantity import parse_quantity
 from k8sfromscratch.core.pods import spec
 from k8sfromscratch.core.pods.env_file import find_variable
 
+EXPANDED_MAX = 128 * 1024
+"""Characters that references may insert into one text. Linux starts no program with a longer argument or variable."""
+TOTAL_MAX = 8 * 1024 * 1024
+"""Characters of all variables, or of all arguments. Linux allows at most 6 MiB."""
+
 _EXPANSION = re.compile(r"\$(?:\$|\(([^()]*)\))")
 _SUBSCRIPT = re.compile(r"metadata\.(labels|annotations)\['([^']*)'\]")
 
@@ -72,28 +77,52 @@ def find_files(container: Object) -> list[tuple[str, str]]:
 
 
 def build_environment(pod: Object, container: Object, sources: Sources) -> dict[str, str]:
-    """Returns the variables of a container. Raises ConfigError if a required reference does not exist."""
-    services = service_variables(pod, sources.services)
-    env: dict[str, str] = {}
+    """Returns the variables of a container. Raises ConfigError if they are too long or lack a required reference."""
+    env, size = dict(service_variables(pod, sources.services)), 0
     for source in container.get("envFrom") or []:
-        env |= _read_env_from(source, pod, sources)
+        found = _read_env_from(source, pod, sources)
+        size = _check_total(size + sum(map(len, (*found, *found.values()))), "environment variables")
+        env |= found
     for entry in container.get("env") or []:
-        name = entry["name"]
         if entry.get("valueFrom"):
             value = _read_value_from(entry["valueFrom"], pod, container, sources)
-            if value is not None:
-                env[name] = value
         else:
-            env[name] = expand(str(entry.get("value", "")), {**services, **env})
-    return {**services, **env}
+            value = expand(str(entry.get("value", "")), env)
+        if value is not None:
+            size = _check_total(size + len(value), "environment variables")
+            env[entry["name"]] = value
+    return env
+
+
+def _check_total(size: int, what: str) -> int:
+    if size > TOTAL_MAX:
+        raise ConfigError(f"the container's {what} are longer than {TOTAL_MAX} characters")
+    return size
+
+
+def expand_words(words: Iterable[str], variables: Mapping[str, str]) -> tuple[str, ...]:
+    """Expands a command or its arguments. Raises ConfigError if they become too long."""
+    expanded, size = [], 0
+    for word in words:
+        expanded.append(expand(word, variables))
+        size = _check_total(size + len(expanded[-1]), "arguments")
+    return tuple(expanded)
 
 
 def expand(text: str, variables: Mapping[str, str]) -> str:
-    """Replaces `$(NAME)` by the variable's value, and `$$` by `$`. References to undefined variables do not change."""
+    """Replaces `$(NAME)` by the variable's value, and `$$` by `$`. References to undefined variables do not change.
+
+    Raises ConfigError if the values are too long: a few variables that repeat each other could fill the kubelet's memory.
+    """
+    inserted = 0
 
     def replace(match: re.Match[str]) -> str:
+        nonlocal inserted
         if match[1] is None:
             return "$"
+        inserted += len(variables.get(match[1], ""))
+        if inserted > EXPANDED_MAX:
+            raise ConfigError(f"with {match[0]}, references insert more than {EXPANDED_MAX} characters into one value")
         return variables.get(match[1], match[0])
 
     return _EXPANSION.sub(replace, text)

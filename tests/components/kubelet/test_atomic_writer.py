@@ -93,3 +93,11 @@ def test_an_update_replaces_a_data_directory(tmp_path):
     (tmp_path / "..data" / "a").mkdir(parents=True)
     assert write_files(tmp_path, {"a": File(b"1", 0o644)})
     assert contents(tmp_path) == {"a": b"1"}
+
+
+def test_a_failed_update_leaves_nothing_behind(tmp_path):
+    write_files(tmp_path, {"a": File(b"1", 0o644)})
+    before = sorted(os.listdir(tmp_path))
+    with pytest.raises(OSError, match="too long"):
+        write_files(tmp_path, {"a": File(b"2", 0o644), "b" * 256: File(b"2", 0o644)})
+    assert (sorted(os.listdir(tmp_path)), contents(tmp_path)) == (before, {"a": b"1"})

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from k8sfromscratch.components.kubelet.volumes.nfs_volumes import NfsVolumes
 from k8sfromscratch.components.kubelet.volumes.pod_volumes import Volumes
 from k8sfromscratch.core.pods.environment import ConfigError
 from k8sfromscratch.linux import mounts
@@ -113,6 +114,21 @@ def test_a_sub_path_can_be_a_link_within_its_volume(volumes):
     (volume / "releases" / "current").symlink_to("../releases/2")
     path = Path(mounted(volumes, pod_with({"emptyDir": {}}, subPath="releases/current/file"))["/v"])
     assert path.read_text() == "x"
+
+
+@pytest.mark.parametrize("name", ["a\rb", "a\u2028b", os.fsdecode(b"\xff")], ids=ascii)
+def test_a_sub_path_with_any_name_is_unmounted(volumes, tmp_path, name):
+    pod = pod_with({"emptyDir": {}}, subPath=name)
+    set_up(volumes, pod)
+    mounted(volumes, pod)
+    assert len(mounts.mount_points(tmp_path)) == 1
+    asyncio.run(volumes.tear_down_volumes("u1"))
+    assert mounts.mount_points(tmp_path) == []
+
+
+def test_an_nfs_server_cannot_be_an_option_of_mount(tmp_path):
+    with pytest.raises(ConfigError, match="is not a host name or an IP address"):
+        asyncio.run(NfsVolumes(tmp_path).set_up("u1", "v", {"server": "--help", "path": "/srv"}))
 
 
 def test_sub_paths_are_mounted_for_each_start_and_removed_by_a_restarted_kubelet(volumes, tmp_path):

@@ -1,5 +1,7 @@
 """Files in the volumes of pods, and the formats of the stores."""
 
+import os
+import shutil
 from pathlib import Path
 from typing import Any
 
@@ -82,3 +84,23 @@ def test_journal_entries(message: object) -> None:
     assert parse_journal_entry(entry, "n1") == Record(
         1767323045000001000, "ready", Origin("journal", "n1", detail="kubelet.service")
     )
+
+
+def test_a_path_cannot_leave_its_volume() -> None:
+    assert list(find_host_paths(POD, "/var/log/../other/*.log")) == []
+
+
+def test_a_pod_with_many_files_and_any_names(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+    directory = tmp_path / VOLUME / "x" / "app"
+    directory.mkdir(parents=True)
+    for number in range(250):
+        (directory / os.fsdecode(b"\xff%d.log" % number)).write_text("a line\n")
+    pods, positions = KnownPods(None, "n1"), Positions(tmp_path / "positions")
+    files = LogFiles(tmp_path, lambda root: find_pod_files(pods, root), lambda: PlainLines(SystemClock()), positions)
+    files.scan()
+    files.scan()
+    records = files.read(1000)
+    assert len(records) == 200 and records[0].origin.detail == "/var/log/app/\ufffd0.log"
+    assert caplog.text.count("pod default/web-0 has more than 200 log files") == 1
+    shutil.rmtree(directory)
+    assert files.read(1000) == []  # closes the files

@@ -9,6 +9,7 @@ from k8sfromscratch.core.pods.environment import (
     Sources,
     build_environment,
     expand,
+    expand_words,
     field_value,
     find_files,
     find_references,
@@ -232,3 +233,19 @@ def test_variables_from_files_are_required_unless_they_are_optional():
         _env(variable())
     with pytest.raises(ConfigError, match="invalid environment variable format at line 1"):
         _env(variable(), files={("v", "a.env"): "A=1"})
+
+
+def test_variables_cannot_fill_the_kubelets_memory():
+    doubled = [{"name": "A", "value": "x"}, *[{"name": "A", "value": "$(A)$(A)"}] * 17]
+    assert len(_env({"env": doubled})["A"]) == 128 * 1024
+    with pytest.raises(ConfigError, match="references insert more than 131072 characters"):
+        _env({"env": [*doubled, doubled[-1]]})
+    with pytest.raises(ConfigError, match="environment variables are longer than"):
+        _env({"env": [*doubled, *({"name": f"B{number}", "value": "$(A)"} for number in range(64))]})
+    with pytest.raises(ConfigError, match="arguments are longer than"):
+        expand_words(["$(A)"] * 65, {"A": "x" * 128 * 1024})
+
+
+def test_a_long_invalid_line_of_a_file_is_rejected():
+    with pytest.raises(ValueError, match="at line 1"):
+        find_variable(" " * 2**20 + "x", "A")

@@ -167,7 +167,8 @@ class Pods:
 
     def _on_mirror(self, mirror: Object) -> None:
         worker = self._workers.get(mirror["metadata"]["annotations"][MIRROR_ANNOTATION])
-        if worker is not None:
+        # Anyone who may create pods can write any uid into the annotation.
+        if worker is not None and is_static_pod(worker.pod) and spec.pod_key(worker.pod) == spec.pod_key(mirror):
             worker.update_mirror(mirror)
 
     # From the API

@@ -45,6 +45,7 @@ class Handlers:
             connector=aiohttp.TCPConnector(ssl=False, force_close=True, limit=0),
             timeout=aiohttp.ClientTimeout(total=None),
             auto_decompress=False,
+            cookie_jar=aiohttp.DummyCookieJar(),  # all pods share this session
         )
 
     async def run(

@@ -33,9 +33,13 @@ def write_files(volume: Directory, files: Mapping[str, File], *, owner_gid: int 
         _link_entries(volume, files)
         return False
     new_name = f"..{secrets.token_hex(8)}"
-    with volume.make_directory(new_name, 0o755) as directory:
-        for path, file in files.items():
-            _write_file(directory, path, file, owner_gid)
+    try:
+        with volume.make_directory(new_name, 0o755) as directory:
+            for path, file in files.items():
+                _write_file(directory, path, file, owner_gid)
+    except OSError:
+        volume.delete(new_name)  # otherwise each attempt would leave another copy
+        raise
     volume.delete(_NEXT_DATA)
     volume.make_link(_NEXT_DATA, new_name)
     if volume.link_target(DATA) is None:

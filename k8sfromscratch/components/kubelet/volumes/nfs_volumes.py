@@ -7,6 +7,7 @@ No function here opens a mounted directory, since that would block as long as th
 """
 
 import asyncio
+import re
 import shutil
 from collections.abc import Sequence
 from pathlib import Path
@@ -23,6 +24,8 @@ MOUNT_TIMEOUT_S = 150.0
 
 _VOLUMES = "volumes/kubernetes.io~nfs"
 _PROGRAM_DIRECTORIES = "/usr/sbin:/sbin:/usr/bin:/bin"
+_SERVER = re.compile(r"[\w:][\w.:%-]*", re.ASCII)
+"""The API accepts any text, and `mount` would read one that begins with a dash as an option."""
 _FILE_SYSTEMS = Path("/proc/filesystems")
 
 
@@ -33,6 +36,8 @@ class NfsVolumes:
 
     async def set_up(self, uid: str, name: str, source: Object, options: Sequence[str] = ()) -> Path:
         """Mounts a volume source of the kind `nfs`, and returns the path. Can be repeated. Raises ConfigError."""
+        if not _SERVER.fullmatch(source["server"]):
+            raise ConfigError(f"volume {name!r}: the server {source['server']!r} is not a host name or an IP address")
         parent = self._pods / uid / _VOLUMES
         path = parent / name
         if path in mounts.mount_points(parent):
