@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Mapping
 from datetime import datetime
+from itertools import islice
 from typing import Any
 
 from k8sfromscratch.api.columns.text import (
@@ -58,12 +59,14 @@ def _list_load_balancer_addresses(obj: Object) -> list[str]:
 
 
 def format_endpoints(obj: Object, now: datetime) -> list[Any]:
-    addresses: list[str] = []
+    shown, count = list[str](), 0
     for subset in obj.get("subsets") or ():
         ips = [endpoint.get("ip", "") for endpoint in subset.get("addresses") or ()]
         ports = subset.get("ports") or ()
-        addresses += [_format_host_port(ip, port.get("port", 0)) for port in ports for ip in ips] if ports else ips
-    return [obj["metadata"]["name"], shorten_list(addresses, _SHOWN_MAX, NONE), format_age(obj, now)]
+        pairs = (_format_host_port(ip, port.get("port", 0)) for port in ports for ip in ips) if ports else ips
+        shown += islice(pairs, _SHOWN_MAX)  # there can be millions of pairs
+        count += len(ips) * max(len(ports), 1)
+    return [obj["metadata"]["name"], shorten_list(shown, _SHOWN_MAX, NONE, count=count), format_age(obj, now)]
 
 
 def _format_host_port(ip: str, port: int) -> str:

@@ -73,13 +73,13 @@ def format_selector(selector: Mapping[str, Any] | None) -> str:
     return ",".join(text for _, text in sorted(terms)) or NONE
 
 
-def shorten_list(items: Sequence[str], shown_max: int, empty: str, separator: str = ",") -> str:
+def shorten_list(items: Sequence[str], shown_max: int, empty: str, separator: str = ",", count: int = 0) -> str:
     """Joins up to `shown_max` items and the number of the others: `a,b,c + 2 more...`.
 
-    Returns `empty` if there are no items.
+    Returns `empty` if there are no items. `count` is the number of all items, if `items` are only the first ones.
     """
     shown = separator.join(items[:shown_max])
-    rest = len(items) - shown_max
+    rest = (count or len(items)) - shown_max
     return f"{shown} + {rest} more..." if rest > 0 else shown or empty
 
 

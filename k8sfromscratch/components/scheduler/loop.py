@@ -286,6 +286,7 @@ class Scheduler:
         Then binds the pod or reports the failure.
         """
         pod, started = waiting.pod, self._now()
+        volumes = devices = None
         try:
             if pod.resource_claims and is_waiting_for_controller(pod, self.cluster.devices):
                 self.queue.failed(pod.key, frozenset({PLUGIN}), started)
@@ -314,6 +315,10 @@ class Scheduler:
                     await self._refuse(pod, result, started)
         except Exception as error:  # one pod, or an object that it uses, must not stop the scheduling of all others
             log.exception("scheduling %s failed", pod.key)
+            if volumes is not None:
+                self.cluster.storage.release(volumes)
+            if devices is not None:
+                self._devices.cancel(devices)
             await self._report_error(pod, f"the scheduler failed: {error!r}; see its log", started)
         finally:
             self._slots.release()

@@ -132,7 +132,7 @@ def _has_star(field: str) -> bool:
 
 def _parse_field(field_name: str, text: str, low: int, high: int, names: tuple[str, ...] = ()) -> frozenset[int]:
     numbers: set[int] = set()
-    for part in text.split(","):
+    for part in dict.fromkeys(text.split(",")):
         span, slash, step_text = part.partition("/")
         step = _parse_number(field_name, step_text, 1, high, ()) if slash else 1
         if span in ("*", "?"):

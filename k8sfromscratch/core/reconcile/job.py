@@ -13,6 +13,7 @@ parallelism was reduced, since these pods did not fail.
 
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
+from itertools import islice
 from typing import Any
 
 from k8sfromscratch.api.conditions import Condition, find_condition, is_condition_true, with_condition
@@ -259,12 +260,12 @@ def _create_pods(
     indexes: list[int | None] = [None] * count
     if _is_indexed(job):
         taken = progress.succeeded | progress.failed | {job_pods.completion_index(pod) for pod in present}
-        free = [index for index in range(objects.spec(job)["completions"]) if index not in taken]
+        every, waits = range(objects.spec(job)["completions"]), dict[int, float]()  # there can be two billion indexes
         if objects.spec(job).get("backoffLimitPerIndex") is not None:
-            waits = {i: job_policies.index_delay_s(pods, i, now, BACKOFF_FIRST_S, BACKOFF_MAX_S) for i in free}
-            free = [index for index in free if not waits[index]]
+            tried = {i for pod in pods if (i := job_pods.completion_index(pod)) is not None and i in every} - taken
+            waits = {i: job_policies.index_delay_s(pods, i, now, BACKOFF_FIRST_S, BACKOFF_MAX_S) for i in tried}
             delay_s = min((wait_s for wait_s in waits.values() if wait_s), default=None)
-        indexes = list(free[:count])
+        indexes = [*islice((index for index in every if index not in taken and not waits.get(index)), count)]
     if objects.spec(job).get("backoffLimitPerIndex") is None and (wait_s := _backoff_s(pods, now)) is not None:
         return (), wait_s
     done = Emit(job, "Normal", "SuccessfulCreate", f"Created pod: {CREATED_NAME}")

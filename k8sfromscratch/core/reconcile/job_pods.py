@@ -102,13 +102,15 @@ def completion_index(pod: Object) -> int | None:
     return int(text) if text.isascii() and text.isdigit() else None
 
 
+def parse_ranges(text: str) -> list[range]:
+    """Parses a list of indexes: `0-2,5` -> [range(0, 3), range(5, 6)]."""
+    parts = (part.partition("-") for part in text.split(",") if part)
+    return [range(int(first), int(last or first) + 1) for first, _, last in parts]
+
+
 def parse_indexes(text: str) -> set[int]:
-    """Parses a list of indexes: `0-2,5` -> {0, 1, 2, 5}."""
-    indexes: set[int] = set()
-    for part in filter(None, text.split(",")):
-        first, _, last = part.partition("-")
-        indexes.update(range(int(first), int(last or first) + 1))
-    return indexes
+    """Parses the indexes of ended pods: `0-2,5` -> {0, 1, 2, 5}. A range in a spec can be too large for a set."""
+    return {index for indexes in parse_ranges(text) for index in indexes}
 
 
 def format_indexes(indexes: Iterable[int]) -> str:

@@ -13,6 +13,7 @@ pods of an index therefore keep their finalizer until their successor exists, be
 Source: KEP-3329, KEP-3850, KEP-3998.
 """
 
+from bisect import bisect_left
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import Any, NamedTuple
@@ -20,7 +21,7 @@ from typing import Any, NamedTuple
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.times import seconds_until
 from k8sfromscratch.core.reconcile import objects
-from k8sfromscratch.core.reconcile.job_pods import completion_index, finished_as, parse_indexes
+from k8sfromscratch.core.reconcile.job_pods import completion_index, finished_as, parse_indexes, parse_ranges
 
 FAILURES = "batch.kubernetes.io/job-index-failure-count"
 IGNORED_FAILURES = "batch.kubernetes.io/job-index-ignored-failure-count"
@@ -163,9 +164,11 @@ def match_success(job: Object, succeeded: set[int]) -> int | None:
     policy = objects.spec(job).get("successPolicy") or {}
     for number, rule in enumerate(policy.get("rules") or ()):
         text, count = rule.get("succeededIndexes"), rule.get("succeededCount")
-        chosen = None if text is None else parse_indexes(text)
-        needed = count if count is not None else len(chosen or ())
-        if len(succeeded if chosen is None else succeeded & chosen) >= needed:
+        chosen = parse_ranges(text or "")
+        needed = count if count is not None else sum(map(len, chosen))
+        ordered = sorted(succeeded)
+        reached = sum(bisect_left(ordered, indexes.stop) - bisect_left(ordered, indexes.start) for indexes in chosen)
+        if (len(succeeded) if text is None else reached) >= needed:
             return number
     return None
 

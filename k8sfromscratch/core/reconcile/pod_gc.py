@@ -11,7 +11,7 @@ from datetime import datetime
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.core.reconcile import objects, taints
-from k8sfromscratch.core.reconcile.plan import Delete, Plan, Step
+from k8sfromscratch.core.reconcile.plan import Delete, Plan, Together, Write
 from k8sfromscratch.core.reconcile.taint_eviction import add_disruption_condition
 
 PERIOD_S = 20.0
@@ -31,13 +31,18 @@ def plan(
 
     `gone` contains the names of nodes that a live read did not find after the quarantine.
     """
-    steps: list[Step] = []
+    patches: list[Write] = []
+    deletions: list[Write] = []
     orphan_uids: set[str] = set()
     for pod in pods:
         reason = _orphan_reason(pod, nodes, gone)
         if reason is not None:
             orphan_uids.add(objects.uid(pod))
-            steps += _force_delete(pod, reason, now)
+            if objects.status(pod).get("phase") not in ("Succeeded", "Failed"):
+                patches.append(add_disruption_condition(pod, "DeletionByPodGC", reason, now, phase="Failed"))
+            deletions.append(
+                Delete(PODS, objects.namespace(pod), objects.name(pod), objects.uid(pod), grace_period_s=0)
+            )
     if terminated_threshold > 0:
         finished = [
             pod
@@ -45,8 +50,11 @@ def plan(
             if objects.status(pod).get("phase") in ("Succeeded", "Failed") and objects.uid(pod) not in orphan_uids
         ]
         surplus = objects.sort_by_age(finished)[: max(len(finished) - terminated_threshold, 0)]
-        steps += [Delete(PODS, objects.namespace(pod), objects.name(pod), objects.uid(pod)) for pod in surplus]
-    return Plan(tuple(steps), requeue_after_s=PERIOD_S)
+        deletions += [Delete(PODS, objects.namespace(pod), objects.name(pod), objects.uid(pod)) for pod in surplus]
+    if not deletions:
+        return Plan(requeue_after_s=PERIOD_S)
+    # A request that always fails for one pod must not prevent those for the pods of other namespaces.
+    return Plan((Together(tuple(patches)),), lambda _: (Together(tuple(deletions)),), requeue_after_s=PERIOD_S)
 
 
 def _orphan_reason(pod: Object, nodes: Mapping[str, Object], gone: Collection[str]) -> str | None:
@@ -64,10 +72,3 @@ def _orphan_reason(pod: Object, nodes: Mapping[str, Object], gone: Collection[st
     ):
         return "PodGC: node is out of service"
     return None
-
-
-def _force_delete(pod: Object, why: str, now: datetime) -> list[Step]:
-    delete = Delete(PODS, objects.namespace(pod), objects.name(pod), objects.uid(pod), grace_period_s=0)
-    if objects.status(pod).get("phase") in ("Succeeded", "Failed"):
-        return [delete]
-    return [add_disruption_condition(pod, "DeletionByPodGC", why, now, phase="Failed"), delete]

@@ -31,6 +31,9 @@ from k8sfromscratch.core.reconcile.stateful_identity import (
     ordinal,
 )
 
+STEPS_MAX = 500
+"""A plan for a Parallel StatefulSet ends after so many steps. The new pods cause the next plan."""
+
 
 def plan(
     stateful_set: Object | None,
@@ -128,7 +131,7 @@ def _next_steps(
             continue
         elif objects.status(pod).get("phase") == "Pending" and not objects.is_deleting(pod):
             steps += create_claims(stateful_set, index, claims)
-        if is_ordered:
+        if is_ordered or len(steps) >= STEPS_MAX:
             return steps
     surplus = sorted((index for index in pods if index not in wanted), reverse=True)
     unhealthy = [index for index in surplus if not _is_healthy(pods[index])]

@@ -15,7 +15,7 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.api.times import format_time, parse_optional_time, seconds_until
 from k8sfromscratch.core.reconcile import objects, taints
-from k8sfromscratch.core.reconcile.plan import NOTHING, Delete, Emit, Patch, Plan, Step
+from k8sfromscratch.core.reconcile.plan import NOTHING, Delete, Emit, Patch, Plan
 
 
 def plan(pod: Object | None, node: Object | None, noticed_at: datetime, now: datetime) -> Plan:
@@ -52,7 +52,7 @@ def _eviction_time(pod: Object, taint: Mapping[str, Any], noticed_at: datetime) 
     return None if seconds is None else since + timedelta(seconds=max(seconds, 0))
 
 
-def add_disruption_condition(pod: Object, reason: str, message: str, now: datetime, **status: Any) -> Step:
+def add_disruption_condition(pod: Object, reason: str, message: str, now: datetime, **status: Any) -> Patch:
     """Adds the condition DisruptionTarget to the pod, with the reason for its deletion."""
     target = {
         "type": "DisruptionTarget",

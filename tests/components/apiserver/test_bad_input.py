@@ -254,3 +254,20 @@ def test_random_requests_cause_no_internal_error(api_server: ServeApi) -> None:
             sent()
         finally:
             runner.run(running.__aexit__(None, None, None))
+
+
+def test_a_deeply_nested_object_is_rejected_or_can_be_listed_and_deleted(with_api: RunWithApi) -> None:
+    path = "/apis/apps/v1/namespaces/default/controllerrevisions"
+    table = {"Accept": "application/json;as=Table;v=v1;g=meta.k8s.io"}
+
+    async def test(api: Api) -> None:
+        data: dict = {}
+        for depth in range(1, 250):
+            data = {"a": data}
+            if depth in (200, 230, 245, 249):
+                revision = {"metadata": {"name": "deep"}, "revision": 1, "data": data}
+                await api.json("POST", path, revision, status=201 if depth < 240 else 400)
+                await api.json("GET", path, includeObject="Object", headers=table, status=200)
+                await api.json("DELETE", f"{path}/deep", status=200 if depth < 240 else 404)
+
+    with_api(test)

@@ -151,3 +151,10 @@ def test_a_pod_is_replaced_after_its_end_if_the_policy_says_so(make):
         world.pods[name]["metadata"]["deletionTimestamp"] = make.at(0)  # the kubelet has not stopped it yet
         world.settle()
         assert len(world.running) == replaced
+
+
+def test_the_work_does_not_grow_with_the_number_of_indexes(make):
+    rules = [{"succeededIndexes": "1-2147483646", "succeededCount": 2}]
+    world = indexed(make, completions=2**31 - 1, parallelism=1, successPolicy={"rules": rules})
+    run(world, lambda index: 0, minutes=5)
+    assert (world.job["status"]["completedIndexes"], last_condition(world)["type"]) == ("0-2", "Complete")

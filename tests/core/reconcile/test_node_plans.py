@@ -223,9 +223,10 @@ def test_pods_that_the_garbage_collector_deletes(make):
         make.pod("new-done", phase="Failed", age_s=100),
     ]
     result = pod_gc.plan(pods, {"n1": live, "out": out}, {gone}, make.now, terminated_threshold=1)
-    deleted = {s.name: s.grace_period_s for s in result.steps if isinstance(s, Delete)}
+    (patches,), (deletions,) = result.steps, result.conclude(("one patch has failed",))
+    deleted = {s.name: s.grace_period_s for s in deletions.steps if isinstance(s, Delete)}
     assert deleted == {"orphan": 0, "unscheduled-going": 0, "stuck": 0, "old-done": None}
-    patched = {s.name: s.patch["status"]["phase"] for s in result.steps if isinstance(s, Patch)}
+    patched = {s.name: s.patch["status"]["phase"] for s in patches.steps if isinstance(s, Patch)}
     assert patched == {"orphan": "Failed", "unscheduled-going": "Failed", "stuck": "Failed"}
 
 

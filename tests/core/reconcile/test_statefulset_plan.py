@@ -131,6 +131,11 @@ def test_parallel_creates_and_deletes_all_pods_at_once(make):
     assert world.step() == ["-db-2", "-db-1"]
 
 
+def test_parallel_creates_very_many_pods_in_several_plans(make):
+    world = World(make, stateful_set(make, 600, podManagementPolicy="Parallel"))
+    assert [len(world.step()) for _ in range(3)] == [500, 100, 0]
+
+
 def test_name_labels_and_claims_of_a_pod(make):
     world = World(
         make,

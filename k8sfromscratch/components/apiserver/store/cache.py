@@ -16,10 +16,8 @@ from bisect import bisect_left, insort
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Literal
 
-import orjson
-
 from k8sfromscratch.api.records import mutable_record
-from k8sfromscratch.components.apiserver.store.entries import Entry
+from k8sfromscratch.components.apiserver.store.entries import Entry, encode, insert_revision
 from k8sfromscratch.core.selectors.field_reader import FieldReader
 
 log = logging.getLogger(__name__)
@@ -385,9 +383,7 @@ class Listener:
 
 def copy_at_revision(entry: Entry, revision: int) -> Entry:
     """Returns a copy of an object with another resourceVersion. DELETED events contain the revision of the deletion."""
-    obj = entry.decode()
-    obj["metadata"]["resourceVersion"] = str(revision)
-    copied = Entry(entry.key, orjson.dumps(obj), revision)
+    copied = Entry(entry.key, insert_revision(encode(entry.decode()), revision), revision)
     if entry.converted is not None:
         copied.converted = {version: copy_at_revision(other, revision) for version, other in entry.converted.items()}
     return copied

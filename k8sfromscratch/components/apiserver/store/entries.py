@@ -14,12 +14,16 @@ from typing import Any
 import orjson
 
 from k8sfromscratch.api import schema
+from k8sfromscratch.api.errors import BadRequest
+from k8sfromscratch.api.json_body import DEPTH_MAX
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.protobuf_encode import encode_content
 from k8sfromscratch.api.registry import CONTROLLER_REVISIONS
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.core.selectors.field_reader import FieldReader
 
+STORED_DEPTH_MAX = DEPTH_MAX - 14
+"""Includes `managedFields`. The other levels are for lists, tables, events of watches and reviews."""
 _HEAD_KEYS = frozenset({"apiVersion", "kind", "metadata"})
 _TEMPLATE = "io.k8s.api.core.v1.PodTemplateSpec"
 _HEAD = re.compile(rb'\{"apiVersion":"[^"]*","kind":"[^"]*","metadata":\{')
@@ -39,6 +43,22 @@ def encode(obj: Object) -> bytes:
         return _dump({**obj, "metadata": metadata})
     head = b'{"apiVersion":%b,"kind":%b,"metadata":%b' % (_dump(obj["apiVersion"]), _dump(obj["kind"]), _dump(metadata))
     return head + b"," + _dump({key: obj[key] for key in others})[1:]
+
+
+def encode_new(obj: Object) -> bytes:
+    """Encodes an object that a client writes. Raises BadRequest if lists and tables could not contain it."""
+    try:
+        stored = encode(obj)
+        if stored.count(b"{") + stored.count(b"[") > STORED_DEPTH_MAX:
+            wrapped: Any = obj
+            for _ in range(DEPTH_MAX - STORED_DEPTH_MAX):
+                wrapped = [wrapped]
+            orjson.dumps(wrapped)
+    except orjson.JSONEncodeError as error:
+        raise BadRequest(
+            f"the object is nested more than {STORED_DEPTH_MAX} levels deep, or invalid: {error}"
+        ) from None
+    return stored
 
 
 def _dump(value: Any) -> bytes:

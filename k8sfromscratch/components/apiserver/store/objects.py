@@ -21,7 +21,7 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.records import mutable_record, record
 from k8sfromscratch.api.registry import EVENTS
 from k8sfromscratch.components.apiserver.store.catalog import Served
-from k8sfromscratch.components.apiserver.store.entries import Entry, encode, insert_revision
+from k8sfromscratch.components.apiserver.store.entries import Entry, encode, encode_new, insert_revision
 from k8sfromscratch.components.apiserver.store.event_leases import EventLeases
 from k8sfromscratch.components.apiserver.store.feed import Feed
 from k8sfromscratch.core.mvcc.types import Compare, DeleteOp, Op, PutOp, RangeOp, RangeResult, TxnResult
@@ -270,4 +270,4 @@ async def _encode_stored(served: Served, obj: Object) -> bytes:
     """Converts an object to the stored version and encodes it. Raises ApiError."""
     if served.conversion is not None:
         obj = await served.conversion.convert(obj, served.conversion.stored_version)
-    return encode(obj)
+    return encode_new(obj)

@@ -167,7 +167,7 @@ class Pods:
 
     def _on_mirror(self, mirror: Object) -> None:
         worker = self._workers.get(mirror["metadata"]["annotations"][MIRROR_ANNOTATION])
-        # Anyone who may create pods can write any uid into the annotation.
+        # The author of a pod can write any uid into the annotation.
         if worker is not None and is_static_pod(worker.pod) and spec.pod_key(worker.pod) == spec.pod_key(mirror):
             worker.update_mirror(mirror)
 
