@@ -34,7 +34,7 @@ def plan(driver: str) -> tuple[Group, ...]:
 def _virtual_machines(driver: str) -> tuple[Group, ...]:
     # An emulated machine needs hours for all tests. Those without the mark have the same result on nspawn machines.
     is_fast = driver == "kvm"
-    suite = _lab_tests(5400, "--timeout=1800", *(() if is_fast else (f"-m={EMULATED}",)))
+    suite = _lab_tests(5400, "--timeout=2700", *(() if is_fast else (f"-m={EMULATED}",)))
     # Vagrant's machines have the same kernel and disk as those of libvirt, but another network.
     network = _pytest("the lab's network", 3600, "tests/lab/test_lab_network.py", "--timeout=1800", f"-m={EMULATED}")
     # QEMU emulates one processor more efficiently than two, and a busy master then leaves a core to the worker.
