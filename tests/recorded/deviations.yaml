@@ -256,7 +256,7 @@ deviations:
       - "pods/pod-spec/alias name"
       - "services/service-faults/source range"
       - "validation/values-that-are-dropped/range with a mask"
-  - why: "Choice: an update of a status validates only the metadata, because controllers report what they observe"
+  - why: "Choice: an update of a status validates only the metadata and the addresses of pods, because controllers report what they observe"
     differs:
       - "code 422 → 200"
     in:

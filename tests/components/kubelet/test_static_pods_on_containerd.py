@@ -83,6 +83,18 @@ def test_a_pod_of_the_api_cannot_claim_to_be_static(run_story):
     run_story(story)
 
 
+def test_a_false_mirror_does_not_get_the_status_of_another_pod(run_story):
+    async def story(cluster):
+        await cluster.create("web", {"name": "app", "command": ["sleep", "4"]}, restartPolicy="Never")
+        web = await cluster.running("web")
+        metadata = {"name": "other", "annotations": {"kubernetes.io/config.mirror": web["metadata"]["uid"]}}
+        spec = {"nodeName": "n1", "containers": [{"name": "app", "image": "busybox"}]}
+        await cluster.client.create(PODS, {"metadata": metadata, "spec": spec}, namespace="default")
+        await cluster.pod_where("web", lambda status: status["phase"] == "Succeeded")
+
+    run_story(story)
+
+
 def test_a_mirror_pod_follows_its_manifest(run_story, tmp_path):
     manifests = tmp_path / "manifests"
     manifests.mkdir()
