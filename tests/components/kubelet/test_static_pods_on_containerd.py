@@ -90,7 +90,8 @@ def test_a_false_mirror_does_not_get_the_status_of_another_pod(run_story):
         metadata = {"name": "other", "annotations": {"kubernetes.io/config.mirror": web["metadata"]["uid"]}}
         spec = {"nodeName": "n1", "containers": [{"name": "app", "image": "busybox"}]}
         await cluster.client.create(PODS, {"metadata": metadata, "spec": spec}, namespace="default")
-        await cluster.pod_where("web", lambda status: status["phase"] == "Succeeded")
+        await cluster.ended("web", "Succeeded")
+        await cluster.gone("other")
 
     run_story(story)
 

@@ -60,7 +60,7 @@ class Pods:
             tasks.create_task(self._follow_api())
             if self._manifests is not None:
                 tasks.create_task(self._manifests.run(self._on_manifests))
-                tasks.create_task(self._mirrors.run())
+            tasks.create_task(self._mirrors.run())
             tasks.create_task(self._watch_runtime())
             tasks.create_task(self._release_orphans())
 
