@@ -29,6 +29,7 @@ from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client.rest import Client
 from k8sfromscratch.client.store import IndexFunction, Store, object_key
 from k8sfromscratch.client.transport import TransportError
+from k8sfromscratch.core.backoff import backoff_s
 from k8sfromscratch.process.clock import Env
 from k8sfromscratch.process.supervision import Supervisor
 
@@ -197,7 +198,7 @@ class Informer:
             log.exception("%s %s: a handler failed", self.resource.group_resource, object_key(new or old or {}))
 
     def _backoff_s(self, failures: int) -> float:
-        return float(min(BACKOFF_FIRST_S * 2 ** min(failures, 10), BACKOFF_MAX_S) * (0.5 + self._env.rng.random() / 2))
+        return backoff_s(BACKOFF_FIRST_S, BACKOFF_MAX_S, doublings=failures) * (0.5 + self._env.rng.random() / 2)
 
 
 class Informers:

@@ -4,6 +4,7 @@ backoff of the key      5 ms, doubled with each failure, at most 1000 s; reset a
 shared token bucket     10 retries a second for all keys, bursts of 100; protects the server if everything fails
 """
 
+from k8sfromscratch.core.backoff import backoff_s
 from k8sfromscratch.process.clock import Clock
 
 BACKOFF_FIRST_S = 0.005
@@ -21,7 +22,7 @@ class RateLimiter:
         """Counts a failure of `key`. Returns how long to wait before the next attempt."""
         failures = self._failures.get(key, 0)
         self._failures[key] = failures + 1
-        own_s = BACKOFF_MAX_S if failures > 30 else min(BACKOFF_FIRST_S * 2**failures, BACKOFF_MAX_S)
+        own_s = backoff_s(BACKOFF_FIRST_S, BACKOFF_MAX_S, doublings=failures)
         return max(own_s, self._bucket.take_s())
 
     def forget(self, key: str) -> None:

@@ -18,6 +18,7 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client.transport import NotConnected, Query, Reply, Transport, TransportError
+from k8sfromscratch.core.backoff import backoff_s
 
 if TYPE_CHECKING:
     from k8sfromscratch.client.request_slots import RequestSlots
@@ -30,6 +31,7 @@ TRIES_MAX = 5
 """Maximum number of attempts for a request."""
 RECONNECT_FIRST_S = 0.2
 """Doubled after each attempt. The attempts take 3 s in total, which is enough for a restart of the server."""
+RECONNECT_MAX_S = 1.6
 RETRY_AFTER_MAX_S = 10.0
 LINE_MAX_BYTES = 16 * 1024 * 1024
 """Limit for one watch event. A longer line means that the stream is not a watch."""
@@ -308,7 +310,7 @@ class Client:
             except NotConnected:
                 if method != "GET" or attempt == TRIES_MAX:
                     raise
-                await asyncio.sleep(RECONNECT_FIRST_S * 2 ** (attempt - 1))
+                await asyncio.sleep(backoff_s(RECONNECT_FIRST_S, RECONNECT_MAX_S, doublings=attempt - 1))
                 continue
             if reply.status < 300:
                 return _decoded(reply.body)

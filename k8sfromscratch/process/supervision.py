@@ -16,6 +16,7 @@ import logging
 from collections.abc import Awaitable, Callable
 from types import TracebackType
 
+from k8sfromscratch.core.backoff import backoff_s
 from k8sfromscratch.process.clock import Env
 from k8sfromscratch.process.errors import Fatal
 
@@ -94,7 +95,7 @@ class Supervisor:
                 self._failed.set()
                 return
             has_recovered = self._env.clock.monotonic() - began_s > pause_s
-            pause_s = PAUSE_FIRST_S if has_recovered or not pause_s else min(2 * pause_s, PAUSE_MAX_S)
+            pause_s = PAUSE_FIRST_S if has_recovered or not pause_s else backoff_s(pause_s, PAUSE_MAX_S)
             log.error("%s; it is restarted in %g s", text, pause_s, exc_info=reason)
             try:
                 await asyncio.sleep(pause_s)

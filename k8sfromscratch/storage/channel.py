@@ -15,6 +15,7 @@ from collections.abc import AsyncIterator, Sequence
 from typing import NamedTuple, cast
 from urllib.parse import SplitResult, urlsplit
 
+from k8sfromscratch.core.backoff import backoff_s
 from k8sfromscratch.core.rpc import grpc
 from k8sfromscratch.storage.interface import Unavailable
 
@@ -32,8 +33,6 @@ CLOSE_S = 1.0
 """How long to wait for the other side's end of the TLS connection."""
 PAUSE_FIRST_S = 0.05
 PAUSE_MAX_S = 2.0
-DOUBLINGS_MAX = 10
-"""Enough doublings for PAUSE_MAX_S.  Without a limit, the power would exceed a float after half an hour."""
 PING_EVERY_S = 10.0
 """After this time without data on a connection with active calls, the channel sends a ping. After the same time
 without a response it closes the connection, because a machine without power cannot do so.
@@ -373,7 +372,7 @@ class Channel:
 
     async def _connect(self) -> _Connection:
         if self._attempts:
-            await asyncio.sleep(min(PAUSE_FIRST_S * 2 ** min(self._attempts, DOUBLINGS_MAX), PAUSE_MAX_S))
+            await asyncio.sleep(backoff_s(PAUSE_FIRST_S, PAUSE_MAX_S, doublings=self._attempts))
         self._attempts += 1
         problems = []
         for step in range(len(self._endpoints)):

@@ -16,6 +16,7 @@ from typing import Protocol
 from k8sfromscratch.components.etcd import peer_messages as wire
 from k8sfromscratch.components.etcd.certificates import ClientTls
 from k8sfromscratch.components.etcd.peer_link import PeerLink, PeerRefused, connect
+from k8sfromscratch.core.backoff import backoff_s
 from k8sfromscratch.core.raft import raftpb
 from k8sfromscratch.core.raft.types import Message
 from k8sfromscratch.process.clock import Clock
@@ -121,7 +122,7 @@ class Peer:
                 async with asyncio.timeout(pause_s):
                     await self._retry.wait()
             except TimeoutError:
-                pause_s = min(2 * pause_s, PAUSE_MAX_S)
+                pause_s = backoff_s(pause_s, PAUSE_MAX_S)
 
     async def _connect_and_wait(self, url: str) -> None:
         """Connects and returns when the connection is lost. Raises Unavailable or PeerRefused if it never worked."""

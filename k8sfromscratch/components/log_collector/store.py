@@ -9,6 +9,7 @@ import orjson
 from prometheus_client import CollectorRegistry, Counter
 from yarl import URL
 
+from k8sfromscratch.core.backoff import backoff_s
 from k8sfromscratch.core.log_delivery.formats import build_loki, build_otlp
 from k8sfromscratch.core.log_delivery.records import Record
 
@@ -86,7 +87,7 @@ class Store:
                 log.warning("%s does not accept logs, trying again: %s", self._name, description)
             self.problem = description
             await asyncio.sleep(delay_s)
-            delay_s = min(delay_s * 2, RETRY_MAX_S)
+            delay_s = backoff_s(delay_s, RETRY_MAX_S)
 
     async def _post(self, session: aiohttp.ClientSession, body: bytes) -> tuple[int, str]:
         """Returns the status and the answer. If the store does not answer, returns 0 and the reason."""

@@ -262,6 +262,11 @@ class Scheduler:
         self.queue.move(change, self._now(), concerns)
         self._wake.set()
 
+    def _queue_again(self, pod: PodInfo, plugins: frozenset[str]) -> None:
+        """Returns a pod to the queue, and wakes `_next`, which must set a timer for the next attempt."""
+        self.queue.failed(pod.key, plugins, self._now())
+        self._wake.set()
+
     # Scheduling one pod
 
     async def _next(self) -> Waiting:
@@ -289,7 +294,7 @@ class Scheduler:
         volumes = devices = None
         try:
             if pod.resource_claims and is_waiting_for_controller(pod, self.cluster.devices):
-                self.queue.failed(pod.key, frozenset({PLUGIN}), started)
+                self._queue_again(pod, frozenset({PLUGIN}))
             elif pod.key in self.queue.in_flight:
                 reserved = self.nominations.node_of(pod.key)
                 result = self._decide(pod)
@@ -416,13 +421,12 @@ class Scheduler:
         if self.assumed.pop(pod.key, None) is not None:
             self.cluster.remove_pod(pod.key)
             self._move("node-freed")
-        self.queue.failed(pod.key, frozenset(), self._now())
-        self._wake.set()
+        self._queue_again(pod, frozenset())
         self._metrics.attempt(pod.profile.name, "error", self._now() - started)
 
     async def _refuse(self, pod: PodInfo, refused: Refused, started: float) -> None:
         message = refused.failure.message()
-        self.queue.failed(pod.key, refused.failure.plugins, self._now())
+        self._queue_again(pod, refused.failure.plugins)
         self._recorders[pod.profile.name].event(_reference(pod), "Warning", "FailedScheduling", message)
         self._metrics.attempt(pod.profile.name, "unschedulable", self._now() - started)
         await self._report_unscheduled(pod, {"reason": "Unschedulable", "message": message})

@@ -9,6 +9,7 @@ from dataclasses import field
 from datetime import datetime, timedelta
 
 from k8sfromscratch.api.records import mutable_record
+from k8sfromscratch.core.backoff import backoff_s
 
 INITIAL_S = 10.0
 MAX_S = 300.0
@@ -43,7 +44,7 @@ class CrashBackoff:
     def note_restart(self, name: str, now: datetime) -> None:
         """Records a restart, which increases the next delay."""
         entry = self._live_entry(name, now)
-        delay_s = self.initial_s if entry is None else min(entry.delay_s * 2, self.max_s)
+        delay_s = self.initial_s if entry is None else backoff_s(entry.delay_s, self.max_s)
         self._entries[name] = _Entry(delay_s, now)
 
     def _live_entry(self, name: str, now: datetime) -> _Entry | None:

@@ -21,6 +21,7 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import JOBS, PODS
 from k8sfromscratch.api.times import format_time, parse_optional_time, seconds_until
+from k8sfromscratch.core.backoff import backoff_s
 from k8sfromscratch.core.reconcile import job_pods, job_policies, objects
 from k8sfromscratch.core.reconcile.claims import claim
 from k8sfromscratch.core.reconcile.job_pods import Tally
@@ -247,7 +248,7 @@ def _backoff_s(pods: Sequence[Object], now: datetime) -> float | None:
         failures += 1
     if not failures:
         return None
-    delay_s = min(BACKOFF_FIRST_S * 2 ** (failures - 1), BACKOFF_MAX_S)
+    delay_s = backoff_s(BACKOFF_FIRST_S, BACKOFF_MAX_S, doublings=failures - 1)
     left_s = seconds_until(ended[-1][0] + timedelta(seconds=delay_s), now)
     return left_s if left_s > 0 else None
 

@@ -20,6 +20,7 @@ from typing import Any, NamedTuple
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.times import seconds_until
+from k8sfromscratch.core.backoff import backoff_s
 from k8sfromscratch.core.reconcile import objects
 from k8sfromscratch.core.reconcile.job_pods import completion_index, finished_as, parse_indexes, parse_ranges
 
@@ -142,7 +143,7 @@ def index_delay_s(pods: Sequence[Object], index: int, now: datetime, first_s: fl
     if last is None:
         return 0.0
     failures = _count(last, FAILURES) + _count(last, IGNORED_FAILURES)
-    delay_s = min(first_s * 2 ** min(failures, 30), longest_s)
+    delay_s = backoff_s(first_s, longest_s, doublings=failures)
     return max(seconds_until(objects.ended_at(last, now) + timedelta(seconds=delay_s), now), 0.0)
 
 

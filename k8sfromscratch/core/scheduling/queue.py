@@ -22,6 +22,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import Literal
 
+from k8sfromscratch.core.backoff import backoff_s
 from k8sfromscratch.core.scheduling.pod import PodInfo
 from k8sfromscratch.core.scheduling.profile import FILTERS
 
@@ -246,4 +247,4 @@ class Queue:
                 del self._refused_by[plugin][key]
 
     def backoff_s(self, attempts: int) -> float:
-        return float(min(self.initial_backoff_s * 2 ** (max(attempts, 1) - 1), self.max_backoff_s))
+        return backoff_s(self.initial_backoff_s, self.max_backoff_s, doublings=attempts - 1)

@@ -8,6 +8,7 @@ from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.client import Client
 from k8sfromscratch.core.scheduling import nominations
 from k8sfromscratch.core.scheduling.algorithm import schedule
+from k8sfromscratch.core.scheduling.queue import MAX_UNSCHEDULABLE_S
 from k8sfromscratch.process.clock import Env
 from k8sfromscratch.testing.virtual import run_virtual
 from tests.components.scheduler.test_preemption import a_pod, full_cluster, running
@@ -49,4 +50,23 @@ def test_a_failed_decision_is_reported_and_repeated(monkeypatch: pytest.MonkeyPa
             await running(client, "early", 1, timeout_s=60)
 
     monkeypatch.setattr(nominations, "schedule", fail_for_some)
+    run_virtual(main)
+
+
+def test_an_unschedulable_pod_is_tried_every_five_minutes_in_a_quiet_cluster(monkeypatch: pytest.MonkeyPatch) -> None:
+    attempts = []
+
+    def count(pod, *arguments, **options):
+        attempts.append(pod.name)
+        return schedule(pod, *arguments, **options)
+
+    async def main(env: Env) -> None:
+        async with full_cluster(env, 1) as client:
+            await client.create(PODS, a_pod("large", "64"))
+            await asyncio.sleep(60)
+            before = attempts.count("large")
+            await asyncio.sleep(3 * MAX_UNSCHEDULABLE_S)
+            assert attempts.count("large") == before + 3
+
+    monkeypatch.setattr(nominations, "schedule", count)
     run_virtual(main)

@@ -101,3 +101,11 @@ def test_counts_of_pending_pods() -> None:
     queue.failed("d/a", FIT, 0.0)
     queue.failed("d/b", frozenset(), 0.0)
     assert queue.pending() == {"active": 2, "backoff": 1, "unschedulable": 1, "gated": 0}
+
+
+def test_a_pod_stays_in_the_queue_after_thousands_of_attempts() -> None:
+    queue = Queue()
+    queue.add(pod("a"), 0.0)
+    for attempt in range(2000):
+        assert names(queue, attempt * 10.0) == ["a"]
+        queue.failed("d/a", frozenset(), attempt * 10.0)

@@ -10,6 +10,7 @@ from collections.abc import Callable
 
 from k8sfromscratch.client.kubeconfig import load_kubeconfig, transport_for
 from k8sfromscratch.client.transport import TransportError
+from k8sfromscratch.core.backoff import backoff_s
 
 QUEUE_MAX = 10_000
 BATCH_MAX = 400
@@ -20,6 +21,7 @@ RETRY_FIRST_S = 10.0
 """The pause after the first failure. It doubles after each further one. The value is the default of upstream's
 --audit-webhook-initial-backoff.
 """
+RETRY_MAX_S = 80.0
 CLOSE_S = 5.0
 _HEAD = b'{"kind":"EventList","apiVersion":"audit.k8s.io/v1","metadata":{},"items":['
 
@@ -84,7 +86,7 @@ class Webhook:
                 if attempt == ATTEMPTS - 1:
                     self._lost(self.name, len(batch), error)
                 else:
-                    await asyncio.sleep(RETRY_FIRST_S * 2**attempt)
+                    await asyncio.sleep(backoff_s(RETRY_FIRST_S, RETRY_MAX_S, doublings=attempt))
 
     async def _send(self, batch: list[bytes]) -> None:
         """Sends a batch once. Raises TransportError."""

@@ -21,6 +21,7 @@ from k8sfromscratch.api.registry import RESOURCE_SLICES
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.components.kubelet.volumes.plugin_registration import PluginInfo, RegistrationFailed
+from k8sfromscratch.core.backoff import backoff_s
 from k8sfromscratch.core.dra.prepared_claims import PreparedClaim, PreparedDevice
 from k8sfromscratch.dra.messages import HEALTH_SERVICE, SERVICES, health_messages, messages
 from k8sfromscratch.process.grpc_socket import SocketChannel
@@ -178,7 +179,7 @@ class DraDrivers:
             except (ApiError, TransportError) as error:
                 log.warning("cannot delete the ResourceSlices of %s yet: %s", name or "this node", error)
             await asyncio.sleep(pause_s)
-            pause_s = min(pause_s * 2, RETRY_MAX_S)
+            pause_s = backoff_s(pause_s, RETRY_MAX_S)
 
     # Health
 

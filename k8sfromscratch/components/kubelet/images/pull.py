@@ -20,6 +20,7 @@ from k8sfromscratch.client import EventRecorder
 from k8sfromscratch.components.kubelet.images.credentials import FoundCredentials, ImageCredentials
 from k8sfromscratch.components.kubelet.images.records import ImageRecords
 from k8sfromscratch.components.kubelet.measurements import Measurements
+from k8sfromscratch.core.backoff import backoff_s
 from k8sfromscratch.core.pods import spec
 from k8sfromscratch.core.pods.container_config import ImageUser
 from k8sfromscratch.core.pods.images import parse_image_name, pull_policy
@@ -201,7 +202,7 @@ class Images:
 
     def _fail_pull(self, wanted: _Request, error: str) -> NoReturn:
         backoff = self._backoffs.get(wanted.key)
-        delay_s = BACKOFF_S if backoff is None else min(backoff.delay_s * 2, BACKOFF_MAX_S)
+        delay_s = BACKOFF_S if backoff is None else backoff_s(backoff.delay_s, BACKOFF_MAX_S)
         now = self._env.clock.now()
         self._backoffs = {
             other: b for other, b in self._backoffs.items() if now - b.until <= timedelta(seconds=2 * BACKOFF_MAX_S)

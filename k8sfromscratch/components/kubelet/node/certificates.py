@@ -23,6 +23,7 @@ from k8sfromscratch.api.registry import CERTIFICATE_SIGNING_REQUESTS
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.kubeconfig import Access
 from k8sfromscratch.client.transport import TransportError
+from k8sfromscratch.core.backoff import backoff_s
 from k8sfromscratch.core.reconcile.certificates import KUBELET_CLIENT, KUBELET_SERVING, NODE_PREFIX, NODES_GROUP
 from k8sfromscratch.core.reconcile.kubelet_certificates import (
     RequestRefused,
@@ -160,7 +161,7 @@ class Rotation:
             except (ApiError, TransportError, RequestRefused, pki.PkiError, OSError) as error:
                 self._report_failure(str(error))
                 await asyncio.sleep(retry_s)
-                retry_s = min(retry_s * 2, RETRY_MAX_S)
+                retry_s = backoff_s(retry_s, RETRY_MAX_S)
 
     def _report_failure(self, problem: str) -> None:
         self._failures += 1
@@ -215,7 +216,7 @@ class Rotation:
                 self._report_failure(f"certificate signing request {name} was not approved and signed yet")
                 report_at += UNSIGNED
             await asyncio.sleep(pause_s)
-            pause_s = min(pause_s * 2, POLL_MAX_S)
+            pause_s = backoff_s(pause_s, POLL_MAX_S)
 
     async def _poll(self, name: str) -> bytes | None:
         """Returns the signed certificate, or None if it is not ready.

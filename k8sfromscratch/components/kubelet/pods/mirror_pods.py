@@ -16,6 +16,7 @@ from k8sfromscratch.client import Client
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.components.kubelet.node.node_pods import NodePods
 from k8sfromscratch.components.kubelet.node.registration import NodeReporter
+from k8sfromscratch.core.backoff import backoff_s
 from k8sfromscratch.core.pods import spec
 from k8sfromscratch.core.pods.static_pods import build_mirror_pod
 
@@ -47,7 +48,7 @@ class MirrorPods:
                 delay_s = RETRY_S
             else:
                 await asyncio.sleep(delay_s)
-                delay_s = min(delay_s * 2, RETRY_MAX_S)
+                delay_s = backoff_s(delay_s, RETRY_MAX_S)
                 self._wake.set()
 
     async def _reconcile(self) -> bool:

@@ -12,6 +12,7 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.components.kubelet.pods.context import Context
+from k8sfromscratch.core.backoff import backoff_s
 from k8sfromscratch.core.pods import spec
 from k8sfromscratch.core.pods.status_patch import build_status_patch
 
@@ -59,7 +60,7 @@ class PodReporter:
             except (ApiError, TransportError) as error:
                 log.warning("pod %s: cannot report the status: %s", spec.pod_key(self._pod), error)
                 await asyncio.sleep(delay_s)
-                delay_s = min(delay_s * 2, RETRY_MAX_S)
+                delay_s = backoff_s(delay_s, RETRY_MAX_S)
                 self._wake.set()
 
     async def _send(self) -> None:

@@ -25,6 +25,7 @@ from k8sfromscratch.components.kubelet.pods.pod_actions import STEP_RETRY_S, Pod
 from k8sfromscratch.components.kubelet.pods.pod_observer import PodObserver
 from k8sfromscratch.components.kubelet.pods.pod_reporter import PodReporter
 from k8sfromscratch.components.kubelet.sources.objects import FRESH_S, REFRESH_S
+from k8sfromscratch.core.backoff import backoff_s
 from k8sfromscratch.core.pods import spec
 from k8sfromscratch.core.pods.actions import (
     Action,
@@ -458,7 +459,7 @@ class PodWorker:
             self._context.measurements.rejections.labels(error.ending.reason).inc()
             self.end(error.ending)
         earlier = self._failures.get(name)
-        delay_s = STEP_RETRY_FIRST_S if earlier is None else min(earlier.delay_s * 2, STEP_RETRY_MAX_S)
+        delay_s = STEP_RETRY_FIRST_S if earlier is None else backoff_s(earlier.delay_s, STEP_RETRY_MAX_S)
         after_s = delay_s if error.retry_after_s is None else error.retry_after_s
         self._failures[name] = _Failure(
             self._context.env.clock.now() + timedelta(seconds=after_s), delay_s, error.waiting

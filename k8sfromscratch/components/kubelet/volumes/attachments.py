@@ -19,6 +19,7 @@ from k8sfromscratch.client import Client
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.components.kubelet.volumes.csi_layout import CsiLayout, CsiVolume
 from k8sfromscratch.components.kubelet.volumes.mount_failure import MountFailure
+from k8sfromscratch.core.backoff import backoff_s
 from k8sfromscratch.core.volumes import csi
 
 log = logging.getLogger(__name__)
@@ -102,7 +103,7 @@ class Attachments:
                     node_name = await self._find_attached(volume)
                     if not node_name:
                         await asyncio.sleep(pause_s)
-                        pause_s = min(pause_s * 2, LOOK_MAX_S)
+                        pause_s = backoff_s(pause_s, LOOK_MAX_S)
         except TimeoutError as error:
             raise MountFailure.of_attachment(volume.name) from error
         name = csi.attachment_name(volume.driver, volume.handle, node_name)

@@ -23,6 +23,7 @@ import grpc.aio
 
 from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.client.transport import TransportError
+from k8sfromscratch.core.backoff import backoff_s
 from k8sfromscratch.process.grpc_socket import SocketChannel
 from k8sfromscratch.process.plugin_registration import messages
 
@@ -88,7 +89,7 @@ class PluginRegistration:
                 found = await self._register(path)
                 if found is None:
                     await asyncio.sleep(pause_s)
-                    pause_s = min(pause_s * 2, RETRY_MAX_S)
+                    pause_s = backoff_s(pause_s, RETRY_MAX_S)
                     continue
                 plugin, registered, pause_s = found, present, RETRY_FIRST_S
             await asyncio.sleep(SCAN_S)
@@ -138,7 +139,7 @@ class PluginRegistration:
             except (ApiError, TransportError) as error:
                 log.warning("cannot remove the entries of plugin %s yet: %s", plugin.name, error)
             await asyncio.sleep(pause_s)
-            pause_s = min(pause_s * 2, RETRY_MAX_S)
+            pause_s = backoff_s(pause_s, RETRY_MAX_S)
 
 
 async def _notify(channel: SocketChannel, plugin: PluginInfo, problem: str) -> None:
