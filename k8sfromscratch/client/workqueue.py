@@ -77,7 +77,12 @@ class WorkQueue:
         return self._limiter.retries(key)
 
     async def get(self) -> str:
-        """Waits for the next key and returns it. Raises ShutDown."""
+        """Waits for the next key and returns it. Raises ShutDown.
+
+        Other tasks run first even if a key is ready, so that a worker that never waits cannot stop the event loop.
+        """
+        if self._queue:
+            await asyncio.sleep(0)
         while not self._queue:
             if self._shut_down:
                 raise ShutDown(self.name)

@@ -9,11 +9,13 @@ informers ──changes──► WorkQueue ──key──► worker ──► a
 A Job with 1,000 pods is triggered thousands of times, and each plan reads all its pods. To keep this work linear, a key
 with many inputs pauses after each plan. The changes during the pause need only one plan.
 
-No failure ends the controller. The runner logs and counts it, and retries the key.
+No failure ends the controller. The runner logs and counts it, and retries the key. No plan can make the runner spin:
+every requested delay ends in the future, and the queue lets other tasks run between two plans.
 """
 
 import asyncio
 import logging
+import math
 from collections.abc import Callable
 from functools import partial
 
@@ -31,6 +33,9 @@ log = logging.getLogger(__name__)
 
 BLOCKED_RECHECK_S = 5.0
 """Delay before a key with missing writes is checked again if no watch event arrives."""
+
+REQUEUE_MIN_S = 0.01
+"""Shortest delay that a plan can request. A much shorter one could end before the clock has advanced."""
 
 MANY_INPUTS = 100
 PAUSE_PER_INPUT_S = 100e-6
@@ -147,22 +152,29 @@ class Runner:
             log.exception("%s: planning %s failed", self.controller.name, key)
             self._retry(key)
         else:
-            self.queue.forget(key)
             self._requeue(key, plan)
 
     def _requeue(self, key: str, plan: Plan) -> None:
         if key in self._routine:
             self._routine.pop(key).cancel()
-        if plan.requeue_after_s is not None and plan.is_routine:
-            self._routine[key] = self._env.clock.call_later(
-                plan.requeue_after_s, partial(self.enqueue, key), is_routine=True
-            )
-        elif plan.requeue_after_s is not None:
-            self.queue.add_after(key, plan.requeue_after_s)
+        requested_s = math.inf if plan.requeue_after_s is None else plan.requeue_after_s
+        if requested_s <= 0 or math.isnan(requested_s):
+            # The next plan may see the same state and be due again, so the delay grows as after a failure.
+            self.queue.add_rate_limited(key)
+            return
+        self.queue.forget(key)
+        if requested_s == math.inf:
+            return
+        delay_s = max(requested_s, REQUEUE_MIN_S)
+        if plan.is_routine:
+            self._routine[key] = self._env.clock.call_later(delay_s, partial(self.enqueue, key), is_routine=True)
+        else:
+            self.queue.add_after(key, delay_s)
 
     def _retry(self, key: str) -> None:
         self._metrics.retries.labels(self.controller.name).inc()
-        if self.controller.retry_after_s is None:
+        delay_s = self.controller.retry_after_s
+        if delay_s is None or delay_s < REQUEUE_MIN_S:
             self.queue.add_rate_limited(key)
         else:
-            self.queue.add_after(key, self.controller.retry_after_s)
+            self.queue.add_after(key, delay_s)

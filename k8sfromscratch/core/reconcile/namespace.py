@@ -20,6 +20,8 @@ from k8sfromscratch.core.reconcile import objects
 from k8sfromscratch.core.reconcile.plan import NOTHING, Delete, DeleteCollection, Plan, Step, Together, Update
 
 FINALIZER = "kubernetes"
+AFTER_DELETION_S = 0.05
+"""Delay before the check whether the deleted objects are gone. Most are gone at once."""
 RETRY_S = 1.0
 """Minimum delay before the next check of objects that are being deleted."""
 RETRY_S_MAX = 15.0
@@ -123,7 +125,7 @@ def plan(
     return Plan(
         (Together(deletions),) if deletions else (),
         conclude,
-        requeue_after_s=0.0 if deletions else _recheck_delay_s(remaining, now),
+        requeue_after_s=AFTER_DELETION_S if deletions else _recheck_delay_s(remaining, now),
     )
 
 

@@ -148,6 +148,7 @@ class Plan:
     conclude: Callable[[tuple[str, ...]], tuple[Step, ...]] | None = None
     """Receives the error messages of the failed `steps` and returns the last steps, which are executed in any case."""
     requeue_after_s: float | None = None
+    """Should be positive. For other values, the runner chooses a delay that grows with each such plan."""
     is_routine: bool = False
     """The next plan is a periodic check that changes nothing if all is well."""
 

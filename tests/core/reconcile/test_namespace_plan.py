@@ -36,7 +36,7 @@ def test_pods_are_deleted_before_all_other_objects(make):
     result = plan(make, space(make), contents)
     (together,) = result.steps
     assert [s.resource for s in together.steps] == [PODS] and isinstance(together.steps[0], DeleteCollection)
-    assert result.requeue_after_s == 0
+    assert result.requeue_after_s == namespace.AFTER_DELETION_S
 
 
 def test_other_objects_are_deleted_after_the_pods(make):

@@ -1,0 +1,84 @@
+"""The runner with planners that misbehave: no plan keeps other tasks from running."""
+
+import asyncio
+import math
+
+import pytest
+from prometheus_client import CollectorRegistry
+
+from k8sfromscratch.client import Client, DirectTransport, EventRecorder
+from k8sfromscratch.components.controller_manager.controller import Controller
+from k8sfromscratch.components.controller_manager.metrics import WorkQueueMetrics
+from k8sfromscratch.components.controller_manager.runner import Runner
+from k8sfromscratch.core.authz.types import LOOPBACK
+from k8sfromscratch.core.reconcile.plan import Plan
+from k8sfromscratch.testing.virtual import run_virtual
+
+PLANS_MAX = 1000
+"""The planners stop after so many plans, so that a spinning runner fails the test and does not hang it."""
+
+
+def build_runner(env, plan, **options):
+    async def reject(request):
+        raise AssertionError("the plans have no steps")
+
+    client = Client(DirectTransport(reject, LOOPBACK))
+    controller = Controller("test", plan, first_keys=("key",), **options)
+    return Runner(controller, client, env, EventRecorder(client, "test", env), WorkQueueMetrics(CollectorRegistry()))
+
+
+def count_plans(make_plan, duration_s, **options):
+    times = []
+
+    async def plan(key, now):
+        times.append(now)
+        return make_plan() if len(times) < PLANS_MAX else Plan()
+
+    async def main(env):
+        task = asyncio.create_task(build_runner(env, plan, **options).run())
+        await asyncio.sleep(duration_s)
+        assert not task.done()
+        task.cancel()
+
+    run_virtual(main, 0)
+    return len(times)
+
+
+@pytest.mark.parametrize("is_routine", [False, True])
+@pytest.mark.parametrize("delay_s", [-2.0, 0.0, math.nan, -math.inf])
+def test_a_plan_that_is_always_due_is_repeated_with_a_growing_delay(delay_s, is_routine):
+    assert 10 < count_plans(lambda: Plan(requeue_after_s=delay_s, is_routine=is_routine), 3600) < 30
+
+
+@pytest.mark.parametrize("is_routine", [False, True])
+def test_a_tiny_delay_is_raised_to_the_minimum(is_routine):
+    assert 1 < count_plans(lambda: Plan(requeue_after_s=1e-300, is_routine=is_routine), 1) < 200
+
+
+def test_an_infinite_delay_never_ends():
+    assert count_plans(lambda: Plan(requeue_after_s=math.inf), 3600) == 1
+
+
+def test_a_failing_plan_is_not_retried_without_a_delay():
+    assert 10 < count_plans(lambda: 1 / 0, 3600, retry_after_s=0.0) < 30
+
+
+def test_other_tasks_run_between_the_plans_of_a_key_that_triggers_itself():
+    order = []
+
+    async def main(env):
+        async def plan(key, now):
+            order.append("plan")
+            if len(order) < 100:
+                runner.enqueue(key)
+            return Plan()
+
+        runner = build_runner(env, plan)
+        task = asyncio.create_task(runner.run())
+        while len(order) < 100:
+            order.append("other")
+            await asyncio.sleep(0)
+        task.cancel()
+
+    run_virtual(main, 0)
+    assert "plan" in order and "plan plan" not in " ".join(order)
