@@ -97,7 +97,8 @@ def plan(job: Object | None, candidates: Sequence[Object], strays: Sequence[Obje
     def conclude(failures: tuple[str, ...]) -> tuple[Step, ...]:
         return () if status == objects.status(job) else (_update_status(job, status),)
 
-    return Plan(tuple(steps), conclude, requeue_after_s=earliest(wait_s, _deadline_in_s(job, now)))
+    deadline_in_s = _deadline_in_s(job, now) if verdict is None else None
+    return Plan(tuple(steps), conclude, requeue_after_s=earliest(wait_s, deadline_in_s))
 
 
 def _remove_finalizers(pods: Sequence[Object]) -> tuple[Step, ...]:
@@ -179,7 +180,9 @@ def _find_failure(
     spec, kind = objects.spec(job), "FailureTarget"
     if (why := job_policies.why_job_fails(job, pods)) is not None:
         return kind, "PodFailurePolicy", why
-    if progress.tally.all_failed > spec.get("backoffLimit", 6):
+    backoff_limit = spec.get("backoffLimit", 6)
+    # Upstream tolerates `backoffLimit` failed pods, but one restart fewer.
+    if progress.tally.all_failed > backoff_limit or _count_restarts(job, pods) >= max(backoff_limit, 1):
         return kind, "BackoffLimitExceeded", "Job has reached the specified backoff limit"
     if (left_s := _deadline_in_s(job, now)) is not None and left_s <= 0:
         return kind, "DeadlineExceeded", "Job was active longer than specified deadline"
@@ -191,6 +194,19 @@ def _find_failure(
     if progress.failed and ended >= spec["completions"] and not job_policies.is_successful(job, progress.succeeded):
         return kind, "FailedIndexes", "Job has failed indexes"
     return None
+
+
+def _count_restarts(job: Object, pods: Sequence[Object]) -> int:
+    """Counts the restarts of containers in unfinished pods. With `restartPolicy: OnFailure`, the pods do not fail."""
+    if objects.spec(objects.spec(job)["template"]).get("restartPolicy") != "OnFailure":
+        return 0
+    return sum(
+        container.get("restartCount", 0)
+        for status in map(objects.status, pods)
+        if status.get("phase") in ("Pending", "Running")
+        for field in ("initContainerStatuses", "containerStatuses")
+        for container in status.get(field) or ()
+    )
 
 
 def _find_success(job: Object, progress: _Progress, running: int) -> tuple[str, str, str] | None:
@@ -231,7 +247,7 @@ def _deadline_in_s(job: Object, now: datetime) -> float | None:
     limit_s, started = objects.spec(job).get("activeDeadlineSeconds"), objects.status(job).get("startTime")
     if limit_s is None or objects.spec(job).get("suspend"):
         return None
-    return seconds_until((parse_optional_time(started) or now) + timedelta(seconds=limit_s), now)
+    return seconds_until(parse_optional_time(started) or now, now) + limit_s  # the limit may not fit in a timedelta
 
 
 def _backoff_s(pods: Sequence[Object], now: datetime) -> float | None:

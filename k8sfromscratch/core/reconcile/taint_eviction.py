@@ -7,7 +7,7 @@ counts from when the controller first saw it.
 """
 
 from collections.abc import Mapping
-from datetime import datetime, timedelta
+from datetime import datetime
 from typing import Any
 
 from k8sfromscratch.api.conditions import with_condition
@@ -15,20 +15,15 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.api.times import format_time, parse_optional_time, seconds_until
 from k8sfromscratch.core.reconcile import objects, taints
-from k8sfromscratch.core.reconcile.plan import NOTHING, Delete, Emit, Patch, Plan
+from k8sfromscratch.core.reconcile.plan import NOTHING, Delete, Emit, Patch, Plan, earliest
 
 
 def plan(pod: Object | None, node: Object | None, noticed_at: datetime, now: datetime) -> Plan:
     if pod is None or node is None or objects.is_deleting(pod):
         return NOTHING
-    moments = [
-        moment
-        for taint in taints.no_execute_taints(node)
-        if (moment := _eviction_time(pod, taint, noticed_at)) is not None
-    ]
-    if not moments:
+    left_s = earliest(*(_eviction_in_s(pod, taint, noticed_at, now) for taint in taints.no_execute_taints(node)))
+    if left_s is None:
         return NOTHING
-    left_s = seconds_until(min(moments), now)
     if left_s > 0:
         return Plan(requeue_after_s=left_s)
     space, name = objects.namespace(pod), objects.name(pod)
@@ -39,17 +34,17 @@ def plan(pod: Object | None, node: Object | None, noticed_at: datetime, now: dat
     return Plan((note, reason, Delete(PODS, space, name, objects.uid(pod))))
 
 
-def _eviction_time(pod: Object, taint: Mapping[str, Any], noticed_at: datetime) -> datetime | None:
-    """Returns when the pod must be evicted because of this taint, or None if it tolerates the taint without a limit."""
+def _eviction_in_s(pod: Object, taint: Mapping[str, Any], noticed_at: datetime, now: datetime) -> float | None:
+    """Returns the seconds until this taint evicts the pod, or None if the pod tolerates it without a limit."""
     since = max(
         (parse_optional_time(taint.get("timeAdded")) or noticed_at),
         (parse_optional_time(objects.created_at(pod)) or noticed_at),
     )
     toleration = taints.first_toleration(objects.spec(pod).get("tolerations") or (), taint)
     if toleration is None:
-        return since
+        return seconds_until(since, now)
     seconds = toleration.get("tolerationSeconds")
-    return None if seconds is None else since + timedelta(seconds=max(seconds, 0))
+    return None if seconds is None else seconds_until(since, now) + max(seconds, 0)
 
 
 def add_disruption_condition(pod: Object, reason: str, message: str, now: datetime, **status: Any) -> Patch:

@@ -171,6 +171,35 @@ def test_running_pods_are_deleted_at_the_deadline(make):
     assert world.job["status"]["conditions"][-1]["reason"] == "DeadlineExceeded"
 
 
+def test_a_passed_deadline_sets_no_timer(make):
+    world = World(make, a_job(make, activeDeadlineSeconds=30))
+    world.step()
+    world.seconds = 31
+    assert world.step().requeue_after_s is None
+
+
+@pytest.mark.parametrize(
+    ("policy", "limit", "phase", "field", "restarts", "has_failed"),
+    [
+        ("OnFailure", 3, "Running", "containerStatuses", (1, 1), False),
+        ("OnFailure", 3, "Running", "containerStatuses", (1, 2), True),
+        ("OnFailure", 3, "Pending", "initContainerStatuses", (3, 0), True),
+        ("OnFailure", 3, "Succeeded", "containerStatuses", (3, 3), False),
+        ("OnFailure", 0, "Running", "containerStatuses", (0, 0), False),
+        ("OnFailure", 0, "Running", "containerStatuses", (0, 1), True),
+        ("Never", 3, "Running", "initContainerStatuses", (3, 3), False),
+    ],
+)
+def test_restarts_count_against_the_backoff_limit(make, policy, limit, phase, field, restarts, has_failed):
+    world = World(make, a_job(make, parallelism=2, completions=4, backoffLimit=limit))
+    world.job["spec"]["template"]["spec"]["restartPolicy"] = policy
+    world.step()
+    for pod, count in zip(world.pods.values(), restarts, strict=True):
+        pod["status"] = {"phase": phase, field: [{"restartCount": count}]}
+    world.settle()
+    assert world.events == (["BackoffLimitExceeded"] if has_failed else [])
+
+
 def test_suspend_and_resume(make):
     world = World(make, a_job(make, parallelism=2, completions=2))
     world.step()

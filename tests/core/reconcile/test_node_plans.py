@@ -209,6 +209,13 @@ def test_a_taint_without_a_time_counts_from_its_first_observation(make):
     assert taint_eviction.plan(pod, node, make.later(-20), make.now).requeue_after_s == 40
 
 
+def test_the_longest_toleration_does_not_delay_the_eviction_for_another_taint(make):
+    pod = make.pod("a")
+    pod["spec"]["tolerations"] = [{"key": UNREACHABLE["key"], "operator": "Exists", "tolerationSeconds": 2**63 - 1}]
+    node = make.node(taints=[dict(UNREACHABLE), {"key": "other", "effect": "NoExecute"}])
+    assert isinstance(taint_eviction.plan(pod, node, make.now, make.now).steps[-1], Delete)
+
+
 def test_pods_that_the_garbage_collector_deletes(make):
     live, gone = make.node("n1"), "lost"
     out = make.node("out", ready="Unknown", taints=[{"key": taints.OUT_OF_SERVICE, "effect": "NoExecute"}])
