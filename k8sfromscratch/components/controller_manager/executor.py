@@ -185,12 +185,13 @@ class Executor:
 
     async def _create(self, step: Create) -> Object:
         count = self.count_creation or (lambda obj, is_successful: None)
+        wanted = step.object
         try:
-            created = await self.client.create(step.resource, step.object)
+            created = await self.client.create(step.resource, wanted)
         except (ApiError, TransportError):
-            count(step.object, False)
+            count(wanted, False)
             raise
-        count(step.object, True)
+        count(wanted, True)
         return created
 
     def _note(self, note: Emit | None, *, name: str = "", error: str = "") -> None:

@@ -12,6 +12,7 @@ its pod has an old template              RollingUpdate: replace it while at most
 
 from collections.abc import Collection, Mapping, Sequence
 from datetime import datetime, timedelta
+from functools import partial
 from typing import Any
 
 from k8sfromscratch.api.objects import Object
@@ -212,7 +213,7 @@ def _template_hash(pod: Object) -> str:
 def _create_pod(daemon_set: Object, node: str, digest: str) -> Create:
     done = Emit(daemon_set, "Normal", "SuccessfulCreate", f"Created pod: {CREATED_NAME}")
     failed = Emit(daemon_set, "Warning", "FailedCreate", f"Error creating: {ERROR_TEXT}")
-    return Create(PODS, build_daemon_pod(daemon_set, node, digest), done, failed)
+    return Create(PODS, partial(build_daemon_pod, daemon_set, node, digest), done, failed)
 
 
 def _delete_pod(daemon_set: Object, pod: Object) -> Delete:

@@ -13,6 +13,7 @@ parallelism was reduced, since these pods did not fail.
 
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
+from functools import partial
 from itertools import islice
 from typing import Any
 
@@ -290,7 +291,7 @@ def _create_pods(
     creations = []
     for index in indexes:
         annotations = {} if index is None else job_policies.count_failures(job, pods, index)
-        creations.append(Create(PODS, job_pods.build_pod(job, JOBS, index, annotations), done, failed))
+        creations.append(Create(PODS, partial(job_pods.build_pod, job, JOBS, index, annotations), done, failed))
     return tuple(creations), delay_s
 
 

@@ -47,11 +47,21 @@ class Emit:
 @dataclass(frozen=True, slots=True)
 class Create:
     resource: Resource
-    object: Object
+    source: Object | Callable[[], Object]
+    """The object, or a function that builds it just before the request.
+
+    A plan that makes many copies of a template passes functions: 500 copies of a large template need gigabytes, and a
+    quota may reject the first one.
+    """
     done: Emit | None = None
     failed: Emit | None = None
     ignore: frozenset[str] = frozenset()
     """Status reasons, such as `AlreadyExists`, that count as success."""
+
+    @property
+    def object(self) -> Object:
+        """The object to create. If `source` is a function, each access builds a new one."""
+        return self.source() if callable(self.source) else self.source
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,6 +9,7 @@ The scheduler allocates devices. Source: pkg/controller/resourceclaim.
 """
 
 from collections.abc import Collection, Mapping, Sequence
+from functools import partial
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import PODS, RESOURCE_CLAIM_TEMPLATES, RESOURCE_CLAIMS
@@ -57,8 +58,8 @@ def plan_pod(pod: Object | None, claims: Mapping[str, Object], templates: Mappin
             found.append({"name": entry["name"], "resourceClaimName": objects.name(existing)})
         elif template_name in templates:
             text = f"create ResourceClaim: {ERROR_TEXT}"
-            created = _build_claim(pod, entry["name"], templates[template_name])
-            steps.append(Create(RESOURCE_CLAIMS, created, failed=_problem(pod, entry["name"], text)))
+            build = partial(_build_claim, pod, entry["name"], templates[template_name])
+            steps.append(Create(RESOURCE_CLAIMS, build, failed=_problem(pod, entry["name"], text)))
         else:
             is_template_missing = True
             kind = f"{RESOURCE_CLAIM_TEMPLATES.kind.lower()}.{RESOURCE_CLAIM_TEMPLATES.group}"

@@ -11,6 +11,7 @@ its last owner:
 
 import re
 from collections.abc import Mapping
+from functools import partial
 from typing import Any
 
 from k8sfromscratch.api.objects import Object
@@ -18,7 +19,7 @@ from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PODS, STATEFUL
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.core.patch.values import copy_object
 from k8sfromscratch.core.reconcile import objects
-from k8sfromscratch.core.reconcile.history import REVISION_HASH
+from k8sfromscratch.core.reconcile.history import REVISION_HASH, template_of
 from k8sfromscratch.core.reconcile.plan import Create, Emit, Patch, Step
 
 POD_NAME = "statefulset.kubernetes.io/pod-name"
@@ -36,16 +37,16 @@ def first_ordinal(stateful_set: Object) -> int:
     return (objects.spec(stateful_set).get("ordinals") or {}).get("start", 0)
 
 
-def build_pod(stateful_set: Object, index: int, revision_name: str, template: Mapping[str, Any]) -> Object:
+def _build_pod(stateful_set: Object, index: int, revision: Object) -> Object:
     name = f"{objects.name(stateful_set)}-{index}"
-    pod = objects.pod_from_template(template, STATEFUL_SETS, stateful_set)
+    pod = objects.pod_from_template(template_of(revision), STATEFUL_SETS, stateful_set)
     del pod["metadata"]["generateName"]
     pod["metadata"]["name"] = name
     pod["metadata"]["labels"] = {
         **pod["metadata"].get("labels", {}),
         POD_NAME: name,
         POD_INDEX: str(index),
-        REVISION_HASH: revision_name,
+        REVISION_HASH: objects.name(revision),
     }
     spec = pod["spec"]
     spec["hostname"] = name
@@ -65,48 +66,40 @@ def claim_name(stateful_set: Object, index: int, template_name: str) -> str:
     return f"{template_name}-{objects.name(stateful_set)}-{index}"
 
 
-def build_claims(stateful_set: Object, index: int) -> list[Object]:
-    """Builds the claims of one pod. By default, claims are kept after their pod and the StatefulSet are deleted."""
-    claims = []
-    for template in objects.spec(stateful_set).get("volumeClaimTemplates") or ():
-        wanted = template["metadata"]
-        labels = {
-            **(wanted.get("labels") or {}),
-            **((objects.spec(stateful_set).get("selector") or {}).get("matchLabels") or {}),
-        }
-        metadata: dict[str, Any] = {
-            "name": claim_name(stateful_set, index, wanted["name"]),
-            "namespace": objects.namespace(stateful_set),
-            "labels": labels,
-        }
-        if wanted.get("annotations"):
-            metadata["annotations"] = dict(wanted["annotations"])
-        if _deletes_claims(stateful_set, "whenDeleted"):
-            metadata["ownerReferences"] = [_reference(STATEFUL_SETS, stateful_set)]
-        spec = copy_object(template.get("spec") or {})
-        claims.append({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": spec})
-    return claims
+def _build_claim(stateful_set: Object, name: str, template: Object) -> Object:
+    """Builds a claim. By default, claims are kept after their pod and the StatefulSet are deleted."""
+    wanted = template["metadata"]
+    labels = {**(wanted.get("labels") or {}), **(objects.selector(stateful_set).get("matchLabels") or {})}
+    metadata: dict[str, Any] = {"name": name, "namespace": objects.namespace(stateful_set), "labels": labels}
+    if wanted.get("annotations"):
+        metadata["annotations"] = dict(wanted["annotations"])
+    if _deletes_claims(stateful_set, "whenDeleted"):
+        metadata["ownerReferences"] = [_reference(STATEFUL_SETS, stateful_set)]
+    spec = copy_object(template.get("spec") or {})
+    return {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": spec}
 
 
-def create_pod(stateful_set: Object, index: int, pod: Object, claims: Mapping[str, Object]) -> list[Step]:
+def create_pod(stateful_set: Object, index: int, revision: Object, claims: Mapping[str, Object]) -> list[Step]:
     """Returns the steps that create the missing claims and then the pod. `claims` are the existing ones, by name."""
-    text = f"Pod {objects.name(pod)} in StatefulSet {objects.name(stateful_set)}"
+    text = f"Pod {objects.name(stateful_set)}-{index} in StatefulSet {objects.name(stateful_set)}"
     done = Emit(stateful_set, "Normal", "SuccessfulCreate", f"create {text} successful")
     failed = Emit(stateful_set, "Warning", "FailedCreate", f"create {text} failed error: {{error}}")
-    return [*create_claims(stateful_set, index, claims), Create(PODS, pod, done, failed)]
+    build = partial(_build_pod, stateful_set, index, revision)
+    return [*create_claims(stateful_set, index, claims), Create(PODS, build, done, failed)]
 
 
 def create_claims(stateful_set: Object, index: int, claims: Mapping[str, Object]) -> list[Step]:
     """Returns the steps that create the missing claims of a pod."""
     steps: list[Step] = []
-    for claim in build_claims(stateful_set, index):
-        name = objects.name(claim)
+    for template in objects.spec(stateful_set).get("volumeClaimTemplates") or ():
+        name = claim_name(stateful_set, index, objects.name(template))
         if name in claims:
             continue
         text = f"Claim {name} Pod {objects.name(stateful_set)}-{index} in StatefulSet {objects.name(stateful_set)}"
         done = Emit(stateful_set, "Normal", "SuccessfulCreate", f"create {text} success")
         failed = Emit(stateful_set, "Warning", "FailedCreate", f"create {text} failed error: {{error}}")
-        steps.append(Create(PERSISTENT_VOLUME_CLAIMS, claim, done, failed, ignore=frozenset({"AlreadyExists"})))
+        build = partial(_build_claim, stateful_set, name, template)
+        steps.append(Create(PERSISTENT_VOLUME_CLAIMS, build, done, failed, ignore=frozenset({"AlreadyExists"})))
     return steps
 
 

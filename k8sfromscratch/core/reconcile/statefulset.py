@@ -23,7 +23,6 @@ from k8sfromscratch.core.reconcile.history import REVISION_HASH, History
 from k8sfromscratch.core.reconcile.plan import ERROR_TEXT, NOTHING, Delete, Emit, Plan, Step, Update, earliest
 from k8sfromscratch.core.reconcile.stateful_identity import (
     assign_claims,
-    build_pod,
     create_claims,
     create_pod,
     first_ordinal,
@@ -124,7 +123,9 @@ def _next_steps(
         pod = pods.get(index)
         if pod is None:
             if not has_ending_claim(stateful_set, index, claims):
-                steps += create_pod(stateful_set, index, _build_pod(stateful_set, index, history, current), claims)
+                steps += create_pod(
+                    stateful_set, index, _select_revision(stateful_set, index, history, current), claims
+                )
         elif objects.status(pod).get("phase") in ("Failed", "Succeeded"):
             steps += [] if objects.is_deleting(pod) else [_recreate_pod(stateful_set, pod)]
         elif not objects.is_deleting(pod) and objects.is_pod_available(pod, min_ready_s, now):
@@ -169,13 +170,10 @@ def _update_pods(
     return steps
 
 
-def _build_pod(stateful_set: Object, index: int, history: History, current: Object) -> Object:
-    """Builds a pod. Pods below the partition get the current revision, all others the update revision."""
+def _select_revision(stateful_set: Object, index: int, history: History, current: Object) -> Object:
+    """Returns the revision for a new pod: the current one below the partition, otherwise the update revision."""
     rolling = (objects.spec(stateful_set).get("updateStrategy") or {}).get("rollingUpdate") or {}
-    revision = history.update
-    if index < first_ordinal(stateful_set) + rolling.get("partition", 0):
-        revision = current
-    return build_pod(stateful_set, index, objects.name(revision), histories.template_of(revision))
+    return current if index < first_ordinal(stateful_set) + rolling.get("partition", 0) else history.update
 
 
 def _is_healthy(pod: Object) -> bool:
