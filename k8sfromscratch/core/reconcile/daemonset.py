@@ -10,7 +10,7 @@ its pod has an old template              RollingUpdate: replace it while at most
                                          OnDelete: keep it.
 """
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 from functools import partial
 from typing import Any
@@ -59,13 +59,14 @@ def plan(
     daemon_set: Object | None,
     candidates: Sequence[Object],
     revisions: Sequence[Object],
-    revision_names: Collection[str],
+    namesakes: Mapping[str, Object],
     nodes: Sequence[Object],
     now: datetime,
 ) -> Plan:
     """Returns the next steps for a DaemonSet.
 
-    `candidates` are pods that it controls or that have no controller. `revisions` are its ControllerRevisions.
+    `candidates` are pods that it controls or that have no controller. For `revisions` and `namesakes`, see
+    `history.build_history`.
     """
     if daemon_set is None:
         return NOTHING
@@ -83,11 +84,11 @@ def plan(
         )
     if objects.is_deleting(daemon_set):
         return NOTHING
-    history = histories.build_history(DAEMON_SETS, daemon_set, revisions, revision_names)
+    claims = claim(DAEMON_SETS, daemon_set, PODS, candidates)
+    history = histories.build_history(DAEMON_SETS, daemon_set, revisions, namesakes, claims.mine)
     if history.collided:
         collisions = objects.status(daemon_set).get("collisionCount", 0) + 1
         return Plan((_update_status(daemon_set, {**objects.status(daemon_set), "collisionCount": collisions}),))
-    claims = claim(DAEMON_SETS, daemon_set, PODS, candidates)
     digest = histories.revision_hash(history.update)
     placements, to_delete, retry_in_s = _assign_pods_to_nodes(daemon_set, claims.mine, nodes, digest, now)
     missing = [placement.node for placement in placements if placement.wanted and not placement.occupied]

@@ -10,7 +10,7 @@ Each pod has one of two revisions: `status.currentRevision` before its update, `
 pod below the partition disappears, it is created again with the current revision.
 """
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import Any
 
@@ -39,23 +39,23 @@ def plan(
     candidates: Sequence[Object],
     claims: Mapping[str, Object],
     revisions: Sequence[Object],
-    revision_names: Collection[str],
+    namesakes: Mapping[str, Object],
     now: datetime,
 ) -> Plan:
     """Returns the next steps for a StatefulSet.
 
     `candidates` are pods that it controls or that have no controller. `claims` are the PersistentVolumeClaims of its
-    namespace, by name. `revisions` are its ControllerRevisions.
+    namespace, by name. For `revisions` and `namesakes`, see `history.build_history`.
     """
     if stateful_set is None or objects.is_deleting(stateful_set):
         return NOTHING
-    history = histories.build_history(STATEFUL_SETS, stateful_set, revisions, revision_names)
-    if history.collided:
-        collisions = objects.status(stateful_set).get("collisionCount", 0) + 1
-        return Plan((_update_status(stateful_set, {**objects.status(stateful_set), "collisionCount": collisions}),))
     claimed = claim(
         STATEFUL_SETS, stateful_set, PODS, candidates, adoptable=lambda pod: ordinal(stateful_set, pod) is not None
     )
+    history = histories.build_history(STATEFUL_SETS, stateful_set, revisions, namesakes, claimed.mine)
+    if history.collided:
+        collisions = objects.status(stateful_set).get("collisionCount", 0) + 1
+        return Plan((_update_status(stateful_set, {**objects.status(stateful_set), "collisionCount": collisions}),))
     pods = {index: pod for pod in claimed.mine if (index := ordinal(stateful_set, pod)) is not None}
     update_name = objects.name(history.update)
     current = next(

@@ -19,7 +19,7 @@ def daemon_set(make, *, image="i:1", update=None, template_spec=None, **spec):
 
 
 def revision_of(make, ds, number=1):
-    made = history.build_history(DAEMON_SETS, ds, [], ()).update
+    made = history.build_history(DAEMON_SETS, ds, [], {}, ()).update
     return {**made, "metadata": {**make.meta(made["metadata"]["name"]), **made["metadata"]}, "revision": number}
 
 
@@ -34,7 +34,9 @@ def pod_on(make, ds, node, revision, *, ready=True, phase="Running", bound=True,
 
 
 def run(make, ds, pods, revisions, nodes, after_s=0):
-    plan = daemonset.plan(ds, pods, revisions, {r["metadata"]["name"] for r in revisions}, nodes, make.later(after_s))
+    plan = daemonset.plan(
+        ds, pods, revisions, {r["metadata"]["name"]: r for r in revisions}, nodes, make.later(after_s)
+    )
     writes = [w for s in plan.steps for w in (s.steps if isinstance(s, Together) else (s,))]
     created = sorted(node_name_of(w.object) for w in writes if isinstance(w, Create) and w.resource.kind == "Pod")
     deleted = sorted(w.name for w in writes if isinstance(w, Delete) and w.resource.kind == "Pod")

@@ -1,6 +1,6 @@
 """Controllers for Deployments, ReplicaSets, ReplicationControllers, DaemonSets and StatefulSets."""
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 from functools import partial
 from typing import Any
@@ -139,8 +139,8 @@ def daemonset_controller(context: Context) -> Controller:
         daemon_set = sets.store.get(key)
         if daemon_set is None:
             return Plan()
-        owned, names = _find_revisions(revisions, daemon_set)
-        return daemonset.plan(daemon_set, candidates(pods, daemon_set), owned, names, nodes.store.list(), now)
+        own, namesakes = _find_revisions(revisions, daemon_set)
+        return daemonset.plan(daemon_set, candidates(pods, daemon_set), own, namesakes, nodes.store.list(), now)
 
     triggers = (
         Trigger(sets, own_key),
@@ -160,9 +160,9 @@ def statefulset_controller(context: Context) -> Controller:
         stateful_set = sets.store.get(key)
         if stateful_set is None:
             return Plan()
-        owned, names = _find_revisions(revisions, stateful_set)
+        own, namesakes = _find_revisions(revisions, stateful_set)
         near = InNamespace(claims, objects.namespace(stateful_set))
-        return statefulset.plan(stateful_set, candidates(pods, stateful_set), near, owned, names, now)
+        return statefulset.plan(stateful_set, candidates(pods, stateful_set), near, own, namesakes, now)
 
     def keys_of_claim(old: Object | None, new: Object | None) -> Iterable[str]:
         """Returns the StatefulSets that may need a new claim after this one was deleted."""
@@ -180,9 +180,9 @@ def statefulset_controller(context: Context) -> Controller:
     return Controller("statefulset-controller", plan, triggers, count_inputs=count_dependents(sets, pods))
 
 
-def _find_revisions(informer: Informer, owner: Object) -> tuple[list[Object], Collection[str]]:
-    """Returns the owner's ControllerRevisions, and the names of all in its namespace."""
-    return informer.store.by_index(BY_CONTROLLER, objects.uid(owner)), InNamespace(informer, objects.namespace(owner))
+def _find_revisions(informer: Informer, owner: Object) -> tuple[list[Object], Mapping[str, Object]]:
+    """Returns the ControllerRevisions that the owner controls or could adopt, and all in its namespace by name."""
+    return candidates(informer, owner), InNamespace(informer, objects.namespace(owner))
 
 
 def _placement_fields(node: Object) -> tuple[Any, ...]:
