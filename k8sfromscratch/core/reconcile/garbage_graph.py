@@ -7,6 +7,9 @@ Watches of different resources have no common order. The graph may receive a pod
 an owner that is not in the graph may still exist. An owner is *absent* only after a watch reported its deletion or a
 live read did not find it. The apiserver never reuses a uid, so an absent owner stays absent.
 
+A reference can have the uid of an existing object but another kind or name, or the object can be in another namespace.
+Such a reference does not name this object. So owners are found, and remembered as absent, by their whole `Identity`.
+
 `upsert`, `remove` and `forget` return the uids of the objects that `garbage_collector.plan` must check. An unnecessary
 check is harmless.
 """
@@ -22,8 +25,30 @@ from k8sfromscratch.core.reconcile import objects
 
 FOREGROUND = "foregroundDeletion"
 ORPHAN = "orphan"
-ABSENT_UIDS_MAX = 5000
+ABSENT_OWNERS_MAX = 5000
 """Maximum number of absent owners to remember. For a forgotten owner, the collector needs another live read."""
+
+
+@record
+class Identity:
+    """An existing object, or the object that an owner reference names."""
+
+    group: str
+    kind: str
+    """In lowercase, since upstream also accepts `kind: deployment` in a reference."""
+    namespace: str | None
+    name: str
+    uid: str
+
+
+def group_kind_of(reference: Mapping[str, Any]) -> tuple[str, str]:
+    """Returns the group and the lowercase kind of an owner reference. The version does not matter."""
+    return reference["apiVersion"].rpartition("/")[0], reference["kind"].lower()
+
+
+def identity_of(reference: Mapping[str, Any], namespace: str | None) -> Identity:
+    """Returns the identity of an owner. `namespace` is the dependent's, or None if the owner is cluster-scoped."""
+    return Identity(*group_kind_of(reference), namespace, reference["name"], reference["uid"])
 
 
 @record
@@ -50,8 +75,19 @@ class Node:
     def releases_dependents(self) -> bool:
         return self.deleting and ORPHAN in self.finalizers
 
-    def blocks(self, owner_uid: str) -> bool:
-        return any(owner["uid"] == owner_uid and owner.get("blockOwnerDeletion") for owner in self.owners)
+    @property
+    def identity(self) -> Identity:
+        return Identity(self.resource.group, self.resource.kind.lower(), self.namespace, self.name, self.uid)
+
+    def can_own(self, dependent: "Node") -> bool:
+        """Returns whether this object is cluster-scoped or in the dependent's namespace."""
+        return self.namespace in (None, dependent.namespace)
+
+    def is_named_by(self, reference: Mapping[str, Any], dependent: "Node") -> bool:
+        return self.can_own(dependent) and identity_of(reference, self.namespace) == self.identity
+
+    def blocks(self, owner: "Node") -> bool:
+        return any(ref.get("blockOwnerDeletion") and owner.is_named_by(ref, self) for ref in self.owners)
 
 
 def node_of(resource: Resource, obj: Object) -> Node:
@@ -78,13 +114,18 @@ class Graph:
     def __init__(self) -> None:
         self._nodes: dict[str, Node] = {}
         self._dependents: dict[str, set[str]] = {}
-        self._absent: OrderedDict[str, None] = OrderedDict()
+        self._absent: OrderedDict[Identity, None] = OrderedDict()
 
     def __len__(self) -> int:
         return len(self._nodes)
 
     def get(self, uid: str) -> Node | None:
         return self._nodes.get(uid)
+
+    def find_owner(self, dependent: Node, reference: Mapping[str, Any]) -> Node | None:
+        """Returns the object that a reference of the dependent names, or None if it is not in the graph."""
+        owner = self._nodes.get(reference["uid"])
+        return owner if owner is not None and owner.is_named_by(reference, dependent) else None
 
     def dependents(self, uid: str) -> list[Node]:
         """Returns the dependents sorted by uid, so that plans do not depend on the order of a set."""
@@ -115,7 +156,8 @@ class Graph:
 
     def remove(self, uid: str) -> list[str]:
         """Removes an object after a watch has reported its deletion."""
-        self.mark_absent(uid)
+        if uid in self._nodes:
+            self.mark_absent(self._nodes[uid].identity)
         return self.forget(uid)
 
     def forget(self, uid: str) -> list[str]:
@@ -132,19 +174,20 @@ class Graph:
         ]
         return list(dict.fromkeys([*sorted(self._dependents.get(uid, ())), *waiting]))
 
-    def mark_absent(self, uid: str) -> None:
-        self._absent[uid] = None
-        self._absent.move_to_end(uid)
-        while len(self._absent) > ABSENT_UIDS_MAX:
+    def mark_absent(self, identity: Identity) -> None:
+        self._absent[identity] = None
+        self._absent.move_to_end(identity)
+        while len(self._absent) > ABSENT_OWNERS_MAX:
             self._absent.popitem(last=False)
 
-    def is_absent(self, uid: str) -> bool:
-        return uid in self._absent
+    def is_absent(self, dependent: Node, reference: Mapping[str, Any]) -> bool:
+        """Returns whether the owner is known to be absent. Its kind may no longer be served, so both scopes count."""
+        return any(identity_of(reference, namespace) in self._absent for namespace in (dependent.namespace, None))
 
     def _needs_check(self, node: Node) -> bool:
         if node.deleting:
             return node.awaits_dependents or node.releases_dependents
-        owners = [self._nodes.get(owner["uid"]) for owner in node.owners]
+        owners = [self.find_owner(node, reference) for reference in node.owners]
         return any(owner is None or owner.awaits_dependents for owner in owners)
 
     def _unlink(self, uid: str, owner_uids: Iterable[str]) -> None:

@@ -7,7 +7,7 @@ from hypothesis import given, settings
 from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.core.reconcile import garbage_collector
 from k8sfromscratch.core.reconcile.garbage_collector import OwnerState
-from k8sfromscratch.core.reconcile.garbage_graph import FOREGROUND, ORPHAN, Graph, Node
+from k8sfromscratch.core.reconcile.garbage_graph import FOREGROUND, ORPHAN, Graph, Node, identity_of
 from k8sfromscratch.core.reconcile.plan import Delete, Patch, Together
 
 
@@ -16,6 +16,11 @@ def node(uid, owners=(), *, finalizers=(), deleting=False, blocking=True, versio
         {"apiVersion": "v1", "kind": "Pod", "name": one, "uid": one, "blockOwnerDeletion": blocking} for one in owners
     )
     return Node(PODS, "default", uid, uid, version, references, tuple(finalizers), deleting)
+
+
+def is_absent(graph, uid):
+    dependent = node("dependent", [uid])
+    return graph.is_absent(dependent, dependent.owners[0])
 
 
 S, W, A, U = OwnerState.SOLID, OwnerState.WAITING, OwnerState.ABSENT, OwnerState.UNKNOWN
@@ -34,6 +39,7 @@ S, W, A, U = OwnerState.SOLID, OwnerState.WAITING, OwnerState.ABSENT, OwnerState
         ({"a": W}, (), "Background", None),
         ({"a": U}, (), None, None),
         ({"a": A, "b": U}, (), None, None),
+        ({"a": A, "b": OwnerState.INVALID}, (), None, None),
     ],
 )
 def test_decisions_for_each_state_of_the_owners(states, finalizers, deleted, kept):
@@ -85,7 +91,7 @@ def test_the_graph_returns_objects_that_may_need_deletion():
     assert graph.upsert(node("pod", ["rs"], version="2")) == []
     assert graph.upsert(node("rs", deleting=True, finalizers=[FOREGROUND])) == ["rs", "pod"]
     assert graph.remove("pod") == ["rs"]
-    assert graph.remove("rs") == [] and graph.is_absent("rs")
+    assert graph.remove("rs") == [] and is_absent(graph, "rs")
 
 
 def test_dependents_of_a_deleted_owner_are_checked():
@@ -97,12 +103,21 @@ def test_dependents_of_a_deleted_owner_are_checked():
     assert [d.uid for d in graph.dependents("rs")] == ["b"], "a released dependent is none any more"
 
 
+@pytest.mark.parametrize(
+    ("namespace", "change"), [("other", {}), ("default", {"name": "x"}), ("default", {"kind": "X"})]
+)
+def test_a_wrong_reference_does_not_make_the_real_owner_absent(namespace, change):
+    graph = Graph()
+    graph.mark_absent(identity_of(node("wrong", ["rs"]).owners[0] | change, namespace))
+    assert not is_absent(graph, "rs")
+
+
 def test_an_owner_that_is_no_longer_watched_is_not_absent():
     graph = Graph()
     for one in (node("custom"), node("a", ["custom"])):
         graph.upsert(one)
     assert graph.forget("custom") == ["a"]
-    assert graph.get("custom") is None and not graph.is_absent("custom")
+    assert graph.get("custom") is None and not is_absent(graph, "custom")
 
 
 class Server:
@@ -167,8 +182,8 @@ def look(server, graph, uid):
     one = graph.get(uid)
     states = {}
     for owner in one.owners if one else ():
-        known = graph.get(owner["uid"])
-        if graph.is_absent(owner["uid"]):
+        known = graph.find_owner(one, owner)
+        if graph.is_absent(one, owner):
             states[owner["uid"]] = A
         elif known is not None:
             states[owner["uid"]] = W if known.awaits_dependents else S

@@ -24,7 +24,7 @@ from k8sfromscratch.components.controller_manager.controller import Context, Con
 from k8sfromscratch.components.controller_manager.discovery import discover
 from k8sfromscratch.core.reconcile import garbage_collector
 from k8sfromscratch.core.reconcile.garbage_collector import OwnerState
-from k8sfromscratch.core.reconcile.garbage_graph import Graph, Node, node_of
+from k8sfromscratch.core.reconcile.garbage_graph import Graph, Node, group_kind_of, identity_of, node_of
 from k8sfromscratch.core.reconcile.plan import Plan
 
 log = logging.getLogger(__name__)
@@ -55,7 +55,7 @@ class Watches:
 
     def resource_of(self, reference: Mapping[str, Any]) -> Resource | None:
         """Returns the resource of an owner reference. The reference may contain any version of the group."""
-        return self._kinds.get((reference["apiVersion"].rpartition("/")[0], reference["kind"]))
+        return self._kinds.get(group_kind_of(reference))
 
     async def run(self, enqueue: Callable[[str], None]) -> None:
         self._context.informer(CUSTOM_RESOURCE_DEFINITIONS).add_handler(lambda old, new: self._changed.set())
@@ -88,13 +88,13 @@ class Watches:
         served = await discover(self._context.client)
         for resource in () if served.failed else self._informers.keys() - set(served.resources):
             informer, task = self._informers.pop(resource)
-            self._kinds.pop((resource.group, resource.kind), None)
+            self._kinds.pop((resource.group, resource.kind.lower()), None)
             if task is not None:
                 task.cancel()
             for obj in informer.store.list():
                 self._enqueue_all(self.graph.forget(obj["metadata"]["uid"]), enqueue)
         for resource in served.resources:
-            self._kinds[resource.group, resource.kind] = resource
+            self._kinds[resource.group, resource.kind.lower()] = resource
             if (
                 resource not in self._informers
                 and resource.verbs
@@ -150,22 +150,28 @@ def garbage_collector_controller(context: Context) -> Controller:
         node = graph.get(key)
         if node is None:
             return Plan()
-        states = {owner["uid"]: await owner_state(node, owner) for owner in node.owners} if not node.deleting else {}
+        states: dict[str, OwnerState] = {}
+        events = []
+        for reference in () if node.deleting else node.owners:
+            uid, state = reference["uid"], await owner_state(node, reference)
+            states[uid] = garbage_collector.select_state((state, states.get(uid, state)))
+            if state is OwnerState.INVALID or ((meant := graph.get(uid)) is not None and not meant.can_own(node)):
+                events.append(garbage_collector.report_invalid_namespace(node, reference))
         result = garbage_collector.plan(node, states, graph.dependents(key))
-        if OwnerState.UNKNOWN in states.values():
-            # The owner's kind may be served later. No event would trigger another check of this object.
-            return replace(result, requeue_after_s=context.options.gc_discovery_period_s)
-        return result
+        # An unknown kind may be served later. No event would trigger another check of this object.
+        recheck_s = context.options.gc_discovery_period_s if OwnerState.UNKNOWN in states.values() else None
+        return replace(result, steps=(*events, *result.steps), requeue_after_s=recheck_s)
 
     async def owner_state(node: Node, reference: Mapping[str, Any]) -> OwnerState:
-        uid = reference["uid"]
-        known = graph.get(uid)
+        resource = watches.resource_of(reference)
+        if resource is not None and resource.namespaced and node.namespace is None:
+            return OwnerState.INVALID
+        known = graph.find_owner(node, reference)
         if known is not None:
             return OwnerState.WAITING if known.awaits_dependents else OwnerState.SOLID
-        if graph.is_absent(uid):
+        if graph.is_absent(node, reference):
             return OwnerState.ABSENT
-        resource = watches.resource_of(reference)
-        if resource is None or (resource.namespaced and node.namespace is None):
+        if resource is None:
             log.warning(
                 "%s %s/%s: cannot read its owner %s %s",
                 node.resource.group_resource,
@@ -175,15 +181,13 @@ def garbage_collector_controller(context: Context) -> Controller:
                 reference["name"],
             )
             return OwnerState.UNKNOWN
+        namespace = node.namespace if resource.namespaced else None
         try:
-            live = await context.metadata_client.get(
-                resource, reference["name"], node.namespace if resource.namespaced else None
-            )
+            live = await context.metadata_client.get(resource, reference["name"], namespace)
         except NotFound:
-            graph.mark_absent(uid)
-            return OwnerState.ABSENT
-        if live["metadata"]["uid"] != uid:
-            graph.mark_absent(uid)
+            live = None
+        if live is None or live["metadata"]["uid"] != reference["uid"]:
+            graph.mark_absent(identity_of(reference, namespace))
             return OwnerState.ABSENT
         return OwnerState.WAITING if node_of(resource, live).awaits_dependents else OwnerState.SOLID
 
