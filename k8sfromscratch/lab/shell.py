@@ -14,6 +14,8 @@ from pathlib import Path
 
 from k8sfromscratch.lab.errors import CommandFailed, MissingTool
 
+_PART_CHARS = 2000
+"""An error contains this much of the beginning and of the end of a long output."""
 _ALONE = (
     "setpriv",
     "--pdeathsig",
@@ -40,7 +42,10 @@ def run(
     """
     done = attempt(argv, stdin=stdin, timeout_s=timeout_s, cwd=cwd, env=env)
     if done.returncode != 0:
-        said = (done.stderr.strip() or done.stdout.strip())[-2000:]
+        said = done.stderr.strip() or done.stdout.strip()
+        if len(said) > 2 * _PART_CHARS:
+            # `kubectl drain`, for example, prints the cause first, and then its consequences for each pod.
+            said = f"{said[:_PART_CHARS]}\n[…]\n{said[-_PART_CHARS:]}"
         raise CommandFailed(f"{shlex.join(map(str, argv))} ended with {done.returncode}: {said}")
     return done.stdout
 
