@@ -2,6 +2,8 @@
 
 Time limits are for machines that share this host's kernel. For virtual machines, which may run without KVM, they are
 multiplied by `Lab.patience`.
+
+The tests run in any order. Fixtures undo what a test changes outside its namespace, also if the test fails.
 """
 
 import copy
@@ -9,8 +11,10 @@ import json
 import os
 import re
 import subprocess
+import threading
+import time
 import uuid
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
@@ -122,6 +126,24 @@ class Lab:
             )
         return done.stdout
 
+    def wait_until(self, holds: Callable[[], object], what: str, timeout_s: float = 60) -> None:
+        """Repeats a check until it returns a true value. Fails the test with `what` after the time limit."""
+        limit_s = time.monotonic() + timeout_s * self.patience
+        while not holds():
+            assert time.monotonic() < limit_s, f"{what}: not within {timeout_s * self.patience:g} s"
+            threading.Event().wait(0.05)
+
+    def start_worker(self, worker: str) -> None:
+        """Starts a worker unless it runs, and waits until it accepts pods."""
+        if not self.provider.names()[worker]:
+            # After a short stop, the node is still Ready. Only its lease shows that the kubelet runs again.
+            lease = ("get", "lease", worker, "--namespace=kube-node-lease", "--output=jsonpath={.spec.renewTime}")
+            renewed = self.kubectl(*lease)
+            self.provider.ensure(self.spec.machine(worker))
+            self.wait_until(lambda: self.kubectl(*lease) != renewed, f"{worker} renews its lease", 120)
+        self.kubectl("wait", f"node/{worker}", "--for=condition=Ready", "--timeout=120s", timeout_s=130)
+        self.wait_until(lambda: not self.get("node", worker)["spec"].get("taints"), f"{worker} has no taints")
+
     def invocations(self) -> dict[tuple[str, str], str]:
         """Returns the InvocationID of each unit that the roles created, by (machine, unit). It changes if and only if
         the unit is restarted.
@@ -152,6 +174,18 @@ class Namespace:
     def apply(self, *manifests: dict[str, Any]) -> None:
         self.kubectl("apply", "-f", "-", stdin=yaml.safe_dump_all(manifests))
 
+    def deploy(self, deployment: dict[str, Any], *others: dict[str, Any]) -> None:
+        """Applies the objects, and waits until the Deployment has exactly its replicas, and all are available."""
+        self.apply(deployment, *others)
+        name, replicas = f"deployment/{deployment['metadata']['name']}", deployment["spec"]["replicas"]
+        self.kubectl("rollout", "status", name, "--timeout=90s", timeout_s=100)
+        # `rollout status` waits until there are enough pods, but not until surplus ones are gone.
+        self.kubectl("wait", name, f"--for=jsonpath={{.status.replicas}}={replicas}", "--timeout=60s", timeout_s=70)
+
+    def delete_all(self, kinds: str) -> None:
+        """Deletes all objects of these kinds, such as `statefulsets,pods`, and waits until they are gone."""
+        self.kubectl("delete", kinds, "--all", "--timeout=90s", timeout_s=100)
+
     def pods(self, label: str) -> list[dict[str, Any]]:
         """Returns the pods with this label that are not being deleted."""
         return [pod for pod in self.get("pods", "-l", label)["items"] if "deletionTimestamp" not in pod["metadata"]]
@@ -167,11 +201,24 @@ def lab() -> Lab:
     return Lab(provider, kubectl.ensure())
 
 
+@pytest.fixture(scope="session")
+def deleted_namespaces(lab: Lab) -> Iterator[list[str]]:
+    """Checks after the last test that these namespaces are gone. Until then, no test waits for them."""
+    names: list[str] = []
+    yield names
+    lab.wait_until(
+        lambda: not any(item["metadata"]["name"] in names for item in lab.get("namespaces")["items"]),
+        f"the namespaces {', '.join(names)} are deleted",
+        120,
+    )
+
+
 @pytest.fixture(scope="module")
-def namespace(lab: Lab) -> Iterator[Namespace]:
+def namespace(lab: Lab, deleted_namespaces: list[str]) -> Iterator[Namespace]:
     name = f"e2e-{uuid.uuid4().hex[:8]}"
     lab.kubectl("create", "namespace", name)
     # A controller also does this, but on a busy machine too late for a pod that is created immediately.
     lab.kubectl("--namespace", name, "create", "serviceaccount", "default", check=False)
     yield Namespace(lab, name)
-    lab.kubectl("delete", "namespace", name, "--timeout=90s", timeout_s=120)
+    lab.kubectl("delete", "namespace", name, "--wait=false")
+    deleted_namespaces.append(name)

@@ -14,11 +14,17 @@ LOAD = "while :; do wget -q -O /dev/null http://web/cgi-bin/work || sleep 1; don
 
 def test_top_prints_the_usage_of_nodes_and_pods(lab: Lab) -> None:
     lab.kubectl("wait", "apiservice/v1beta1.metrics.k8s.io", "--for=condition=Available", "--timeout=60s", timeout_s=70)
-    nodes = [line.split() for line in lab.kubectl("top", "nodes", "--no-headers").splitlines()]
-    assert {name for name, *_ in nodes} == {machine.name for machine in lab.spec.machines}
-    assert all(cpu.endswith("m") and memory.endswith("Mi") for _, cpu, _, memory, _ in nodes)
-    pods = lab.kubectl("top", "pods", "--namespace=kube-system", "--no-headers")
-    assert "coredns" in pods
+    # A node or pod that has just started has no metrics yet.
+    names = {machine.name for machine in lab.spec.machines}
+
+    def has_all_nodes() -> bool:
+        nodes = [line.split() for line in lab.kubectl("top", "nodes", "--no-headers", check=False).splitlines()]
+        has_units = all(cpu.endswith("m") and memory.endswith("Mi") for _, cpu, _, memory, _ in nodes)
+        return {name for name, *_ in nodes} == names and has_units
+
+    lab.wait_until(has_all_nodes, "`kubectl top` prints the usage of all nodes", 120)
+    pods = ("top", "pods", "--namespace=kube-system", "--no-headers")
+    lab.wait_until(lambda: "coredns" in lab.kubectl(*pods, check=False), "`kubectl top` prints coredns", 120)
 
 
 def test_a_deployment_follows_its_load(namespace: Namespace) -> None:

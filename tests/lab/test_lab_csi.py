@@ -17,6 +17,17 @@ def driver(lab: Lab) -> Iterator[None]:
         yield
 
 
+@pytest.fixture(autouse=True)
+def _delete_volumes(lab: Lab, driver: None, namespace: Namespace) -> Iterator[None]:
+    """Deletes the volumes of each test while the driver still runs."""
+    yield
+    namespace.delete_all("statefulsets,pods,volumesnapshots,pvc")
+    lab.wait_until(
+        lambda: all(volume["spec"].get("storageClassName") != "files" for volume in lab.get("pv")["items"]),
+        "the driver's volumes are deleted",
+    )
+
+
 def test_pods_keep_their_volumes(lab: Lab, driver: None, namespace: Namespace) -> None:
     """The volumes outlive the pods, grow, and are deleted with their claims."""
     workload = database("db")
@@ -84,7 +95,6 @@ def test_a_snapshot_is_restored(lab: Lab, driver: None, namespace: Namespace) ->
     namespace.kubectl("wait", "volumesnapshots/before", ready, "--timeout=60s", timeout_s=70)
     namespace.apply(claim("new", dataSource={"apiGroup": group, "kind": "VolumeSnapshot", "name": "before"}))
     assert run("new", "cat /data/file") == "hello\n"
-    namespace.kubectl("delete", "pod,volumesnapshots,pvc", "--all", "--timeout=60s", timeout_s=70)
 
 
 def test_a_restarted_driver_registers_again(lab: Lab, driver: None) -> None:

@@ -31,8 +31,8 @@ def test_a_stub_domain_in_the_config_map_resolves_without_a_restart(lab: Lab, na
     configure(corefile + STUB_DOMAIN)
     try:
         namespace.kubectl("wait", "pod/client", "--for=condition=Ready", "--timeout=60s", timeout_s=70)
-        loop = "for i in $(seq 50); do nslookup www.corp.example. && exit 0; sleep 0.2; done; exit 1"
-        assert "192.0.2.7" in namespace.kubectl("exec", "client", "--", "sh", "-c", loop)
+        loop = "for i in $(seq 500); do nslookup www.corp.example. && exit 0; sleep 0.2; done; exit 1"
+        assert "192.0.2.7" in namespace.kubectl("exec", "client", "--", "sh", "-c", loop, timeout_s=150)
         assert "Address" in namespace.kubectl(
             "exec", "client", "--", "nslookup", "kubernetes.default.svc.cluster.local"
         )

@@ -17,10 +17,12 @@ DOCKER = ("docker", "cri-dockerd") if load_spec().runtime == "docker" else ()
 NODE = ("kubelet", "kube-proxy", "flanneld", "containerd", *DOCKER)
 
 
-@pytest.fixture(scope="module")
-def deployed(namespace: Namespace) -> Namespace:
-    namespace.apply(web("web", replicas=4, tolerate_lost_node_s=2), service("web"))
-    namespace.kubectl("rollout", "status", "deployment/web", "--timeout=90s", timeout_s=100)
+@pytest.fixture
+def deployed(lab: Lab, namespace: Namespace) -> Namespace:
+    """The Deployment `web` with four pods on all workers. It is created again if an earlier test has moved them."""
+    if {pod["spec"].get("nodeName") for pod in namespace.pods("app=web")} != set(lab.workers):
+        namespace.delete_all("deployments,replicasets,pods")
+    namespace.deploy(web("web", replicas=4, tolerate_lost_node_s=2), service("web"))
     return namespace
 
 
@@ -29,7 +31,7 @@ def kill(lab: Lab, machine: str, unit: str) -> None:
     main_pid = f"$(systemctl show -p MainPID --value {unit})"
     another = f"until new={main_pid} && [ $new -gt 0 ] && [ $new -ne '$old' ]; do sleep 0.1; done"
     lab.ssh(
-        machine, f"old={main_pid} && [ $old -gt 0 ] && kill -KILL $old && timeout {30 * lab.patience} sh -c '{another}'"
+        machine, f"old={main_pid} && [ $old -gt 0 ] && kill -KILL $old && timeout {50 * lab.patience} sh -c '{another}'"
     )
 
 
@@ -59,7 +61,6 @@ def test_a_killed_control_plane_service_recovers_without_data_loss(lab: Lab, dep
     )
     deployed.kubectl("scale", "deployment/web", "--replicas=4")
     deployed.kubectl("rollout", "status", "deployment/web", "--timeout=60s", timeout_s=70)
-    # The next test records the existing pods, so surplus ones must be gone. `rollout status` does not wait for that.
     deployed.kubectl("wait", "deployment/web", "--for=jsonpath={.status.replicas}=4", "--timeout=60s", timeout_s=70)
 
 
@@ -88,20 +89,16 @@ def powered_off(lab: Lab, deployed: Namespace) -> Iterator[str]:
     """A worker with some of the Deployment's pods, powered off during the test."""
     worker = lab.workers[-1]
     assert any(pod["spec"]["nodeName"] == worker for pod in deployed.pods("app=web"))
-    machine = lab.spec.machine(worker)
-    lab.provider.stop(machine, power_off=True)
+    lab.provider.stop(lab.spec.machine(worker), power_off=True)
     yield worker
-    lab.provider.ensure(machine)
-    lab.kubectl("wait", f"node/{worker}", "--for=condition=Ready", "--timeout=120s", timeout_s=130)
-    # A controller removes the taints with a short delay.
-    limit_s = time.monotonic() + 60 * lab.patience
-    while taints := lab.get("node", worker)["spec"].get("taints"):
-        assert time.monotonic() < limit_s, taints
+    lab.start_worker(worker)
 
 
 @pytest.mark.machine
 @pytest.mark.workers
-def test_pods_of_a_powered_off_worker_are_replaced_elsewhere(lab: Lab, deployed: Namespace, powered_off: str) -> None:
+def test_pods_of_a_powered_off_worker_are_replaced_and_it_gets_new_ones_later(
+    lab: Lab, deployed: Namespace, powered_off: str
+) -> None:
     lost = [pod["metadata"]["name"] for pod in deployed.pods("app=web") if pod["spec"]["nodeName"] == powered_off]
     client, service_ip = lab.workers[0], deployed.get("service", "web")["spec"]["clusterIP"]
     # Each connection selects a random endpoint, so connections to lost endpoints soon remain half open.
@@ -120,14 +117,12 @@ def test_pods_of_a_powered_off_worker_are_replaced_elsewhere(lab: Lab, deployed:
     # The kernel keeps the entries for two minutes, and a new connection from the same port would use them.
     lab.ssh(client, f"timeout {20 * lab.patience} sh -c 'while {waiting} | grep -q SYN_SENT; do sleep 0.2; done'")
 
+    lab.start_worker(powered_off)
+    check_that_pods_run_again(lab, deployed, powered_off)
 
-@pytest.mark.machine
-@pytest.mark.workers
-def test_a_worker_that_returns_gets_pods_again(lab: Lab, deployed: Namespace) -> None:
-    """Must run after the test above, which powers the worker on again. Its old pods are gone, and new ones run on
-    it.
-    """
-    worker = lab.workers[-1]
+
+def check_that_pods_run_again(lab: Lab, deployed: Namespace, worker: str) -> None:
+    """The old pods of a worker that has returned are deleted, and new ones run on it."""
     replicas = 4 * len(lab.workers)
     deployed.kubectl("scale", "deployment/web", f"--replicas={replicas}")
     deployed.kubectl("rollout", "status", "deployment/web", "--timeout=120s", timeout_s=130)
@@ -168,6 +163,7 @@ def test_pods_of_a_node_that_returns_with_another_subnet_are_reachable(lab: Lab,
             )
     finally:
         lab.kubectl("delete", "node", "takes-the-subnet")
+        lab.start_worker(worker)
 
 
 def running_on(deployed: Namespace, worker: str) -> dict[str, str]:

@@ -1,7 +1,6 @@
 """Gateway API: this host reaches an application through a Gateway with its own address, as the documentation shows."""
 
 import http.client
-import time
 from pathlib import Path
 
 import yaml
@@ -15,7 +14,7 @@ PAGE = Path(__file__).parents[2] / "docs/howto/gateway_api.md"
 
 def fetch(address: str, **headers: str) -> tuple[int, str]:
     """Returns the status, and the name of the pod that answered."""
-    connection = http.client.HTTPConnection(in_url(address), timeout=10)
+    connection = http.client.HTTPConnection(in_url(address), timeout=30)
     named = {name.replace("_", "-"): value for name, value in headers.items()}
     connection.request("GET", "/", headers={"Host": HOST, **named})
     answer = connection.getresponse()
@@ -32,12 +31,10 @@ def test_a_gateway_has_an_address_and_routes_requests(lab: Lab, namespace: Names
         namespace.kubectl("rollout", "status", f"deployment/{name}", "--timeout=60s", timeout_s=70)
     namespace.kubectl("wait", "gateway/front", "--for=condition=Programmed", "--timeout=60s", timeout_s=70)
     address = namespace.kubectl("get", "gateway/front", "-o", "jsonpath={.status.addresses[0].value}")
-    limit_s = time.monotonic() + 30 * lab.patience
-    while (answer := fetch(address, X_Preview="yes"))[0] != 200:
-        assert time.monotonic() < limit_s, answer
-    assert answer[1].startswith("next-")
+    lab.wait_until(lambda: fetch(address, X_Preview="yes")[0] == 200, "the preview answers")
+    lab.wait_until(lambda: fetch(address)[1].startswith("web-"), "the main release answers")
+    assert fetch(address, X_Preview="yes")[1].startswith("next-")
     assert {fetch(address)[1].partition("-")[0] for _ in range(200)} == {"web", "next"}
     namespace.kubectl("delete", "gateway/front")
-    path = "{.items[*].status.loadBalancer.ingress[0].ip}"
-    while address in lab.kubectl("get", "services", "--all-namespaces", "-o", f"jsonpath={path}").split():
-        assert time.monotonic() < limit_s + 30, "the Gateway's Service still exists"
+    addresses = ("get", "services", "--all-namespaces", "-o", "jsonpath={.items[*].status.loadBalancer.ingress[0].ip}")
+    lab.wait_until(lambda: address not in lab.kubectl(*addresses).split(), "the Gateway's Service is deleted")

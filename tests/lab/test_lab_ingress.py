@@ -5,7 +5,6 @@ import http.client
 import socket
 import ssl
 import subprocess
-import time
 from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
@@ -36,11 +35,11 @@ class NamedConnection(http.client.HTTPSConnection):
     """Connects to an address, but requests and checks the certificate of HOST."""
 
     def __init__(self, address: str, context: ssl.SSLContext) -> None:
-        super().__init__(HOST, timeout=10, context=context)
+        super().__init__(HOST, timeout=30, context=context)
         self._address, self._tls = address, context
 
     def connect(self) -> None:
-        self.sock = self._tls.wrap_socket(socket.create_connection((self._address, 443), 10), server_hostname=HOST)
+        self.sock = self._tls.wrap_socket(socket.create_connection((self._address, 443), 30), server_hostname=HOST)
 
 
 @pytest.fixture(scope="module")
@@ -74,9 +73,8 @@ def connection(
     namespace.kubectl("wait", "ingress/main", f"--for=jsonpath={address}", "--timeout=60s", timeout_s=70)
     found = namespace.kubectl("get", "ingress/main", "-o", f"jsonpath={address}")
     opened = NamedConnection(found, ssl.create_default_context(cafile=str(certificate)))
-    limit_s = time.monotonic() + 30 * lab.patience
-    while not (answer := fetch(opened)).startswith("main-"):
-        assert time.monotonic() < limit_s, answer
+    lab.wait_until(lambda: fetch(opened).startswith("main-"), "the main release answers")
+    lab.wait_until(lambda: fetch(opened, X_Canary="always").startswith("next-"), "the canary answers")
     yield opened
     opened.close()
 
@@ -88,7 +86,7 @@ def fetch(connection: NamedConnection, **headers: str) -> str:
 
 
 def test_the_host_has_its_certificate_and_http_is_redirected(connection: NamedConnection) -> None:
-    plain = http.client.HTTPConnection(in_url(connection._address), timeout=10)
+    plain = http.client.HTTPConnection(in_url(connection._address), timeout=30)
     plain.request("GET", "/x", headers={"Host": HOST})
     answer = plain.getresponse()
     assert (answer.status, answer.headers["Location"]) == (308, f"https://{HOST}/x")

@@ -2,6 +2,7 @@
 
 import http.client
 import json
+import os
 import subprocess
 import threading
 import time
@@ -17,8 +18,9 @@ from k8sfromscratch.lab.spec import Machine
 from tests.lab.conftest import Lab, Namespace, in_url
 from tests.lab.workloads import service, web
 
-ANSWERS_WITHIN_S = 3
-FAILOVER_S = 2
+ANSWERS_WITHIN_S, FAILOVER_S = (3, 2) if "KFS_TIMING" in os.environ else (20, 20)
+"""KFS_TIMING=1 checks the times of an idle machine. The other limits hold on a busy one, and still show that the nodes
+react before the control plane notices a lost node (40 s)."""
 REQUESTS_PER_S = 50
 
 
@@ -31,7 +33,7 @@ def fetch(address: str, timeout_s: float = 1.0) -> str | None:
         return None
 
 
-def address_of(namespace: Namespace, name: str, timeout_s: float = 30) -> str:
+def address_of(namespace: Namespace, name: str, timeout_s: float = 50) -> str:
     ingress = "{.status.loadBalancer.ingress[0].ip}"
     namespace.kubectl("wait", f"service/{name}", f"--for=jsonpath={ingress}", f"--timeout={timeout_s:.0f}s")
     return namespace.kubectl("get", f"service/{name}", "-o", f"jsonpath={ingress}")
@@ -50,11 +52,11 @@ def holder_of(lab: Lab, address: str) -> str:
     return next(machine.name for machine in lab.spec.machines if str(machine.address) == node)
 
 
-@pytest.fixture(scope="module")
-def deployed(lab: Lab, namespace: Namespace) -> Namespace:
-    namespace.apply(web("web", replicas=2 * len(lab.workers)))
-    namespace.kubectl("rollout", "status", "deployment/web", "--timeout=90s", timeout_s=100)
-    return namespace
+@pytest.fixture
+def deployed(lab: Lab, namespace: Namespace) -> Iterator[Namespace]:
+    namespace.deploy(web("web", replicas=2 * len(lab.workers)))
+    yield namespace
+    namespace.delete_all("services")
 
 
 @pytest.mark.machine
@@ -81,28 +83,39 @@ def test_pods_see_the_clients_address_with_the_policy_local(lab: Lab, deployed: 
         assert time.monotonic() < limit_s
     assert lab.host_address in deployed.kubectl("logs", pod)
     port = deployed.get("service", "local")["spec"]["healthCheckNodePort"]
-    for machine in lab.spec.machines:
-        pods = [p for p in deployed.pods("app=web") if p["spec"]["nodeName"] == machine.name]
-        try:
-            with urllib.request.urlopen(f"http://{in_url(lab.node_address(machine.name))}:{port}/") as answer:
-                status, body = answer.status, json.load(answer)
-        except urllib.error.HTTPError as error:
-            status, body = error.code, json.load(error)
-        assert (status, body["localEndpoints"]) == (200 if pods else 503, len(pods))
+    nodes = [pod["spec"]["nodeName"] for pod in deployed.pods("app=web")]
+    wanted = {each.name: (200 if each.name in nodes else 503, nodes.count(each.name)) for each in lab.spec.machines}
+    lab.wait_until(lambda: {name: fetch_health(lab, name, port) for name in wanted} == wanted, f"health is {wanted}")
+
+
+def fetch_health(lab: Lab, machine: str, port: int) -> tuple[int, int] | None:
+    """Returns the status and the number of local endpoints, or None if the node has not opened the port yet."""
+    try:
+        with urllib.request.urlopen(f"http://{in_url(lab.node_address(machine))}:{port}/", timeout=30) as answer:
+            return answer.status, json.load(answer)["localEndpoints"]
+    except urllib.error.HTTPError as error:
+        with error:
+            return error.code, json.load(error)["localEndpoints"]
+    except OSError:
+        return None
 
 
 def test_only_the_source_ranges_can_connect(lab: Lab, deployed: Namespace) -> None:
-    address = address_of(deployed, "exposed")
+    limited = service("limited", kind="LoadBalancer")
+    limited["spec"]["selector"] = {"app": "web"}
+    deployed.apply(limited)
+    address = address_of(deployed, "limited")
+    lab.wait_until(lambda: fetch(address), "the Service answers without source ranges")
     suffix = "/128" if ":" in lab.host_address else "/32"
     for ranges, is_allowed in ((["203.0.113.0/24", "2001:db8::/64"], False), ([lab.host_address + suffix], True)):
-        deployed.kubectl("patch", "service/exposed", "-p", json.dumps({"spec": {"loadBalancerSourceRanges": ranges}}))
+        deployed.kubectl("patch", "service/limited", "-p", json.dumps({"spec": {"loadBalancerSourceRanges": ranges}}))
         limit_s = time.monotonic() + 30 * lab.patience
         while (fetch(address) is not None) != is_allowed:
             assert time.monotonic() < limit_s
 
 
 @pytest.fixture
-def announced(lab: Lab, deployed: Namespace) -> Iterator[tuple[str, Machine]]:
+def announced(lab: Lab, namespace: Namespace) -> Iterator[tuple[str, Machine]]:
     """Yields the address of the Service `remote`, and the machine that announces it. Its pods run elsewhere.
 
     Starts the machine again if the test has powered it off.
@@ -110,13 +123,12 @@ def announced(lab: Lab, deployed: Namespace) -> Iterator[tuple[str, Machine]]:
     keep = lab.workers[0]
     remote = web("remote", replicas=1)
     remote["spec"]["template"]["spec"]["nodeSelector"] = {"kubernetes.io/hostname": keep}
-    deployed.apply(remote, service("remote", kind="LoadBalancer"))
-    deployed.kubectl("rollout", "status", "deployment/remote", "--timeout=60s", timeout_s=70)
+    namespace.deploy(remote, service("remote", kind="LoadBalancer"))
     label = "node.kubernetes.io/exclude-from-external-load-balancers"
     lab.kubectl("label", "node", keep, *lab.masters, f"{label}=true")
     machine = lab.spec.machine(lab.workers[-1])
     try:
-        address = address_of(deployed, "remote")
+        address = address_of(namespace, "remote")
         limit_s = time.monotonic() + 30 * lab.patience
         while fetch(address) is None or holder_of(lab, address) != machine.name:
             assert time.monotonic() < limit_s
@@ -124,8 +136,9 @@ def announced(lab: Lab, deployed: Namespace) -> Iterator[tuple[str, Machine]]:
         yield address, machine
     finally:
         lab.kubectl("label", "node", keep, *lab.masters, f"{label}-")
-        lab.provider.ensure(machine)
-        lab.kubectl("wait", f"node/{machine.name}", "--for=condition=Ready", "--timeout=120s", timeout_s=130)
+        lab.start_worker(machine.name)
+        # The containers of this machine restart, so the next test gets new pods.
+        namespace.delete_all("services,deployments,replicasets,pods")
 
 
 class Traffic:

@@ -1,14 +1,12 @@
 """A cluster with three masters: an etcd cluster, an apiserver on each master, and no effect on the workers' pods if the
 leading master loses power.
 
-These tests are collected if the lab has several masters. They depend on each other and run in this order: the loss,
-operation without the master, and its return.
+These tests are collected if the lab has several masters.
 """
 
 import json
 import os
 import subprocess
-import time
 from collections.abc import Iterator
 from typing import Any
 
@@ -74,18 +72,6 @@ def deployed(lab: Lab, namespace: Namespace) -> Namespace:
     return namespace
 
 
-def until(lab: Lab, what: str, holds: Any, timeout_s: float) -> float:
-    """Repeats a check until it succeeds. Returns the time that this took. Each check starts a program, so no pause is
-    necessary.
-    """
-    begun_s = time.monotonic()
-    while not holds():
-        assert time.monotonic() - begun_s < timeout_s * lab.patience, (
-            f"{what}: not within {timeout_s * lab.patience:g} s"
-        )
-    return time.monotonic() - begun_s
-
-
 def apiservers(lab: Lab) -> set[str]:
     """Returns the endpoints of the Service `kubernetes`."""
     return {
@@ -130,37 +116,40 @@ def test_each_apiserver_works_and_is_an_endpoint_of_the_service(lab: Lab, etcd: 
 
 def test_a_worker_reaches_all_apiservers_through_its_balancer(lab: Lab, etcd: Etcd) -> None:
     page = "import urllib.request; print(urllib.request.urlopen('http://127.0.0.1:10246/metrics').read().decode())"
-    metrics = lab.ssh(lab.workers[0], f'/opt/k8sfromscratch/bin/python -c "{page}"').splitlines()
-    for address in etcd.addresses.values():
-        assert f'apiserver_balancer_backend_up{{backend="{address}:6443"}} 1.0' in metrics
+    read = f'/opt/k8sfromscratch/bin/python -c "{page}"'
+    wanted = {f'apiserver_balancer_backend_up{{backend="{address}:6443"}} 1.0' for address in etcd.addresses.values()}
+    lab.wait_until(lambda: wanted <= set(lab.ssh(lab.workers[0], read).splitlines()), "all backends are up")
     assert "server: https://127.0.0.1:6444" in lab.ssh(lab.workers[0], "cat /etc/kubernetes/kubelet.kubeconfig")
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def before(lab: Lab, deployed: Namespace) -> dict[str, str]:
     """Returns since when each worker has been Ready, before any master is lost."""
     return {worker: ready_since(lab, worker) for worker in lab.workers}
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def lost(lab: Lab, etcd: Etcd, before: dict[str, str]) -> Iterator[str]:
-    """Powers off the master that leads etcd and holds all leases. It is powered on after the module's tests."""
+    """Powers off the master that leads etcd and holds all leases. It is powered on after the test."""
     victim = lab.masters[0]
     others = [master for master in lab.masters if master != victim]
-    for other in others:
-        lab.ssh(other, f"systemctl stop {' '.join(LEASES)}")
-    until(lab, f"{victim} holds the leases", lambda: set(holders(lab).values()) == {victim}, 90)
-    for other in others:
-        lab.ssh(other, f"systemctl start {' '.join(LEASES)}")
+    try:
+        for other in others:
+            lab.ssh(other, f"systemctl stop {' '.join(LEASES)}")
+        lab.wait_until(lambda: set(holders(lab).values()) == {victim}, f"{victim} holds the leases", 90)
+    finally:
+        for other in others:
+            lab.ssh(other, f"systemctl start {' '.join(LEASES)}")
     leader = etcd.leader(lab.masters)
     assert leader is not None
     if leader != victim:
         etcd.run("move-leader", f"{etcd.status([victim])[victim]['header']['member_id']:x}", at=[leader], check=False)
-    until(lab, f"{victim} leads etcd", lambda: etcd.leader(lab.masters) == victim, 30)
+    lab.wait_until(lambda: etcd.leader(lab.masters) == victim, f"{victim} leads etcd")
     machine = lab.spec.machine(victim)
     lab.provider.stop(machine, power_off=True)
     yield victim
     lab.provider.ensure(machine)
+    lab.wait_until(lambda: lab.kubectl("get", "--raw", "/readyz", check=False) == "ok", f"{victim} is ready", 120)
 
 
 @pytest.fixture
@@ -169,7 +158,22 @@ def left(lab: Lab, lost: str) -> Lab:
     return lab.through(next(master for master in lab.masters if master != lost))
 
 
-def test_writes_continue_after_an_election(lab: Lab, etcd: Etcd, deployed: Namespace, left: Lab, lost: str) -> None:
+@pytest.mark.timeout(1200)
+def test_the_cluster_survives_the_loss_of_its_leading_master(
+    lab: Lab, etcd: Etcd, deployed: Namespace, before: dict[str, str], left: Lab, lost: str
+) -> None:
+    check_that_writes_continue_after_an_election(lab, etcd, deployed, left, lost)
+    check_that_another_masters_controllers_and_scheduler_take_over(lab, deployed, left, lost)
+    check_that_the_lost_apiserver_is_removed_from_the_endpoints(lab, etcd, left, lost)
+    check_that_pods_on_a_worker_can_use_dns_and_services(lab, deployed, left)
+    check_that_the_lost_master_is_noticed_and_all_workers_stay_ready(lab, before, left, lost)
+    check_that_the_master_returns_and_catches_up(lab, etcd, deployed, left, lost)
+    check_that_the_cluster_works_with_three_masters_again(lab, deployed)
+
+
+def check_that_writes_continue_after_an_election(
+    lab: Lab, etcd: Etcd, deployed: Namespace, left: Lab, lost: str
+) -> None:
     others = [master for master in lab.masters if master != lost]
     create = (
         "--namespace",
@@ -186,13 +190,12 @@ def test_writes_continue_after_an_election(lab: Lab, etcd: Etcd, deployed: Names
         # A write whose response was lost with the leader may have succeeded.
         return done.returncode == 0 or b"AlreadyExists" in done.stderr
 
-    took_s = until(lab, "a ConfigMap is created", created, 30)
-    print(f"writes went on after {took_s:.1f} s")
+    lab.wait_until(created, "a ConfigMap is created")
     assert left.get("configmap", "after-the-loss", "--namespace", deployed.name)["data"] == {"key": "value"}
-    until(lab, "one of the others leads", lambda: etcd.leader(others) in others, 10)
+    lab.wait_until(lambda: etcd.leader(others) in others, "one of the others leads")
 
 
-def test_another_masters_controllers_and_scheduler_take_over(
+def check_that_another_masters_controllers_and_scheduler_take_over(
     lab: Lab, deployed: Namespace, left: Lab, lost: str
 ) -> None:
     left.kubectl("--namespace", deployed.name, "scale", "deployment/web", "--replicas=4")
@@ -201,16 +204,12 @@ def test_another_masters_controllers_and_scheduler_take_over(
     assert lost not in holders(left).values()
 
 
-def test_the_lost_apiserver_is_removed_from_the_endpoints(lab: Lab, etcd: Etcd, left: Lab, lost: str) -> None:
-    until(
-        lab,
-        "its address is gone",
-        lambda: apiservers(left) == {address for name, address in etcd.addresses.items() if name != lost},
-        30,
-    )
+def check_that_the_lost_apiserver_is_removed_from_the_endpoints(lab: Lab, etcd: Etcd, left: Lab, lost: str) -> None:
+    remaining = {address for name, address in etcd.addresses.items() if name != lost}
+    lab.wait_until(lambda: apiservers(left) == remaining, "its address is gone")
 
 
-def test_pods_on_a_worker_can_use_dns_and_services(lab: Lab, deployed: Namespace, left: Lab) -> None:
+def check_that_pods_on_a_worker_can_use_dns_and_services(lab: Lab, deployed: Namespace, left: Lab) -> None:
     loop = "for i in $(seq 20); do timeout 2 wget -q -O - http://web/ && exit 0; sleep 1; done; exit 1"
     answer = left.kubectl("--namespace", deployed.name, "exec", "client", "--", "sh", "-c", loop)
     assert answer.startswith("web-")
@@ -219,17 +218,19 @@ def test_pods_on_a_worker_can_use_dns_and_services(lab: Lab, deployed: Namespace
         left.kubectl("--namespace", deployed.name, "exec", "client", "--", "sh", "-c", reach)
 
 
-def test_the_lost_master_is_noticed_and_all_workers_stay_ready(
+def check_that_the_lost_master_is_noticed_and_all_workers_stay_ready(
     lab: Lab, before: dict[str, str], left: Lab, lost: str
 ) -> None:
     left.kubectl("wait", f"node/{lost}", "--for=condition=Ready=Unknown", "--timeout=90s", timeout_s=100)
     assert {worker: ready_since(left, worker) for worker in lab.workers} == before
 
 
-def test_the_master_returns_and_catches_up(lab: Lab, etcd: Etcd, deployed: Namespace, left: Lab, lost: str) -> None:
+def check_that_the_master_returns_and_catches_up(
+    lab: Lab, etcd: Etcd, deployed: Namespace, left: Lab, lost: str
+) -> None:
     lab.provider.ensure(lab.spec.machine(lost))
     left.kubectl("wait", "node", "--all", "--for=condition=Ready", "--timeout=120s", timeout_s=130)
-    until(lab, "all apiservers are endpoints", lambda: apiservers(left) == set(etcd.addresses.values()), 60)
+    lab.wait_until(lambda: apiservers(left) == set(etcd.addresses.values()), "all apiservers are endpoints")
     assert lab.through(lost).get("configmap", "after-the-loss", "--namespace", deployed.name)["data"] == {
         "key": "value"
     }
@@ -243,11 +244,11 @@ def test_the_master_returns_and_catches_up(lab: Lab, etcd: Etcd, deployed: Names
             and len({(each["HashKV"]["hash"], each["HashKV"].get("compact_revision")) for each in hashes}) == 1
         )
 
-    until(lab, "all members hold the same", the_same, 60)
+    lab.wait_until(the_same, "all members hold the same")
     assert etcd.leader(lab.masters) in lab.masters
 
 
-def test_the_cluster_works_with_three_masters_again(lab: Lab, deployed: Namespace) -> None:
+def check_that_the_cluster_works_with_three_masters_again(lab: Lab, deployed: Namespace) -> None:
     """Any master may hold the leases now, because the controllers of every master can do the work."""
     deployed.kubectl("scale", "deployment/web", "--replicas=2")
     deployed.kubectl("wait", "deployment/web", "--for=jsonpath={.status.replicas}=2", "--timeout=60s", timeout_s=70)

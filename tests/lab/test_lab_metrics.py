@@ -6,6 +6,7 @@ import pytest
 
 from k8sfromscratch.testing.metric_series import check_series
 from tests.lab.conftest import Lab, Namespace
+from tests.lab.workloads import service, web
 
 MASTERS = {
     "kube-apiserver": "https://127.0.0.1:6443/metrics",
@@ -46,6 +47,12 @@ def token(lab: Lab, namespace: Namespace) -> str:
         },
     )
     return namespace.kubectl("create", "token", "default").strip()
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _cause_samples(lab: Lab, namespace: Namespace) -> None:
+    """Gives all components some work. A process that has just started has no samples of many series."""
+    namespace.deploy(web("web", replicas=2 * len(lab.workers)), service("web"))
 
 
 READ = """

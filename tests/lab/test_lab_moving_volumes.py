@@ -29,9 +29,14 @@ _VOLUME = re.compile(r"/volumes/(v-[0-9a-f]+)/data$")
 
 
 @pytest.fixture(scope="module")
-def driver(lab: Lab) -> Iterator[None]:
+def driver(lab: Lab, namespace: Namespace) -> Iterator[None]:
     with installed_driver(lab, is_shared=True):
         yield
+        # A test that has failed leaves its taint and its volumes.
+        for worker in lab.workers:
+            lab.kubectl("taint", "node", worker, f"{OUT_OF_SERVICE}-", check=False)
+            lab.start_worker(worker)
+        namespace.delete_all("statefulsets,pods,pvc")
 
 
 def read_mounts(process: int) -> list[Mount]:

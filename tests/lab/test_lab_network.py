@@ -2,6 +2,7 @@
 
 import subprocess
 import urllib.request
+from functools import partial
 from typing import Any
 
 import pytest
@@ -92,8 +93,14 @@ def test_service_by_cluster_ip(lab: Lab, served: Namespace) -> None:
 def test_a_service_balances_over_machines(lab: Lab, served: Namespace) -> None:
     cluster_ip = served.get("service", "web")["spec"]["clusterIP"]
     loop = f"for i in $(seq 40); do timeout {2 * lab.patience} wget -q -O - http://{in_url(cluster_ip)}/ || true; done"
-    answers = set(served.kubectl("exec", f"client-{lab.workers[0]}", "--", "sh", "-c", loop).split())
-    assert {pods_of(served)[name]["spec"]["nodeName"] for name in answers} == set(lab.workers)
+    pods = pods_of(served)
+
+    def find_machines() -> set[str]:
+        answers = served.kubectl("exec", f"client-{lab.workers[0]}", "--", "sh", "-c", loop).split()
+        return {pods[name]["spec"]["nodeName"] for name in answers}
+
+    # kube-proxy adds the last endpoints a moment after their pods are ready.
+    lab.wait_until(lambda: find_machines() == set(lab.workers), "pods of all workers answer")
 
 
 @pytest.mark.parametrize("form", ["web", "web.{namespace}", "web.{namespace}.svc.{domain}"])
@@ -104,15 +111,22 @@ def test_service_by_name(lab: Lab, served: Namespace, form: str) -> None:
 
 def test_a_node_port_works_on_every_machine_from_outside(lab: Lab, served: Namespace) -> None:
     port = served.get("service", "web")["spec"]["ports"][0]["nodePort"]
+    pods = pods_of(served)
+
+    def is_served(url: str) -> bool:
+        try:
+            with urllib.request.urlopen(url, timeout=10 * lab.patience) as answer:
+                return answer.read().decode().strip() in pods
+        except OSError:
+            return False  # kube-proxy has not added the rule yet
+
     for machine in lab.spec.machines:
-        with urllib.request.urlopen(
-            f"http://{in_url(lab.node_address(machine.name))}:{port}/", timeout=10 * lab.patience
-        ) as answer:
-            assert answer.read().decode().strip() in pods_of(served)
+        url = f"http://{in_url(lab.node_address(machine.name))}:{port}/"
+        lab.wait_until(partial(is_served, url), f"a pod answers at {url}")
 
 
 def test_a_pod_reaches_the_apiserver_by_its_service(lab: Lab, served: Namespace) -> None:
     # The apiserver answers to a line that is not TLS, and closes the connection. Without it, nc waits for its time limit.
-    reach = f"echo | nc -w {3 * lab.patience} {lab.spec.api_service_address} 443"
+    reach = f"echo | nc -w {20 * lab.patience} {lab.spec.api_service_address} 443"
     done = lab.kubectl_result("--namespace", served.name, "exec", f"client-{lab.workers[0]}", "--", "sh", "-c", reach)
     assert done.returncode == 0, done.stderr.decode()

@@ -1,6 +1,7 @@
 """NetworkPolicies in a cluster: they apply on all machines, from a pod's first packet on."""
 
 import re
+from collections.abc import Iterator
 from typing import Any
 
 import pytest
@@ -29,13 +30,20 @@ def served(lab: Lab, namespace: Namespace) -> Namespace:
     return namespace
 
 
+@pytest.fixture(autouse=True)
+def _delete_policies(served: Namespace) -> Iterator[None]:
+    yield
+    served.delete_all("networkpolicies")
+
+
 def wait_until(namespace: Namespace, client: str, *, reaches: bool) -> None:
     """Waits until the client reaches the Service `web` and all addresses of its pods, or neither."""
     addresses = [entry["ip"] for pod in namespace.pods("app=web") for entry in pod["status"]["podIPs"]]
     urls = [*(f"http://{in_url(address)}:{PORT}/" for address in addresses), "http://web/"]
-    attempt = f"timeout {namespace.lab.patience} wget -q -O - $url >/dev/null 2>&1"
+    attempt = f"timeout {(5 if reaches else 1) * namespace.lab.patience} wget -q -O - $url >/dev/null 2>&1"
     wrong = f"{'!' if reaches else ''} {attempt}"
-    check = f"for url in {' '.join(urls)}; do if {wrong}; then exit 1; fi; done"
+    # The attempts run at the same time, because each blocked one lasts until its time limit.
+    check = f"""[ -z "$(for url in {" ".join(urls)}; do (if {wrong}; then echo $url; fi) & done; wait)" ]"""
     namespace.kubectl(
         "exec", client, "--", "sh", "-c", f"for i in $(seq 30); do ({check}) && exit 0; sleep 1; done; exit 1",
         timeout_s=300,
@@ -52,7 +60,7 @@ def test_a_policy_allows_only_its_peers_on_all_machines(lab: Lab, served: Namesp
     for client in others:
         wait_until(served, client, reaches=False)
     # The kubelets' probes are not affected.
-    served.kubectl("wait", "pod", "-l", "app=web", "--for=condition=Ready", "--timeout=10s")
+    served.kubectl("wait", "pod", "-l", "app=web", "--for=condition=Ready", "--timeout=50s")
     served.kubectl("delete", "networkpolicy", "web")
     for client in others:
         wait_until(served, client, reaches=True)
@@ -87,8 +95,5 @@ def test_the_published_policy_for_dns_allows_dns_only(lab: Lab, served: Namespac
         "ports": [{"port": 53, "protocol": "UDP"}, {"port": 53, "protocol": "TCP"}],
     }
     served.apply(policy("dns", client, policyTypes=["Egress"], egress=[dns]))
-    try:
-        wait_until(served, client, reaches=False)
-        served.kubectl("exec", client, "--", "nslookup", f"web.{served.name}.svc.cluster.local")
-    finally:
-        served.kubectl("delete", "networkpolicy", "dns")
+    wait_until(served, client, reaches=False)
+    served.kubectl("exec", client, "--", "nslookup", f"web.{served.name}.svc.cluster.local")

@@ -24,13 +24,15 @@ systemctl daemon-reload && systemctl restart kubelet
 
 
 @pytest.fixture
-def worker(lab: Lab) -> Iterator[str]:
+def worker(lab: Lab, namespace: Namespace) -> Iterator[str]:
     """A worker without pressure. The restart of its kubelet ends the conditions, which would stay for five minutes."""
     worker = lab.workers[-1]
     yield worker
+    namespace.delete_all("pods")
     lab.ssh(worker, f"rm -f /var/tmp/fill {DROP_IN}; systemctl daemon-reload; systemctl restart kubelet")
     for condition in ("MemoryPressure", "DiskPressure"):
         wait_for(lab, worker, condition, "False")
+    lab.start_worker(worker)
 
 
 def wait_for(lab: Lab, node: str, condition: str, status: str = "True") -> None:
@@ -77,7 +79,6 @@ def test_memory_pressure_evicts_the_pod_that_exceeds_its_request_most(
         phases = {pod["metadata"]["name"]: pod["status"]["phase"] for pod in namespace.get("pods")["items"]}
         assert phases == {"within-request": "Running", "urgent": "Running", "small": "Running", "large": "Failed"}
     finally:
-        namespace.kubectl("delete", "pods", "--all", "--timeout=60s", timeout_s=70)
         lab.kubectl("delete", "priorityclass", urgent)
 
 

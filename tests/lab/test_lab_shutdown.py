@@ -39,5 +39,4 @@ def test_pods_end_before_their_worker_stops(lab: Lab, namespace: Namespace) -> N
             assert status["containerStatuses"][0]["state"]["terminated"]["exitCode"] == 0
         assert stopped_s < 60 * lab.patience
     finally:
-        lab.provider.ensure(machine)
-        lab.kubectl("wait", f"node/{worker}", "--for=condition=Ready", "--timeout=120s", timeout_s=130)
+        lab.start_worker(worker)

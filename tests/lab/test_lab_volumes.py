@@ -2,6 +2,7 @@
 
 import json
 import subprocess
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -45,6 +46,12 @@ def database(name: str) -> dict[str, Any]:
     }
 
 
+@pytest.fixture(autouse=True)
+def _delete_claims(namespace: Namespace) -> Iterator[None]:
+    yield
+    namespace.delete_all("statefulsets,pods,pvc")
+
+
 @pytest.mark.machine
 def test_a_new_stateful_set_finds_the_data_of_the_last_one(lab: Lab, namespace: Namespace) -> None:
     for starts in (1, 2):
@@ -66,7 +73,10 @@ def test_a_new_stateful_set_finds_the_data_of_the_last_one(lab: Lab, namespace: 
 
 def test_a_chart_with_claims_is_installed(lab: Lab, namespace: Namespace) -> None:
     """The chart names no StorageClass, as most published charts."""
-    command = json.dumps(["sh", "-c", "echo data >/var/lib/data/file && exec sleep 86400"])
+    # A first process without a handler ignores SIGTERM, and the chart's grace period is 30 s.
+    command = json.dumps(
+        ["sh", "-c", "trap 'exit 0' TERM; echo data >/var/lib/data/file || exit 1; sleep 86400 & wait"]
+    )
     values = (f"--set=image={IMAGE}", f"--set-json=command={command}")
     base = [kubectl.ensure("helm"), f"--kubeconfig={lab.provider.kubeconfig}", f"--namespace={namespace.name}"]
     for words in (("install", "shop", CHART, *values, "--wait", "--timeout=120s"), ("uninstall", "shop", "--wait")):
@@ -74,4 +84,3 @@ def test_a_chart_with_claims_is_installed(lab: Lab, namespace: Namespace) -> Non
         assert done.returncode == 0, done.stderr
     claims = namespace.get("pvc")["items"]
     assert {claim["status"]["phase"] for claim in claims} == {"Bound"} and len(claims) == 3
-    namespace.kubectl("delete", "pvc", "--all", "--timeout=60s", timeout_s=70)

@@ -10,18 +10,17 @@ from tests.lab.conftest import Lab, Namespace
 from tests.lab.workloads import idle, web
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def deployed(namespace: Namespace) -> Namespace:
-    """Creates a Deployment `web` with six ready replicas."""
-    namespace.apply(web("web", replicas=6))
-    namespace.kubectl("rollout", "status", "deployment/web", "--timeout=90s", timeout_s=100)
+    """A Deployment `web` with six ready replicas. The tests share it, and each one begins with this state."""
+    namespace.deploy(web("web", replicas=6))
     return namespace
 
 
-def test_replicas_spread_over_both_workers(lab: Lab, deployed: Namespace) -> None:
-    status = deployed.get("deployment", "web")["status"]
-    assert status["readyReplicas"] == 6
-    per_node = Counter(pod["spec"]["nodeName"] for pod in deployed.pods("app=web"))
+def test_replicas_spread_over_both_workers(lab: Lab, namespace: Namespace) -> None:
+    namespace.deploy(web("spread", replicas=6))
+    assert namespace.get("deployment", "spread")["status"]["readyReplicas"] == 6
+    per_node = Counter(pod["spec"]["nodeName"] for pod in namespace.pods("app=spread"))
     assert set(per_node) == set(lab.workers)
     assert min(per_node.values()) >= 2
 
@@ -107,7 +106,7 @@ def test_an_invalid_manifest_is_rejected_with_the_field_and_the_reason(namespace
     assert b"spec.replicas" in done.stderr
 
 
-def test_deleting_the_deployment_deletes_its_pods(deployed: Namespace) -> None:
-    deployed.kubectl("delete", "deployment", "web")
-    deployed.kubectl("wait", "pods", "-l", "app=web", "--for=delete", "--timeout=60s", timeout_s=70)
-    assert deployed.get("pods", "-l", "app=web")["items"] == []
+def test_deleting_the_deployment_deletes_its_pods(namespace: Namespace) -> None:
+    namespace.deploy(web("deleted"))
+    namespace.kubectl("delete", "deployment", "deleted")
+    namespace.lab.wait_until(lambda: namespace.get("pods", "-l", "app=deleted")["items"] == [], "the pods are deleted")
