@@ -1,7 +1,7 @@
 /** Signs the user in, reads what the cluster offers, and displays the page. */
 
 import { render } from "preact";
-import { useEffect, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { type ResourceType, fetchTypes } from "./api/discovery";
 import { useObjects } from "./api/hooks";
 import {
@@ -26,8 +26,9 @@ function App() {
   const [known, setKnown] = useState<{ types: ResourceType[]; user: string } | null>(null);
   // All first requests run at the same time, so that the page appears sooner.
   const namespaces = useObjects(isSignedIn ? "/api/v1/namespaces" : null);
+  const refreshes = useRef({ sent: 0, shown: 0 }).current;
 
-  useEffect(() => {
+  useLayoutEffect(() => {
     watchSignOut((reason) => {
       setMessage(reason);
       setKnown(null);
@@ -38,24 +39,37 @@ function App() {
   useEffect(() => {
     if (!isSignedIn || known) return;
     let timer = 0;
+    let isStopped = false;
     async function start() {
       try {
         const [types, user] = await Promise.all([fetchTypes(), fetchUserName()]);
+        if (isStopped) return;
         setMessage("");
         setKnown({ types, user });
       } catch (error) {
+        if (isStopped) return;
         setMessage((error as ApiError).message);
         timer = window.setTimeout(start, RETRY_MS);
       }
     }
     start();
-    return () => window.clearTimeout(timer);
+    return () => {
+      isStopped = true;
+      window.clearTimeout(timer);
+    };
   }, [isSignedIn, known]);
 
   if (!isSignedIn) return <SignIn message={message} onSignedIn={() => setIsSignedIn(true)} />;
   if (!known || namespaces.isLoading) return <main>{message ? <Failure message={message} /> : <Loading />}</main>;
-  // A server that does not answer has no new types. The banner reports it.
-  const refresh = () => fetchTypes().then((types) => setKnown((present) => present && { ...present, types }), () => {});
+
+  async function refresh() {
+    const number = ++refreshes.sent;
+    // A server that does not answer has no new types. The banner reports it.
+    const types = await fetchTypes().catch(() => null);
+    if (!types || number < refreshes.shown) return;
+    refreshes.shown = number;
+    setKnown((present) => present && { ...present, types });
+  }
   return <Shell {...known} listing={namespaces} onNavigate={refresh} />;
 }
 

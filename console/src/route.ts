@@ -10,7 +10,7 @@
  *     #/types/core/pods/NS/NAME/logs      one tab of an object
  */
 
-import { useEffect, useState } from "preact/hooks";
+import { useLayoutEffect, useState } from "preact/hooks";
 import type { ResourceType } from "./api/discovery";
 
 export interface Route {
@@ -67,7 +67,7 @@ const keepInHistory = (name: string, value: unknown) => history.replaceState({ .
 /** Scrolls to where the user has left the page, as soon as it has its content. */
 export function useScrollPosition(isComplete: boolean) {
   const [leftAtPx] = useState<number>(() => history.state?.scrolledPx ?? 0);
-  useEffect(() => {
+  useLayoutEffect(() => {
     if (!isComplete) return;
     window.scrollTo(0, leftAtPx);
     const keep = () => keepInHistory("scrolledPx", window.scrollY);
@@ -76,9 +76,10 @@ export function useScrollPosition(isComplete: boolean) {
   }, [isComplete]);
 }
 
+/** Returns the displayed page. `useEffect` would run after the browser shows the links, and miss an early click. */
 export function useRoute(): Route {
   const [hash, setHash] = useState(location.hash);
-  useEffect(() => {
+  useLayoutEffect(() => {
     const update = () => setHash(location.hash);
     window.addEventListener("hashchange", update);
     return () => window.removeEventListener("hashchange", update);

@@ -12,7 +12,7 @@ from pathlib import Path
 from playwright.sync_api import Browser, Page, sync_playwright
 
 FLAGS = ["--disable-gpu", "--disable-quic", "--disable-background-networking", "--disable-component-update"]
-LOADING_MS = 30_000
+LOADING_MS = 60_000
 """Time limit for actions on the page, on a busy machine."""
 
 

@@ -10,7 +10,9 @@ from playwright.sync_api import Browser, Page, expect
 
 from k8sfromscratch import Cluster
 from k8sfromscratch.cluster import BlockingCluster
-from k8sfromscratch.testing.console_page import Console, open_page, run_chromium, run_console
+from k8sfromscratch.testing.console_page import LOADING_MS, Console, open_page, run_chromium, run_console
+
+expect.set_options(timeout=LOADING_MS)
 
 
 # These fixtures end with their module, since Playwright occupies the event loop of the thread until it ends.
@@ -36,7 +38,7 @@ def browser(needs: Callable[..., None]) -> Iterator[Browser]:
 @pytest.fixture
 def page(browser: Browser, console: Console) -> Iterator[Page]:
     with open_page(browser, console) as opened:
-        expect(opened.get_by_role("link", name="Overview")).to_be_visible(timeout=30_000)
+        expect(opened.get_by_role("link", name="Overview")).to_be_visible()
         yield opened
 
 

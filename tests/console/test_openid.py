@@ -230,7 +230,7 @@ def test_a_user_signs_in_with_the_browser(browser: Browser, gateway: Gateway) ->
     page.goto(f"http://{gateway.authority}/#/types/core/configmaps")
     sign_in_at_provider(page, "ann")
     open_namespace(page, "shop")
-    expect(page.get_by_role("link", name="prices")).to_be_visible(timeout=LOADING_MS)
+    expect(page.get_by_role("link", name="prices")).to_be_visible()
     assert page.url == f"http://{gateway.authority}/#/types/core/configmaps", "the address contains no code"
     kept = page.evaluate("JSON.stringify([{...sessionStorage}, {...localStorage}, document.cookie])")
     assert "eyJ" not in kept, "the page keeps no token of the provider"
@@ -240,7 +240,7 @@ def test_a_user_signs_in_with_the_browser(browser: Browser, gateway: Gateway) ->
     with page.expect_popup() as opened:
         page.get_by_role("link", name="sign out of 127.0.0.1").click()
     opened.value.get_by_role("button", name="Yes, sign me out").click()
-    expect(opened.value.get_by_text("Sign-out Success")).to_be_visible(timeout=LOADING_MS)
+    expect(opened.value.get_by_text("Sign-out Success")).to_be_visible()
     sign_in_at_provider(page, "bob")
     open_namespace(page, "shop")
     expect(page.get_by_role("alert")).to_contain_text("bob@example.com")

@@ -1,4 +1,6 @@
-"""Uses the web console in Chromium as a user does. The nodes are simulated; tests/lab uses it with real containers.
+"""Uses the web console in Chromium as a user does. The nodes are simulated.
+
+The tests share a cluster and run in any order, so each one uses names of its own.
 
 `KFS_SCREENSHOTS=docs/images pytest tests/console` writes the screenshots of the documentation.
 """
@@ -10,17 +12,11 @@ import subprocess
 import textwrap
 from pathlib import Path
 
-import pytest
 from playwright.sync_api import Page, expect
 
 from k8sfromscratch.cluster import BlockingCluster, Faults
 from k8sfromscratch.core.simulation.behavior import PREFIX
 from k8sfromscratch.testing.console_page import Console
-
-expect.set_options(timeout=30_000)
-
-pytestmark = pytest.mark.flaky(reruns=3)
-"""The browser and the cluster change the page at the same time. On a busy machine, a step can come too early."""
 
 NO_OTHER_FAULTS = dict.fromkeys(
     ("conflicts", "rejected_requests", "lost_answers", "delay_max_s", "broken_watches", "expired_watches"), 0.0
@@ -60,7 +56,7 @@ def take_screenshot(page: Page, folder: Path | None, name: str) -> None:
 
 def test_a_user_creates_and_scales_a_deployment(page: Page, cluster: BlockingCluster) -> None:
     page.get_by_role("link", name="Deployments").click()
-    page.get_by_role("link", name="Create").click()
+    page.get_by_role("link", name="Create", exact=True).click()  # the overview has "Create a Deployment"
     page.get_by_role("button", name="Create").click()
     expect(page.get_by_role("heading", name="web", exact=True)).to_be_visible()
     expect(page.get_by_text("Deployment web has all of its 2 pods, and they are ready.")).to_be_visible()
@@ -73,6 +69,7 @@ def test_a_user_creates_and_scales_a_deployment(page: Page, cluster: BlockingClu
 
     page.get_by_role("button", name="Delete").click()
     page.get_by_role("dialog").get_by_role("button", name="Delete").click()
+    expect(page.get_by_role("heading", name="Deployments")).to_be_visible()
     expect(page.get_by_role("link", name="web", exact=True)).to_have_count(0)
 
 
@@ -153,11 +150,11 @@ def scale(cluster: BlockingCluster, name: str, replicas: int) -> None:
 DEFINITION = """
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
-metadata: {name: widgets.shop.example}
+metadata: {name: gadgets.shop.example}
 spec:
   group: shop.example
   scope: Namespaced
-  names: {plural: widgets, singular: widget, kind: Widget}
+  names: {plural: gadgets, singular: gadget, kind: Gadget}
   versions:
   - {name: v1, served: true, storage: true, schema: {openAPIV3Schema: {type: object}}}
 """
@@ -172,9 +169,9 @@ def test_a_corrected_text_creates_the_remaining_objects(page: Page) -> None:
     expect(page.get_by_role("alert")).to_contain_text("Invalid value")
     editor.fill(f"{DEFINITION}---\n{config_map % 'corrected'}")
     create.click()
-    expect(page.get_by_role("heading", name="widgets.shop.example")).to_be_visible()
-    page.get_by_role("link", name="Widgets").click()
-    expect(page.get_by_text("The cluster contains no widgets.")).to_be_visible()
+    expect(page.get_by_role("heading", name="gadgets.shop.example")).to_be_visible()
+    page.get_by_role("link", name="Gadgets").click()
+    expect(page.get_by_text("The cluster contains no gadgets.")).to_be_visible()
 
 
 def test_logs_and_terminal(page: Page, cluster: BlockingCluster) -> None:
@@ -245,6 +242,7 @@ def test_the_page_survives_a_restart_of_the_apiserver(page: Page, cluster: Block
     expect(topology.get_by_role("link", name="coredns-").first).to_be_visible()
     with cluster.inject(Faults(restarts=1, **NO_OTHER_FAULTS)):
         go(page, "/types")  # the next request of the page causes the restart
+        expect(topology).to_be_hidden()
         go(page, "/")
         expect(banner).to_be_visible()
     expect(banner).to_be_hidden()
@@ -253,8 +251,6 @@ def test_the_page_survives_a_restart_of_the_apiserver(page: Page, cluster: Block
 
 
 def test_a_page_without_a_session_asks_for_a_token(page: Page) -> None:
-    expect(page.get_by_role("link", name="Overview")).to_be_visible()
-    expect(page.get_by_role("link", name="Overview")).to_be_visible()  # otherwise, the first sign-in may still go on
     page.evaluate("sessionStorage.clear()")
     page.reload()
     expect(page.get_by_role("heading", name="Sign in")).to_be_visible()

@@ -22,6 +22,8 @@ function useListing<T>(
   const [state, setState] = useState<{ path: string | null; listing: Listing<T> }>({ path, listing: LOADING });
   useEffect(() => {
     if (path !== null) return follow(path, (listing) => setState({ path, listing }));
+    // The next user must not see the objects of this one.
+    setState({ path, listing: LOADING });
   }, [path]);
   return state.path === path ? state.listing : LOADING;
 }

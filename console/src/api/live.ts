@@ -60,10 +60,16 @@ export function followTable(path: string, onChange: (listing: Listing<Row>) => v
   let isChanged = false;
   let readAt = 0;
   let readMs = 0;
+  /** Requests are numbered, because the answer to an earlier one can arrive later. */
+  let sent = 0;
+  let shown = 0;
   async function read() {
     const started = performance.now();
+    const number = ++sent;
     isChanged = false;
-    table = (await request(path, { accept: TABLE })) as Table;
+    const answer = (await request(path, { accept: TABLE })) as Table;
+    if (number < shown) return;
+    [table, shown] = [answer, number];
     readAt = performance.now();
     readMs = readAt - started;
   }
@@ -90,6 +96,7 @@ let onOutage: (isOut: boolean) => void = () => {};
 /** Calls the function when the server no longer answers, and when it answers again. */
 export function watchOutages(listener: (isOut: boolean) => void) {
   onOutage = listener;
+  listener(waiting.size > 0);
 }
 
 function noteAnswer(source: Source, hasAnswered: boolean) {

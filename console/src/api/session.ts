@@ -86,6 +86,7 @@ interface Options {
 
 /** Sends a request as the signed-in user, and returns the parsed answer, or its text. Throws ApiError. */
 export async function request(path: string, options: Options = {}): Promise<any> {
+  const sender = session;
   const headers: Record<string, string> = { Authorization: `Bearer ${session?.token}` };
   headers.Accept = options.accept ?? "application/json";
   if (options.body !== undefined) headers["Content-Type"] = options.contentType ?? "application/json";
@@ -95,7 +96,10 @@ export async function request(path: string, options: Options = {}): Promise<any>
   } catch {
     throw new ApiError(0, "`kfs console` does not answer. Start it again in your terminal.");
   }
-  if (response.status === 401) signOut("The cluster no longer accepts your credentials. Sign in again.");
+  // A late answer to the request of an earlier session must not end the present one.
+  if (response.status === 401 && session && session === sender) {
+    signOut("The cluster no longer accepts your credentials. Sign in again.");
+  }
   return read(response);
 }
 

@@ -1,6 +1,6 @@
 /** A text field for YAML with line numbers. It marks the lines with problems and lists the problems below. */
 
-import { useEffect, useRef } from "preact/hooks";
+import { useLayoutEffect, useRef } from "preact/hooks";
 import type { Problem } from "../yaml/problems";
 
 /** The height of a line in the style sheet. */
@@ -20,7 +20,8 @@ export function Editor({ text, problems, onChange }: Props) {
   const lines = text.split("\n");
   const marked = new Map(problems.map(({ line, message }) => [line, message]));
 
-  useEffect(() => {
+  // With `useEffect`, the selection could change after the user has begun to correct the text.
+  useLayoutEffect(() => {
     if (problems[0]) select(problems[0].line);
   }, [problems]);
 

@@ -1,7 +1,7 @@
 /** Displays only the visible rows of a long table. All rows have the same height. */
 
 import type { ComponentChildren } from "preact";
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
 
 const ROW_PX = 37;
 /** Rows above and below the visible ones, so that fast scrolling shows no gaps. */
@@ -17,7 +17,7 @@ export function VisibleRows<T>({ items, columns, children }: Props<T>) {
   const body = useRef<HTMLTableSectionElement>(null);
   const [first, setFirst] = useState(0);
   const count = Math.ceil(window.innerHeight / ROW_PX) + 2 * SPARE;
-  useEffect(() => {
+  useLayoutEffect(() => {
     const update = () => {
       const hiddenPx = -(body.current?.getBoundingClientRect().top ?? 0);
       // Steps of SPARE rows avoid a new rendering for each pixel.

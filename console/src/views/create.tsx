@@ -66,7 +66,7 @@ export function Create({ wanted }: { wanted: ResourceType | undefined }) {
     if (!documents.length) found.push({ line: 1, message: "The text contains no object." });
     setProblems(found);
     if (found.length) return;
-    const done = new Map(created);
+    const [done, page] = [new Map(created), location.hash];
     const entries = findObjects(documents);
     for (const { object, document, place: inDocument } of entries) {
       const content = JSON.stringify(object);
@@ -91,7 +91,15 @@ export function Create({ wanted }: { wanted: ResourceType | undefined }) {
         return;
       }
     }
-    location.hash = [...done.values()][0] ?? "";
+    // The next page reads the types once, so the cluster must serve the new ones by then.
+    for (const { object } of entries) {
+      if (object.kind !== "CustomResourceDefinition") continue;
+      const { group, names, versions } = object.spec;
+      const served = versions.find((version: { served: boolean }) => version.served);
+      // The objects exist even if this request fails.
+      if (served) await findNewKind(`${group}/${served.name}`, names.kind, true).catch(() => {});
+    }
+    if (location.hash === page) location.hash = [...done.values()][0] ?? "";
   }
 
   return (

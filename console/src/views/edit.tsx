@@ -11,6 +11,8 @@ import { DIALECT } from "../yaml/dialect";
 import { type Problem, locateError, parseText } from "../yaml/problems";
 
 const MERGE_PATCH = "application/merge-patch+json";
+/** Controllers can write an object several times in a row. */
+const ATTEMPTS_MAX = 20;
 
 /** Returns the YAML in the usual order, without the managed fields, which no user reads. */
 export function formatObject(object: KubeObject): string {
@@ -20,7 +22,12 @@ export function formatObject(object: KubeObject): string {
   return stringify({ apiVersion, kind, metadata, ...rest, status }, { ...DIALECT, lineWidth: 0 });
 }
 
-export function EditObject({ type, object }: { type: ResourceType; object: KubeObject }) {
+const versionOf = (object: KubeObject) => Number(object.metadata.resourceVersion);
+
+export function EditObject({ type, object: watched }: { type: ResourceType; object: KubeObject }) {
+  // The answer to a request can be newer than the latest event of the watch.
+  const [answered, setAnswered] = useState(watched);
+  const object = versionOf(answered) > versionOf(watched) ? answered : watched;
   const [base, setBase] = useState(object);
   const [text, setText] = useState(() => formatObject(object));
   const [problems, setProblems] = useState<Problem[]>([]);
@@ -50,25 +57,38 @@ export function EditObject({ type, object }: { type: ResourceType; object: KubeO
     const [document] = documents;
     if (found.length || !document) return;
     const changes = findChanges(editable(base), editable(document.toJS()));
-    const conflicts = findConflicts(changes, theirChanges);
-    if (conflicts.length) {
-      setBase(object);
-      setText(formatObject(applyChanges({ ...object }, changes) as unknown as KubeObject));
-      setMessage(`Another client has changed ${conflicts.join(", ")} since you began. Save again to keep your values.`);
-      return;
-    }
-    const path = pathOf(type, object.metadata.namespace, object.metadata.name);
     try {
-      const saved = await request(`${path}?fieldValidation=Strict`, {
-        method: "PATCH",
-        body: JSON.stringify(changes),
-        contentType: MERGE_PATCH,
-      });
-      load(saved);
-      setMessage("Saved.");
+      await send(changes, object, ATTEMPTS_MAX);
     } catch (error) {
       if (!(error instanceof ApiError)) throw error;
       setProblems(locateError(error, document, lines));
+    }
+  }
+
+  /** Saves the changes unless they conflict with `latest`. If the server has a newer object, repeats with that one. */
+  async function send(changes: Content, latest: KubeObject, attempts: number): Promise<void> {
+    const conflicts = findConflicts(changes, findChanges(editable(base), editable(latest)));
+    if (conflicts.length) {
+      setAnswered(latest);
+      setBase(latest);
+      setText(formatObject(applyChanges({ ...latest }, changes) as unknown as KubeObject));
+      setMessage(`Another client has changed ${conflicts.join(", ")} since you began. Save again to keep your values.`);
+      return;
+    }
+    const { namespace, name, resourceVersion } = latest.metadata;
+    const path = pathOf(type, namespace, name);
+    try {
+      const saved = await request(`${path}?fieldValidation=Strict`, {
+        method: "PATCH",
+        body: JSON.stringify({ ...changes, metadata: { ...(changes.metadata as Content), resourceVersion } }),
+        contentType: MERGE_PATCH,
+      });
+      setAnswered(saved);
+      load(saved);
+      setMessage("Saved.");
+    } catch (error) {
+      if (!(error instanceof ApiError) || error.reason !== "Conflict" || attempts <= 1) throw error;
+      await send(changes, await request(path), attempts - 1);
     }
   }
 

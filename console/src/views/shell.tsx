@@ -1,6 +1,6 @@
 /** The frame of all pages: header, navigation, and the selected page. */
 
-import { useEffect, useState } from "preact/hooks";
+import { useLayoutEffect, useState } from "preact/hooks";
 import type { ResourceType } from "../api/discovery";
 import { type Listing, watchOutages } from "../api/live";
 import type { KubeObject } from "../api/objects";
@@ -32,8 +32,8 @@ export function Shell({ types, user, listing, onNavigate }: Props) {
   const [namespace, setNamespace] = useState(sessionStorage.getItem(STORED_NAMESPACE));
   const [isMenuOpen, setIsMenuOpen] = useState(false);
   const [isOut, setIsOut] = useState(false);
-  useEffect(() => watchOutages(setIsOut), []);
-  useEffect(() => {
+  useLayoutEffect(() => watchOutages(setIsOut), []);
+  useLayoutEffect(() => {
     setIsMenuOpen(false);
     if (route.page !== "list") window.scrollTo(0, 0);
     document.title = [route.name || route.plural || route.page, "k8sfromscratch"].join(" · ");
