@@ -1,13 +1,15 @@
 """Runs a separate containerd for tests, with its files in one directory, a point-to-point pod network, and two images
 that it builds.
 
-Needs root, the programs containerd, ctr, runc and busybox (static), and the reference CNI plugins. `stop` removes
+Needs root, the programs containerd, ctr, ip, runc and busybox (static), and the reference CNI plugins. `stop` removes
 everything that it has created: containers, network namespaces and mounts.
 """
 
 import asyncio
+import errno
 import os
 import shutil
+import socket
 import subprocess
 import tempfile
 import time
@@ -62,6 +64,28 @@ _NETWORK = """\
 """
 
 
+def _claim_subnet() -> tuple[str, socket.socket]:
+    """Returns a subnet for pods that no other runtime of this host uses until the socket is closed.
+
+    The routes to the pods are those of the host, so tests that run at the same time need different subnets. The kernel
+    frees the name of an abstract socket also if its process is killed. Routes that such a process has left remain.
+    """
+    routes = subprocess.run(["ip", "route"], check=True, capture_output=True, text=True).stdout
+    for prefix in (f"10.213.{number}." for number in range(256)):
+        if prefix in routes:
+            continue
+        claim = socket.socket(socket.AF_UNIX)
+        try:
+            claim.bind(f"\0kfs-test-subnet-{prefix}")
+        except OSError as error:
+            claim.close()
+            if error.errno != errno.EADDRINUSE:
+                raise
+        else:
+            return f"{prefix}0/24", claim
+    raise RuntimeError("all subnets of 10.213.0.0/16 are in use: `ip route` lists those of killed tests")
+
+
 class PrivateContainerd:
     """Call `start`, use `endpoint`, and call `stop`. `restart` keeps the containers running, as an update of containerd
     does.
@@ -70,16 +94,16 @@ class PrivateContainerd:
     other_handler = OTHER_HANDLER
     """The name of a second configuration of the runtime, for a RuntimeClass."""
 
-    def __init__(self, subnet: str = "10.213.77.0/24") -> None:
+    def __init__(self) -> None:
         self.base = Path(tempfile.mkdtemp(prefix="kfs-ctd-"))
         self.base.chmod(0o711)  # the users of pods with a user namespace must reach their root directory
         self.endpoint = f"unix://{self.base}/containerd.sock"
-        self._subnet = subnet
+        self.subnet, self._claim = _claim_subnet()
         self._process: subprocess.Popen[bytes] | None = None
 
     def start(self) -> None:
         (self.base / "cni").mkdir()
-        (self.base / "cni" / "10-test.conflist").write_text(_NETWORK.format(base=self.base, subnet=self._subnet))
+        (self.base / "cni" / "10-test.conflist").write_text(_NETWORK.format(base=self.base, subnet=self.subnet))
         (self.base / "config.toml").write_text(
             _CONFIG.format(base=self.base, pause=PAUSE, plugins=CNI_PLUGINS, other=OTHER_HANDLER)
         )
@@ -109,6 +133,7 @@ class PrivateContainerd:
         finally:
             self._end()
             self._delete_files()
+            self._claim.close()
 
     def _delete_files(self) -> None:
         for point in reversed(Path("/proc/self/mountinfo").read_text().splitlines()):

@@ -21,8 +21,8 @@ from k8sfromscratch.testing.private_containerd import (
 class PrivateDocker(PrivateContainerd):
     """`restart` restarts all three processes, and the containers continue to run (`--live-restore`)."""
 
-    def __init__(self, subnet: str = "10.213.77.0/24") -> None:
-        super().__init__(subnet)
+    def __init__(self) -> None:
+        super().__init__()
         self.endpoint = f"unix://{self.base}/cri.sock"
         self._others: list[subprocess.Popen[bytes]] = []
 

@@ -9,6 +9,6 @@ from k8sfromscratch.testing.private_native import PrivateNative
 RUNTIMES = {"": PrivateContainerd, "containerd": PrivateContainerd, "docker": PrivateDocker, "native": PrivateNative}
 
 
-def make_runtime(subnet: str) -> PrivateContainerd:
+def make_runtime() -> PrivateContainerd:
     """Returns the runtime that the variable KFS_RUNTIME names. The default is containerd."""
-    return RUNTIMES[os.environ.get("KFS_RUNTIME", "")](subnet)
+    return RUNTIMES[os.environ.get("KFS_RUNTIME", "")]()

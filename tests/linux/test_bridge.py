@@ -1,10 +1,11 @@
 """Reading the addresses of a bridge in a network namespace, and removing the bridge."""
 
+import os
 import subprocess
 import sys
 from collections.abc import Callable
 
-NAMESPACE = "kfs-test-bridge"
+NAMESPACE = f"kfs-test-bridge-{os.getpid()}"
 SCRIPT = """
 import asyncio
 from k8sfromscratch.linux.bridge import read_bridge_addresses, remove_bridge

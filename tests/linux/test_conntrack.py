@@ -3,6 +3,7 @@ longer exists.
 """
 
 import json
+import os
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
@@ -13,7 +14,7 @@ from k8sfromscratch.core.network.nft_table import create_transaction
 from k8sfromscratch.core.network.proxy_rules import ProxySettings, build_rules
 from k8sfromscratch.core.network.services import ServicePort, build_service_ports
 
-NAMESPACE = "kfs-test-conntrack"
+NAMESPACE = f"kfs-test-conntrack-{os.getpid()}"
 SERVICE_IP, LIVING, GONE = "10.96.0.50", "192.0.2.1", "192.0.2.9"
 
 SERVER = (

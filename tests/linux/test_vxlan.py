@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import os
 import subprocess
 import sys
 from collections.abc import Callable
@@ -10,7 +11,7 @@ import pytest
 
 from k8sfromscratch.linux.host_routes import DeviceError, HostRoutes
 
-NAMESPACE = "kfs-test-vxlan"
+NAMESPACE = f"kfs-test-vxlan-{os.getpid()}"
 
 SCRIPT = """
 import asyncio, json, sys

@@ -131,7 +131,7 @@ def test_a_text_file_and_an_unknown_name(tmp_path, monkeypatch):
 @pytest.fixture(scope="module")
 def containerd(needs):
     needs(*PROGRAMS, root=True)
-    daemon = PrivateContainerd(subnet="10.213.79.0/24")
+    daemon = PrivateContainerd()
     try:
         daemon.start()
         yield daemon

@@ -23,19 +23,19 @@ def started(daemon: PrivateContainerd) -> Iterator[PrivateContainerd]:
 @pytest.fixture(scope="session")
 def containerd(needs: Callable[..., None]) -> Iterator[PrivateContainerd]:
     needs(*PROGRAMS, root=True)
-    with started(make_runtime("10.213.77.0/24")) as daemon:
+    with started(make_runtime()) as daemon:
         yield daemon
 
 
 @pytest.fixture(scope="session")
 def docker(needs: Callable[..., None]) -> Iterator[PrivateContainerd]:
     needs("dockerd", "docker", *PROGRAMS, root=True)
-    with started(PrivateDocker(subnet="10.213.82.0/24")) as daemon:
+    with started(PrivateDocker()) as daemon:
         yield daemon
 
 
 @pytest.fixture(scope="session")
 def native(needs: Callable[..., None]) -> Iterator[PrivateContainerd]:
     needs("busybox", root=True)
-    with started(PrivateNative(subnet="10.213.83.0/24")) as daemon:
+    with started(PrivateNative()) as daemon:
         yield daemon

@@ -107,7 +107,7 @@ def test_version_readiness_and_images(containerd: PrivateContainerd) -> None:
         assert (readiness.runtime, readiness.network, readiness.problems) == (True, True, ())
         assert {tag for image in await runtime.images() for tag in image.tags} == {BUSYBOX, PAUSE}
         assert await runtime.image("docker.io/library/absent:1") is None
-        await runtime.set_pod_cidr("10.213.77.0/24")
+        await runtime.set_pod_cidr(containerd.subnet)
 
     against(containerd, story)
 

@@ -16,7 +16,7 @@ from k8sfromscratch.core.network.nft_table import create_transaction
 from k8sfromscratch.core.network.overlay import build_cni_config
 from k8sfromscratch.core.network.proxy_rules import ProxySettings, build_rules
 
-NODE, NEIGHBOR = "kfs-test-node", "kfs-test-neighbor"
+NODE, NEIGHBOR = f"kfs-test-node-{os.getpid()}", f"kfs-test-neighbor-{os.getpid()}"
 ADDRESS = "192.0.2.1"
 
 LISTEN = """

@@ -68,7 +68,7 @@ _CERTIFICATES = [
 @pytest.fixture(scope="session")
 def containerd(needs: Callable[..., None]) -> Iterator[PrivateContainerd]:
     needs(*PROGRAMS, "kubectl", root=True)
-    daemon = make_runtime("10.213.79.0/24")
+    daemon = make_runtime()
     try:
         daemon.start()
         yield daemon

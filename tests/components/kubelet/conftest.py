@@ -39,7 +39,7 @@ FOREVER = "trap 'exit 0' TERM; sleep 1000 & wait"
 @pytest.fixture(scope="session")
 def containerd(needs) -> Iterator[PrivateContainerd]:
     needs(*PROGRAMS, root=True)
-    daemon = make_runtime("10.213.78.0/24")
+    daemon = make_runtime()
     try:
         daemon.start()
         yield daemon

@@ -21,7 +21,7 @@ def test_a_pod_runs_and_is_deleted(run_story):
     async def story(cluster):
         await cluster.create("web", {"name": "app", "command": ["sh", "-c", f"echo hello; {FOREVER}"]})
         status = (await cluster.running("web"))["status"]
-        assert status["podIP"].startswith("10.213.78.")
+        assert status["podIP"].startswith("10.213.")
         assert (status["hostIP"], status["qosClass"]) == ("127.0.0.1", "BestEffort")
         assert {c["type"]: c["status"] for c in status["conditions"]} == dict.fromkeys(
             ["PodReadyToStartContainers", "Initialized", "Ready", "ContainersReady", "PodScheduled"], "True"

@@ -23,7 +23,7 @@ def node(needs: Callable[..., None], request: pytest.FixtureRequest) -> Iterator
     """The name of the node, which is ready."""
     needs(*PROGRAMS, "kubectl", root=True)
     cluster, admin = request.getfixturevalue("cluster"), request.getfixturevalue("admin")
-    daemon = make_runtime("10.213.81.0/24")
+    daemon = make_runtime()
     try:
         daemon.start()
         cluster.start_kubelet(daemon.endpoint)
