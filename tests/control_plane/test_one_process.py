@@ -183,7 +183,9 @@ def test_each_part_has_its_own_identity_lease_and_port(control_plane: Running) -
     control_plane.until(lambda: holder(control_plane, "kube-controller-manager"), "the controller manager leads")
     for port in (control_plane.manager_port, control_plane.scheduler_port):
         health = ["curl", "-sk", f"https://127.0.0.1:{port}/healthz"]
-        assert subprocess.run(health, capture_output=True, text=True).stdout == "ok"
+        control_plane.until(
+            lambda health=health: subprocess.run(health, capture_output=True, text=True).stdout == "ok", "/healthz"
+        )
     created = control_plane.until(
         lambda: control_plane.get("serviceaccounts", "-n", "kube-system", "deployment-controller"), "service accounts"
     )

@@ -4,7 +4,7 @@ import asyncio
 import re
 import subprocess
 import sys
-from collections.abc import AsyncGenerator, Iterator
+from collections.abc import AsyncGenerator
 from typing import Any
 
 import pytest
@@ -33,16 +33,20 @@ def pod(name: str, logs: str, **annotations: str) -> dict:
     }
 
 
+def create_pods(cluster: BlockingCluster, namespace: str) -> None:
+    wanted = [pod("web-0", "started\nGET /a 200"), pod("web-1", "started\nGET /b 500")]
+    cluster.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}})
+    cluster.apply(wanted, namespace=namespace)
+    for each in wanted:
+        cluster.wait_for(f"pod/{each['metadata']['name']}", "Ready", namespace=namespace)
+
+
 @pytest.fixture(scope="module")
-def pods(cluster: BlockingCluster) -> Iterator[BlockingCluster]:
-    wanted = [pod("web-0", "started\nGET /a 200"), pod("web-1", "started\nGET /b 500"), pod("db-0", "ready")]
-    cluster.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}})
-    for each in wanted:
-        cluster.apply(each, namespace=NAMESPACE)
-    for each in wanted:
-        cluster.wait_for(f"pod/{each['metadata']['name']}", "Ready", namespace=NAMESPACE)
-    yield cluster
-    cluster.delete(f"namespace/{NAMESPACE}")
+def pods(cluster: BlockingCluster) -> BlockingCluster:
+    create_pods(cluster, NAMESPACE)
+    cluster.apply(pod("db-0", "ready"), namespace=NAMESPACE)
+    cluster.wait_for("pod/db-0", "Ready", namespace=NAMESPACE)
+    return cluster
 
 
 def read(cluster: BlockingCluster, capsys: pytest.CaptureFixture[str], *options: str) -> tuple[int, list[str], str]:
@@ -108,23 +112,27 @@ def test_a_pod_that_cannot_start_is_reported(pods: BlockingCluster, capsys: pyte
     pods.delete("pod/waiting-0", namespace=NAMESPACE)
 
 
-def test_following_shows_new_lines_new_pods_and_restarts(pods: BlockingCluster) -> None:
-    command = [sys.executable, "-m", "k8sfromscratch.cli", "logs", "-f", "-n", NAMESPACE, "-l", "app in (web, new)"]
-    with subprocess.Popen([*command, f"--kubeconfig={pods.kubeconfig}"], stdout=subprocess.PIPE, text=True) as process:
+def test_following_shows_new_lines_new_pods_and_restarts(cluster: BlockingCluster) -> None:
+    namespace = "followed"
+    create_pods(cluster, namespace)
+    command = [sys.executable, "-m", "k8sfromscratch.cli", "logs", "-f", "-n", namespace, "-l", "app in (web, new)"]
+    with subprocess.Popen(
+        [*command, f"--kubeconfig={cluster.kubeconfig}"], stdout=subprocess.PIPE, text=True
+    ) as process:
         assert process.stdout is not None
         lines = iter(process.stdout)
         try:
             assert {next(lines) for _ in range(4)} >= {"web-0/c  GET /a 200\n", "web-1/c  GET /b 500\n"}
-            pods.apply(pod("web-0", "started\nGET /a 200\nGET /c 200"), namespace=NAMESPACE)
+            cluster.apply(pod("web-0", "started\nGET /a 200\nGET /c 200"), namespace=namespace)
             assert next(lines) == "web-0/c  GET /c 200\n"
             restarted = pod("new-0", "run", **{"exit-code": "1", "run-s": "1", "failures": "1"})
-            pods.apply(restarted, namespace=NAMESPACE)
+            cluster.apply(restarted, namespace=namespace)
             assert [next(lines) for _ in range(2)] == ["new-0/c  run\n"] * 2  # before and after its restart
             # A StatefulSet also replaces a pod by one of the same name.
-            pods.delete("pod/new-0", namespace=NAMESPACE)
-            pods.apply(pod("new-0", "replaced"), namespace=NAMESPACE)
+            cluster.delete("pod/new-0", namespace=namespace)
+            cluster.apply(pod("new-0", "replaced"), namespace=namespace)
             assert next(lines) == "new-0/c  replaced\n"
-            pods.apply(pod("new-0", "replaced\nlast"), namespace=NAMESPACE)
+            cluster.apply(pod("new-0", "replaced\nlast"), namespace=namespace)
             assert next(lines) == "new-0/c  last\n"
         finally:
             process.terminate()

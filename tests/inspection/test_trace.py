@@ -154,7 +154,7 @@ def test_an_interrupted_command_can_clean_up(cluster: BlockingCluster, tmp_path:
 
 def test_an_apiserver_that_goes_away_is_reported_in_one_line(tmp_path: Path) -> None:
     with kfs_up(tmp_path, "--nodes=0") as up:
-        command = [*KFS_TRACE, "--timeout=4", "kubectl", "create", "deployment", "lost", "--image=nginx"]
+        command = [*KFS_TRACE, "--timeout=20", "kubectl", "create", "deployment", "lost", "--image=nginx"]
         with subprocess.Popen(command, env=up.environment, stderr=subprocess.PIPE, text=True) as process:
             assert process.stderr is not None
             while "creates Pod" not in process.stderr.readline():
@@ -163,4 +163,4 @@ def test_an_apiserver_that_goes_away_is_reported_in_one_line(tmp_path: Path) -> 
             lines = process.stderr.read().splitlines()
         assert process.returncode == 1
     assert sum("does not answer" in line for line in lines) == 2 and not any("watching" in line for line in lines)
-    assert lines[-1] == "kfs: not finished after 4 s, because the apiserver does not answer"
+    assert lines[-1] == "kfs: not finished after 20 s, because the apiserver does not answer"

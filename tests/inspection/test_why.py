@@ -5,7 +5,7 @@ tests/kubectl/containers/test_why_containers.py, with real containers.
 """
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 import pytest
@@ -14,6 +14,7 @@ import yaml
 from k8sfromscratch.cli import main
 from k8sfromscratch.cluster import BlockingCluster
 from k8sfromscratch.core.simulation.behavior import PREFIX
+from tests.inspection.conftest import start_cluster
 
 CONTAINER = "{name: app, image: nginx}"
 
@@ -474,11 +475,11 @@ SITUATIONS = (
 )
 
 Why = Callable[..., list[str]]
+Capture = pytest.CaptureFixture[str]
 
 
-@pytest.fixture
-def why(cluster: BlockingCluster, capsys: pytest.CaptureFixture[str]) -> Why:
-    """Runs the command and returns the lines of its answer."""
+def make_why(cluster: BlockingCluster, capsys: Capture) -> Why:
+    """Returns a function that runs the command and returns the lines of its answer."""
 
     def ask(target: str, namespace: str = "default") -> list[str]:
         assert main(["why", target, f"--namespace={namespace}", f"--kubeconfig={cluster.kubeconfig}"]) == 0
@@ -507,15 +508,25 @@ def prepared(cluster: BlockingCluster, request: pytest.FixtureRequest) -> Blocki
 
 
 @pytest.mark.parametrize("situation", SITUATIONS, ids=lambda situation: situation.name)
-def test_the_answer_names_the_cause_and_a_remedy(prepared: BlockingCluster, why: Why, situation: Situation) -> None:
-    lines = why(situation.target, situation.name)
+def test_the_answer_names_the_cause_and_a_remedy(
+    prepared: BlockingCluster, capsys: Capture, situation: Situation
+) -> None:
+    lines = make_why(prepared, capsys)(situation.target, situation.name)
     assert lines[0].startswith(situation.cause), lines
     assert lines[1].startswith(f"Remedy: {situation.remedy}"), lines
     assert situation.details in "\n".join(lines)
     assert not re.search(r"None|\.\.|  $", " ".join(lines[:2]))
 
 
-def test_taints_cordons_and_budgets_are_explained(cluster: BlockingCluster, why: Why) -> None:
+@pytest.fixture
+def own_cluster() -> Iterator[BlockingCluster]:
+    """For tests that change nodes or the time, which would change the prepared situations."""
+    with start_cluster() as running:
+        yield running
+
+
+def test_taints_cordons_and_budgets_are_explained(own_cluster: BlockingCluster, capsys: Capture) -> None:
+    cluster, why = own_cluster, make_why(own_cluster, capsys)
     cluster.apply(BUDGET)
     cluster.apply(deployment())
     cluster.wait_for("deployment/web", "Available")
@@ -532,10 +543,7 @@ def test_taints_cordons_and_budgets_are_explained(cluster: BlockingCluster, why:
     taint = {"key": "team", "value": "a", "effect": "NoSchedule"}
     cluster.apply({"apiVersion": "v1", "kind": "Node", "metadata": {"name": other}, "spec": {"taints": [taint]}})
     cluster.advance(seconds=5)
-    # The pod of another test may be the first one that cannot be evicted.
-    drained = (
-        rf"Node {node} is cordoned and cannot be drained, because pod (default|budget)/web-\S+ cannot be evicted\."
-    )
+    drained = rf"Node {node} is cordoned and cannot be drained, because pod default/web-\S+ cannot be evicted\."
     assert re.fullmatch(drained, why(f"node/{node}")[0])
     cluster.apply(pod("late"))
     cluster.advance(seconds=5)
@@ -545,11 +553,10 @@ def test_taints_cordons_and_budgets_are_explained(cluster: BlockingCluster, why:
         " cordoned."
     )
     assert remedy.startswith("Remedy: Add a toleration for team to the pod, or remove the taint")
-    for each in (node, other):
-        cluster.apply({"apiVersion": "v1", "kind": "Node", "metadata": {"name": each}, "spec": {}})
 
 
-def test_a_lost_node_explains_its_pods(cluster: BlockingCluster, why: Why) -> None:
+def test_a_lost_node_explains_its_pods(own_cluster: BlockingCluster, capsys: Capture) -> None:
+    cluster, why = own_cluster, make_why(own_cluster, capsys)
     cluster.apply(pod("here", f"nodeName: node-2, containers: [{CONTAINER}]"))
     cluster.wait_for("pod/here", "Ready")
     cluster.disconnect_node("node-2")
@@ -558,7 +565,6 @@ def test_a_lost_node_explains_its_pods(cluster: BlockingCluster, why: Why) -> No
     assert cause.startswith("Pod here is in an unknown state, because node node-2 has not reported its state since 20")
     assert remedy == "Remedy: Check the machine node-2 and its network, and start its kubelet again."
     assert why("node/node-2")[0].startswith("Node node-2 has not reported its state since")
-    cluster.reconnect_node("node-2")
 
 
 def test_errors_are_one_line_with_a_remedy(cluster: BlockingCluster, capsys: pytest.CaptureFixture[str]) -> None:

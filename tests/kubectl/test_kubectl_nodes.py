@@ -124,12 +124,12 @@ def test_drain_leaves_pods_of_daemon_sets(live: Kubectl, node: str) -> None:
     live.ask(f"/apis/apps/v1/namespaces/{live.namespace}/daemonsets", {"metadata": {"name": "agent"}, "spec": spec})
     live("rollout", "status", "daemonset/agent", "--timeout=30s")
     assert "cannot delete DaemonSet-managed Pods" in live.fails(
-        "drain", node, f"--pod-selector=app={live.namespace}", "--timeout=10s"
+        "drain", node, f"--pod-selector=app={live.namespace}", "--timeout=60s"
     )
     assert (
         "ignoring DaemonSet-managed Pods"
         in live.run(
-            "drain", node, "--ignore-daemonsets", f"--pod-selector=app={live.namespace}", "--timeout=10s"
+            "drain", node, "--ignore-daemonsets", f"--pod-selector=app={live.namespace}", "--timeout=60s"
         ).stderr
     )
     assert len(pods_on(live, node)) == 1

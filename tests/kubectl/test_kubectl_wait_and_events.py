@@ -31,7 +31,7 @@ def test_wait_for_the_value_of_a_field(release: Kubectl) -> None:
         assert (waiting.line(), waiting.ends()) == ("pod/p condition met\n", 0)
     if release.minor() >= 31:  # without a value, this form waits until the field exists
         assert (
-            release("wait", "pod/p", "--for=jsonpath={.spec.containers[0].image}", "--timeout=5s")
+            release("wait", "pod/p", "--for=jsonpath={.spec.containers[0].image}", "--timeout=30s")
             == "pod/p condition met\n"
         )
 

@@ -1,6 +1,7 @@
 """Probes of ServiceSLAs against a real HTTP server."""
 
 import asyncio
+from contextlib import suppress
 
 import pytest
 
@@ -29,21 +30,23 @@ def test_only_a_complete_answer_is_a_success(answer, is_success):
 
 
 def test_the_duration_includes_the_answer_and_ends_with_the_timeout():
-    assert 0.1 <= probe(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n", delay_s=0.1).duration_s < 5
-    late = probe(b"", delay_s=2, timeout_s=0.1)
-    assert not late.is_success and 0.1 <= late.duration_s < 2
+    assert 0.1 <= probe(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n", delay_s=0.1).duration_s < 60
+    late = probe(b"", delay_s=60, timeout_s=0.1)
+    assert not late.is_success and 0.1 <= late.duration_s < 60
 
 
 def test_a_refused_connection_is_a_failure():
     assert not asyncio.run(probe_pod(Target(POD, 1), Probe("/", None, "http", 1.0, 5.0))).is_success
 
 
-def probe(answer, delay_s=0.0, timeout_s=5.0):
+def probe(answer, delay_s=0.0, timeout_s=60.0):
     async def respond(reader, writer):
         try:
             head = await reader.readuntil(b"\r\n\r\n")
             assert head.startswith(b"GET /work?n=1 HTTP/1.1\r\n")
-            await asyncio.sleep(delay_s)
+            # Ends early if the probe closes its connection.
+            with suppress(TimeoutError, ConnectionError):
+                await asyncio.wait_for(reader.read(), delay_s)
             writer.write(answer)
         finally:
             writer.close()

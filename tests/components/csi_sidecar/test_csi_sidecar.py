@@ -15,6 +15,7 @@ from k8sfromscratch.cluster import BlockingCluster
 from k8sfromscratch.core.volumes.csi import MANAGED_ATTACHMENT
 from k8sfromscratch.core.volumes.fields import SIZE_BEFORE_EXPANSION
 from k8sfromscratch.lab import kubectl
+from k8sfromscratch.testing.etcd_cluster import until
 
 EXAMPLE = Path(__file__).resolve().parents[3] / "examples" / "csi_driver"
 DRIVER, ZONE = "files.example.com", "topology.files.example.com/node"
@@ -99,8 +100,8 @@ def test_a_volume_is_created_extended_and_deleted(cluster: BlockingCluster) -> N
     volume = cluster.get(f"pv/{claim['spec']['volumeName']}")
     assert volume["spec"]["capacity"] == {"storage": "32Mi"}
     assert volume["metadata"]["annotations"][SIZE_BEFORE_EXPANSION] == "16Mi"
-    while not {"ExternalExpanding", "Resizing", "FileSystemResizeRequired"} <= read_reasons(cluster, "data"):
-        continue  # events are written later than the status
+    reasons = {"ExternalExpanding", "Resizing", "FileSystemResizeRequired"}
+    until(lambda: reasons <= read_reasons(cluster, "data"), "the events")  # they are written later than the status
 
     finish_expansion(cluster, "data", "32Mi")
     cluster.wait_for(
@@ -131,16 +132,21 @@ def test_a_snapshot_is_restored(cluster: BlockingCluster) -> None:
 
 
 def test_the_scheduler_knows_the_free_space(cluster: BlockingCluster) -> None:
-    while not (capacities := cluster.list("csistoragecapacities", namespace="kube-system")):
-        continue
-    (capacity,) = capacities
-    assert (capacity["storageClassName"], capacity["nodeTopology"]) == ("files", {"matchLabels": {ZONE: "node-1"}})
+    def find() -> list[dict[str, Any]]:
+        capacities = cluster.list("csistoragecapacities", namespace="kube-system")
+        return [capacity for capacity in capacities if capacity["storageClassName"] == "files"]
+
+    (capacity,) = until(find, "the capacity of the class")
+    assert capacity["nodeTopology"] == {"matchLabels": {ZONE: "node-1"}}
     assert parse_bytes(capacity["capacity"]) > 0
 
 
 def test_errors_of_the_driver_are_events(cluster: BlockingCluster) -> None:
+    with pytest.raises(TimeoutError):
+        create_claim(cluster, "huge", "1Pi", timeout_s=0.1)
+    until(lambda: "ProvisioningFailed" in read_reasons(cluster, "huge"), "the event")
     with pytest.raises(TimeoutError, match="code = ResourceExhausted desc = the node has no space"):
-        create_claim(cluster, "huge", "1Pi", timeout_s=10)
+        create_claim(cluster, "huge", "1Pi", timeout_s=1)
 
 
 def test_a_storage_class_that_disappears_during_the_creation_can_return(cluster: BlockingCluster) -> None:
@@ -153,8 +159,7 @@ def test_a_storage_class_that_disappears_during_the_creation_can_return(cluster:
     spec = {"accessModes": ["ReadWriteOnce"], "storageClassName": "late", "resources": {"requests": {"storage": "1Mi"}}}
     claim = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": spec}
     uid = cluster.apply(claim)[0]["metadata"]["uid"]
-    while "ProvisioningFailed" not in read_reasons(cluster, "early"):
-        continue
+    until(lambda: "ProvisioningFailed" in read_reasons(cluster, "early"), "the event")
     cluster.delete("pvc/early")
     cluster.apply({**CLASS, "metadata": {"name": "late"}})
     cluster.wait_for("pvc/early", "deleted", timeout_s=60)

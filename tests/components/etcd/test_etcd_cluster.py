@@ -22,7 +22,7 @@ def test_every_member_accepts_writes_and_returns_the_same_data(cluster: EtcdClus
         member.put(b"through", member.name.encode())
         assert [each.get(b"through") for each in cluster.members] == [member.name.encode()] * 3, number
     listed = cluster.json("member", "list")
-    assert {each["name"] for each in listed["members"]} == {"m0", "m1", "m2"}
+    assert {each["name"] for each in listed["members"]} == {member.name for member in cluster.members}
     statuses = [each["Status"] for each in cluster.json("endpoint", "status", "--cluster")]
     assert len({each["leader"] for each in statuses}) == len({each["header"]["cluster_id"] for each in statuses}) == 1
     assert (
@@ -88,23 +88,25 @@ def test_killed_leader_is_replaced_and_its_leases_continue(cluster: EtcdCluster)
 
 def test_writes_and_requests_that_need_a_leader_fail_without_a_quorum(cluster: EtcdCluster) -> None:
     left, *others = cluster.members
+    until(lambda: left.put(b"kept", b"x"), "a write")
     for each in others:
         each.kill()
     until(lambda: left.status().leader == 0, "it has noticed")
     wanted = (("hasleader", "true"),)
     with pytest.raises(grpc.RpcError) as refused:
-        left.call("KV/Range", m.RangeRequest(key=b"watched"), m.RangeResponse, metadata=wanted)
+        left.call("KV/Range", m.RangeRequest(key=b"kept"), m.RangeResponse, metadata=wanted)
     assert (refused.value.code(), refused.value.details()) == (grpc.StatusCode.UNAVAILABLE, "etcdserver: no leader")
-    assert left.get(b"watched", serializable=True) is not None
+    assert left.get(b"kept", serializable=True) is not None
     for each in others:
         cluster.begin(each)
     for each in others:
         each.ready()
-    until(lambda: left.put(b"watched", b"together again"), "a quorum")
+    until(lambda: left.put(b"kept", b"together again"), "a quorum")
 
 
 def test_member_that_lost_its_data_must_be_replaced(cluster: EtcdCluster, tmp_path: Path) -> None:
     gone = cluster.follower()
+    until(lambda: gone.put(b"copied", b"x"), "a write")
     gone_id = gone.id
     gone.kill()
     gone.data_dir.rename(tmp_path / "lost")
@@ -115,4 +117,4 @@ def test_member_that_lost_its_data_must_be_replaced(cluster: EtcdCluster, tmp_pa
     cluster.members.remove(gone)
     cluster.ctl("member", "remove", f"{gone_id:x}", again="unhealthy cluster")
     new = cluster.add("m3")
-    assert new.get(b"watched") is not None and len(cluster.json("member", "list")["members"]) == 3
+    assert new.get(b"copied") is not None and len(cluster.json("member", "list")["members"]) == 3

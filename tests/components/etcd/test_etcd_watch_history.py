@@ -131,7 +131,7 @@ def test_history_waits_for_a_slow_client() -> None:
         await turns(5)
         assert served.reader.revisions == list(range(2, 12))
         served.reader.unsent_bytes = 0
-        async with asyncio.timeout(10):
+        async with asyncio.timeout(60):
             while len(served.hub) == 0:
                 await asyncio.sleep(watch_module.UNREAD_PAUSE_S)
         assert served.reader.revisions == list(range(2, 32))

@@ -64,11 +64,12 @@ def test_write_through_one_member_is_visible_on_the_others(cluster: EtcdCluster)
     first, second, third = ([member] for member in cluster.members)
     assert cluster.ctl("put", "a", "1", members=first) == "OK\n"
     assert cluster.ctl("get", "a", members=second) == "a\n1\n"
+    revision = cluster.json("get", "a", members=second)["kvs"][0]["mod_revision"]
     assert "SUCCESS" in cluster.ctl("txn", members=third, stdin='value("a") = "1"\n\nput a 2\n\nput a wrong\n\n')
     assert cluster.ctl("get", "a", "--print-value-only", members=first) == "2\n"
     assert cluster.ctl("del", "a", "--prev-kv", members=second) == "1\na\n2\n"
     assert cluster.ctl("get", "a", members=third) == ""
-    assert cluster.ctl("get", "a", "--consistency=s", "--rev=2", members=third) == "a\n1\n"
+    assert cluster.ctl("get", "a", "--consistency=s", f"--rev={revision}", members=third) == "a\n1\n"
 
 
 def test_watch_on_one_member_returns_changes_through_another(cluster: EtcdCluster) -> None:

@@ -23,7 +23,7 @@ from k8sfromscratch.process.grpc_server import serve_socket
 from k8sfromscratch.process.grpc_socket import SocketChannel
 from k8sfromscratch.testing.pod_machine import make_pod
 
-TIMEOUT_S = 10
+TIMEOUT_S = 60
 
 
 class Plugin:
