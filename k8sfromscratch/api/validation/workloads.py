@@ -6,10 +6,9 @@ Source: pkg/apis/apps/validation, batch/validation, policy/validation.
 from collections.abc import Mapping
 from typing import Any
 
-from k8sfromscratch.api import names
+from k8sfromscratch.api import cron, names
 from k8sfromscratch.api.errors import Cause
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.validation import cron
 from k8sfromscratch.api.validation.field import (
     IMMUTABLE,
     NOT_NEGATIVE,
@@ -385,8 +384,11 @@ def validate_cron_job(obj: Object) -> list[Cause]:
         causes.append(
             invalid("spec.schedule", schedule, "cannot use TZ or CRON_TZ in schedule, use timeZone field instead")
         )
-    elif (message := cron.find_schedule_error(schedule)) is not None:
-        causes.append(invalid("spec.schedule", schedule, message))
+    else:
+        try:
+            cron.parse_schedule(schedule)
+        except cron.InvalidSchedule as error:
+            causes.append(invalid("spec.schedule", schedule, str(error)))
     zone = spec.get("timeZone")
     if zone is not None and (message := cron.find_time_zone_error(zone)) is not None:
         causes.append(invalid("spec.timeZone", zone, message))

@@ -2,19 +2,22 @@
 
 `concurrencyPolicy` decides what happens if the previous Job still runs. Of several missed minutes, only the latest is
 started, and only within `startingDeadlineSeconds`. The Job's name contains the scheduled minute, so that a repeated
-attempt cannot create a second Job.
+attempt cannot create a second Job. So `@every 10s` also creates only one Job in a minute.
+
+The periods of `@every` start at the last scheduled time, at first at the CronJob's creation.
 """
 
 from collections.abc import Sequence
 from datetime import datetime, timedelta, tzinfo
 from typing import Any
 
+from k8sfromscratch.api import cron
 from k8sfromscratch.api.conditions import condition_of
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import CRON_JOBS, JOBS
 from k8sfromscratch.api.times import format_time, parse_time, seconds_until
 from k8sfromscratch.core.patch.values import copy_object
-from k8sfromscratch.core.reconcile import cron, objects
+from k8sfromscratch.core.reconcile import objects
 from k8sfromscratch.core.reconcile.plan import ERROR_TEXT, NOTHING, Create, Delete, Emit, Plan, Step, Update
 
 SCHEDULED_TIMESTAMP = "batch.kubernetes.io/cronjob-scheduled-timestamp"
@@ -49,9 +52,11 @@ def plan(cron_job: Object | None, jobs: Sequence[Object], zone: tzinfo | None, n
         except cron.InvalidSchedule as error:
             problem = f"unparseable schedule: {error}"
         else:
-            due_minute, warning = _find_due_minute(cron_job, schedule, zone, now)
+            last = parse_time(objects.status(cron_job).get("lastScheduleTime") or objects.created_at(cron_job))
+            latest = schedule.latest(last, now, zone)
+            due_minute, warning = _find_due_minute(cron_job, schedule, zone, last, latest, now)
             steps += warning
-            upcoming = schedule.next_after(now, zone)
+            upcoming = schedule.next_after(latest or last, zone)
             next_in_s = seconds_until(upcoming, now) if upcoming is not None else None
     if problem:
         steps.append(Emit(cron_job, "Warning", "UnknownTimeZone" if zone is None else "UnparseableSchedule", problem))
@@ -90,15 +95,14 @@ def job_name(cron_job: Object, scheduled: datetime) -> str:
 
 
 def _find_due_minute(
-    cron_job: Object, schedule: cron.Schedule, zone: tzinfo, now: datetime
+    cron_job: Object, schedule: cron.Schedule, zone: tzinfo, last: datetime, latest: datetime | None, now: datetime
 ) -> tuple[datetime | None, list[Step]]:
-    """Returns the latest scheduled minute that has no Job yet, and warnings about missed minutes."""
-    spec = objects.spec(cron_job)
-    since = parse_time(objects.status(cron_job).get("lastScheduleTime") or objects.created_at(cron_job))
-    deadline_s = spec.get("startingDeadlineSeconds")
-    if deadline_s is not None:
-        since = max(since, now - timedelta(seconds=deadline_s))
-    due_minute = schedule.latest(since, now, zone)
+    """Returns `latest` unless it is too late to start, and warnings about the times that were missed since `last`."""
+    deadline_s = objects.spec(cron_job).get("startingDeadlineSeconds")
+    since = last
+    if deadline_s is not None and deadline_s < seconds_until(now, last):
+        since = now - timedelta(seconds=deadline_s)
+    due_minute = latest if latest is not None and latest > since else None
     if due_minute is not None and schedule.count(since, now, zone, limit=MISSED_MAX + 1) > MISSED_MAX:
         text = (
             "too many missed start times. Set or decrease .spec.startingDeadlineSeconds or check clock skew; starting"

@@ -1,106 +1,11 @@
-"""Cron schedules, compared with a simple search, and the plans of a CronJob."""
+"""The plans of a CronJob."""
 
-from datetime import UTC, datetime, timedelta
-from zoneinfo import ZoneInfo
+from datetime import UTC
 
-import hypothesis.strategies as st
 import pytest
-from hypothesis import given, settings
 
-from k8sfromscratch.core.reconcile import cron, cronjob
+from k8sfromscratch.core.reconcile import cronjob
 from k8sfromscratch.core.reconcile.plan import Create, Delete, Emit
-
-START = datetime(2026, 3, 1, 12, 0, tzinfo=UTC)  # a Sunday
-
-
-@pytest.mark.parametrize(
-    ("text", "expected"),
-    [
-        ("* * * * *", "2026-03-01 12:01"),
-        ("*/15 * * * *", "2026-03-01 12:15"),
-        ("5/20 * * * *", "2026-03-01 12:05"),
-        ("0 0 * * *", "2026-03-02 00:00"),
-        ("30 9-17/4 * * MON-FRI", "2026-03-02 09:30"),
-        ("0 0 29 2 *", "2028-02-29 00:00"),
-        ("0 0 13 * FRI", "2026-03-06 00:00"),
-        ("0 0 1 * 7", "2026-03-08 00:00"),
-        ("0 0 1,15 jan,Jul *", "2026-07-01 00:00"),
-        ("@weekly", "2026-03-08 00:00"),
-        ("@yearly", "2027-01-01 00:00"),
-    ],
-)
-def test_next_scheduled_minute(text, expected):
-    assert cron.parse_schedule(text).next_after(START) == datetime.fromisoformat(expected).replace(tzinfo=UTC)
-
-
-def test_a_schedule_for_a_missing_day_never_runs():
-    assert cron.parse_schedule("0 0 30 2 *").next_after(START) is None
-
-
-@pytest.mark.parametrize(
-    ("text", "said"),
-    [
-        ("* * * *", "expected exactly 5 fields"),
-        ("60 * * * *", "minute: 60 is not between 0 and 59"),
-        ("* * 0 * *", "day of month: 0"),
-        ("* * * FOO *", "month: 'FOO' is not a number"),
-        ("9-5 * * * *", "ends before it begins"),
-        ("*/0 * * * *", "minute: 0 is not between 1"),
-        ("@every 5m", "expected exactly 5 fields"),
-    ],
-)
-def test_errors_of_schedules_name_the_field(text, said):
-    with pytest.raises(cron.InvalidSchedule, match=said):
-        cron.parse_schedule(text)
-
-
-def test_time_zones_and_clock_changes():
-    berlin = ZoneInfo("Europe/Berlin")
-    daily = cron.parse_schedule("30 2 * * *")
-    # On 29 March 2026 the clocks go from 2:00 to 3:00, on 25 October from 3:00 back to 2:00.
-    spring = datetime(2026, 3, 28, 12, tzinfo=UTC)
-    assert daily.next_after(spring, berlin) == datetime(2026, 3, 29, 1, 30, tzinfo=UTC)
-    autumn = datetime(2026, 10, 24, 12, tzinfo=UTC)
-    first = daily.next_after(autumn, berlin)
-    assert (first, daily.next_after(first, berlin)) == (
-        datetime(2026, 10, 25, 0, 30, tzinfo=UTC),
-        datetime(2026, 10, 26, 1, 30, tzinfo=UTC),
-    )
-
-
-number = st.integers(0, 59)
-fields = st.tuples(
-    st.one_of(st.just("*"), st.integers(0, 59).map(str), st.integers(1, 59).map(lambda n: f"*/{n}")),
-    st.one_of(
-        st.just("*"),
-        st.integers(0, 23).map(str),
-        st.tuples(st.integers(0, 11), st.integers(12, 23)).map(lambda p: f"{p[0]}-{p[1]}"),
-    ),
-    st.one_of(st.just("*"), st.integers(1, 31).map(str)),
-    st.just("*"),
-    st.one_of(st.just("*"), st.integers(0, 6).map(str)),
-)
-
-
-@settings(max_examples=150, deadline=None)
-@given(fields, st.integers(0, 60 * 24 * 40))
-def test_results_equal_those_of_a_simple_search(parts, offset):
-    schedule = cron.parse_schedule(" ".join(parts))
-    start = START + timedelta(minutes=offset)
-    both = parts[2] != "*" and parts[4] != "*"
-
-    def named(moment):
-        days = (moment.day in schedule.days, moment.isoweekday() % 7 in schedule.weekdays)
-        return (
-            moment.minute in schedule.minutes and moment.hour in schedule.hours and (any(days) if both else all(days))
-        )
-
-    window = [start + timedelta(minutes=i) for i in range(1, 60 * 24 * 9)]
-    naive = [moment for moment in window if named(moment)]
-    found = schedule.next_after(start)
-    assert (found if found is not None and found <= window[-1] else None) == (naive[0] if naive else None)
-    assert schedule.latest(start, window[-1]) == (naive[-1] if naive else None)
-    assert schedule.count(start, window[-1], limit=50) == min(len(naive), 50)
 
 
 def cron_job(make, schedule="*/10 * * * *", *, age_s=1000.0, status=None, **spec):
@@ -159,6 +64,29 @@ def test_only_the_latest_missed_minute_is_started(make):
 def test_minutes_before_the_deadline_are_skipped(make):
     assert run(make, cron_job(make, startingDeadlineSeconds=60), after_s=61).steps == ()
     assert len(run(make, cron_job(make, startingDeadlineSeconds=60), after_s=59).steps) == 1
+
+
+@pytest.mark.parametrize("schedule", ["0 */24 * * *", "*/60 * * * *", "@every 1h"])
+def test_long_steps_and_intervals_run(make, schedule):
+    (create,) = run(make, cron_job(make, schedule, age_s=86400)).steps
+    assert isinstance(create, Create)
+
+
+@pytest.mark.parametrize("spec", [{}, {"startingDeadlineSeconds": 60}, {"startingDeadlineSeconds": 2**63 - 1}])
+def test_an_interval_counts_from_the_creation_and_then_from_the_last_run(make, spec):
+    obj = cron_job(make, "@every 1h", age_s=1000, **spec)
+    early = run(make, obj)
+    assert (early.steps, early.requeue_after_s) == ((), 2600)
+    due = run(make, obj, after_s=2605)
+    (update,) = due.conclude(())
+    assert (update.object["status"], due.requeue_after_s) == ({"lastScheduleTime": make.at(2600)}, 3595)
+    after = run(make, update.object, after_s=2700)
+    assert (after.steps, after.requeue_after_s) == ((), 3500)
+
+
+def test_an_interval_continues_after_a_run_that_missed_its_deadline(make):
+    late = run(make, cron_job(make, "@every 1h", age_s=3700, startingDeadlineSeconds=60))
+    assert (late.steps, late.requeue_after_s) == ((), 3500)
 
 
 @pytest.mark.parametrize(("policy", "made", "deleted"), [("Allow", 1, 0), ("Forbid", 0, 0), ("Replace", 1, 1)])

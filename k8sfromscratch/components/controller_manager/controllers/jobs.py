@@ -1,9 +1,9 @@
 """Controllers for Jobs: running them, creating them from CronJobs, and deleting finished ones."""
 
 from collections.abc import Iterable
-from datetime import UTC, datetime, tzinfo
-from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
+from datetime import datetime
 
+from k8sfromscratch.api.cron import find_zone
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import CRON_JOBS, JOBS, PODS
 from k8sfromscratch.components.controller_manager.controller import (
@@ -60,23 +60,10 @@ def cronjob_controller(context: Context) -> Controller:
         return cronjob.plan(
             cron_job,
             jobs.store.by_index(BY_CONTROLLER, objects.uid(cron_job)),
-            _find_zone(objects.spec(cron_job).get("timeZone")),
+            find_zone(objects.spec(cron_job).get("timeZone")),
             now,
         )
 
     return Controller(
         "cronjob-controller", plan, (Trigger(cron_jobs, own_key), Trigger(jobs, dependent_keys(CRON_JOBS, cron_jobs)))
     )
-
-
-def _find_zone(name: str | None) -> tzinfo | None:
-    """Returns the time zone, or None if it is unknown.
-
-    The default is UTC, so that the result does not depend on the leader's machine.
-    """
-    if name is None:
-        return UTC
-    try:
-        return ZoneInfo(name)
-    except (ZoneInfoNotFoundError, ValueError):
-        return None
