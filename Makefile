@@ -20,7 +20,7 @@ unexport PYTHONDONTWRITEBYTECODE
 IS_ROOT := $(shell [ "$$(id -u)" = 0 ] && echo yes)
 
 .DEFAULT_GOAL := help
-.PHONY: help venv schemas console libvirt-python lab lab-down test unit lab-test check fix box nightly conformance bench docs release
+.PHONY: help venv schemas console clients libvirt-python lab lab-down test unit lab-test check fix box nightly soak conformance bench docs release
 
 help: ## list these commands
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/\1\t\2/p' Makefile | expand -t 12
@@ -48,6 +48,10 @@ $(NPM_PACKAGES): console/package-lock.json
 	@node -e 'process.exit(+(process.versions.node.split(".")[0] < 20))' 2>/dev/null \
 		|| { echo "Building the web console needs Node.js 20 or later. Everything else works without it." >&2; exit 1; }
 	@cd console && npm ci --silent
+
+clients: venv # download kubectl and helm, unless they are installed
+	@$(BIN)/python -m k8sfromscratch.lab kubectl >/dev/null
+	@$(BIN)/python -m k8sfromscratch.lab helm >/dev/null
 
 libvirt-python: venv # install the Python bindings that the libvirt provider needs
 	@tools/libvirt-python $(BIN)/python
@@ -103,12 +107,14 @@ box: venv ## build a box for Vagrant, if none can be downloaded
 	@tools/system-packages $(VM_PACKAGES)
 	@$(BIN)/python -m k8sfromscratch.lab.box
 
-nightly: venv console ## run tests on virtual machines and all slow tests; write a report to .nightly
-	@tools/system-packages $(TEST_PACKAGES) $(VM_PACKAGES) patchelf
+nightly: clients ## run the end-to-end tests on virtual machines, or continue an interrupted run; report in .nightly
+	@tools/system-packages $(TEST_PACKAGES) $(VM_PACKAGES)
 	@$(MAKE) --no-print-directory libvirt-python
-	@$(BIN)/python -m k8sfromscratch.lab kubectl >/dev/null
-	@$(BIN)/python -m k8sfromscratch.lab helm >/dev/null
 	@$(BIN)/python -m k8sfromscratch.testing.nightly
+
+soak: clients console ## run all other long tests, or continue an interrupted run; report in .soak
+	@tools/system-packages $(TEST_PACKAGES) patchelf
+	@$(BIN)/python -m k8sfromscratch.testing.soak
 
 conformance: venv ## run upstream's conformance suite on the lab: make conformance E2E_TEST=path/of/e2e.test
 	@[ -x "$(E2E_TEST)" ] || { echo "Set E2E_TEST to the path of Kubernetes' e2e.test" >&2; exit 1; }

@@ -5,6 +5,7 @@ with the reason. With KFS_REQUIRE=all (in CI) it fails instead, so that no test 
 """
 
 import os
+import random
 import shutil
 from collections.abc import Callable
 
@@ -31,10 +32,20 @@ def pytest_configure() -> None:
     raise_on_signals()
 
 
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption(
+        "--shuffle", type=int, metavar="SEED", help="run the files, and the tests of each, in random order"
+    )
+
+
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Lets parallel runs (`pytest -n 2 --dist loadgroup`) give each folder to one process: its tests share fixtures."""
     for item in items:
         item.add_marker(pytest.mark.xdist_group(str(item.path.parent)))
+    if (seed := config.getoption("--shuffle")) is not None:
+        rng = random.Random(seed)
+        places = {path: rng.random() for path in sorted({item.path for item in items})}
+        items.sort(key=lambda item: (places[item.path], rng.random()))
 
 
 def skip_or_fail(reason: str) -> None:

@@ -31,7 +31,7 @@ RELEASES = (
     "helm==3",
     "helm==4",
 )
-"""The releases of the nightly run."""
+"""The releases that `make soak` tests."""
 
 
 def build_environment(requirement: str, folder: Path) -> dict[str, str]:

@@ -1,7 +1,7 @@
 """Runs a real etcd cluster of three members under faults, and checks linearizability, watches and leases.
 
 `testing.etcd_checker` injects the faults: killed and paused members, interrupted connections, full disks. By default,
-the test runs one round of each fault with a fixed seed. The nightly run has `KFS_CHECKER_ROUNDS` rounds for each of
+the test runs one round of each fault with a fixed seed. `make soak` has `KFS_CHECKER_ROUNDS` rounds for each of
 `KFS_CHECKER_SEEDS` seeds. It also checks upstream's etcd, to make sure that the checker reports no false errors.
 """
 

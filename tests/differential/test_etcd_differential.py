@@ -2,7 +2,7 @@
 
     history ─► requests with absolute revisions and leases of each server ─► both ─► responses with relative numbers ─► equal
 
-By default, the test sends 300 histories. KFS_HISTORIES sets another number of new random histories (nightly: 10000).
+By default, the test sends 300 histories. KFS_HISTORIES sets another number of new random histories (`make soak`: 10000).
 Progress notifications are not compared, because they are wrong in upstream before 3.4.31 and 3.5.13. EXPLAINED lists
 the other exceptions.
 """

@@ -18,9 +18,7 @@ from k8sfromscratch.linux.beneath import Directory
 from k8sfromscratch.linux.cgroups import find_group
 from k8sfromscratch.testing.busybox_image import make_busybox_layer
 
-pytestmark = pytest.mark.skipif(
-    os.environ.get("KFS_RUNTIME") != "native", reason="takes 30 s; the nightly group `native` runs it"
-)
+pytestmark = pytest.mark.skipif(os.environ.get("KFS_RUNTIME") != "native", reason="takes 30 s; `make soak` runs it")
 
 PODS = """
 apiVersion: apps/v1

@@ -34,10 +34,10 @@ if not load_spec().monitoring:
 if not load_spec().log_endpoint:
     collect_ignore.append("test_lab_log_collector.py")
 if load_spec().provider != "nspawn" or "KFS_POWER_OFFS" not in os.environ:
-    # Virtual machines share no directory. `make nightly` sets the variable, because each round takes two minutes.
+    # Virtual machines share no directory. `make soak` sets the variable, because each round takes two minutes.
     collect_ignore.append("test_lab_moving_volumes.py")
 if load_spec().provider != "nspawn" or "KFS_PRESSURE" not in os.environ:
-    # `make nightly` sets the variable, because these tests take a minute and fill a worker.
+    # `make soak` sets the variable, because these tests take a minute and fill a worker.
     collect_ignore.append("test_lab_pressure.py")
 
 

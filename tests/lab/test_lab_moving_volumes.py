@@ -2,7 +2,7 @@
 
 The host reads the mount tables of all machines during the test. No volume may be mounted on two running machines.
 
-`KFS_POWER_OFFS` is the number of machines that lose their power, one after the other. Only `make nightly` sets it.
+`KFS_POWER_OFFS` is the number of machines that lose their power, one after the other. Only `make soak` sets it.
 """
 
 import os

@@ -12,6 +12,7 @@ import subprocess
 import sys
 import threading
 from collections.abc import Callable
+from contextlib import nullcontext
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -19,9 +20,9 @@ import pytest
 import yaml
 
 from k8sfromscratch.lab.spec import ROOT
-from k8sfromscratch.testing import steps
-from k8sfromscratch.testing.nightly import main, report
-from k8sfromscratch.testing.nightly_groups import EMULATED, plan
+from k8sfromscratch.testing import long_run, soak, steps
+from k8sfromscratch.testing.long_run import Progress, report
+from k8sfromscratch.testing.nightly import EMULATED, plan
 from k8sfromscratch.testing.steps import Case, Group, Outcome, Phase, Step, phases, read_junit, read_phases, run
 
 UNITS = ROOT / "tools" / "nightly"
@@ -296,7 +297,8 @@ def test_the_report_contains_results_times_and_failures() -> None:
             (Case("t.good", "passed", 1.0), Case("t.bad", "failed", 2.0, "assert <this>")),
         ),
     ]
-    page = report(outcomes, datetime(2026, 1, 2, 3, 4, tzinfo=UTC), "abc123")
+    started = datetime(2026, 1, 2, 3, 4, tzinfo=UTC)
+    page = report("nightly", Progress(version="abc123", started=started, keys=["a"], finished={"a": outcomes}))
     for said in (
         "Nightly failed",
         "abc123",
@@ -310,8 +312,54 @@ def test_the_report_contains_results_times_and_failures() -> None:
         assert said in page, said
 
 
-def test_every_group_that_creates_a_lab_removes_it() -> None:
+class InterruptedRun:
+    """A run of the groups a, b and c. The first attempt is interrupted in b."""
+
+    def __init__(self, directory: Path, monkeypatch: pytest.MonkeyPatch, first_outcome: str) -> None:
+        self.directory, self.version, self.first_outcome = directory, "abc123", first_outcome
+        self.started: list[str] = []
+        monkeypatch.setattr(long_run, "run", self._run_group)
+        monkeypatch.setattr(long_run, "read_version", lambda: self.version)
+        assert self.run() == 130
+
+    def _run_group(self, groups: list[Group], directory: Path) -> list[Outcome]:
+        self.started.append(groups[0].key)
+        if self.started == ["a", "b"]:
+            raise KeyboardInterrupt
+        outcome = self.first_outcome if self.started == ["a"] else "passed"
+        return [Outcome(groups[0].name, "tests", outcome, 60.0, cases=(Case(f"test_{groups[0].key}", outcome, 1.0),))]
+
+    def run(self) -> int:
+        groups = [Group(key, key, ()) for key in "abc"]
+        return long_run.main([], "nightly", self.directory, list("abc"), lambda _: nullcontext(groups))
+
+
+@pytest.mark.parametrize(("outcome", "meanwhile", "code"), [("passed", "unfinished", 0), ("failed", "failed", 1)])
+def test_the_next_run_continues_an_interrupted_one_and_keeps_its_results(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, outcome: str, meanwhile: str, code: int
+) -> None:
+    night = InterruptedRun(tmp_path, monkeypatch, outcome)
+    assert f"Nightly {meanwhile}" in (tmp_path / "index.html").read_text()
+    assert (night.run(), night.started) == (code, list("abbc"))
+    page = (tmp_path / "index.html").read_text()
+    assert all(text in page for text in (f"Nightly {outcome}", "3 minutes", "test_a", "test_c"))
+    assert (night.run(), night.started[4:]) == (0, list("abc")), "a finished run is not continued"
+
+
+def test_results_of_other_code_are_not_kept(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    night = InterruptedRun(tmp_path, monkeypatch, "passed")
+    night.version = "def456"
+    assert (night.run(), night.started) == (0, list("ababc"))
+
+
+def test_the_nightly_run_has_only_virtual_machines() -> None:
     for group in plan("qemu"):
+        is_vm_test = all(any(word.startswith("tests/vm") for word in step.command) for step in group.steps)
+        assert is_vm_test or group.environment["LAB_PROVIDER"] in ("libvirt", "vagrant")
+
+
+def test_every_group_that_creates_a_lab_removes_it() -> None:
+    for group in (*plan("qemu"), *soak.plan()):
         makes = [step for step in group.steps if step.deploys or step.command[-1].endswith(".box")]
         downs = [step for step in group.steps if step.cleans_up]
         assert len(makes) == len(downs)
@@ -364,5 +412,5 @@ def test_systemd_accepts_the_units(needs: Callable[..., None], tmp_path: Path) -
 
 def test_an_unknown_group_is_an_error_that_lists_the_known_ones(capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit):
-        main(["--group", "everything"])
+        soak.main(["--group", "everything"])
     assert "'masters', 'docker', 'native', 'containerd2', 'dual', 'ipv6', 'killed'" in capsys.readouterr().err

@@ -1,6 +1,6 @@
 """Runs the simulated Raft group with 200 seeds and checks its invariants.
 
-`KFS_SEEDS` sets another number (nightly: 10,000).
+`KFS_SEEDS` sets another number (`make soak`: 10,000).
 """
 
 import os

@@ -6,7 +6,7 @@ full_objects.yaml ─► one field changed (`testing.odd_values`) ─► stored 
 The test uses the kinds that the apiserver reads itself. Their schemas define the fields. Fields without any valid value
 must be in the list below or be set in a full object.
 
-Some definitions contain themselves. By default, their fields are tested at one place. The nightly run sets
+Some definitions contain themselves. By default, their fields are tested at one place. `make soak` sets
 `KFS_ODD_VALUES=all`, which tests them at all places in the full objects.
 """
 

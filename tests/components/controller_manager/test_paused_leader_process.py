@@ -4,7 +4,7 @@ leads.
 When it is paused, it waits for two responses: to the creation of a pod, and to the renewal of its lease. Both arrive
 during the pause.
 
-The pause lasts until the other manager leads. With KFS_PAUSES_S=20,65,300 (`make nightly`), it lasts at least this
+The pause lasts until the other manager leads. With KFS_PAUSES_S=20,65,300 (`make soak`), it lasts at least this
 long, with the default times of the lease. Only after more than a minute do requests exceed their timeout, too.
 """
 

@@ -1,6 +1,6 @@
 """Features of newer runtimes work if the node reports them, and are refused otherwise.
 
-Debian 12's containerd has none of them. The nightly group `containerd2` runs these tests with all of them.
+Debian 12's containerd has none of them. The group `containerd2` of `make soak` runs these tests with all of them.
 """
 
 import os
