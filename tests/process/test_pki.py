@@ -192,6 +192,26 @@ def test_an_external_authority_without_its_key(tmp_path: Path) -> None:
         ensure(tmp_path, spec(), NOW)
 
 
+@pytest.mark.parametrize(
+    ("name", "is_deleted", "said"),
+    [
+        ("ca.key", False, "ca.key is not the key of ca.crt"),
+        ("sa.key", False, "sa.key is not the key of sa.pub"),
+        ("sa.key", True, "its key sa.key is missing"),
+    ],
+)
+def test_nothing_is_written_if_a_lasting_key_is_wrong(tmp_path: Path, name: str, is_deleted: bool, said: str) -> None:
+    ensure(tmp_path, spec(), NOW)
+    (tmp_path / "admin.crt").unlink()
+    (tmp_path / name).unlink()
+    if not is_deleted:
+        pki.write(tmp_path / name, pki.key_pem(pki.make_key()), pki.KEY_MODE)
+    before = {path: path.read_bytes() for path in tmp_path.glob("*.*")}
+    with pytest.raises(pki.PkiError, match=said):
+        ensure(tmp_path, spec(), NOW)
+    assert {path: path.read_bytes() for path in tmp_path.glob("*.*")} == before
+
+
 def test_unreadable_files_are_named(tmp_path: Path) -> None:
     (tmp_path / "ca.crt").write_text("nothing")
     with pytest.raises(pki.PkiError, match=r"ca\.crt is not a PEM certificate"):

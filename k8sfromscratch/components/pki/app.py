@@ -3,6 +3,8 @@
 Valid files do not change. A renewed CA keeps its key, so that certificates that it signed stay valid. A CA certificate
 without a key, from an external CA, is allowed as long as nothing must be signed. All other certificates get a new key
 when they are renewed.
+
+The key of a CA or of a key pair is never replaced. If it does not match its public half, no file is written.
 """
 
 import base64
@@ -33,9 +35,9 @@ def ensure(directory: Path, spec: PkiSpec, now: datetime, *, dry_run: bool = Fal
 
     Returns the changes in order. With `dry_run`, returns the changes without writing them.
 
-    Concurrent calls wait for each other. Raises PkiError.
+    Concurrent calls wait for each other. Raises PkiError before it writes any file.
     """
-    work = _Updater(directory, now, dry_run)
+    work = _Updater(directory, now)
     with _lock_directory(directory, dry_run):
         for authority in spec.authorities:
             work.authority(authority)
@@ -45,6 +47,8 @@ def ensure(directory: Path, spec: PkiSpec, now: datetime, *, dry_run: bool = Fal
             work.key_pair(pair)
         for secret in spec.random_keys:
             work.random_key(secret)
+        for path, data, mode in () if dry_run else work.writes:
+            pki.write(path, data, mode)
     return work.changes
 
 
@@ -52,8 +56,9 @@ def ensure(directory: Path, spec: PkiSpec, now: datetime, *, dry_run: bool = Fal
 class _Updater:
     directory: Path
     now: datetime
-    dry_run: bool
     changes: list[Change] = field(default_factory=list)
+    writes: list[tuple[Path, bytes, int]] = field(default_factory=list)
+    """Path, content and mode of the files to write, in order."""
     _authorities: dict[str, tuple[x509.Certificate, pki.PrivateKey | None]] = field(default_factory=dict)
 
     def authority(self, entry: AuthoritySpec) -> None:
@@ -66,7 +71,9 @@ class _Updater:
         )
         certificate, key = self._read(entry.name)
         if certificate is not None:
-            reason = pki.needs_renewal(certificate, self.now, wanted, key=key)
+            if key is not None and key.public_key() != certificate.public_key():
+                raise self._build_mismatch(f"{entry.name}.key", f"{entry.name}.crt")
+            reason = pki.needs_renewal(certificate, self.now, wanted)
             if reason is None:
                 self._authorities[entry.name] = (certificate, key)
                 return
@@ -118,15 +125,18 @@ class _Updater:
 
     def key_pair(self, entry: KeyPairSpec) -> None:
         key = pki.read_key(self.directory / f"{entry.name}.key")
+        public = self.directory / f"{entry.name}.pub"
         if key is None:
+            if public.exists():
+                raise pki.PkiError(
+                    f"{public} exists, but its key {entry.name}.key is missing: restore it from a backup"
+                )
             key = pki.make_key(entry.algorithm)
             self._write(f"{entry.name}.key", pki.key_pem(key), pki.KEY_MODE, "missing")
-        public = self.directory / f"{entry.name}.pub"
-        wanted = pki.public_key_pem(key)
         if not public.exists():
-            self._write(f"{entry.name}.pub", wanted, pki.CERT_MODE, "missing")
-        elif public.read_bytes() != wanted:
-            self._write(f"{entry.name}.pub", wanted, pki.CERT_MODE, "of another private key")
+            self._write(f"{entry.name}.pub", pki.public_key_pem(key), pki.CERT_MODE, "missing")
+        elif public.read_bytes().split() != pki.public_key_pem(key).split():
+            raise self._build_mismatch(f"{entry.name}.key", public.name)
 
     def random_key(self, entry: RandomKeySpec) -> None:
         """Creates the key if it is missing. Never replaces it, since data that is encrypted with it would be lost."""
@@ -138,12 +148,16 @@ class _Updater:
                 "missing",
             )
 
+    def _build_mismatch(self, private: str, public: str) -> pki.PkiError:
+        return pki.PkiError(
+            f"{self.directory / private} is not the key of {public}: restore both from a backup of the directory"
+        )
+
     def _read(self, name: str) -> tuple[x509.Certificate | None, pki.PrivateKey | None]:
         return pki.read_certificate(self.directory / f"{name}.crt"), pki.read_key(self.directory / f"{name}.key")
 
     def _write(self, relative: str, data: bytes, mode: int, reason: str) -> None:
-        if not self.dry_run:
-            pki.write(self.directory / relative, data, mode)
+        self.writes.append((self.directory / relative, data, mode))
         self.changes.append(Change(relative, reason))
 
 
@@ -152,7 +166,7 @@ def _lock_directory(directory: Path, dry_run: bool) -> Iterator[None]:
     if dry_run and not directory.exists():
         yield
         return
-    directory.mkdir(parents=True, exist_ok=True)
+    directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     handle = os.open(directory, os.O_RDONLY)
     try:
         fcntl.flock(handle, fcntl.LOCK_EX)
