@@ -21,6 +21,7 @@ from rich.console import Console
 from k8sfromscratch.lab import artifacts, fixed_fields, kubectl, node_image
 from k8sfromscratch.lab.errors import LabError, SpecError, describe_os_error
 from k8sfromscratch.lab.phases import THIS_HOST, Event
+from k8sfromscratch.lab.private import ensure_private_directory
 from k8sfromscratch.lab.progress import Progress
 from k8sfromscratch.lab.providers import Provider, provider_for
 from k8sfromscratch.lab.record import LAB_DIR, Record
@@ -143,7 +144,7 @@ def _exclusive() -> Iterator[None]:
 def _new_log() -> Path:
     """Returns the file for this run's log. Deletes all but the last few logs."""
     directory = LAB_DIR / "logs"
-    directory.mkdir(parents=True, exist_ok=True)
+    ensure_private_directory(directory)
     for old in sorted(directory.glob("up-*.log"))[: -LOGS_KEPT + 1]:
         old.unlink()
     return directory / f"up-{time.strftime('%Y%m%d-%H%M%S')}.log"

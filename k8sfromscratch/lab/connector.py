@@ -65,6 +65,9 @@ class LabConnector(SSHConnector):
         super().connect()
         keep_alive(self, unanswered_s=UNANSWERED_S)
 
+    def is_running(self) -> bool:
+        return _provider(load_spec()).names().get(self.host.data.node_name, False)
+
     def put_file(self, filename_or_io: Any, remote_filename: str, *more: Any, **arguments: Any) -> bool:
         """Uploads a file by SFTP. If the machine can already read the file, creates a symbolic link to it instead."""
         seen = _provider(load_spec()).path_on_machine(Path(filename_or_io)) if isinstance(filename_or_io, str) else None

@@ -9,6 +9,7 @@ system is mounted only in the mount namespace of the machine. The kernel unmount
 the machine ends, even if it is killed.
 """
 
+import os
 from pathlib import Path
 
 from k8sfromscratch.lab.errors import CommandFailed, MissingTool
@@ -35,6 +36,7 @@ def create(machine: Path, size_gb: int, containerd: Path) -> None:
     Raises MissingTool if this host has no loop devices.
     """
     file, point = machine / FILE, machine / MOUNT_POINT
+    file.touch(mode=0o600)
     with file.open("wb") as stream:
         stream.truncate(size_gb << 30)
     run(["mkfs.ext4", "-q", "-F", "-m", "0", "-E", "nodiscard,lazy_itable_init=1,lazy_journal_init=1", file])
@@ -63,9 +65,10 @@ def has_disk(machine: Path) -> bool:
 
 def is_shared(spec: ClusterSpec, lab_dir: Path = LAB_DIR) -> bool:
     """Returns whether the lab's machines share the disk of this host."""
+    # Unlike Path.is_dir, os.path.isdir accepts that the machines belong to another user.
     machines = [lab_dir / "machines" / machine.name for machine in spec.machines]
     return spec.provider == "nspawn" and (
-        spec.disk_gb == 0 or any(machine.is_dir() and not has_disk(machine) for machine in machines)
+        spec.disk_gb == 0 or any(os.path.isdir(machine) and not has_disk(machine) for machine in machines)
     )
 
 

@@ -34,7 +34,8 @@ from pyinfra_cli.util import load_deploy_file
 from k8sfromscratch.lab.errors import LabError
 from k8sfromscratch.lab.lanes import Lanes, is_connected, report_unreadable
 from k8sfromscratch.lab.phases import CONNECT_REMEDY, THIS_HOST, Event, EventWriter, fatal, remedy_for
-from k8sfromscratch.lab.spec import ROOT
+from k8sfromscratch.lab.record import LAB_DIR
+from k8sfromscratch.lab.spec import ROOT, load_spec
 
 
 def provision(inventory_file: str, event_writer: EventWriter) -> int:
@@ -56,9 +57,9 @@ def provision(inventory_file: str, event_writer: EventWriter) -> int:
 
 def _deploy(state: State, event_writer: EventWriter) -> int:
     state.set_stage(StateStage.Connect)
-    certificates = gevent.spawn(_make_certificates, state, event_writer)
+    early = [gevent.spawn(_make_certificates, state, event_writer)] if _is_new_lab() else []
     gevent.joinall([gevent.spawn(_connect, host, event_writer) for host in state.inventory], raise_error=True)
-    certificates.get()
+    gevent.joinall(early, raise_error=True)
     for host in state.inventory:
         if host.connected:
             state.activate_host(host)
@@ -103,6 +104,13 @@ def _connect(host: Host, event_writer: EventWriter) -> None:
         )
     else:
         event_writer.begin_phase(name, "Look")
+
+
+def _is_new_lab() -> bool:
+    """Returns whether no machine exists yet. Otherwise no key may be created until the preflight has read the machines.
+    The disks of virtual machines can outlive the lab's directory.
+    """
+    return load_spec().provider == "nspawn" and not any((LAB_DIR / "machines").glob("*"))
 
 
 def _make_certificates(state: State, event_writer: EventWriter) -> None:

@@ -15,6 +15,7 @@ from functools import cache
 from pathlib import Path
 
 from k8sfromscratch.lab.errors import CommandFailed, NotReady
+from k8sfromscratch.lab.private import ensure_private_directory
 from k8sfromscratch.lab.shell import run
 from k8sfromscratch.lab.spec import ROOT
 
@@ -55,7 +56,7 @@ def machines() -> tuple[VagrantMachine, ...]:
     if not running:
         return ()
     # The known_hosts files need the directory. It does not exist if the machines were started without the hooks.
-    directory().mkdir(parents=True, exist_ok=True)
+    ensure_private_directory(directory())
     found = []
     for name, options in ssh_options(ask("ssh-config", *running)).items():
         known_hosts = directory() / f"known_hosts-{name}-{machine_id(name)}"

@@ -16,7 +16,7 @@ from pyinfra.context import host
 
 from k8sfromscratch.lab.environment import VENV, Environment
 from roles.lib.cluster import node_of
-from roles.lib.commands import File, Steps
+from roles.lib.commands import PUBLIC, File, Steps
 from roles.lib.facts import MissingModules, MissingPackages, MissingUsers, Texts
 from roles.lib.files import files
 from roles.lib.services import PROBE
@@ -64,13 +64,20 @@ def base(wanted: Environment) -> None:
         name="Kernel settings, users, the probe",
         wanted=[
             PROBE,
-            File("/etc/modules-load.d/k8sfromscratch.conf", "".join(f"{module}\n" for module in list_modules())),
+            File(
+                "/etc/modules-load.d/k8sfromscratch.conf",
+                "".join(f"{module}\n" for module in list_modules()),
+                mode=PUBLIC,
+            ),
             File(
                 "/etc/sysctl.d/90-k8sfromscratch.conf",
                 "".join(f"{key} = {value}\n" for key, value in list_sysctls().items()),
+                mode=PUBLIC,
             ),
             File(
-                "/etc/sysusers.d/k8sfromscratch.conf", "".join(f'u {user} - "Kubernetes component"\n' for user in USERS)
+                "/etc/sysusers.d/k8sfromscratch.conf",
+                "".join(f'u {user} - "Kubernetes component"\n' for user in USERS),
+                mode=PUBLIC,
             ),
         ],
     )

@@ -36,7 +36,7 @@ def control_plane(wheel: str) -> None:
     scheduler_config = kubeconfig(
         "scheduler", user="system:kube-scheduler", at="/etc/kubernetes/scheduler.kubeconfig", owner=scheduler_user
     )
-    of_scheduler = [scheduler_config, *scheduler_files()]
+    of_scheduler = [scheduler_config, *scheduler_files(scheduler_user)]
     signing = signing_authority(manager_user)
     files(name="Certificates and kubeconfigs", wanted=[*own, *signing, manager_config, *of_scheduler])
     apiserver = [*apiserver_argv(), *NO_PROFILES]

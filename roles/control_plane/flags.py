@@ -32,8 +32,12 @@ def apiserver_files(owner: str) -> list[File]:
         *service_account_keys(owner),
         trusted_authorities(),
         encryption_configuration(owner),
-        File(AUDIT_POLICY, render("audit-policy.yaml")),
-        *([File(AUTHENTICATION, Path(config).read_text())] if (config := _authentication_config()) else []),
+        File(AUDIT_POLICY, render("audit-policy.yaml"), owner=owner, group=owner),
+        *(
+            [File(AUTHENTICATION, Path(config).read_text(), owner=owner, group=owner)]
+            if (config := _authentication_config())
+            else []
+        ),
     ]
 
 
@@ -109,14 +113,14 @@ def controller_manager_argv(config: File) -> list[str]:
     ).argv()
 
 
-def scheduler_files() -> list[File]:
+def scheduler_files(owner: str) -> list[File]:
     """Returns the KubeSchedulerConfiguration if the cluster has one. The setting is a path on the control host."""
     config = getattr(host.data, "scheduler_config", None)
-    return [File(SCHEDULER_CONFIGURATION, Path(config).read_text())] if config else []
+    return [File(SCHEDULER_CONFIGURATION, Path(config).read_text(), owner=owner, group=owner)] if config else []
 
 
 def scheduler_argv(config: File) -> list[str]:
-    profiles = SCHEDULER_CONFIGURATION if scheduler_files() else ""
+    profiles = SCHEDULER_CONFIGURATION if scheduler_files(config.owner) else ""
     return SchedulerFlags(kubeconfig=config.path, config=profiles, **_secure_port(), **_leases()).argv()
 
 

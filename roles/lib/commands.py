@@ -16,15 +16,19 @@ from dataclasses import dataclass
 from pyinfra.api.command import StringCommand
 
 FRESH = ".new"
+PRIVATE, PUBLIC = "600", "644"
 
 
 @dataclass(frozen=True)
 class File:
-    """Desired state of a file. `mode` is octal text without a leading zero ("640"), as `stat` prints it."""
+    """Desired state of a file. `mode` is octal text without a leading zero ("640"), as `stat` prints it.
+
+    Only its owner can read a file, unless it is declared `PUBLIC`.
+    """
 
     path: str
     content: str
-    mode: str = "644"
+    mode: str = PRIVATE
     owner: str = "root"
     group: str = "root"
 

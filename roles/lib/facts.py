@@ -56,6 +56,18 @@ class Texts(FactBase[dict[str, str]]):
         return {path: text for path, _, text in (line.partition(" ") for line in output)}
 
 
+class ReadableFiles(FactBase[list[str]]):
+    """Regular files that match the shell patterns and that the group or others have permissions for."""
+
+    default = list
+
+    def command(self, patterns: Sequence[str]) -> str:
+        return f"find {' '.join(patterns)} -maxdepth 0 -type f -perm /077 2>/dev/null; true"
+
+    def process(self, output: list[str]) -> list[str]:
+        return output
+
+
 class MissingPackages(FactBase[list[str]]):
     """Debian packages that are not installed."""
 

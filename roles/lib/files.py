@@ -12,7 +12,7 @@ from pyinfra.api.operation import operation
 from pyinfra.context import host
 
 from roles.lib.commands import FRESH, File, Steps
-from roles.lib.facts import Files, FileState
+from roles.lib.facts import Files, FileState, ReadableFiles
 
 TEMPLATES = Environment(
     loader=FileSystemLoader(Path(__file__).resolve().parents[2] / "templates"),
@@ -38,6 +38,13 @@ def files(wanted: Sequence[File], unwanted: Sequence[str] = ()) -> Generator[Ste
     removed = [path for path in unwanted if path in present]
     if changed or removed:
         yield Steps(*([f"rm -f {shlex.join(removed)}"] if removed else []), files=changed)
+
+
+@operation()
+def private_files(patterns: Sequence[str]) -> Generator[str, None, None]:
+    """Removes the permissions of the group and of others from files that match the shell patterns."""
+    if readable := host.get_fact(ReadableFiles, patterns=list(patterns)):
+        yield f"chmod go= {shlex.join(readable)}"
 
 
 @operation()

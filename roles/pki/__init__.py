@@ -6,7 +6,7 @@ Each deployment checks them, and copies them to the machines that need them.
 the directory `pki_directory` of the inventory's data. It does not change other files, so machines only see real
 changes. The private keys of the CAs remain on the control host, except `signer-ca`. The controller manager uses it to
 sign approved certificate requests, and the apiserver accepts its certificates from clients and kubelets. Other roles
-call `certificate` and `kubeconfig`.
+call `certificate` and `kubeconfig`. The preflight has checked before that the directory belongs to these machines.
 """
 
 import base64
@@ -23,11 +23,15 @@ from pyinfra.api.deploy import deploy
 from pyinfra.api.exceptions import PyinfraError
 from pyinfra.context import host
 
+from k8sfromscratch.lab.private import make_private
 from roles.lib.cluster import API_PORT, Node, api_server, masters, nodes
-from roles.lib.commands import File
+from roles.lib.commands import PUBLIC, File
 from roles.lib.files import files, render
+from roles.pki.identity import AUTHORITIES
 
 REMOTE = "/etc/kubernetes/pki"
+ENCRYPTION_CONFIGURATION = "/etc/kubernetes/encryption.yaml"
+SPEC = "spec.json"
 ADMINISTRATORS = "kubeadm:cluster-admins"
 """Group that `templates/manifests/administrators.yaml.j2` binds to the role cluster-admin."""
 _LOCK = threading.Lock()
@@ -42,20 +46,20 @@ def pki() -> None:
 
 def authority() -> File:
     """Returns the CA certificate that clients use to verify the apiserver."""
-    return File(f"{REMOTE}/ca.crt", _text("ca.crt"))
+    return File(f"{REMOTE}/ca.crt", _text("ca.crt"), mode=PUBLIC)
 
 
 def trusted_authorities() -> File:
     """Returns the CA certificates that the apiserver accepts for users and kubelets: the cluster's CA, and the CA for
     signed requests.
     """
-    return File(f"{REMOTE}/trusted-ca.crt", _text("ca.crt") + _text("signer-ca.crt"))
+    return File(f"{REMOTE}/trusted-ca.crt", _text("ca.crt") + _text("signer-ca.crt"), mode=PUBLIC)
 
 
 def signing_authority(owner: str) -> list[File]:
     return [
-        File(f"{REMOTE}/signer-ca.crt", _text("signer-ca.crt")),
-        File(f"{REMOTE}/signer-ca.key", _text("signer-ca.key"), mode="600", owner=owner, group=owner),
+        File(f"{REMOTE}/signer-ca.crt", _text("signer-ca.crt"), mode=PUBLIC),
+        File(f"{REMOTE}/signer-ca.key", _text("signer-ca.key"), owner=owner, group=owner),
     ]
 
 
@@ -64,16 +68,20 @@ def certificate(name: str, at: str, owner: str, *, authority: str | None = None)
     key.
     """
     found = [
-        File(f"{REMOTE}/{at}.crt", _text(f"{name}.crt")),
-        File(f"{REMOTE}/{at}.key", _text(f"{name}.key"), mode="600", owner=owner, group=owner),
+        File(f"{REMOTE}/{at}.crt", _text(f"{name}.crt"), mode=PUBLIC),
+        File(f"{REMOTE}/{at}.key", _text(f"{name}.key"), owner=owner, group=owner),
     ]
-    return found if authority is None else [File(f"{REMOTE}/{authority}.crt", _text(f"{authority}.crt")), *found]
+    return (
+        found
+        if authority is None
+        else [File(f"{REMOTE}/{authority}.crt", _text(f"{authority}.crt"), mode=PUBLIC), *found]
+    )
 
 
 def service_account_keys(owner: str) -> list[File]:
     return [
-        File(f"{REMOTE}/sa.pub", _text("sa.pub")),
-        File(f"{REMOTE}/sa.key", _text("sa.key"), mode="600", owner=owner, group=owner),
+        File(f"{REMOTE}/sa.pub", _text("sa.pub"), mode=PUBLIC),
+        File(f"{REMOTE}/sa.key", _text("sa.key"), owner=owner, group=owner),
     ]
 
 
@@ -82,20 +90,18 @@ def encryption_configuration(owner: str) -> File:
     and stored next to the CAs' keys.
     """
     content = render("encryption.yaml.j2", key=_text("encryption.secret").strip())
-    return File("/etc/kubernetes/encryption.yaml", content, mode="600", owner=owner, group=owner)
+    return File(ENCRYPTION_CONFIGURATION, content, owner=owner, group=owner)
 
 
 def kubeconfig(name: str, *, user: str, at: str, owner: str = "root") -> File:
     """Returns a kubeconfig with the client certificate `name`, for a component on this machine."""
-    return File(
-        at, _kubeconfig(name, user, {host.data.cluster_name: api_server()}), mode="600", owner=owner, group=owner
-    )
+    return File(at, _kubeconfig(name, user, {host.data.cluster_name: api_server()}), owner=owner, group=owner)
 
 
 def administrators_kubeconfig() -> File:
     """Returns the administrator's kubeconfig on the control host."""
     text = _kubeconfig("admin", "kubernetes-admin", _administrators_clusters())
-    return File(host.data.admin_kubeconfig, text, mode="600")
+    return File(host.data.admin_kubeconfig, text)
 
 
 def _administrators_clusters() -> dict[str, str]:
@@ -174,12 +180,7 @@ def wanted() -> dict[str, Any]:
     if getattr(host.data, "registry", None):
         certificates.append(_server("registry", masters()[0], common_name="registry"))
     return {
-        "authorities": [
-            {"name": "ca", "common_name": "kubernetes-ca"},
-            {"name": "etcd/ca", "common_name": "etcd-ca"},
-            {"name": "front-proxy-ca", "common_name": "front-proxy-ca"},
-            {"name": "signer-ca", "common_name": "kubernetes-signer-ca"},
-        ],
+        "authorities": [{"name": name, "common_name": common_name} for name, common_name in AUTHORITIES.items()],
         "certificates": certificates,
         "key_pairs": [{"name": "sa", "algorithm": "rsa"}],
         "random_keys": [{"name": "encryption"}],
@@ -220,22 +221,34 @@ def _text(file: str) -> str:
 def _ensured(directory: str, spec: str) -> Path:
     """Creates the certificates once in each run, because all hosts share the process and the inventory."""
     place = Path(directory)
-    place.mkdir(parents=True, exist_ok=True)
-    (place / "spec.json").write_text(spec)
-    command = [
-        sys.executable,
-        "-m",
-        "k8sfromscratch.components.pki",
-        "ensure",
-        f"--dir={place}",
-        f"--spec={place / 'spec.json'}",
-    ]
-    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    command = [sys.executable, "-m", "k8sfromscratch.components.pki", "ensure", f"--dir={place}", "--spec=/dev/stdin"]
+    done = subprocess.run(command, input=spec, capture_output=True, text=True, check=False)
     if done.returncode != 0:
         raise PyinfraError(f"creating the certificates failed: {done.stderr.strip()}")
+    (place / SPEC).write_text(spec)
+    make_private([place.resolve(), *(path for path in place.rglob("*") if path.suffix not in (".crt", ".pub"))])
     for name in _UNWANTED:
         (place / name).unlink(missing_ok=True)
     return place
+
+
+def read_last_deployment(directory: Path) -> tuple[frozenset[str], dict[str, frozenset[str]]]:
+    """Returns the names of the masters, and the addresses of all nodes by name, that the certificates in the directory
+    were last created for. Both are empty if that is unknown. Raises OSError.
+    """
+    try:
+        certificates = json.loads((directory / SPEC).read_text())["certificates"]
+    except (FileNotFoundError, ValueError):  # an interrupted run can leave an incomplete file
+        return frozenset(), {}
+
+    def list_addresses(prefix: str) -> dict[str, frozenset[str]]:
+        return {
+            each["name"].removeprefix(prefix): frozenset(each["ip_addresses"]) - {"127.0.0.1"}
+            for each in certificates
+            if each["name"].startswith(prefix) and "ip_addresses" in each
+        }
+
+    return frozenset(list_addresses("etcd/peer-")), list_addresses("kubelet-server-")
 
 
 __all__ = [
@@ -245,6 +258,7 @@ __all__ = [
     "encryption_configuration",
     "kubeconfig",
     "pki",
+    "read_last_deployment",
     "service_account_keys",
     "signing_authority",
     "trusted_authorities",

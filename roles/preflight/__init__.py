@@ -1,7 +1,8 @@
 """Checks all machines before any of them is changed, and lists all problems in one table.
 
-    connect ─► read the facts of each host ─► after the last host: print the table ─► fail
+    connect ─► `survey` ─► read the facts of each host ─► after the last host: print the table ─► fail
 
+`survey` ends the deployment of all hosts if it would damage an existing cluster. The other checks concern one machine.
 pyinfra reads all hosts while it prepares the deployment. The first operation then fails on hosts with problems. With
 `--fail-percent=0` this ends the deployment before any change. Otherwise the other hosts continue. If no master is
 usable, all hosts fail. `deploy.py` prepares no further operations for a host with problems.
@@ -24,7 +25,8 @@ from roles.base import list_modules, list_packages, list_sysctls
 from roles.lib.cluster import balanced, node_of, unreachable
 from roles.preflight.machine_facts import MachineFacts, ReadMachineFacts
 from roles.preflight.releases import PYTHONS
-from roles.preflight.requirements import FIXED, Wanted, changed_settings, problems
+from roles.preflight.requirements import NO_SUDO, Wanted, problems
+from roles.preflight.survey import UNREACHABLE, guard_cluster
 from roles.runtime import runtime_packages
 
 _found: dict[str, list[str]] = {}
@@ -34,14 +36,11 @@ _facts: dict[str, MachineFacts] = {}
 
 @deploy("Preflight")
 def preflight() -> None:
-    _found[host.name] = _look()
+    unread = guard_cluster()
+    _found[host.name] = [unread] if unread else _look()
     expected = {each.name for each in state.activated_hosts}
     if expected <= _found.keys():
-        away = {
-            each.name: [reasons.get(each.name, "the host could not be reached")]
-            for each in inventory
-            if unreachable(each)
-        }
+        away = {each.name: [reasons.get(each.name, UNREACHABLE)] for each in inventory if unreachable(each)}
         if away or any(_found.values()):
             show({**_found, **away}, Console(stderr=True))
     refuse(name="The machine meets the requirements")
@@ -72,10 +71,7 @@ def _look() -> list[str]:
     )
     after_s = time.time()
     if not isinstance(facts, MachineFacts):
-        return [
-            "reading the machine failed, see above: its user must be able to use sudo, without a password or with"
-            " KFS_SUDO_PASSWORD"
-        ]
+        return [NO_SUDO]
     _facts[host.name] = facts
     ranges = {
         setting: [ip_network(text) for text in getattr(host.data, setting).split(",")]
@@ -84,12 +80,8 @@ def _look() -> list[str]:
     me = node_of(host)
     # Masters also run a kubelet, so the workers' ports apply to every machine.
     groups = {*host.groups, "workers", *(["balanced"] if balanced() else [])}
-    wanted = Wanted(frozenset(groups), (me.address, *me.ips), ranges, list_sysctls(), _cluster())
+    wanted = Wanted(frozenset(groups), (me.address, *me.ips), ranges, list_sysctls())
     return problems(facts, wanted, (before_s, after_s))
-
-
-def _cluster() -> dict[str, str]:
-    return {name: getattr(host.data, name) for name in FIXED}
 
 
 @operation()
@@ -103,9 +95,6 @@ def refuse() -> Generator[StringCommand, None, None]:
     reached = {each.name for each in masters if each in state.activated_hosts}
     if not said and not untried and reached <= _found.keys() and not any(_found[name] == [] for name in reached):
         said = ["no master meets the requirements"]
-    if not said:
-        # These settings concern the whole cluster, so a new machine must not differ either.
-        said = sorted({problem for facts in _facts.values() for problem in changed_settings(facts.cluster, _cluster())})
     if said:
         text = "; ".join(said).replace("'", "'\"'\"'")
         yield StringCommand(f"echo 'preflight: {text}' >&2; exit 1")

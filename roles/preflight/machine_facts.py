@@ -51,14 +51,6 @@ ip $i route show table main 2>/dev/null | awk '$1 != "default" && !/ proto 98 / 
 done
 ip -6 route show default 2>/dev/null | grep -q . && echo ipv6_default=yes
 awk '$1 == "nameserver" { print "name_server=" $2 }' /etc/resolv.conf 2>/dev/null
-flag() {  # SETTING UNIT FLAG DEFAULT: a unit has only the flags that differ from the defaults
-    u=/etc/systemd/system/$2.service
-    grep -qs KFS_INPUTS $u && v=$(sed -n "s/^ *--$3=\\([^ ]*\\).*/\\1/p" $u) && echo "cluster=$1 ${v:-$4}"
-}
-flag cluster_domain kubelet cluster-domain cluster.local
-flag dns_address kubelet cluster-dns
-flag pod_cidr kube-proxy cluster-cidr 10.244.0.0/16
-flag service_cidr kube-apiserver service-cluster-ip-range 10.96.0.0/12
 ss -H -l -t -n -p 2>/dev/null | while read -r _ _ _ where _ who; do
     pid=${who#*pid=}; pid=${pid%%,*}
     cat "/proc/$pid/cmdline" 2>/dev/null | tr '\0' ' ' | grep -q /opt/k8sfromscratch || echo "port=${where##*:} ${who}"
@@ -98,8 +90,6 @@ class MachineFacts:
     has_ipv6_default: bool = False
     """True if the machine has a default route for IPv6."""
     name_servers: tuple[str, ...] = ()
-    cluster: Mapping[str, str] = field(default_factory=dict)
-    """Settings of the components that run on the machine, by their name in the host's data."""
     ports: Mapping[int, str] = field(default_factory=dict)
     """Ports that other programs listen on, with the program's name."""
 
@@ -152,7 +142,6 @@ def parse(lines: Iterable[str]) -> MachineFacts:
         routes=tuple(pairs("route")),
         has_ipv6_default=one("ipv6_default") == "yes",
         name_servers=tuple(values.get("name_server", ())),
-        cluster=dict(pairs("cluster")),
         ports={
             int(port): who.partition('"')[2].partition('"')[0] or "another program"
             for port, who in pairs("port")

@@ -40,10 +40,11 @@ PORTS = {
         10246: "the load balancer's health",
     },
 }
-FIXED = ("pod_cidr", "service_cidr", "dns_address", "cluster_domain")
-"""Settings that cannot change in an existing cluster. Nodes, Services and running pods use these address ranges and
-this domain.
-"""
+NO_SUDO = (
+    "reading the machine failed, see above: its user must be able to use sudo, without a password or with"
+    " KFS_SUDO_PASSWORD"
+)
+NOT_ROOT = "commands run as user {uid}, not as root: set `sudo: true` (`_sudo`), or connect as root"
 OWN_DEVICES = ("cni0", "flannel.1", "flannel-v6.1", "flannel-wg", "kube-ipvs0", "veth")
 
 Network = IPv4Network | IPv6Network
@@ -60,8 +61,6 @@ class Wanted:
     addresses: tuple[str, ...]
     ranges: Mapping[str, Sequence[Network]]
     sysctls: Mapping[str, str]
-    cluster: Mapping[str, str]
-    """Settings in `FIXED`, by name."""
 
 
 def problems(facts: MachineFacts, wanted: Wanted, asked_s: tuple[float, float]) -> list[str]:
@@ -72,27 +71,13 @@ def problems(facts: MachineFacts, wanted: Wanted, asked_s: tuple[float, float]) 
     """
     if facts.uid != 0:
         # Other users cannot read all facts.
-        return [f"commands run as user {facts.uid}, not as root: set `sudo: true` (`_sudo`), or connect as root"]
+        return [NOT_ROOT.format(uid=facts.uid)]
     return [
-        *changed_settings(facts.cluster, wanted.cluster),
         *_system(facts),
         *_room(facts, wanted),
         *_clock(facts, asked_s),
         *_kernel(facts, wanted),
         *_network(facts, wanted),
-    ]
-
-
-def changed_settings(running: Mapping[str, str], wanted: Mapping[str, str]) -> list[str]:
-    """Returns an error for each changed setting in `FIXED`. A machine only knows the settings that its components use,
-    and a new machine knows none.
-    """
-    changed = [name for name in FIXED if running.get(name, wanted[name]) != wanted[name]]
-    if "service_cidr" in changed:
-        changed = [name for name in changed if name != "dns_address"]  # it changes with service_cidr
-    return [
-        f"{name} is {running[name]} in the running cluster and cannot be changed (got {wanted[name]}): restore it"
-        for name in changed
     ]
 
 

@@ -38,6 +38,8 @@ def registry() -> None:
     config = File(
         "/etc/docker/registry/config.yml",
         render("registry.yaml.j2", address=registry_address(), port=REGISTRY_PORT, pki=REMOTE),
+        owner=USER,
+        group=USER,
     )
     wanted = [config, *certificate("registry", at="registry", owner=USER)]
     files(name="The registry's configuration", wanted=wanted)

@@ -16,12 +16,12 @@ from pyinfra.context import host
 from roles.base import packages
 from roles.lib.commands import File, Steps
 from roles.lib.facts import ContainerdImages
-from roles.lib.files import files, render
+from roles.lib.files import files, private_files, render
 from roles.lib.services import healthy, services, unit
 from roles.runtime.docker import CHECKS as DOCKER_CHECKS
 from roles.runtime.docker import CLIENT_PACKAGES, docker_config, docker_units, load_docker_images
 from roles.runtime.docker import PACKAGES as DOCKER_PACKAGES
-from roles.runtime.registries import CERTIFICATES, containerd_registries, docker_registries
+from roles.runtime.registries import CERTIFICATES, EARLIER_FILES, containerd_registries, docker_registries
 
 CONTAINERD_PACKAGES = ("containerd", "runc", "containernetworking-plugins")
 PAUSE_IMAGE = "registry.k8s.io/pause:3.10"
@@ -77,6 +77,7 @@ def runtime(images: Sequence[Image], wheel: str, release: str) -> None:
     directories, certificates = containerd_registries()
     config = File("/etc/containerd/config.toml", configuration(_patience(), directories, _find_cgroup_driver()))
     files(name="containerd's configuration", wanted=[config, *certificates])
+    private_files(name="Credentials of registries are private", patterns=EARLIER_FILES)
     services(name="containerd", units={"containerd.service": unit("containerd.service.j2", reads=[config])})
     healthy(name="containerd is healthy", units={"containerd.service": "run ctr version"})
     if uses_docker():

@@ -17,6 +17,8 @@ from roles.registry import REGISTRY_PORT, has_registry, registry_address
 
 CERTIFICATES = "/etc/containerd/certs.d"
 DOCKER_CERTIFICATES = "/etc/docker/certs.d"
+EARLIER_FILES = ("/etc/containerd/registries-*/*/*", f"{DOCKER_CERTIFICATES}/*/*.key")
+"""Files of earlier deployments that may no longer be in the settings. Earlier releases let all users read them."""
 
 
 def containerd_registries() -> tuple[str, list[File]]:

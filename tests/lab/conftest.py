@@ -29,6 +29,8 @@ from tests.conftest import skip_or_fail
 collect_ignore = [] if load_spec().masters > 1 else ["test_lab_masters.py"]
 if load_spec().ip_families == "ipv4":
     collect_ignore.append("test_lab_ip_families.py")  # the other tests contain the same for one family
+if load_spec().provider != "nspawn" or load_spec().ip_families != "ipv4":
+    collect_ignore.append("test_lab_guards.py")  # it adds nspawn machines, and lists all with their IPv4 address
 if not load_spec().monitoring:
     collect_ignore.append("test_lab_monitoring.py")
 if not load_spec().log_endpoint:

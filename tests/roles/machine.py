@@ -16,7 +16,6 @@ from pyinfra.api.command import FileUploadCommand, FunctionCommand
 from pyinfra.context import ctx_host, ctx_inventory, ctx_state
 
 from roles.addons import Unapplied
-from roles.etcd import Begun
 from roles.lib.commands import Steps
 from roles.lib.facts import (
     Answers,
@@ -26,6 +25,7 @@ from roles.lib.facts import (
     MissingModules,
     MissingPackages,
     MissingUsers,
+    ReadableFiles,
     Texts,
     Units,
     UnitState,
@@ -60,8 +60,6 @@ class Machine:
     images: dict[str, str] = field(default_factory=dict)
     healthy: bool = True
     applied: bool = False
-    begun: list[str] = field(default_factory=list)
-    """Initial members of its etcd cluster."""
     ran: list[str] = field(default_factory=list)
 
     def get_fact(self, fact: type, **arguments: Any) -> Any:
@@ -98,7 +96,7 @@ class Machine:
             MissingModules: lambda self, modules: [],
             ContainerdImages: lambda self: self.images,
             Answers: lambda self, check: self.healthy,
-            Begun: lambda self: self.begun,
+            ReadableFiles: lambda self, patterns: [],
             Unapplied: lambda self, manifests: [] if self.applied else list(manifests),
         }
     )

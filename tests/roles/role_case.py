@@ -3,7 +3,7 @@
     about: what the case shows
     groups: [masters]                         groups of the host; the cluster has a master and a worker, or
                                               `cluster: {masters: 3, workers: 1}`, which can also list hosts as `unreachable`,
-                                              `unlisted` (excluded by --limit), `refused`, or `of_another_range`
+                                              `unlisted` (excluded by --limit) or `refused`
     control_host: {pki/ca.crt: text}          files next to the certificates
     data: {cluster_domain: other.local}       changes of the default cluster data
     arguments: {wheel: wheel-2}               changes of the role's default arguments
@@ -86,7 +86,6 @@ def load(file: Path) -> Case:
             "unreachable": [],
             "unlisted": [],
             "refused": [],
-            "of_another_range": [],
             **(text.get("cluster") or {}),
         },
         text.get("control_host") or {},

@@ -19,39 +19,20 @@ from k8sfromscratch.process.flags import Flags
 from roles import preflight
 from roles.base import MODULES, PACKAGES, SYSCTLS
 from roles.lib.component import component_unit
+from roles.preflight import installation
+from roles.preflight.installation import ReadInstallation
 from roles.preflight.machine_facts import MachineFacts, ReadMachineFacts, parse
 from roles.preflight.requirements import Wanted, problems
+from tests.roles.recorded import read_lines
 
-CLUSTER = {
-    "pod_cidr": "10.244.0.0/16",
-    "service_cidr": "10.96.0.0/16",
-    "dns_address": "10.96.0.10",
-    "cluster_domain": "cluster.local",
-}
 WANTED = Wanted(
     frozenset({"masters", "workers"}),
     ("192.0.2.11",),
     {"pod_cidr": [ip_network("10.244.0.0/16")], "service_cidr": [ip_network("10.96.0.0/16")]},
     SYSCTLS,
-    CLUSTER,
 )
 NOW_S = 1_700_000_000.0
-GOOD = MachineFacts(
-    release="debian 12",
-    architecture="x86_64",
-    systemd="systemd",
-    memory_mb=2000,
-    disk_mb={"/opt": 9000, "/var/lib": 9000},
-    clock_s=NOW_S + 1,
-    sysctls=(
-        ("/etc/sysctl.d/99-sysctl.conf", "net.ipv4.ip_forward", "1"),
-        ("/etc/sysctl.d/99-sysctl.conf", "vm.swappiness", "10"),
-    ),
-    addresses=(("127.0.0.1", "lo"), ("192.0.2.11", "eth0"), ("10.244.1.1", "cni0"), ("10.244.1.0", "flannel.1")),
-    routes=(("192.0.2.0/24", "eth0"), ("10.244.1.0/24", "cni0"), ("10.244.2.0/24", "flannel.1"), ("blackhole", "lo")),
-    name_servers=("192.0.2.1", "2001:db8::1"),
-    ports={22: "sshd", 53: "systemd-resolve"},
-)
+GOOD = replace(parse(read_lines("machine-master-1")), clock_s=NOW_S + 1)
 
 
 def judged(facts: MachineFacts, wanted: Wanted = WANTED) -> list[str]:
@@ -82,7 +63,10 @@ def test_a_suitable_machine_has_no_problems_in_any_run(release: str) -> None:
             "python3.11 are neither installed nor in apt's lists: enable the component universe",
         ),
         ({"memory_mb": 800}, "memory is 800 MB: at least 900 MB are needed"),
-        ({"disk_mb": {"/opt": 100, "/var/lib": 9000}}, "/opt has 100 MB free: at least 1500 MB are needed"),
+        (
+            {"disk_mb": {"/opt": 100, "/var/lib": 9000}, "deployed": False},
+            "/opt has 100 MB free: at least 1500 MB are needed",
+        ),
         (
             {"disk_mb": {"/opt": 100, "/var/lib": 9000}, "deployed": True},
             "/opt has 100 MB free: at least 300 MB are needed",
@@ -124,36 +108,6 @@ def test_each_problem_contains_its_remedy(change: dict[str, Any], said: str) -> 
 
 
 @pytest.mark.parametrize(
-    ("running", "said"),
-    [
-        (CLUSTER, []),
-        (
-            {**CLUSTER, "pod_cidr": "10.200.0.0/16"},
-            ["pod_cidr is 10.200.0.0/16 in the running cluster and cannot be changed (got 10.244.0.0/16): restore it"],
-        ),
-        (
-            {**CLUSTER, "cluster_domain": "k8s.lan"},
-            ["cluster_domain is k8s.lan in the running cluster and cannot be changed (got cluster.local): restore it"],
-        ),
-        (
-            {**CLUSTER, "service_cidr": "10.97.0.0/16", "dns_address": "10.97.0.10"},
-            [
-                "service_cidr is 10.97.0.0/16 in the running cluster and cannot be changed (got 10.96.0.0/16): restore"
-                " it"
-            ],
-        ),
-        # A worker has no apiserver, so it does not know the Service range.
-        (
-            {"dns_address": "10.97.0.10"},
-            ["dns_address is 10.97.0.10 in the running cluster and cannot be changed (got 10.96.0.10): restore it"],
-        ),
-    ],
-)
-def test_a_running_cluster_keeps_its_ranges_and_its_domain(running: dict[str, str], said: list[str]) -> None:
-    assert judged(replace(GOOD, cluster=running)) == said
-
-
-@pytest.mark.parametrize(
     ("domain", "pods", "services"),
     [("cluster.local", "10.244.0.0/16", "10.96.0.0/12"), ("k8s.lan", "10.200.0.0/16", "10.97.0.0/16")],
     ids=["the defaults, which units do not have", "others"],
@@ -172,11 +126,9 @@ def test_the_settings_of_a_cluster_are_read_from_its_units(
             component_unit(name, name, argv=each.argv(), reads=[], wheel="w", description="d")
         )
     (tmp_path / "others.service").write_text("ExecStart=kubelet --cluster-domain=of.another.cluster")
-    command = ReadMachineFacts.command(ReadMachineFacts(), modules=[], packages=[]).replace(
-        "/etc/systemd/system", str(tmp_path)
-    )
+    command = ReadInstallation.command(ReadInstallation(), timeout_s=1).replace("/etc/systemd/system", str(tmp_path))
     done = subprocess.run(["sh", "-c", command], capture_output=True, text=True, timeout=60, check=True)
-    found = parse(done.stdout.splitlines()).cluster
+    found = installation.parse(done.stdout.splitlines()).settings
     assert found == {"cluster_domain": domain, "dns_address": "10.9.0.10", "pod_cidr": pods, "service_cidr": services}
 
 
@@ -232,7 +184,6 @@ def test_the_output_of_the_script_is_parsed() -> None:
             "address=192.0.2.11 eth0",
             "route=192.0.2.0/24 eth0",
             "name_server=192.0.2.1",
-            "cluster=pod_cidr 10.244.0.0/16",
             'port=22 users:(("sshd",pid=7,fd=3))',
         ]
     )
@@ -254,7 +205,6 @@ def test_the_output_of_the_script_is_parsed() -> None:
         addresses=(("127.0.0.1", "lo"), ("192.0.2.11", "eth0")),
         routes=(("192.0.2.0/24", "eth0"),),
         name_servers=("192.0.2.1",),
-        cluster={"pod_cidr": "10.244.0.0/16"},
         ports={22: "sshd"},
     )
 

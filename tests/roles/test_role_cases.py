@@ -89,8 +89,8 @@ def outcome(
         data["pki_directory"] = str(tmp_path / "pki")
     if case.role == "preflight":
         monkeypatch.setattr(preflight.time, "time", lambda: NOW_S)
-        moved = replace(GOOD, cluster={"pod_cidr": "10.200.0.0/16"})
-        monkeypatch.setattr(preflight, "_facts", dict.fromkeys(case.cluster["of_another_range"], moved))
+        monkeypatch.setattr(preflight, "guard_cluster", lambda: "")  # see test_guards.py
+        monkeypatch.setattr(preflight, "_facts", {})
         monkeypatch.setattr(
             preflight,
             "_found",

@@ -159,31 +159,3 @@ def test_members_start_together_and_know_each_other(machines: list[Machine]) -> 
     assert "192.0.2.12" in alternative_names(ran[1], "etcd/peer.crt")
     assert ran[1].modes["/etc/kubernetes/pki/etcd/peer.key"] == ("600", "etcd", "etcd")
     assert flags(ran[1], "etcd")["peer-client-cert-auth"] == "true"
-
-
-@pytest.mark.parametrize(
-    ("begun", "says"),
-    [
-        ({"a": [], "b": [], "c": []}, ""),
-        ({"a": ["c", "b", "a"], "b": [], "c": ["a", "b", "c"]}, ""),
-        ({"a": ["a"], "b": [], "c": []}, "etcd on a was created with a; b, c would be new."),
-        ({"a": ["a", "b", "c"]}, "etcd on a was created with a, b, c; b, c would be missing."),
-        ({"a": [], "b": ["b", "c"]}, "etcd on b was created with b, c; a would be new and c would be missing."),
-    ],
-)
-def test_changed_masters_are_rejected(begun: dict[str, list[str]], says: str) -> None:
-    said = etcd.changed(begun)
-    assert said.startswith(says) and bool(said) == bool(says)
-
-
-def test_a_fact_returns_the_initial_members() -> None:
-    line = "--initial-cluster=master-1=https://192.0.2.11:2380,master-2=https://192.0.2.12:2380"
-    assert etcd.Begun().process([line]) == ["master-1", "master-2"]
-    assert etcd.Begun().process([]) == []
-
-
-def test_a_rejected_change_affects_no_service(machines: list[Machine]) -> None:
-    machines[0].begun = ["master-1"]
-    with pytest.raises(AssertionError, match="etcd on master-1 was created with master-1"):
-        run(machines, 1, etcd, etcd.etcd, wheel=WHEEL)
-    assert not machines[1].units

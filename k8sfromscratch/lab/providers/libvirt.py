@@ -23,6 +23,7 @@ from urllib.parse import urlsplit
 from k8sfromscratch.lab import box, fixed_fields, keys, network, seed, vm_image
 from k8sfromscratch.lab.errors import MissingTool, NotReady, SpecError
 from k8sfromscratch.lab.libvirt_host import Host, read_in_chunks, render
+from k8sfromscratch.lab.private import protect_lab
 from k8sfromscratch.lab.providers.base import CONTROL_PLANE_WEIGHT, Provider, answers_ssh
 from k8sfromscratch.lab.record import CACHE_DIR, LibvirtRecord, MachineRecord, Record
 from k8sfromscratch.lab.shell import attempt, has
@@ -71,6 +72,7 @@ class LibvirtProvider(Provider):
                 self._host.capabilities()
                 network.check_ranges(self.spec)
                 made = vm_image.ensure(self.spec.image, self.spec.debian)
+                protect_lab()
                 keys.ensure(self.spec)
                 driver = self._driver(made)
                 self._ensure_shared(made)

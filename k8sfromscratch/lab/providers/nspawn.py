@@ -41,6 +41,7 @@ from k8sfromscratch.lab import (
 )
 from k8sfromscratch.lab.environment import SHIPPED
 from k8sfromscratch.lab.errors import LabError, MissingTool, NotReady
+from k8sfromscratch.lab.private import protect_lab
 from k8sfromscratch.lab.providers.base import CONTROL_PLANE_WEIGHT, Provider, answers_ssh
 from k8sfromscratch.lab.record import LAB_DIR, MachineRecord, Record
 from k8sfromscratch.lab.shell import attempt, run
@@ -77,6 +78,7 @@ class NspawnProvider(Provider):
             self._refuse_another_lab()
             network.check_ranges(self.spec)
             network.check_bridge(self.spec)
+            protect_lab()
             self.image()
             keys.ensure(self.spec)
             with Record.locked() as record:
@@ -246,6 +248,7 @@ class NspawnProvider(Provider):
             "--console=passive",
         ]
         console = LAB_DIR / "machines" / f"{machine.name}.console"
+        console.touch(mode=0o600)
         launcher: list[str | Path] = [
             "setsid",
             "sh",

@@ -6,8 +6,8 @@ facts:
   Unapplied: [/etc/kubernetes/manifests.d/dns.yaml]
 operations:
   - Manifests:
-      - write /etc/kubernetes/manifests.d/dns.yaml
-      - write /etc/kubernetes/manifests.d/local-path.yaml
-      - write /etc/kubernetes/manifests.d/ingress.yaml
+      - write /etc/kubernetes/manifests.d/dns.yaml 600 root:root
+      - write /etc/kubernetes/manifests.d/local-path.yaml 600 root:root
+      - write /etc/kubernetes/manifests.d/ingress.yaml 600 root:root
   - Objects:
       - apply /etc/kubernetes/manifests.d/administrators.yaml /etc/kubernetes/manifests.d/masters.yaml /etc/kubernetes/manifests.d/removed.yaml /etc/kubernetes/manifests.d/dns.yaml /etc/kubernetes/manifests.d/local-path.yaml /etc/kubernetes/manifests.d/load-balancer.yaml /etc/kubernetes/manifests.d/gateway-api.yaml /etc/kubernetes/manifests.d/ingress.yaml /etc/kubernetes/manifests.d/metrics.yaml /etc/kubernetes/manifests.d/service-sla.yaml /etc/kubernetes/manifests.d/monitoring.yaml

@@ -20,7 +20,7 @@ operations:
       - write /etc/kubernetes/pki/sa.key 600 kube-apiserver:kube-apiserver
       - write /etc/kubernetes/pki/trusted-ca.crt
       - write /etc/kubernetes/encryption.yaml 600 kube-apiserver:kube-apiserver
-      - write /etc/kubernetes/audit-policy.yaml
+      - write /etc/kubernetes/audit-policy.yaml 600 kube-apiserver:kube-apiserver
       - write /etc/kubernetes/pki/signer-ca.crt
       - write /etc/kubernetes/pki/signer-ca.key 600 kube-controller-manager:kube-controller-manager
       - write /etc/kubernetes/controller-manager.kubeconfig 600 kube-controller-manager:kube-controller-manager

@@ -9,7 +9,7 @@ facts:
   Units: {kube-apiserver.service: changed, all: as wanted}
   Answers: {all: true}
 operations:
-  - Certificates and kubeconfigs: [write /etc/kubernetes/authentication.yaml]
+  - Certificates and kubeconfigs: [write /etc/kubernetes/authentication.yaml 600 kube-apiserver:kube-apiserver]
   - kube-apiserver:
       - write /etc/systemd/system/kube-apiserver.service 600 root:root
       - systemctl daemon-reload

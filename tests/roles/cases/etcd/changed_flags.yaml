@@ -1,7 +1,6 @@
 about: a changed unit is written, and its service restarts
 groups: [masters]
 facts:
-  Begun: [master-1]
   Files: {/etc/systemd/system/etcd.service: changed, all: as wanted}
   Units: {etcd.service: changed}
 operations:

@@ -1,7 +1,6 @@
 about: the service runs but is not enabled for the next boot
 groups: [masters]
 facts:
-  Begun: [master-1]
   Files: {all: as wanted}
   Units: {etcd.service: {wanted: true, enabled: false}}
 operations:

@@ -2,7 +2,6 @@ about: each of three masters gets its own certificates and the list of all membe
 groups: [masters]
 cluster: {masters: 3}
 facts:
-  Begun: []
   Files: {all: absent}
   Units: {all: absent}
 operations:

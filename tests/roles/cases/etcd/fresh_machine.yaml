@@ -1,7 +1,6 @@
 about: the first start of a member
 groups: [masters]
 facts:
-  Begun: []
   Files: {all: absent}
   Units: {all: absent}
 operations:

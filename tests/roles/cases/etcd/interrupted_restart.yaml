@@ -1,7 +1,6 @@
 about: a run ended after writing the unit and before the restart, so the process has old inputs
 groups: [masters]
 facts:
-  Begun: [master-1]
   Files: {all: as wanted}
   Units: {etcd.service: changed}
 operations:

@@ -1,7 +1,6 @@
 about: systemd has not read the changed unit
 groups: [masters]
 facts:
-  Begun: [master-1]
   Files: {all: as wanted}
   Units: {etcd.service: {wanted: true, needs_reload: true}}
 operations:

@@ -1,7 +1,6 @@
 about: a stopped service is started
 groups: [masters]
 facts:
-  Begun: [master-1]
   Files: {all: as wanted}
   Units: {etcd.service: {wanted: true, active: false, inputs: ''}}
 operations:

@@ -1,7 +1,6 @@
 about: the mode of a readable key is corrected; the process does not restart because the key is the same
 groups: [masters]
 facts:
-  Begun: [master-1]
   Files: {/etc/kubernetes/pki/etcd/server.key: {wanted: true, mode: '644'}, all: as wanted}
   Units: {all: as wanted}
 operations:

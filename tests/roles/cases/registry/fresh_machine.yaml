@@ -11,7 +11,7 @@ operations:
       - apt-get -qq update
       - install docker-registry
   - The registry's configuration:
-      - write /etc/docker/registry/config.yml
+      - write /etc/docker/registry/config.yml 600 docker-registry:docker-registry
       - write /etc/kubernetes/pki/registry.crt
       - write /etc/kubernetes/pki/registry.key 600 docker-registry:docker-registry
   - Registry:

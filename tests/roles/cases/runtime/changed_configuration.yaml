@@ -2,10 +2,11 @@ about: a user changed config.toml; it is corrected, and containerd does not rest
 groups: [workers]
 facts:
   MissingPackages: []
+  ReadableFiles: []
   ContainerdImages: {docker.io/library/busybox:latest: 'sha256:1'}
   Files: {/etc/containerd/config.toml: changed, all: as wanted}
   Units: {all: as wanted}
   Answers: {all: true}
 operations:
   - containerd's configuration:
-      - write /etc/containerd/config.toml
+      - write /etc/containerd/config.toml 600 root:root

@@ -3,6 +3,7 @@ groups: [workers]
 data: {container_runtime: docker}
 facts:
   MissingPackages: [docker.io, docker-cli]
+  ReadableFiles: []
   Files: {/etc/containerd/config.toml: as wanted, /etc/systemd/system/containerd.service: as wanted, all: absent}
   Units: {containerd.service: as wanted, all: absent}
   Answers: {ctr version: true, docker version: false}
@@ -12,7 +13,7 @@ operations:
       - apt-get -qq update
       - install docker.io
   - Docker's configuration:
-      - write /etc/docker/daemon.json
+      - write /etc/docker/daemon.json 600 root:root
   - Docker:
       - write /etc/systemd/system/docker.service 600 root:root
       - write /etc/systemd/system/cri-dockerd.service 600 root:root

@@ -4,6 +4,7 @@ data: {container_runtime: docker}
 arguments: {release: debian 13}
 facts:
   MissingPackages: [docker.io, docker-cli]
+  ReadableFiles: []
   Files: {/etc/containerd/config.toml: as wanted, /etc/systemd/system/containerd.service: as wanted, all: absent}
   Units: {containerd.service: as wanted, all: absent}
   Answers: {ctr version: true, docker version: false}
@@ -13,7 +14,7 @@ operations:
       - apt-get -qq update
       - install docker.io docker-cli
   - Docker's configuration:
-      - write /etc/docker/daemon.json
+      - write /etc/docker/daemon.json 600 root:root
   - Docker:
       - write /etc/systemd/system/docker.service 600 root:root
       - write /etc/systemd/system/cri-dockerd.service 600 root:root

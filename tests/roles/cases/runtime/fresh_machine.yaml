@@ -2,6 +2,7 @@ about: containerd is not installed
 groups: [workers]
 facts:
   MissingPackages: all
+  ReadableFiles: []
   ContainerdImages: {}
   Files: {all: absent}
   Units: {all: absent}
@@ -11,7 +12,7 @@ operations:
       - apt-get -qq update
       - install containerd runc containernetworking-plugins
   - containerd's configuration:
-      - write /etc/containerd/config.toml
+      - write /etc/containerd/config.toml 600 root:root
   - containerd:
       - write /etc/systemd/system/containerd.service 600 root:root
       - systemctl --quiet --no-reload enable containerd.service

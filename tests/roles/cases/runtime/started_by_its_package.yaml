@@ -2,13 +2,14 @@ about: the package started containerd with its own unit and configuration
 groups: [workers]
 facts:
   MissingPackages: []
+  ReadableFiles: []
   ContainerdImages: {}
   Files: {all: changed}
   Units: {containerd.service: {wanted: true, inputs: ''}}
   Answers: {ctr version: true}
 operations:
   - containerd's configuration:
-      - write /etc/containerd/config.toml
+      - write /etc/containerd/config.toml 600 root:root
   - containerd:
       - write /etc/systemd/system/containerd.service 600 root:root
       - systemctl daemon-reload

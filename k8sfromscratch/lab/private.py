@@ -1,0 +1,39 @@
+"""Keeps the files of a cluster on this host from its other users. A file is private unless it is declared public.
+
+The machines' disks contain the administrator's credentials, and logs contain whatever a failed command has printed.
+Each run also repairs files that an earlier release or a copy has left readable. The disks and seeds of virtual machines
+are not here: libvirt creates them with mode 600, and lends them to QEMU's user while the machine runs.
+"""
+
+import stat
+from collections.abc import Iterable
+from contextlib import suppress
+from pathlib import Path
+
+from k8sfromscratch.lab.record import LAB_DIR
+
+PUBLIC = ("record.json", "shared")
+"""Entries of the lab's directory that keep their mode. `status` reads the record, and users share files with pods."""
+
+
+def make_private(paths: Iterable[Path]) -> None:
+    """Removes all permissions of the group and of others. Skips symbolic links."""
+    for path in paths:
+        with suppress(FileNotFoundError):  # another process has renamed a temporary file
+            mode = path.lstat().st_mode
+            if mode & 0o077 and not stat.S_ISLNK(mode):
+                path.chmod(stat.S_IMODE(mode) & ~0o077)
+
+
+def ensure_private_directory(directory: Path) -> None:
+    directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+    make_private([directory.resolve()])
+
+
+def protect_lab(lab_dir: Path = LAB_DIR) -> None:
+    """Makes the lab's files private. Call it before the first machine or log is created."""
+    for name in ("machines", "logs"):
+        ensure_private_directory(lab_dir / name)
+    make_private(path for path in lab_dir.iterdir() if not path.name.startswith(PUBLIC))
+    for pattern in ("machines/*.console", "machines/*/disk.img", "logs/*"):
+        make_private(lab_dir.glob(pattern))

@@ -1,0 +1,119 @@
+"""Reads what earlier deployments have installed on a machine, with a single command that changes nothing.
+
+The sources are the files that the components use: units, keys and etcd's data. No marker file exists that a cluster of
+an earlier release could lack. `guards` decides whether a deployment would damage the cluster.
+"""
+
+import shlex
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from urllib.parse import urlsplit
+
+from pyinfra.api.facts import FactBase
+
+from roles.addons import SCRIPT as APPLY
+from roles.etcd import DATA
+from roles.lib.component import PYTHON
+from roles.pki import ENCRYPTION_CONFIGURATION, REMOTE
+from roles.pki.identity import CERTIFICATES, ENCRYPTION_KEY, SHIPPED_KEYS, fingerprint_certificates
+
+SETTINGS = {
+    "pod_cidr": ("kube-proxy", "cluster-cidr", "10.244.0.0/16"),
+    "service_cidr": ("kube-apiserver", "service-cluster-ip-range", "10.96.0.0/12"),
+    "dns_address": ("kubelet", "cluster-dns", ""),
+    "cluster_domain": ("kubelet", "cluster-domain", "cluster.local"),
+}
+"""Settings that cannot change, because nodes, Services and running pods use these address ranges and this domain:
+name in the host's data → (unit, flag, default). A unit has only the flags that differ from the defaults.
+"""
+_FLAGS = ("initial-cluster", "node-name", "public-ip", "public-ipv6", *(flag for _, flag, _ in SETTINGS.values()))
+
+_LIST_NODES = f"""
+import runpy
+apply = runpy.run_path("{APPLY}")
+for node in apply["Api"](apply["KUBECONFIG"]).request("GET", "/api/v1/nodes")["items"]:
+    addresses = node.get("status", {{}}).get("addresses", ())
+    print("node=" + node["metadata"]["name"], *(each["address"] for each in addresses if each["type"] == "InternalIP"))
+print("nodes=listed")
+"""
+_SCRIPT = rf"""
+echo "uid=$(id -u)"
+ip -o address show 2>/dev/null | awk '{{ split($4, a, "/"); print "address=" a[1] }}'
+for u in etcd kube-apiserver kubelet kube-proxy flanneld; do
+    f=/etc/systemd/system/$u.service
+    grep -qs KFS_INPUTS $f && echo "unit=$u" && sed -En "s/^ *--({"|".join(_FLAGS)})=([^ ]*).*/flag=$u \1 \2/p" $f
+done
+[ -s {DATA}/db/data.mdb ] || [ -n "$(ls -A {DATA}/wal 2>/dev/null)" ] && echo etcd_data=yes
+[ -s /etc/cni/net.d/10-flannel.conflist ] && echo overlay=yes
+for f in {" ".join(CERTIFICATES)}; do [ -s {REMOTE}/$f ] && echo "certificate=$f $(tr '\n' '|' <{REMOTE}/$f)"; done
+key() {{ echo "key=$1 $(tr -d '[:space:]' | sha256sum | cut -d ' ' -f 1)"; }}
+for f in {" ".join(SHIPPED_KEYS)}; do [ -s {REMOTE}/$f ] && key $f <{REMOTE}/$f; done
+[ -s {ENCRYPTION_CONFIGURATION} ] && sed -n 's/^[ -]*secret://p' {ENCRYPTION_CONFIGURATION} | key {ENCRYPTION_KEY}
+[ -f {APPLY} ] && timeout "$1" {PYTHON} -c {shlex.quote(_LIST_NODES)} 2>/dev/null
+true
+"""
+
+
+@dataclass(frozen=True)
+class Installation:
+    """The state of a machine. The defaults describe a machine without our software."""
+
+    uid: int = 0
+    """User ID that commands run with. Only root can read all files."""
+    addresses: tuple[str, ...] = ()
+    keys: Mapping[str, str] = field(default_factory=dict)
+    """Fingerprints, by the name of the file on the control host (`roles.pki.identity`)."""
+    settings: Mapping[str, str] = field(default_factory=dict)
+    """Those of `SETTINGS` that the machine's components use."""
+    node_name: str = ""
+    node_ips: frozenset[str] = frozenset()
+    has_joined: bool = False
+    """True if the machine has been a node of a working cluster: flanneld has received its pod range."""
+    has_etcd_data: bool = False
+    members: Mapping[str, str] = field(default_factory=dict)
+    """Name → address of the members that its etcd was started with."""
+    nodes: Mapping[str, frozenset[str]] | None = None
+    """Name → addresses of the cluster's nodes. None if no apiserver responds on the machine. A node has no address
+    until its kubelet has run.
+    """
+
+
+class ReadInstallation(FactBase[Installation]):
+    def command(self, timeout_s: float) -> str:
+        """`timeout_s` limits the request to the apiserver."""
+        return shlex.join(("sh", "-c", _SCRIPT, "installation", f"{timeout_s:g}"))
+
+    def process(self, output: list[str]) -> Installation:
+        return parse(output)
+
+
+def parse(lines: Iterable[str]) -> Installation:
+    values: dict[str, list[str]] = {}
+    for line in lines:
+        key, _, value = line.partition("=")
+        values.setdefault(key, []).append(value)
+
+    def pairs(key: str) -> dict[str, str]:
+        return {name: rest for name, _, rest in (value.partition(" ") for value in values.get(key, ()))}
+
+    units = values.get("unit", [])
+    flags = {(unit, flag): value for unit, flag, value in (each.split(" ", 2) for each in values.get("flag", ()))}
+    members = (each.partition("=") for each in flags.get(("etcd", "initial-cluster"), "").split(",") if each)
+    authorities = {name: fingerprint_certificates(pem.replace("|", "\n")) for name, pem in pairs("certificate").items()}
+    ips = (flags.get(("flanneld", flag)) for flag in ("public-ip", "public-ipv6"))
+    return Installation(
+        uid=int(values["uid"][0]),
+        addresses=tuple(values.get("address", ())),
+        # A file that contains no certificate is damaged, and the deployment repairs it.
+        keys={name: fingerprint for name, fingerprint in authorities.items() if fingerprint} | pairs("key"),
+        settings={
+            name: flags.get((unit, flag), default) for name, (unit, flag, default) in SETTINGS.items() if unit in units
+        },
+        # The kubelet has the same values, but the user's `kubelet_flags` can override them.
+        node_name=flags.get(("flanneld", "node-name"), ""),
+        node_ips=frozenset(ip for ip in ips if ip),
+        has_joined="overlay" in values and "flanneld" in units,
+        has_etcd_data="etcd_data" in values,
+        members={name: urlsplit(url).hostname or "" for name, _, url in members},
+        nodes={name: frozenset(rest.split()) for name, rest in pairs("node").items()} if "nodes" in values else None,
+    )
