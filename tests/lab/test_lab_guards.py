@@ -164,7 +164,7 @@ def test_a_new_worker_is_accepted_while_another_is_unreachable(checkout: Checkou
 
 SPOIL = r"""
 set -e
-useradd --create-home --password '*' guest && cp -r /root/.ssh /home/guest && chown -R guest /home/guest
+useradd --create-home --password '*' guest && cp -r /root/.ssh ~guest && chown -R guest ~guest
 printf 'ID=rocky\nVERSION_ID=9.4\n' >/run/os-release && mount --bind /run/os-release /etc/os-release
 mount -t tmpfs -o size=10m small /opt
 mount --bind -o ro /proc/sys/net/ipv4/ip_forward /proc/sys/net/ipv4/ip_forward
