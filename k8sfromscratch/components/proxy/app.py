@@ -1,4 +1,4 @@
-"""kube-proxy: updates this machine's packet rules when Services or EndpointSlices change.
+"""kube-proxy: updates this machine's packet rules when Services, EndpointSlices or ServiceCIDRs change.
 
     Services, EndpointSlices ──► core.network.services ──► core.network.proxy_rules ──► nft transaction with the changes
                                                                                     └─► load_balancers
@@ -15,7 +15,7 @@ from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
 
 from k8sfromscratch.api.nodes import node_addresses
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.registry import ENDPOINT_SLICES, NODES, SERVICES
+from k8sfromscratch.api.registry import ENDPOINT_SLICES, NODES, SERVICE_CIDRS, SERVICES
 from k8sfromscratch.client import Client, Informers, KubeconfigError, client_from_kubeconfig
 from k8sfromscratch.client.component_metrics import measure_requests, register_component
 from k8sfromscratch.client.kubeconfig import transport_for
@@ -23,7 +23,7 @@ from k8sfromscratch.components.proxy.config import ProxyFlags
 from k8sfromscratch.components.proxy.load_balancers import LoadBalancers
 from k8sfromscratch.components.proxy.packet_rules import PacketRules
 from k8sfromscratch.components.proxy.programming_latency import ProgrammingLatency
-from k8sfromscratch.core.network.families import get_version, read_addresses, select_family
+from k8sfromscratch.core.network.families import get_version, parse_network, read_addresses, select_family
 from k8sfromscratch.core.network.node_ports import PRIMARY, select_node_port_addresses
 from k8sfromscratch.linux.command import CommandError
 from k8sfromscratch.linux.interfaces import list_addresses
@@ -70,8 +70,9 @@ class Proxy:
         self._services = self._informers.get(SERVICES)
         self._slices = self._informers.get(ENDPOINT_SLICES)
         self._nodes = self._informers.get(NODES, field_selector=f"metadata.name={flags.hostname_override}")
+        self._service_cidrs = self._informers.get(SERVICE_CIDRS)
         self._changed = asyncio.Event()
-        for informer in (self._services, self._slices, self._nodes):
+        for informer in (self._services, self._slices, self._nodes, self._service_cidrs):
             informer.add_handler(lambda old, new: self._changed.set())
         self._latency = ProgrammingLatency(registry, env.clock)
         self._slices.add_handler(self._latency.record_change)
@@ -88,7 +89,9 @@ class Proxy:
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._informers.run(), name="informers")
             tasks.create_task(self._load_balancers.run(), name="load balancers")
-            await self._informers.wait_synced()
+            # Services do not depend on the ServiceCIDRs, which the role of an earlier release does not allow reading.
+            for informer in (self._services, self._slices, self._nodes):
+                await informer.wait_synced()
             while True:
                 self._changed.clear()
                 delay_s = self._flags.nftables_sync_period
@@ -114,8 +117,10 @@ class Proxy:
         node_ips = await self._find_node_ips(node)
         services = self._services.store.list()
         zone = ((node or {}).get("metadata", {}).get("labels") or {}).get(ZONE_LABEL, "")
+        ranges = (cidr for each in self._service_cidrs.store.list() for cidr in each["spec"]["cidrs"])
+        cidrs = sorted({str(parse_network(cidr, strict=False)) for cidr in ranges})
         for rules in self._rules:
-            if await rules.update(select_family(node_ips, rules.version), zone):
+            if await rules.update(select_family(node_ips, rules.version), zone, select_family(cidrs, rules.version)):
                 self._metrics.full.inc()
         self._metrics.services.set(sum(len(rules.ports) for rules in self._rules))
         self._metrics.rejected.set(len({key for rules in self._rules for key in rules.rejected}))

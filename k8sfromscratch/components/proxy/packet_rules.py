@@ -25,7 +25,7 @@ log = logging.getLogger(__name__)
 
 BY_SERVICE = "service"
 _NODE = ""
-"""Owner of the part with the node's addresses. All other owners are keys of Services."""
+"""Owner of the part with the node's addresses and the ServiceCIDRs. All other owners are keys of Services."""
 
 
 class PacketRules:
@@ -54,10 +54,11 @@ class PacketRules:
         for endpoint_slice in filter(None, (old, new)):
             self._changed.update(find_service_keys(endpoint_slice))
 
-    async def update(self, node_ips: Sequence[str], zone: str) -> bool:
+    async def update(self, node_ips: Sequence[str], zone: str, service_cidrs: Sequence[str] = ()) -> bool:
         """Writes the changes. Returns whether it wrote the whole table. Raises CommandError.
 
-        `node_ips` are this family's addresses for node ports. `zone` is the node's zone, or empty.
+        `node_ips` are this family's addresses for node ports. `zone` is the node's zone, or empty. `service_cidrs` are
+        this family's ranges of cluster IPs.
         """
         if zone != self._zone:
             self._zone = zone
@@ -66,7 +67,11 @@ class PacketRules:
         for key in changed:
             self._read_service(key)
         settings = ProxySettings(
-            self._cluster_cidr, tuple(node_ips), self._flags.masquerade_all, self._flags.iptables_masquerade_bit
+            self._cluster_cidr,
+            tuple(node_ips),
+            self._flags.masquerade_all,
+            self._flags.iptables_masquerade_bit,
+            tuple(service_cidrs),
         )
         written, self._written = self._written, None
         if self.rejected:
@@ -96,7 +101,7 @@ class PacketRules:
     def _build_table(self, keys: Iterable[str], settings: ProxySettings) -> tuple[TableParts, str]:
         """Returns a table with only these Services, and the transaction that creates it."""
         parts = TableParts(TABLE, settings.family.keyword)
-        empty = create_transaction(build_rules({}, replace(settings, node_ips=())))
+        empty = create_transaction(build_rules({}, replace(settings, node_ips=(), service_cidrs=())))
         return parts, empty + self._replace(parts, keys, settings)
 
     async def _omit_rejected(self, keys: Iterable[str], settings: ProxySettings) -> bool:

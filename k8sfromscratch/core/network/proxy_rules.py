@@ -9,6 +9,8 @@ Path of a packet to a Service:
 
 A map lookup takes the same time for ten and for ten thousand Services. Traffic to a Service without endpoints is
 rejected in the filter hooks, because a nat chain cannot reject. So is traffic to unused ports of a cluster IP.
+Traffic to all other addresses of the ServiceCIDRs is dropped, since it would leave the cluster by the default route.
+A client that is faster than the rules of a new Service then succeeds with its next packet.
 
 Endpoints have no chains of their own, and small Services have no maps: nft reads the names of all chains, sets and maps
 before each transaction. `build_part` returns the rules of one Service, so that `nft_parts` can replace only these.
@@ -43,6 +45,8 @@ class ProxySettings:
     """The addresses on which node ports are open."""
     masquerade_all: bool = False
     masquerade_bit: int = 14
+    service_cidrs: tuple[str, ...] = ()
+    """The ranges of all ServiceCIDRs in this family. They can overlap."""
 
     @property
     def mark(self) -> str:
@@ -92,9 +96,10 @@ def build_rules(ports: Mapping[str, ServicePort], settings: ProxySettings) -> Ta
     """Returns the whole table."""
     table = build_part(ports.values(), settings)
     table.base, table.declared = BASE, DECLARED[settings.family]
-    table.chains = _fixed_chains(settings) | table.chains
+    node_part = build_node_part(settings)
+    table.chains = _fixed_chains(settings) | node_part.chains | table.chains
     table.elements = {declared.split()[1]: {} for declared in table.declared} | table.elements
-    table.elements |= build_node_part(settings).elements
+    table.elements |= node_part.elements
     return table
 
 
@@ -107,8 +112,14 @@ def build_part(ports: Iterable[ServicePort], settings: ProxySettings) -> Table:
 
 
 def build_node_part(settings: ProxySettings) -> Table:
-    """Returns the elements that depend on the node's addresses."""
-    return Table(TABLE, elements={"nodeport-ips": dict.fromkeys(settings.node_ips, "")}, family=settings.family.keyword)
+    """Returns the rules and elements that depend on the node's addresses and on the ServiceCIDRs."""
+    ip = settings.family.keyword
+    return Table(
+        TABLE,
+        chains={"service-cidrs-check": tuple(f"{ip} daddr {cidr} drop" for cidr in settings.service_cidrs)},
+        elements={"nodeport-ips": dict.fromkeys(settings.node_ips, "")},
+        family=ip,
+    )
 
 
 def _fixed_chains(settings: ProxySettings) -> dict[str, tuple[str, ...]]:
@@ -127,7 +138,7 @@ def _fixed_chains(settings: ProxySettings) -> dict[str, tuple[str, ...]]:
         "services": (f"{address} vmap @service-ips", f"{ip} daddr @nodeport-ips {port} vmap @service-nodeports"),
         "service-endpoints-check": (f"{address} vmap @no-endpoint-services",),
         "nodeport-endpoints-check": (f"{ip} daddr @nodeport-ips {port} vmap @no-endpoint-nodeports",),
-        "cluster-ips-check": (f"{ip} daddr @cluster-ips reject",),
+        "cluster-ips-check": (f"{ip} daddr @cluster-ips reject", "jump service-cidrs-check"),
         "firewall-check": (f"{address} vmap @firewall-ips",),
         "reject-chain": ("reject",),
         "mark-for-masquerade": (f"meta mark set meta mark or {settings.mark}",),

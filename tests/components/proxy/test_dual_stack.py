@@ -101,6 +101,39 @@ def test_a_service_answers_at_the_addresses_of_both_families(needs: Callable[...
             servers.close()
 
 
+@pytest.mark.parametrize(
+    "index, cidrs, unused, foreign",
+    [
+        (0, ("10.96.0.0/16", "10.96.0.0/24", "10.99.0.0/24"), ("10.96.0.11", "10.99.0.1"), "10.98.0.1"),
+        (1, ("fd00:10:96::/112", "fd00:99::/112"), ("fd00:10:96::11", "fd00:99::1"), "fd00:98::1"),
+    ],
+)
+def test_packets_to_service_addresses_without_a_rule_stay_in_the_cluster(
+    needs: Callable[..., None], index: int, cidrs: tuple[str, ...], unused: tuple[str, ...], foreign: str
+) -> None:
+    """Node 2 is the default gateway, and answers at all addresses."""
+    needs("ip", "nft", root=True)
+    (service, slices), cluster_ip = build_objects(), CLUSTER_IPS[index]
+    ports = build_service_ports([service], slices, "node-1", get_version(cluster_ip))
+    with built([SERVER, CLIENT]), closing(Servers()) as servers:
+        run_in("node-1", "ip", "route", "add", "default", "via", ("192.0.2.2", "fd00:2::2")[index])
+        for address in (*unused, foreign, cluster_ip):
+            run_in("node-2", "ip", "address", "add", address, "dev", "lo", *(["nodad"] if index else []))
+        servers.listen("node-2", (*unused, foreign, cluster_ip), [80, 81])
+        servers.listen(SERVER.name, SERVER.addresses, [8080])
+        write_rules(1, create_transaction(build_rules(ports, ProxySettings(PODS[index], (), service_cidrs=cidrs))))
+        targets = [*((address, 80, False) for address in unused), (cluster_ip, 81, False), (foreign, 80, True)]
+        attempts = [
+            Attempt(client, address, protocol, port, is_allowed)
+            for client, protocol in (("client", "TCP"), ("client", "UDP"), ("node-1", "TCP"))
+            for address, port, is_allowed in targets
+        ]
+        attempts += [Attempt(client, cluster_ip, "TCP", 80, True) for client in ("client", "node-1")]
+        assert find_wrong_results(servers, attempts) == []
+        with open_socket("node-1", unused[0], "UDP") as datagrams, pytest.raises(PermissionError):
+            datagrams.sendto(b"x", (unused[0], 80))
+
+
 def test_pods_and_the_node_reach_a_local_service_whose_endpoints_are_elsewhere(needs: Callable[..., None]) -> None:
     needs("ip", "nft", root=True)
     service, slices = build_objects(externalTrafficPolicy="Local")

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import re
 import urllib.error
 import urllib.request
 from collections.abc import AsyncIterator, Callable
@@ -11,7 +12,7 @@ from typing import Any
 import pytest
 from prometheus_client import CollectorRegistry
 
-from k8sfromscratch.api.registry import ENDPOINT_SLICES, EVENTS, NODES, SERVICES
+from k8sfromscratch.api.registry import ENDPOINT_SLICES, EVENTS, NODES, SERVICE_CIDRS, SERVICES
 from k8sfromscratch.client import Client, DirectTransport
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.components.proxy.app import Proxy
@@ -21,7 +22,7 @@ from k8sfromscratch.core.network.load_balancers import ANNOTATION
 from k8sfromscratch.process import pki
 from k8sfromscratch.process.clock import Env
 from k8sfromscratch.storage.local import LocalStorage
-from k8sfromscratch.testing.pod_networks import Attempt, Place, Servers, built, entered, find_wrong_results
+from k8sfromscratch.testing.pod_networks import Attempt, Place, Servers, built, entered, find_wrong_results, run_in
 
 SERVER = Place("server", 1, 11)
 CLIENT, CLIENT_ADDRESS = "node-2", "192.0.2.2"
@@ -112,6 +113,24 @@ def play(needs: Callable[..., None]) -> Any:
                 servers.close()
 
     return run
+
+
+def test_the_rules_follow_the_service_cidrs(play: Any) -> None:
+    async def wait_for_ranges(*cidrs: str) -> None:
+        async with asyncio.timeout(60):
+            while re.findall(r"ip daddr (10\S+) drop", run_in("node-1", "nft", "list", "ruleset")) != [*cidrs]:
+                await asyncio.sleep(0.05)
+
+    async def story(cluster: Cluster) -> None:
+        (default,) = (await cluster.client.get(SERVICE_CIDRS, "kubernetes"))["spec"]["cidrs"]
+        await wait_for_ranges(default)
+        more = {"metadata": {"name": "more"}, "spec": {"cidrs": ["10.99.0.0/24", "fd00:99::/112"]}}
+        await cluster.client.create(SERVICE_CIDRS, more)
+        await wait_for_ranges(default, "10.99.0.0/24")
+        await cluster.client.delete(SERVICE_CIDRS, "more")
+        await wait_for_ranges(default)
+
+    play(story)
 
 
 def test_a_client_on_the_nodes_network_reaches_the_address(play: Any) -> None:

@@ -99,9 +99,10 @@ def test_random_changes_lead_to_the_table_of_a_new_start(node: None, seed: int) 
             for _ in range(3):
                 change()
             node_ips, zone = rng.choice([NODE_IPS, ["192.0.2.9"]]), "y" if step % 8 > 4 else ""
-            assert not await rules.update(node_ips, zone), "nft rejected the changes"
+            cidrs = rng.sample(["10.96.0.0/12", "10.96.0.0/24", "10.200.0.0/24"], rng.randrange(4))
+            assert not await rules.update(node_ips, zone, cidrs), "nft rejected the changes"
             updated, new = read_table(), PacketRules("10.244.0.0/16", FLAGS, services, slices)
-            await new.update(node_ips, zone)
+            await new.update(node_ips, zone, cidrs)
             assert (updated, rules.ports) == (read_table(), new.ports)
 
     asyncio.run(compare())

@@ -194,6 +194,7 @@ COMPONENTS: tuple[Item, ...] = (
         "system:node-proxier",
         rule("list watch", "", "endpoints services"),
         rule(READ, "", "nodes"),
+        rule("list watch", "networking.k8s.io", "servicecidrs"),
         rule("list watch", _DISCOVERY, "endpointslices"),
         events(),
     ),
