@@ -71,6 +71,29 @@ def test_a_new_stateful_set_finds_the_data_of_the_last_one(lab: Lab, namespace: 
         lab.ssh(node, f"test ! -e {volume['spec']['local']['path']}")
 
 
+def test_the_token_of_a_provisioner_cannot_delete_the_volumes_of_other_nodes(lab: Lab, namespace: Namespace) -> None:
+    own, other = lab.masters[0], lab.workers[0]
+    metadata = {"name": "foreign", "annotations": {"volume.kubernetes.io/selected-node": other}}
+    spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+    namespace.apply({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": spec})
+    namespace.kubectl("wait", "pvc/foreign", "--for=jsonpath={.status.phase}=Bound", "--timeout=60s", timeout_s=70)
+    volume = namespace.get("pvc", "foreign")["spec"]["volumeName"]
+    selectors = ("--selector=k8s-app=local-path-provisioner", f"--field-selector=spec.nodeName={own}")
+    (pod,) = lab.get("pods", "--namespace=kube-system", *selectors)["items"]
+    token = lab.ssh(own, f"cat /var/lib/kubelet/pods/{pod['metadata']['uid']}/volumes/*/kube-api-access-*/token")
+    cluster = json.loads(lab.kubectl("config", "view", "--minify", "--output=json"))["clusters"][0]["cluster"]
+    access = (
+        "--kubeconfig=/dev/null",
+        f"--server={cluster['server']}",
+        "--insecure-skip-tls-verify",
+        f"--token={token}",
+    )
+    done = lab.kubectl_result(*access, "delete", "pv", volume, "--wait=false")
+    assert b"may change only the volumes of its own node" in done.stderr
+    namespace.kubectl("delete", "pvc", "foreign", "--timeout=60s", timeout_s=70)
+    lab.kubectl("wait", f"pv/{volume}", "--for=delete", "--timeout=60s", timeout_s=70)
+
+
 def test_a_chart_with_claims_is_installed(lab: Lab, namespace: Namespace) -> None:
     """The chart names no StorageClass, as most published charts."""
     # A first process without a handler ignores SIGTERM, and the chart's grace period is 30 s.

@@ -4,6 +4,8 @@
 
 Each node has its own provisioner, because only processes on a node reach its directories. After a start, it checks all
 claims, all volumes and all existing storage. So it completes what an earlier process has left.
+
+An admission policy in the provisioner's manifest lists the writes of this module, and rejects all others.
 """
 
 import asyncio
@@ -14,19 +16,16 @@ from prometheus_client import CollectorRegistry, Counter
 from k8sfromscratch.api.errors import AlreadyExists, ApiError, NotFound
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import NODES, PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, STORAGE_CLASSES
-from k8sfromscratch.api.times import parse_optional_time
 from k8sfromscratch.client import Client, EventRecorder, Informers, KeyWorker
 from k8sfromscratch.client.finalizers import remove_finalizer
 from k8sfromscratch.components.provisioner.backend import Backend
 from k8sfromscratch.core.volumes import fields
 from k8sfromscratch.core.volumes.provisioning import (
     FINALIZER,
-    NODE,
     Action,
     build_volume,
     decide,
     explain_unsupported,
-    must_delete,
     volume_name,
 )
 from k8sfromscratch.process.clock import Env
@@ -36,7 +35,7 @@ log = logging.getLogger(__name__)
 WORKERS = 8
 """Concurrent operations. Deleting a large volume then does not delay new ones."""
 RECHECK_S = 60.0
-"""Time after which a volume is checked again that the provisioner of another node should create or delete."""
+"""Time after which a claim is checked again that the provisioner of another node should serve."""
 
 
 class Unsupported(Exception):
@@ -51,7 +50,7 @@ class Provisioner:
         self._volumes = self._informers.get(PERSISTENT_VOLUMES)
         self._classes = self._informers.get(STORAGE_CLASSES)
         self._worker = KeyWorker("provisioner", env, self._sync, tasks=WORKERS, expected=(OSError, Unsupported))
-        self._events = EventRecorder(client, name, env)
+        self._events = EventRecorder(client, name, env, host=min(backend.nodes) if len(backend.nodes) == 1 else "")
         self._results = {
             "created": Counter(
                 "controller_persistentvolumeclaim_provision", "Volumes created", ["class"], registry=registry
@@ -104,8 +103,6 @@ class Provisioner:
 
     async def _discard(self, name: str, volume: Object | None) -> None:
         """Deletes unused storage on this node. `volume` is a volume of the same name on another node, or None."""
-        if volume is not None and must_delete(volume, self._name):
-            await self._check_node_of(name, volume)
         if not self._backend.exists(name):
             return
         if volume is None:
@@ -151,7 +148,9 @@ class Provisioner:
             self._results["not created"].labels(class_name).inc()
             text = f'failed to provision volume with StorageClass "{class_name}": {error}'
             self._events.event(claim, "Warning", "ProvisioningFailed", text)
-            if fields.is_binding_delayed(storage_class):
+            # After other errors of the apiserver, the volume may exist. It is bound only if the claim keeps this node.
+            has_no_volume = isinstance(error, NotFound) or not isinstance(error, ApiError)
+            if has_no_volume and fields.is_binding_delayed(storage_class):
                 await self._write_node(claim, None)  # the scheduler selects a node again
             raise
         self._results["created"].labels(class_name).inc()
@@ -178,21 +177,3 @@ class Provisioner:
         except NotFound:
             return
         await remove_finalizer(self._client, PERSISTENT_VOLUMES, volume, FINALIZER)
-
-    async def _check_node_of(self, name: str, volume: Object) -> None:
-        """Deletes the object of a volume whose node was removed from the cluster, since no provisioner reaches it.
-
-        Checks only after a delay. By then, the provisioner of the node has usually deleted the volume.
-        """
-        released = parse_optional_time((volume.get("status") or {}).get("lastPhaseTransitionTime"))
-        if released is not None and (self._env.clock.now() - released).total_seconds() < RECHECK_S:
-            self._worker.queue.add_after(name, RECHECK_S)
-            return
-        node = fields.annotations(volume).get(NODE, "")
-        try:
-            await self._client.get(NODES, node)
-        except NotFound:
-            log.info("deleting %s: its node %s no longer exists", name, node)
-            await self._delete_object(volume)
-            return
-        self._worker.queue.add_after(name, RECHECK_S)

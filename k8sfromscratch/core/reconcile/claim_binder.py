@@ -24,6 +24,7 @@ from k8sfromscratch.core.reconcile.volume_binder import set_phase
 from k8sfromscratch.core.volumes import fields
 from k8sfromscratch.core.volumes.binding import bind_claim, bind_volume
 from k8sfromscratch.core.volumes.matching import explain_mismatch, find_reserved_volume, fitting_volumes
+from k8sfromscratch.core.volumes.provisioning import is_unrequested
 
 REMINDER_S = 300.0
 """Interval at which the event of a waiting claim is repeated. Events expire after an hour."""
@@ -62,6 +63,12 @@ def plan(claim: Object | None, around: Surroundings, now: str) -> Plan:
         volume = next(iter(fitting_volumes(claim, around.free)), None)
     if volume is not None:
         return _bind(claim, volume, now)
+    for planted in (volume for volume in around.reserved if is_unrequested(volume, claim)):
+        text = (
+            f'volume "{objects.name(planted)}" is on the node {fields.annotations(planted)[fields.LOCAL_NODE]}, from'
+            " which the claim did not request it; check this node, and delete the volume"
+        )
+        return _wait(claim, "Warning", "FailedBinding", text)
     default = None if fields.has_class(claim) else find_newest_default(around.classes.values(), fields.DEFAULT_CLASS)
     if default is not None:
         spec = {**claim["spec"], "storageClassName": objects.name(default)}
@@ -77,7 +84,7 @@ def _plan_bound_claim(claim: Object, volume: Object | None, now: str) -> Plan:
         return _lose(
             claim, "ClaimLost", "Bound claim has lost reference to PersistentVolume. Data on the volume is lost!"
         )
-    if volume is None:
+    if volume is None or (objects.status(claim).get("phase") == "Lost" and is_unrequested(volume, claim)):
         return _lose(claim, "ClaimLost", "Bound claim has lost its PersistentVolume. Data on the volume is lost!")
     reference = fields.claim_ref(volume)
     if reference is not None and reference.get("uid") != objects.uid(claim):

@@ -7,19 +7,27 @@ with uid         exists, names none          unchanged    `claim_binder` complet
 with uid         names another volume        Available    remove the reference; delete a provisioned volume
 with uid         is gone                     Released     Retain: keep volume and data for the administrator
                                                           Delete: the provisioner deletes the storage, then the volume
+
+A provisioner of local volumes may delete only the volumes of its own node. The binder deletes those of removed nodes.
 """
 
+from collections.abc import Callable
+from datetime import datetime
 from typing import Literal
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import PERSISTENT_VOLUMES
+from k8sfromscratch.api.times import parse_optional_time
 from k8sfromscratch.core.reconcile import objects
-from k8sfromscratch.core.reconcile.plan import NOTHING, Emit, Plan, Step, Update
+from k8sfromscratch.core.reconcile.plan import NOTHING, Delete, Emit, Plan, Step, Update
 from k8sfromscratch.core.volumes import fields
 from k8sfromscratch.core.volumes.binding import unbind_volume
 from k8sfromscratch.core.volumes.matching import has_same_mode
+from k8sfromscratch.core.volumes.provisioning import FINALIZER, must_delete
 
 Phase = Literal["Available", "Bound", "Released", "Failed"]
+NODE_CHECK_S = 60.0
+"""Time between the checks of a released local volume. A node that only registers again is back before the first one."""
 
 
 def plan(volume: Object | None, claim: Object | None, now: str) -> Plan:
@@ -41,6 +49,28 @@ def plan(volume: Object | None, claim: Object | None, now: str) -> Plan:
     if volume_name:
         return _plan_superfluous_volume(volume, now)
     return NOTHING if has_same_mode(volume, claim) else _report_wrong_mode(volume, claim)
+
+
+def plan_local_deletion(volume: Object, has_node: Callable[[str], bool], now: datetime) -> Plan | None:
+    """Deletes the object of a released local volume if its node was removed, since no provisioner reaches its storage.
+
+    Returns None unless the volume waits for the provisioner of a node. `has_node` returns whether a Node exists.
+    """
+    node = fields.annotations(volume).get(fields.LOCAL_NODE)
+    provisioner = fields.annotations(volume).get(fields.PROVISIONED_BY)
+    if node is None or provisioner is None or not must_delete(volume, provisioner):
+        return None
+    released = parse_optional_time(objects.status(volume).get("lastPhaseTransitionTime"))
+    if has_node(node) or (released is not None and (now - released).total_seconds() < NODE_CHECK_S):
+        return Plan(requeue_after_s=NODE_CHECK_S, is_routine=True)
+    metadata = volume["metadata"]
+    if not objects.is_deleting(volume):
+        return Plan((Delete(PERSISTENT_VOLUMES, None, metadata["name"], metadata["uid"], metadata["resourceVersion"]),))
+    if FINALIZER not in (metadata.get("finalizers") or ()):
+        return NOTHING
+    changed = objects.copy_with(volume)
+    changed["metadata"]["finalizers"] = [name for name in metadata["finalizers"] if name != FINALIZER]
+    return Plan((Update(PERSISTENT_VOLUMES, changed),))
 
 
 def is_claim_missing(volume: Object, claim: Object | None) -> bool:

@@ -27,6 +27,8 @@ NO_PROVISIONER = "kubernetes.io/no-provisioner"
 """The provisioner of classes that only have volumes created by administrators."""
 LOCAL_PROVISIONER = "k8sfromscratch.io/local-path"
 """The provisioner of local volumes, `components.provisioner`."""
+LOCAL_NODE = "k8sfromscratch.io/node"
+"""On a volume of this provisioner: the name of the node that has its storage."""
 DEFAULT_CLASS = ("storageclass.kubernetes.io/is-default-class", "storageclass.beta.kubernetes.io/is-default-class")
 
 WAIT_FOR_FIRST_CONSUMER = "WaitForFirstConsumer"

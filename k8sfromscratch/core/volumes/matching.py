@@ -17,11 +17,16 @@ from k8sfromscratch.core.volumes.fields import (
     requested_size,
     storage_class_of,
 )
+from k8sfromscratch.core.volumes.provisioning import is_unrequested
 
 
 def find_reserved_volume(claim: Object, volumes: Iterable[Object]) -> Object | None:
     """Returns the volume that is reserved for the claim and large enough, or None."""
-    reserved = [volume for volume in volumes if is_reserved_for(volume, claim) and _has_form_for(volume, claim)]
+    reserved = [
+        volume
+        for volume in volumes
+        if is_reserved_for(volume, claim) and _has_form_for(volume, claim) and not is_unrequested(volume, claim)
+    ]
     return min(reserved, key=_preference, default=None)
 
 

@@ -21,8 +21,6 @@ from k8sfromscratch.core.volumes.binding import build_claim_ref
 FINALIZER = "external-provisioner.volume.kubernetes.io/finalizer"
 """The finalizer of upstream's external provisioners."""
 HOSTNAME = "kubernetes.io/hostname"
-NODE = "k8sfromscratch.io/node"
-"""On a volume: the name of the node that has its storage."""
 
 
 class Action(Enum):
@@ -47,7 +45,7 @@ def decide(
     `claim` is the claim with the uid in the name. `nodes` are the nodes whose storage this provisioner manages.
     """
     if volume is not None:
-        if fields.annotations(volume).get(NODE) not in nodes:
+        if fields.annotations(volume).get(fields.LOCAL_NODE) not in nodes:
             return Action.DISCARD
         return Action.DELETE if must_delete(volume, provisioner) else Action.NOTHING
     if claim is None or not must_create(claim, storage_class, provisioner):
@@ -80,6 +78,22 @@ def must_delete(volume: Object, provisioner: str) -> bool:
     )
 
 
+def is_unrequested(volume: Object, claim: Object) -> bool:
+    """Returns whether a node's provisioner has created the volume for a claim that did not request it from this node.
+
+    Such a volume must not be bound: the claim's pods, with their data and Secrets, would move to this node. The admission
+    policy of the provisioner cannot prevent the volume, because a policy does not see the claim.
+    """
+    on_volume, on_claim = fields.annotations(volume), fields.annotations(claim)
+    if fields.LOCAL_NODE not in on_volume or volume["metadata"]["name"] != volume_name(claim):
+        return False
+    return (
+        on_volume[fields.LOCAL_NODE] != on_claim.get(fields.SELECTED_NODE)
+        or on_volume.get(fields.PROVISIONED_BY) not in (on_claim.get(key) for key in fields.PROVISIONERS)
+        or fields.storage_class_of(volume) != fields.storage_class_of(claim)
+    )
+
+
 def explain_unsupported(claim: Object, storage_class: Object) -> str:
     """Returns why a directory on one node cannot serve the claim, or an empty string."""
     if claim["spec"].get("volumeMode") == "Block":
@@ -95,7 +109,7 @@ def explain_unsupported(claim: Object, storage_class: Object) -> str:
 
 def build_volume(claim: Object, storage_class: Object, source: Object, node: Object) -> Object:
     """Builds the volume object. `source` is its volume source, such as `{"local": {"path": …}}`, which only `node`
-    reaches.
+    reaches. The admission policy in the provisioner's manifest allows only this form.
     """
     spec: dict[str, Any] = {
         "capacity": {"storage": claim["spec"]["resources"]["requests"]["storage"]},
@@ -109,7 +123,10 @@ def build_volume(claim: Object, storage_class: Object, source: Object, node: Obj
     }
     metadata: dict[str, Any] = {
         "name": volume_name(claim),
-        "annotations": {fields.PROVISIONED_BY: storage_class["provisioner"], NODE: node["metadata"]["name"]},
+        "annotations": {
+            fields.PROVISIONED_BY: storage_class["provisioner"],
+            fields.LOCAL_NODE: node["metadata"]["name"],
+        },
     }
     if spec["persistentVolumeReclaimPolicy"] == "Delete":
         metadata["finalizers"] = [FINALIZER]

@@ -5,7 +5,7 @@ from datetime import datetime
 
 from k8sfromscratch.api.errors import NotFound
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, PODS, STORAGE_CLASSES
+from k8sfromscratch.api.registry import NODES, PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, PODS, STORAGE_CLASSES
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.client import split_key
 from k8sfromscratch.components.controller_manager.controller import (
@@ -25,10 +25,10 @@ from k8sfromscratch.core.volumes import fields
 def volume_binder_controller(context: Context) -> Controller:
     """Binds claims to volumes. Keys with a slash are claims, all others are volumes."""
     claims, volumes = context.informer(PERSISTENT_VOLUME_CLAIMS), context.informer(PERSISTENT_VOLUMES)
-    classes, pods = context.informer(STORAGE_CLASSES), context.informer(PODS)
+    classes, pods, nodes = context.informer(STORAGE_CLASSES), context.informer(PODS), context.informer(NODES)
 
     async def plan(key: str, now: datetime) -> Plan:
-        return plan_claim(key, format_time(now)) if "/" in key else await plan_volume(key, format_time(now))
+        return plan_claim(key, format_time(now)) if "/" in key else await plan_volume(key, now)
 
     def plan_claim(key: str, now: str) -> Plan:
         claim = claims.store.get(key)
@@ -43,7 +43,7 @@ def volume_binder_controller(context: Context) -> Controller:
         )
         return claim_binder.plan(claim, around, now)
 
-    async def plan_volume(name: str, now: str) -> Plan:
+    async def plan_volume(name: str, now: datetime) -> Plan:
         volume = volumes.store.get(name)
         if volume is None:
             return Plan()
@@ -52,7 +52,10 @@ def volume_binder_controller(context: Context) -> Controller:
         claim = claims.store.get(key)
         if volume_binder.is_claim_missing(volume, claim):
             claim = await read_claim(key)
-        return volume_binder.plan(volume, claim, now)
+        planned = volume_binder.plan(volume, claim, format_time(now))
+        if planned.steps:
+            return planned
+        return volume_binder.plan_local_deletion(volume, lambda node: nodes.store.get(node) is not None, now) or planned
 
     async def read_claim(key: str) -> Object | None:
         namespace, name = split_key(key)
@@ -90,7 +93,7 @@ def volume_binder_controller(context: Context) -> Controller:
         "persistentvolume-binder-controller",
         plan,
         triggers,
-        reads=(pods,),
+        reads=(pods, nodes),
         event_source="persistentvolume-controller",
     )
 
