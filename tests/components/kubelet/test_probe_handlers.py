@@ -60,7 +60,9 @@ def test_exec(outcome, answer):
     assert ask("exec", {"command": ["x"]}, runtime=Runtime(outcome)) == answer
 
 
-def over_http(action: dict, reply, timeout_s: float = 5) -> tuple[HandlerResult | None, list[web.BaseRequest]]:
+def over_http(
+    action: dict, reply, timeout_s: float = 5, **options
+) -> tuple[HandlerResult | None, list[web.BaseRequest]]:
     seen: list[web.BaseRequest] = []
 
     async def main() -> HandlerResult | None:
@@ -76,7 +78,7 @@ def over_http(action: dict, reply, timeout_s: float = 5) -> tuple[HandlerResult 
         handlers = Handlers(Runtime())
         target = Target({"name": "app", "ports": [{"name": "http", "containerPort": port}]}, "c1", "127.0.0.1")
         try:
-            return await handlers.run("httpGet", {"port": "http", **action}, target, timeout_s)
+            return await handlers.run("httpGet", {"port": "http", **action}, target, timeout_s, **options)
         finally:
             await handlers.close()
             await runner.cleanup()
@@ -106,7 +108,7 @@ def test_http_get_sends_the_kubelets_headers():
 
 
 @pytest.mark.parametrize(
-    ("status", "success"), [(200, True), (302, True), (399, True), (400, False), (404, False), (500, False)]
+    ("status", "success"), [(200, True), (304, True), (399, True), (400, False), (404, False), (500, False)]
 )
 def test_http_statuses(status, success):
     async def reply(request: web.BaseRequest) -> web.StreamResponse:
@@ -115,6 +117,53 @@ def test_http_statuses(status, success):
     answer, seen = over_http({}, reply)
     assert (answer.success, len(seen)) == (success, 1)
     assert success or answer.message == f"HTTP probe failed with statuscode: {status}"
+
+
+def redirect(location: str, *, status: int = 302, last: int = 200, count: int = 1):
+    """Returns a server that redirects `count` requests, and then answers with `last`."""
+    left = iter(range(count))
+
+    async def reply(request: web.BaseRequest) -> web.StreamResponse:
+        if next(left, None) is None:
+            return web.Response(status=last)
+        port = request.transport.get_extra_info("sockname")[1]
+        return web.Response(status=status, headers={"Location": location.format(port=port)}, text="moved")
+
+    return reply
+
+
+@pytest.mark.parametrize("status", [301, 302, 303, 307, 308])
+@pytest.mark.parametrize(("location", "keeps_host"), [("../b/c?d", True), ("http://127.0.0.1:{port}/b/c?d", False)])
+def test_the_last_answer_of_the_same_host_decides(status, location, keeps_host):
+    headers = [{"name": "host", "value": "example.com"}, {"name": "X-A", "value": "b"}]
+    answer, (_, last) = over_http({"path": "/a/", "httpHeaders": headers}, redirect(location, status=status, last=500))
+    assert answer == HandlerResult(False, "HTTP probe failed with statuscode: 500")
+    assert (last.path_qs, last.headers["X-A"], last.headers["Host"] == "example.com") == ("/b/c?d", "b", keeps_host)
+
+
+@pytest.mark.parametrize("location", ["http://localhost:{port}/", "//localhost:{port}/", ""])
+def test_a_redirect_to_another_host_is_a_success_with_a_warning(location):
+    answer, seen = over_http({}, redirect(location, last=500))
+    assert (answer, len(seen)) == (HandlerResult(True, warning="Probe terminated redirects, Response body: moved"), 1)
+
+
+def test_the_tenth_redirect_is_a_failure():
+    assert over_http({}, redirect("/again", count=9))[0] == HandlerResult(True)
+    answer, seen = over_http({}, redirect("/again", count=10))
+    assert (answer.success, len(seen)) == (False, 10) and answer.message.endswith("stopped after 10 redirects")
+
+
+@pytest.mark.parametrize(
+    "location", ["http://127.0.0.1:1/", "http://127.0.0.1:x/", "http://[/", "ws://127.0.0.1:{port}/"]
+)
+def test_a_redirect_that_cannot_be_followed_is_a_failure(location):
+    assert not over_http({}, redirect(location))[0].success
+
+
+def test_a_hook_follows_redirects_and_accepts_every_status():
+    answer, (_, last) = over_http({}, redirect("/stop", last=500), is_hook=True)
+    assert (answer, last.path) == (HandlerResult(True), "/stop")
+    assert last.headers["User-Agent"].startswith("kube-lifecycle/1.")
 
 
 def test_http_get_times_out():

@@ -26,12 +26,12 @@ class SlowProgram:
     async def run(self, handler: str, action: dict[str, Any], target: Target, timeout_s: float) -> HandlerResult:
         time_s = round(asyncio.get_running_loop().time())
         self.calls.append((time_s, action["command"][0]))
-        return HandlerResult(time_s >= 10, "it starts")
+        return HandlerResult(time_s >= 10, "it starts", "redirected" if action["command"] == ["readiness"] else "")
 
 
 def test_a_container_is_ready_as_soon_as_its_startup_probe_succeeds() -> None:
     async def main(env: Env) -> None:
-        program = SlowProgram()
+        program, events = SlowProgram(), list[tuple[str, str]]()
         running = Container("1", "app", "2", 0, ContainerState.RUNNING, env.clock.now(), env.clock.now())
         prober = Prober(
             Target(CONTAINER, "1", "10.244.0.2"),
@@ -40,7 +40,7 @@ def test_a_container_is_ready_as_soon_as_its_startup_probe_succeeds() -> None:
             env,
             known=None,
             changed=lambda: None,
-            failed=lambda message: None,
+            warn=lambda reason, message: events.append((reason, message)),
         )
         async with asyncio.TaskGroup() as tasks:
             prober.start(tasks)
@@ -50,6 +50,8 @@ def test_a_container_is_ready_as_soon_as_its_startup_probe_succeeds() -> None:
             await asyncio.sleep(2)
             assert sorted(program.calls[3:]) == [(12, "liveness"), (12, "readiness"), (12, "startup")]
             assert prober.health == Health(started=True, ready=True)
+            failure = ("Unhealthy", "Startup probe failed: it starts")
+            assert events == [*[failure] * 3, ("ProbeWarning", "Readiness probe warning: redirected")]
             await asyncio.sleep(60)
             prober.stop()
         assert [name for _, name in program.calls].count("startup") == 4

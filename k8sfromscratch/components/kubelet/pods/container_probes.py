@@ -69,13 +69,7 @@ class ContainerProbes:
             self._context.env,
             known=_known_health(pod, container.id),
             changed=self._on_change,
-            failed=partial(
-                self._context.events.event,
-                pod,
-                "Warning",
-                "Unhealthy",
-                field_path=spec.field_path(pod, container.name),
-            ),
+            warn=partial(self._context.events.event, pod, "Warning", field_path=spec.field_path(pod, container.name)),
         )
         prober.start(tasks)
         return prober

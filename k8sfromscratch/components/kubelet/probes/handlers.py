@@ -1,7 +1,6 @@
 """Executes the handlers of probes and lifecycle hooks: exec, httpGet, tcpSocket, grpc and sleep."""
 
 import asyncio
-import os
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
@@ -11,20 +10,23 @@ import aiohttp
 from k8sfromscratch import KUBERNETES_VERSION
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.components.kubelet.probes.grpc_health import check_health
+from k8sfromscratch.components.kubelet.probes.http_get import NoResponse, describe_dial_error, fetch
 from k8sfromscratch.core.network.families import format_host
 from k8sfromscratch.core.pods.probes import port_number
 from k8sfromscratch.runtime.interface import NotInRuntime, Runtime, RuntimeFailure, RuntimeTimeout, RuntimeUnavailable
 
 OUTPUT_BYTES_MAX = 10 * 1024
 USER_AGENT = f"kube-probe/{KUBERNETES_VERSION.removeprefix('v').rpartition('.')[0]}"
+HOOK_USER_AGENT = USER_AGENT.replace("kube-probe", "kube-lifecycle")
 
 
 @dataclass(frozen=True, slots=True)
 class HandlerResult:
-    """The result of a handler. `message` contains the reason for a failure."""
+    """The result of a handler. `message` contains the reason for a failure, and `warning` a doubt about a success."""
 
     success: bool
     message: str = ""
+    warning: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,9 +51,9 @@ class Handlers:
         )
 
     async def run(
-        self, handler: str, action: Mapping[str, Any], target: Target, timeout_s: float
+        self, handler: str, action: Mapping[str, Any], target: Target, timeout_s: float, *, is_hook: bool = False
     ) -> HandlerResult | None:
-        """Executes a handler.
+        """Executes a handler. An `httpGet` hook succeeds with every status code, as in pkg/kubelet/lifecycle.
 
         Returns None if there is no result, because the runtime or the container is not available.
         """
@@ -59,7 +61,7 @@ class Handlers:
             case "exec":
                 return await self._exec(action, target, timeout_s)
             case "httpGet":
-                return await self._http_get(action, target, timeout_s)
+                return await self._http_get(action, target, timeout_s, is_hook=is_hook)
             case "tcpSocket":
                 return await self._tcp_socket(action, target, timeout_s)
             case "grpc":
@@ -92,32 +94,20 @@ class Handlers:
         output = (result.stdout + result.stderr)[:OUTPUT_BYTES_MAX].decode(errors="replace").rstrip("\n")
         return HandlerResult(False, output or f'command "{" ".join(command)}" exited with {result.exit_code}')
 
-    async def _http_get(self, action: Mapping[str, Any], target: Target, timeout_s: float) -> HandlerResult:
-        try:
-            url = _url(action, target)
-        except ValueError as error:
-            return HandlerResult(False, str(error))
-        headers = {"User-Agent": USER_AGENT, "Accept": "*/*"} | {
+    async def _http_get(
+        self, action: Mapping[str, Any], target: Target, timeout_s: float, *, is_hook: bool
+    ) -> HandlerResult:
+        headers = {"User-Agent": HOOK_USER_AGENT if is_hook else USER_AGENT, "Accept": "*/*"} | {
             h["name"]: str(h.get("value", "")) for h in action.get("httpHeaders") or []
         }
         try:
-            async with (
-                asyncio.timeout(timeout_s),
-                self._http.get(url, headers=headers, allow_redirects=False) as response,
-            ):
-                await response.content.read(OUTPUT_BYTES_MAX)
-        except TimeoutError:
-            return HandlerResult(
-                False, f'Get "{url}": context deadline exceeded (Client.Timeout exceeded while awaiting headers)'
-            )
-        except aiohttp.ClientConnectorError as error:
-            return HandlerResult(
-                False, f'Get "{url}": dial tcp {format_host(error.host, error.port or 0)}: {_reason(error.os_error)}'
-            )
-        except (aiohttp.ClientError, OSError) as error:
-            return HandlerResult(False, f'Get "{url}": {error}')
-        if 200 <= response.status < 400:
+            response = await fetch(self._http, _url(action, target), headers, timeout_s)
+        except (NoResponse, ValueError) as error:
+            return HandlerResult(False, str(error))
+        if is_hook or 200 <= response.status < 300:
             return HandlerResult(True)
+        if 300 <= response.status < 400:
+            return HandlerResult(True, warning=f"Probe terminated redirects, Response body: {response.body}")
         return HandlerResult(False, f"HTTP probe failed with statuscode: {response.status}")
 
     async def _tcp_socket(self, action: Mapping[str, Any], target: Target, timeout_s: float) -> HandlerResult:
@@ -132,18 +122,13 @@ class Handlers:
         except TimeoutError:
             return HandlerResult(False, f"dial tcp {format_host(host, port)}: i/o timeout")
         except OSError as error:
-            return HandlerResult(False, f"dial tcp {format_host(host, port)}: {_reason(error)}")
+            return HandlerResult(False, describe_dial_error(host, port, error))
         writer.close()
         try:
             await writer.wait_closed()
         except OSError as error:
             return HandlerResult(True, f"the peer reset the connection: {error}")
         return HandlerResult(True)
-
-
-def _reason(error: OSError) -> str:
-    """Returns the text of an error number, such as `connect: connection refused`, without the library's additions."""
-    return f"connect: {os.strerror(error.errno).lower()}" if error.errno else str(error)
 
 
 def _url(action: Mapping[str, Any], target: Target) -> str:

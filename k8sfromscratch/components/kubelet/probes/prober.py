@@ -29,18 +29,18 @@ class Prober:
         *,
         known: Health | None,
         changed: Callable[[], None],
-        failed: Callable[[str], None],
+        warn: Callable[[str, str], None],
     ) -> None:
         """`known` is the container's health in the API.
 
-        `failed` is called with a message for an event after each failed probe.
+        `warn` is called with the reason and the message of an event after each probe with a failure or a warning.
         """
         self._target = target
         self._running = running
         self._handlers = handlers
         self._env = env
         self._on_change = changed
-        self._on_failure = failed
+        self._warn = warn
         self._tally = HealthTally.of(target.container, known)
         self._tasks: dict[Kind, asyncio.Task[None]] = {}
         self.results: Counter[tuple[Kind, bool]] = Counter()
@@ -85,7 +85,9 @@ class Prober:
         if answer is None:
             return
         if not answer.success:
-            self._on_failure(f"{probe.kind.capitalize()} probe failed: {answer.message}")
+            self._warn("Unhealthy", f"{probe.kind.capitalize()} probe failed: {answer.message}")
+        elif answer.warning:
+            self._warn("ProbeWarning", f"{probe.kind.capitalize()} probe warning: {answer.warning}")
         self.results[probe.kind, answer.success] += 1
         before = self._tally.health()
         self._tally.note(probe.kind, answer.success, answer.message)
