@@ -19,9 +19,15 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import IO, Any
 
+from k8sfromscratch.container.documents import (
+    INDEX_DEPTH_MAX,
+    INDEX_TYPES,
+    Digest,
+    InvalidDocument,
+    parse_configuration,
+)
 from k8sfromscratch.core.pods.images import parse_image_name
 
-_INDEXES = ("application/vnd.oci.image.index.v1+json", "application/vnd.docker.distribution.manifest.list.v2+json")
 _MANIFEST, _CONFIG = "application/vnd.oci.image.manifest.v1+json", "application/vnd.oci.image.config.v1+json"
 _LAYER = "application/vnd.oci.image.layer.v1.tar"
 _NAMES = ("io.containerd.image.name", "org.opencontainers.image.ref.name")
@@ -98,7 +104,9 @@ def read_images(path: Path, name: str = "", architecture: str = "amd64") -> list
     except (tarfile.TarError, EOFError, OSError, UnicodeDecodeError) as error:
         reason = str(error).partition(":\n")[0]  # without a line for each kind of compression
         raise InvalidArchive(f"{path} is not an archive of images: {reason}") from error
-    except (KeyError, TypeError, ValueError, AttributeError, IndexError) as error:
+    except InvalidDocument as error:
+        raise InvalidArchive(f"{path} is not a valid archive of an image: {error}") from error
+    except (KeyError, TypeError, ValueError, AttributeError, IndexError, RecursionError) as error:
         raise InvalidArchive(f"{path} is damaged: {type(error).__name__}: {error}") from error
     if not images:
         raise InvalidArchive(f"{path} contains no image for linux/{architecture}")
@@ -140,7 +148,7 @@ class _Reader:
             ]
             yield self._image(name, manifest, parts)
 
-    def _find_manifest(self, descriptor: Mapping[str, Any]) -> Blob | None:
+    def _find_manifest(self, descriptor: Mapping[str, Any], depth: int = 0) -> Blob | None:
         """Returns the manifest for the lab's machines, or None. An index can contain manifests for several platforms."""
         platform = descriptor.get("platform") or {}
         if platform and (platform.get("os"), platform.get("architecture")) != ("linux", self._architecture):
@@ -149,14 +157,16 @@ class _Reader:
         self._part(member, descriptor["digest"])
         with _open(self._archive, member) as stream:
             content = stream.read()
-        if descriptor.get("mediaType") in _INDEXES:
-            found = (self._find_manifest(inner) for inner in json.loads(content)["manifests"])
+        if descriptor.get("mediaType") in INDEX_TYPES:
+            if depth == INDEX_DEPTH_MAX:
+                raise self._error(f"it has more than {INDEX_DEPTH_MAX} levels of indexes")
+            found = (self._find_manifest(inner, depth + 1) for inner in json.loads(content)["manifests"])
             return next((manifest for manifest in found if manifest is not None), None)
         return Blob(descriptor.get("mediaType") or _MANIFEST, content)
 
     def _from_docker(self, entry: Any) -> Iterator[ArchivedImage]:
         config = self._part(entry["Config"])
-        diff_ids = self._json(entry["Config"])["rootfs"]["diff_ids"]
+        diff_ids = self._read_diff_ids(entry["Config"])
         layers, kinds = [], []
         for member, diff_id in zip(entry["Layers"], diff_ids, strict=True):
             with _open(self._archive, self._find(member)) as stream:
@@ -185,8 +195,8 @@ class _Reader:
             raise self._error(
                 f"{name} is for {'/'.join(map(str, platform))}, and the machines are linux/{self._architecture}"
             )
-        if len(config["rootfs"]["diff_ids"]) != len(parts) - 1:
-            raise self._error(f"{name} has {len(parts) - 1} layers instead of {len(config['rootfs']['diff_ids'])}")
+        if (count := len(self._read_diff_ids(parts[0].member))) != len(parts) - 1:
+            raise self._error(f"{name} has {len(parts) - 1} layers instead of {count}")
         return ArchivedImage(str(parse_image_name(name)), manifest, parts[0], parts[1:])
 
     # Members
@@ -197,8 +207,12 @@ class _Reader:
         except KeyError:
             raise self._error(f"{name} is missing") from None
 
-    def _blob(self, digest: str) -> str:
-        return self._find(f"blobs/{digest.replace(':', '/')}")
+    def _blob(self, digest: object) -> str:
+        return self._find(f"blobs/sha256/{Digest(digest).hex}")
+
+    def _read_diff_ids(self, config: str) -> tuple[Digest, ...]:
+        with _open(self._archive, self._find(config)) as stream:
+            return parse_configuration(stream.read()).diff_ids
 
     def _json(self, name: str) -> Any:
         with _open(self._archive, self._find(name)) as stream:

@@ -8,8 +8,8 @@ directory, so a process that is killed leaves no damaged image. Several processe
 """
 
 import fcntl
-import hashlib
 import json
+import logging
 import os
 import platform
 import secrets
@@ -20,10 +20,13 @@ from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import IO, Any
 
+from k8sfromscratch.container.documents import Digest, InvalidDocument, check_defaults, parse_configuration
 from k8sfromscratch.container.image_archive import ArchivedImage, InvalidArchive, read_images
 from k8sfromscratch.container.layers import InvalidLayer, unpack_layer
 from k8sfromscratch.core.pods.images import parse_image_name
 from k8sfromscratch.linux.beneath import Directory
+
+log = logging.getLogger(__name__)
 
 ARCHITECTURE = {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine(), platform.machine())
 
@@ -43,7 +46,7 @@ class StoredImage:
     id: str
     names: tuple[str, ...]
     digests: tuple[str, ...]
-    layers: tuple[str, ...]
+    layers: tuple[Digest, ...]
     size_bytes: int
     config: dict[str, Any]
     is_pinned: bool = False
@@ -53,7 +56,7 @@ class StoredImage:
 class Layer:
     """A layer to store. `open` returns its archive, which may be compressed."""
 
-    diff_id: str
+    diff_id: Digest
     size_bytes: int
     open: Callable[[], IO[bytes]]
 
@@ -67,8 +70,12 @@ class ImageStore:
     def list_images(self) -> list[StoredImage]:
         images = []
         for path in sorted(self._images.glob("*.json")):
-            with suppress(FileNotFoundError):  # another process removes the image at the same time
+            try:
                 images.append(_read(path))
+            except FileNotFoundError:
+                continue  # another process removes the image at the same time
+            except InvalidDocument as error:
+                log.warning("ignoring the image %s, which an earlier release stored; delete the file: %s", path, error)
         return images
 
     def find(self, name: str) -> StoredImage | None:
@@ -104,7 +111,7 @@ class ImageStore:
             config = open_member(image.config.member).read()
             layers = [
                 Layer(diff_id, part.size_bytes, lambda member=part.member: open_member(member))  # type: ignore[misc]
-                for diff_id, part in zip(json.loads(config)["rootfs"]["diff_ids"], image.layers, strict=True)
+                for diff_id, part in zip(parse_configuration(config).diff_ids, image.layers, strict=True)
             ]
             return self.add(image.reference, image.manifest.digest, config, layers, is_pinned=is_pinned)
 
@@ -115,14 +122,18 @@ class ImageStore:
 
         An image that had this name loses it.
         """
+        try:
+            configuration = parse_configuration(config)
+        except InvalidDocument as error:
+            raise ImageError(f"{name} is not a valid image: {error}") from error
         with self._locked():
-            chain: list[str] = []
-            for layer in layers:
+            chain: list[Digest] = []
+            for diff_id, layer in zip(configuration.diff_ids, layers, strict=True):
                 above = [self.layer_path(chain_id) for chain_id in reversed(chain)]
-                chain_id = _digest(f"{chain[-1]} {layer.diff_id}".encode()) if chain else layer.diff_id
+                chain_id = Digest.of(f"{chain[-1]} {diff_id}".encode()) if chain else diff_id
                 self._add_layer(self.layer_path(chain_id), layer, above)
                 chain.append(chain_id)
-            identity, full_name = _digest(config), parse_image_name(name)
+            identity, full_name = Digest.of(config), parse_image_name(name)
             known = next((image for image in self.list_images() if image.id == identity), None)
             digest = str(replace(full_name, tag="", digest=manifest_digest))
             image = StoredImage(
@@ -131,7 +142,7 @@ class ImageStore:
                 digests=_merge(known.digests if known else (), (digest,)),
                 layers=tuple(reversed(chain)),
                 size_bytes=sum(layer.size_bytes for layer in layers) + len(config),
-                config=json.loads(config).get("config") or {},
+                config=configuration.defaults,
                 is_pinned=is_pinned or (known is not None and known.is_pinned),
             )
             for other in self.list_images():
@@ -153,9 +164,9 @@ class ImageStore:
         finally:
             self._delete_layer(fresh.name)
 
-    def layer_path(self, chain_id: str) -> Path:
+    def layer_path(self, chain_id: Digest) -> Path:
         # The kernel limits the length of all paths together, so the names are shorter than the digests.
-        return self._layers / chain_id.removeprefix("sha256:")[:32]
+        return self._layers / chain_id.hex[:32]
 
     def pin(self, name: str) -> None:
         """Keeps the image when the kubelet frees space. Raises ImageError if it does not exist."""
@@ -167,7 +178,7 @@ class ImageStore:
 
     def remove(self, image_id: str) -> None:
         """Removes an image with all its names. Its layers stay until `delete_unused_layers`."""
-        (self._images / f"{image_id.removeprefix('sha256:')}.json").unlink(missing_ok=True)
+        (self._images / f"{Digest(image_id).hex}.json").unlink(missing_ok=True)
 
     def delete_unused_layers(self) -> None:
         """Deletes the layers that belong to no image and to no container."""
@@ -200,12 +211,10 @@ class ImageStore:
 
 def _read(path: Path) -> StoredImage:
     fields: dict[str, Any] = json.loads(path.read_text())
-    fields.update({name: tuple(fields[name]) for name in ("names", "digests", "layers")})
+    fields.update({name: tuple(fields[name]) for name in ("names", "digests")})
+    fields["layers"] = tuple(Digest(layer, "layers") for layer in fields["layers"])
+    check_defaults(fields["config"])
     return StoredImage(**fields)
-
-
-def _digest(content: bytes) -> str:
-    return f"sha256:{hashlib.sha256(content).hexdigest()}"
 
 
 def _merge(old: Iterable[str], new: Iterable[str]) -> tuple[str, ...]:

@@ -30,6 +30,8 @@ _GZIP_FORMAT = 31
 """The argument with which zlib expects the header of gzip."""
 _ATTRIBUTE = "SCHILY.xattr."
 """Prefix of the tar headers that contain extended attributes, such as file capabilities."""
+_TRUSTED = f"{_ATTRIBUTE}trusted."
+"""Attributes that are not unpacked. overlayfs obeys them, and `trusted.overlay.redirect` contains a path."""
 
 
 class InvalidLayer(Exception):
@@ -51,11 +53,11 @@ def unpack_layer(archive: IO[bytes], target: Path, diff_id: str, lower: Sequence
                 for member in tar:
                     unpacking.add(tar, member)
                     size_bytes += member.size
-        except (tarfile.TarError, EOFError, zlib.error, UnicodeDecodeError) as error:
+            unpacking.finish()
+        except (tarfile.TarError, EOFError, zlib.error, ValueError, OverflowError, RecursionError) as error:
             raise InvalidLayer(f"layer {diff_id} is damaged: {error}") from error
         except OSError as error:
             raise InvalidLayer(f"layer {diff_id}: {error.filename or 'a file'}: {error.strerror}") from error
-        unpacking.finish()
     if content.finish() != diff_id:
         raise InvalidLayer(f"the content of layer {diff_id} does not match its digest")
     return size_bytes
@@ -131,7 +133,7 @@ class _Unpacking:
         os.fchown(descriptor, member.uid, member.gid)
         os.fchmod(descriptor, member.mode & 0o7777)
         for key, value in member.pax_headers.items():
-            if key.startswith(_ATTRIBUTE):
+            if key.startswith(_ATTRIBUTE) and not key.startswith(_TRUSTED):
                 os.setxattr(descriptor, key.removeprefix(_ATTRIBUTE), value.encode("utf-8", "surrogateescape"))
 
     def _make_parents(self, above: str) -> None:

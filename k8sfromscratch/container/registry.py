@@ -5,21 +5,36 @@
 
 A registry that needs authentication answers 401 and names the method: a password with each request (Basic), or a token
 that another server provides (Bearer).
+
+Anyone who may create pods chooses the registry. So `documents` checks all its digests, and `_parse_url` all its URLs.
 """
 
 import base64
 import hashlib
-import json
 import re
 import socket
 import tempfile
 import urllib.error
-import urllib.parse
 import urllib.request
-from collections.abc import Mapping
-from contextlib import ExitStack
+from collections.abc import Collection, Iterator, Mapping
+from contextlib import ExitStack, contextmanager, suppress
+from functools import partial
+from http.client import HTTPException
 from typing import IO, Any, NamedTuple
+from urllib.parse import SplitResult, urlencode, urlsplit
 
+from k8sfromscratch.container.documents import (
+    INDEX_DEPTH_MAX,
+    INDEX_TYPES,
+    Descriptor,
+    Digest,
+    Index,
+    InvalidDocument,
+    Manifest,
+    parse_configuration,
+    parse_manifest,
+    parse_object,
+)
 from k8sfromscratch.container.images import ARCHITECTURE, ImageError, ImageStore, Layer, StoredImage
 from k8sfromscratch.container.registry_servers import RegistryServer, find_servers
 from k8sfromscratch.core.pods.images import ImageName, parse_image_name
@@ -28,7 +43,6 @@ TIMEOUT_S = 60.0
 CHUNK_BYTES = 1 << 20
 DOCUMENT_BYTES_MAX = 16 << 20
 """Maximum size of a manifest, a configuration and a token."""
-_INDEXES = ("application/vnd.oci.image.index.v1+json", "application/vnd.docker.distribution.manifest.list.v2+json")
 _MANIFESTS = ("application/vnd.oci.image.manifest.v1+json", "application/vnd.docker.distribution.manifest.v2+json")
 _PARAMETER = re.compile(r'(\w+)="([^"]*)"')
 
@@ -50,86 +64,123 @@ def pull_image(store: ImageStore, name: str, credentials: Credentials | None = N
             return _pull_from(_Registry(image, server, credentials), store, image)
         except ImageError as error:
             failures.append(str(error))
+        except ValueError as error:  # InvalidDocument, or urllib rejects a header of the server
+            failures.append(f"failed to pull and unpack image {str(image)!r}: {error}")
     raise ImageError("; ".join(dict.fromkeys(failures)))
 
 
 def _pull_from(registry: "_Registry", store: ImageStore, image: ImageName) -> StoredImage:
-    manifest_digest, manifest = registry.read_manifest(image.digest or image.tag)
-    config = registry.read_blob(manifest["config"]["digest"])
-    diff_ids = json.loads(config)["rootfs"]["diff_ids"]
-    with ExitStack() as stack:
-        layers = [
-            Layer(diff_id, blob["size"], lambda digest=blob["digest"]: stack.enter_context(registry.download(digest)))  # type: ignore[misc]
-            for diff_id, blob in zip(diff_ids, manifest["layers"], strict=True)
-        ]
-        return store.add(str(image), manifest_digest, config, layers)
+    manifest_digest, manifest = registry.find_manifest()
+    with registry.download(Descriptor(manifest.config, DOCUMENT_BYTES_MAX)) as stream:
+        config = stream.read()
+    diff_ids = parse_configuration(config).diff_ids
+    if len(diff_ids) != len(manifest.layers):
+        raise InvalidDocument(f"the manifest has {len(manifest.layers)} layers instead of {len(diff_ids)}")
+    layers = [
+        Layer(diff_id, blob.size_bytes, partial(registry.download, blob))
+        for diff_id, blob in zip(diff_ids, manifest.layers, strict=True)
+    ]
+    return store.add(str(image), manifest_digest, config, layers)
+
+
+def _parse_url(text: str, field: str, schemes: Collection[str] = ("https", "http")) -> SplitResult:
+    """Checks a URL that a server has sent. Raises InvalidDocument."""
+    with suppress(ValueError):
+        url = urlsplit(text)
+        if url.scheme in schemes and url.hostname and url.port != 0 and "@" not in url.netloc:
+            return url
+    raise InvalidDocument(f"{field} must be a URL with {' or '.join(schemes)} and a host, not {text!r:.100}")
+
+
+class _Redirects(urllib.request.HTTPRedirectHandler):
+    """urllib's own handler also follows redirects to FTP."""
+
+    def redirect_request(self, req: Any, fp: Any, code: int, msg: str, headers: Any, newurl: str) -> Any:
+        try:
+            _parse_url(newurl, "the target of a redirect")
+        except InvalidDocument:
+            fp.close()
+            raise
+        return super().redirect_request(req, fp, code, msg, headers, newurl)
 
 
 class _Registry:
+    """Methods raise ImageError, or ValueError if the server sends something that is not valid."""
+
     def __init__(self, image: ImageName, server: RegistryServer, credentials: Credentials | None) -> None:
         self._name, self._authorization = image, ""
         self._credentials = None if server.is_mirror else credentials
         self._url = f"{server.url}/{image.path}"
         self._query = f"?ns={image.host}" if server.is_mirror else ""
         """A mirror can have images of several registries. The parameter `ns` selects one."""
-        handlers: list[urllib.request.BaseHandler] = []
-        if server.url.startswith("http:"):
-            handlers.append(urllib.request.ProxyHandler({}))
-        if server.context is not None:
-            handlers.append(urllib.request.HTTPSHandler(context=server.context))
-        self._opener = urllib.request.build_opener(*handlers)
+        self._opener = urllib.request.OpenerDirector()
+        """Has no handlers for files and FTP, unlike urllib's default."""
+        for handler in (
+            urllib.request.ProxyHandler({} if server.url.startswith("http:") else None),
+            urllib.request.HTTPHandler(),
+            urllib.request.HTTPSHandler(context=server.context),
+            urllib.request.UnknownHandler(),
+            urllib.request.HTTPDefaultErrorHandler(),
+            urllib.request.HTTPErrorProcessor(),
+            _Redirects(),
+        ):
+            self._opener.add_handler(handler)
 
-    def read_manifest(self, reference: str) -> tuple[str, Any]:
-        """Returns the digest of the manifest, and the manifest for this machine's architecture."""
+    def find_manifest(self) -> tuple[Digest, Manifest]:
+        """Returns the digest to which the image's name refers, and the manifest for this machine's architecture."""
+        digest, found = self._read_manifest(Digest(self._name.digest) if self._name.digest else self._name.tag)
+        for _ in range(INDEX_DEPTH_MAX):
+            if isinstance(found, Manifest):
+                return digest, found
+            if (inner := found.manifests.get(f"linux/{ARCHITECTURE}")) is None:
+                raise ImageError(f"{self._name} has no image for linux/{ARCHITECTURE}")
+            _, found = self._read_manifest(inner)
+        raise InvalidDocument(f"the image has {INDEX_DEPTH_MAX} or more levels of indexes")
+
+    def _read_manifest(self, reference: Digest | str) -> tuple[Digest, Manifest | Index]:
         with self._get(f"{self._url}/manifests/{reference}{self._query}") as response:
             content = response.read(DOCUMENT_BYTES_MAX)
-        digest = f"sha256:{hashlib.sha256(content).hexdigest()}"
-        if reference.startswith("sha256:") and reference != digest:
+        digest = Digest.of(content)
+        if isinstance(reference, Digest) and reference != digest:
             raise ImageError(f"{self._name}: the content of {reference} does not match its digest")
-        manifest = json.loads(content)
-        if manifest.get("mediaType") not in _INDEXES and "manifests" not in manifest:
-            return digest, manifest
-        for entry in manifest["manifests"]:
-            platform = entry.get("platform") or {}
-            if (platform.get("os"), platform.get("architecture")) == ("linux", ARCHITECTURE):
-                return digest, self.read_manifest(entry["digest"])[1]
-        raise ImageError(f"{self._name} has no image for linux/{ARCHITECTURE}")
+        return digest, parse_manifest(content)
 
-    def read_blob(self, digest: str) -> bytes:
-        with self.download(digest) as stream:
-            return stream.read(DOCUMENT_BYTES_MAX)
+    def download(self, blob: Descriptor) -> IO[bytes]:
+        """Returns a temporary file. Raises ImageError if it has another digest, or is larger than the descriptor."""
+        with ExitStack() as on_error:
+            file, found = on_error.enter_context(tempfile.TemporaryFile()), hashlib.sha256()
+            with self._get(f"{self._url}/blobs/{blob.digest}{self._query}") as response:
+                while chunk := response.read(CHUNK_BYTES):
+                    if file.tell() + len(chunk) > blob.size_bytes:
+                        raise ImageError(f"{self._name}: {blob.digest} has more than {blob.size_bytes} bytes")
+                    found.update(chunk)
+                    file.write(chunk)
+            if blob.digest.hex != found.hexdigest():
+                raise ImageError(f"{self._name}: the content of {blob.digest} does not match its digest")
+            file.seek(0)
+            on_error.pop_all()
+            return file
 
-    def download(self, digest: str) -> IO[bytes]:
-        """Returns a temporary file. Raises ImageError if it has another digest."""
-        file, found = tempfile.TemporaryFile(), hashlib.sha256()  # noqa: SIM115
-        with self._get(f"{self._url}/blobs/{digest}{self._query}") as response:
-            while chunk := response.read(CHUNK_BYTES):
-                found.update(chunk)
-                file.write(chunk)
-        if digest != f"sha256:{found.hexdigest()}":
-            file.close()
-            raise ImageError(f"{self._name}: the content of {digest} does not match its digest")
-        file.seek(0)
-        return file
-
-    def _get(self, url: str) -> Any:
-        """Sends the request again with credentials if the registry requires them."""
+    @contextmanager
+    def _get(self, url: str) -> Iterator[Any]:
+        """Yields the response. Sends the request again with credentials if the registry requires them."""
         try:
-            return self._open(url, self._authorization)
-        except urllib.error.HTTPError as error:
-            if error.code != 401:
-                raise self._convert(url, error) from error
-            challenge = error.headers.get("WWW-Authenticate", "")
             try:
-                self._authorization = self._authorize(challenge)
-                return self._open(url, self._authorization)
-            except OSError as again:
-                raise self._convert(url, again) from again
-        except OSError as error:
+                response = self._open(url, self._authorization)
+            except urllib.error.HTTPError as error:
+                # A server to which the registry redirects must not choose the receiver of the password.
+                if error.code != 401 or urlsplit(error.url)[:2] != urlsplit(url)[:2]:
+                    raise
+                error.close()
+                self._authorization = self._authorize(error.headers.get("WWW-Authenticate", ""))
+                response = self._open(url, self._authorization)
+            with response:
+                yield response
+        except (OSError, HTTPException) as error:
             raise self._convert(url, error) from error
 
     def _open(self, url: str, authorization: str) -> Any:
-        request = urllib.request.Request(url, headers={"Accept": ", ".join((*_MANIFESTS, *_INDEXES))})
+        request = urllib.request.Request(url, headers={"Accept": ", ".join((*_MANIFESTS, *INDEX_TYPES))})
         if authorization:
             # A registry may redirect to another server, which must not receive the password.
             request.add_unredirected_header("Authorization", authorization)
@@ -143,14 +194,24 @@ class _Registry:
         if method.lower() != "bearer":
             return basic
         parameters: Mapping[str, str] = dict(_PARAMETER.findall(rest))
-        query = {"service": parameters.get("service", ""), "scope": f"repository:{self._name.path}:pull"}
-        with self._open(f"{parameters['realm']}?{urllib.parse.urlencode(query)}", basic) as response:
-            answer = json.loads(response.read(DOCUMENT_BYTES_MAX))
-        return f"Bearer {answer.get('token') or answer['access_token']}"
+        # The registry receives the token. With plain HTTP, it could read that of any service that the node reaches.
+        schemes = ("https",) if self._url.startswith("https:") else ("https", "http")
+        realm = _parse_url(parameters.get("realm", ""), "the realm of the token", schemes)
+        wanted = urlencode({"service": parameters.get("service", ""), "scope": f"repository:{self._name.path}:pull"})
+        url = realm._replace(query=f"{realm.query}&{wanted}".lstrip("&"), fragment="").geturl()
+        with self._open(url, basic) as response:
+            content = response.read(DOCUMENT_BYTES_MAX)
+        with suppress(InvalidDocument):  # its message would show the answer to the pod's owner
+            answer = parse_object(content, "the answer")
+            token = answer.get("token") or answer.get("access_token")
+            if isinstance(token, str) and token.isascii() and token.isprintable():
+                return f"Bearer {token}"
+        raise InvalidDocument(f"the answer of {realm.netloc} contains no valid token")
 
-    def _convert(self, url: str, error: OSError) -> ImageError:
+    def _convert(self, url: str, error: OSError | HTTPException) -> ImageError:
         """Returns an error with the words of containerd, which users search for."""
         if isinstance(error, urllib.error.HTTPError):
+            error.close()
             reason = f"unexpected status from GET request to {url}: {error.code} {error.reason}"
             if error.code == 404:
                 reason = f"{self._name}: not found"
@@ -163,6 +224,8 @@ def _describe(cause: object) -> str:
     match cause:
         case socket.gaierror():
             return "dial tcp: lookup: no such host"
+        case HTTPException():
+            return f"malformed HTTP response ({type(cause).__name__})"
         case TimeoutError():
             return "i/o timeout"
         case OSError(strerror=str(text)):

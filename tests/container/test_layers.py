@@ -121,3 +121,13 @@ def test_damaged_archives_are_rejected(tmp_path: Path) -> None:
     for number, damaged in enumerate((compressed[:50_000], compressed[:50_000] + b"\0" * 50_000, b"\x28\xb5\x2f\xfd")):
         with pytest.raises(InvalidLayer):
             unpack_layer(io.BytesIO(damaged), tmp_path / str(number), digest(archive), ())
+
+
+def test_a_layer_sets_no_attributes_of_overlayfs(tmp_path: Path) -> None:
+    layer = unpack(tmp_path / "layer", entry("opt", pax_headers={"SCHILY.xattr.trusted.overlay.redirect": "/other"}))
+    assert "trusted.overlay.redirect" not in os.listxattr(layer / "opt")
+
+
+def test_a_directory_that_becomes_a_link_is_an_error_of_the_layer(tmp_path: Path) -> None:
+    with pytest.raises(InvalidLayer):
+        unpack(tmp_path / "layer", entry("opt"), link("opt", "other"))

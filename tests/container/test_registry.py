@@ -13,8 +13,11 @@ from typing import Any
 
 import pytest
 
+from k8sfromscratch.container import registry as client
 from k8sfromscratch.container.images import ARCHITECTURE, ImageError, ImageStore
 from k8sfromscratch.container.registry import Credentials, pull_image
+from k8sfromscratch.container.registry_servers import RegistryServer
+from k8sfromscratch.core.pods.images import parse_image_name
 
 MANIFEST = "application/vnd.oci.image.manifest.v1+json"
 INDEX = "application/vnd.oci.image.index.v1+json"
@@ -29,12 +32,22 @@ class Registry(ThreadingHTTPServer):
 
     def __init__(self) -> None:
         super().__init__(("127.0.0.1", 0), Handler)
+        self.realm, self.storage = (f"http://127.0.0.1:{self.server_port}/{path}" for path in ("token", "storage"))
+        self.token, self.paths = b'{"token": "t"}', list[str]()
+        self.publish()
+
+    def publish(self, config_fields: Any = None, layer_fields: Any = None, **manifest_fields: Any) -> None:
+        """Replaces the image. The arguments replace fields of its documents."""
         buffer = io.BytesIO()
         with tarfile.open(fileobj=buffer, mode="w") as tar:
             tar.addfile(tarfile.TarInfo("empty"))
         layer = buffer.getvalue()
-        config = json.dumps({"config": {"Cmd": ["a"]}, "rootfs": {"diff_ids": [digest(layer)]}}).encode()
-        described = {"config": {"digest": digest(config)}, "layers": [{"digest": digest(layer), "size": len(layer)}]}
+        fields = {"config": {"Cmd": ["a"]}, "rootfs": {"diff_ids": [digest(layer)]}, **(config_fields or {})}
+        config, layers = (
+            json.dumps(fields).encode(),
+            [{"digest": digest(layer), "size": len(layer), **(layer_fields or {})}],
+        )
+        described = {"config": {"digest": digest(config)}, "layers": layers, **manifest_fields}
         manifest = json.dumps({"mediaType": MANIFEST, **described}).encode()
         platforms = {"other": digest(b"other"), ARCHITECTURE: digest(manifest)}
         entries = [{"digest": d, "platform": {"os": "linux", "architecture": name}} for name, d in platforms.items()]
@@ -50,18 +63,19 @@ class Handler(BaseHTTPRequestHandler):
         pass
 
     def do_GET(self) -> None:
-        own, authorization = f"http://127.0.0.1:{self.server.server_port}", self.headers.get("Authorization")
+        authorization = self.headers.get("Authorization")
+        self.server.paths.append(self.path)
         name = self.path.rpartition("/")[2]
         if self.path.startswith("/token?"):
             is_known = authorization == f"Basic {b64encode(b'reader:word').decode()}"
             assert "scope=repository%3Ateam%2Fapp%3Apull" in self.path
-            return self.answer(200 if is_known else 401, b'{"token": "t"}')
+            return self.answer(200 if is_known else 401, self.server.token)
         if self.path.startswith("/storage/"):
             return self.answer(400 if authorization else 200, self.server.blobs[name])
         if authorization != "Bearer t":
-            return self.answer(401, **{"WWW-Authenticate": f'Bearer realm="{own}/token",service="test"'})
+            return self.answer(401, **{"WWW-Authenticate": f'Bearer realm="{self.server.realm}",service="test"'})
         if "/blobs/" in self.path:
-            return self.answer(307, Location=f"{own}/storage/{name}")
+            return self.answer(307, Location=f"{self.server.storage}/{name}")
         return self.answer(200 if name in self.server.documents else 404, self.server.documents.get(name, b""))
 
     def answer(self, code: int, content: bytes = b"", **headers: str) -> None:
@@ -77,7 +91,7 @@ class Handler(BaseHTTPRequestHandler):
 def registry(needs) -> Iterator[Registry]:
     needs(root=True)
     with Registry() as server:
-        thread = threading.Thread(target=server.serve_forever)
+        thread = threading.Thread(target=server.serve_forever, args=(0.01,))
         thread.start()
         yield server
         server.shutdown()
@@ -103,3 +117,79 @@ def test_errors_of_a_registry(registry: Registry, tmp_path: Path) -> None:
     with pytest.raises(ImageError, match="does not match its digest"):
         pull_image(store, f"{name}:1", Credentials("reader", "word"))
     assert store.list_images() == []
+
+
+def pull(registry: Registry, root: Path, reference: str = ":1") -> None:
+    pull_image(ImageStore(root), f"127.0.0.1:{registry.server_port}/team/app{reference}", Credentials("reader", "word"))
+
+
+@pytest.mark.parametrize(
+    "fields, problem",
+    [
+        ({"config_fields": {"rootfs": {"diff_ids": ["../images"]}}}, "rootfs.diff_ids must be sha256:"),
+        ({"config_fields": {"rootfs": {"diff_ids": ["sha256:"]}}}, "rootfs.diff_ids must be sha256:"),
+        ({"config_fields": {"rootfs": {"diff_ids": [digest(b"") + "\n"]}}}, "rootfs.diff_ids must be sha256:"),
+        ({"config_fields": {"rootfs": {"diff_ids": []}}}, "has 1 layers instead of 0"),
+        ({"config_fields": {"rootfs": None}}, "rootfs must be an object"),
+        ({"config_fields": {"config": {"User": 5}}}, "config.User must be a string"),
+        ({"config_fields": {"config": {"User": "\ud800"}}}, "config.User must be Unicode text"),
+        ({"config_fields": {"config": {"Env": "A=b"}}}, "config.Env must be a list"),
+        ({"layer_fields": {"digest": "../other"}}, "layers.digest must be sha256:"),
+        ({"layer_fields": {"size": -1}}, "layers.size must be between"),
+        ({"layer_fields": {"size": 10}}, "has more than 10 bytes"),
+        ({"config": {"digest": "../other"}}, "config.digest must be sha256:"),
+        (
+            {"manifests": [{"digest": "1", "platform": {"os": "linux", "architecture": ARCHITECTURE}}]},
+            "manifests.digest",
+        ),
+    ],
+)
+def test_documents_that_are_not_valid_are_rejected(
+    registry: Registry, tmp_path: Path, fields: Any, problem: str
+) -> None:
+    registry.publish(**fields)
+    with pytest.raises(ImageError, match=problem):
+        pull(registry, tmp_path)
+    assert ImageStore(tmp_path).list_images() == [] and not any(".." in path for path in registry.paths)
+
+
+def test_a_digest_that_cannot_be_checked_is_rejected(registry: Registry, tmp_path: Path) -> None:
+    registry.documents["sha512:" + "0" * 128] = registry.index
+    with pytest.raises(ImageError, match="must be sha256:"):
+        pull(registry, tmp_path, "@sha512:" + "0" * 128)
+
+
+def test_the_urls_of_a_foreign_layer_are_not_used(registry: Registry, tmp_path: Path) -> None:
+    registry.publish(layer_fields={"urls": [f"{registry.storage}/foreign"]})
+    pull(registry, tmp_path)
+    assert "/storage/foreign" not in registry.paths
+
+
+@pytest.mark.parametrize("url", ["file://{file}#", "ftp://127.0.0.1:1", "data:,a", "http://a@127.0.0.1:1", "http://["])
+@pytest.mark.parametrize("field", ["realm", "storage"])
+def test_a_registry_refers_only_to_http_servers(registry: Registry, tmp_path: Path, field: str, url: str) -> None:
+    (tmp_path / "token").write_bytes(registry.token)
+    setattr(registry, field, url.format(file=tmp_path / "token"))
+    with pytest.raises(ImageError, match=r"must be a URL with https or http|is not allowed|Invalid IPv6 URL"):
+        pull(registry, tmp_path)
+
+
+def test_a_registry_with_tls_gets_no_token_over_plain_http(registry: Registry) -> None:
+    secure = client._Registry(parse_image_name("example.com/a"), RegistryServer("https://example.com/v2", None), None)
+    with pytest.raises(ValueError, match="must be a URL with https and a host"):
+        secure._authorize(f'Bearer realm="{registry.realm}"')
+    assert registry.paths == []
+
+
+def test_the_target_of_a_redirect_cannot_ask_for_the_password(registry: Registry, tmp_path: Path) -> None:
+    registry.storage = f"http://localhost:{registry.server_port}/other"
+    with pytest.raises(ImageError, match="401 Unauthorized"):
+        pull(registry, tmp_path)
+    assert sum(path.startswith("/token") for path in registry.paths) == 1
+
+
+@pytest.mark.parametrize("answer", [b"private", b'["private"]', b"{}", b'{"token": "private\\n"}'])
+def test_an_answer_without_a_token_is_not_shown(registry: Registry, tmp_path: Path, answer: bytes) -> None:
+    registry.token = answer
+    with pytest.raises(ImageError, match=r"the answer of \S+ contains no valid token$"):
+        pull(registry, tmp_path)

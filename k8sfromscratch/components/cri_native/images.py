@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import re
 from pathlib import Path
 from typing import Any
 
@@ -58,7 +59,8 @@ class Images:
 def _convert(image: StoredImage) -> dict[str, Any]:
     """Returns the fields of an Image."""
     user = (image.config.get("User") or "").partition(":")[0]
-    identity: dict[str, Any] = {"uid": {"value": int(user)}} if user.isdigit() else {"username": user}
+    is_number = re.fullmatch(r"[0-9]{1,18}", user)  # other digits do not fit into the message
+    identity: dict[str, Any] = {"uid": {"value": int(user)}} if is_number else {"username": user}
     return {
         "id": image.id,
         "repo_tags": image.names,
