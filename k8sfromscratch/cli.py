@@ -282,6 +282,7 @@ async def _serve(arguments: argparse.Namespace, folder: Path) -> None:
     from k8sfromscratch.embedded.keys import read_previous_access
     from k8sfromscratch.embedded.late_imports import import_late_modules
     from k8sfromscratch.embedded.node_count import read_node_count, write_node_count
+    from k8sfromscratch.process import watchdog
     from k8sfromscratch.process.clock import Env
 
     scheduler = None
@@ -290,8 +291,7 @@ async def _serve(arguments: argparse.Namespace, folder: Path) -> None:
 
         scheduler = build_options(read_file(arguments.scheduler_config))
     stop = asyncio.Event()
-    for which in (signal.SIGINT, signal.SIGTERM):
-        asyncio.get_running_loop().add_signal_handler(which, stop.set)
+    watchdog.watch_event_loop("kfs", lambda which: stop.set())
     previous = read_previous_access(folder) if arguments.data_dir else None
     token = arguments.token or (previous.token if previous else "") or secrets.token_urlsafe(24)
     nodes = arguments.nodes if arguments.nodes is not None else read_node_count(folder)

@@ -2,7 +2,6 @@
 
 import argparse
 import asyncio
-import signal
 import tempfile
 import webbrowser
 from collections.abc import Iterator
@@ -16,6 +15,7 @@ from k8sfromscratch.client.kubeconfig_files import find_kubeconfig
 from k8sfromscratch.console.assets import load_assets
 from k8sfromscratch.console.gateway import Gateway
 from k8sfromscratch.console.sign_in import SignIn
+from k8sfromscratch.process import watchdog
 from k8sfromscratch.process.answer import answer
 from k8sfromscratch.process.errors import StartError
 from k8sfromscratch.process.server import serve
@@ -39,8 +39,7 @@ async def serve_console(arguments: argparse.Namespace) -> None:
         access, load_assets(), sign_in, state, lambda: print(f"another window: {address()}", flush=True), openid
     )
     stop = asyncio.Event()
-    for which in (signal.SIGINT, signal.SIGTERM):
-        asyncio.get_running_loop().add_signal_handler(which, stop.set)
+    watchdog.watch_event_loop("kfs", lambda which: stop.set())
     async with AsyncExitStack() as stack:
         stack.push_async_callback(gateway.close)
         server = await serve(partial(answer, gateway.handle), host=HOST, port=arguments.port)

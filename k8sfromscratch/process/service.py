@@ -3,7 +3,7 @@
 SIGTERM and SIGINT cancel the component's task and wait until it has ended. A second signal ends the process
 immediately. Exit codes: 0 after a signal, 1 after a failure, 2 for wrong flags (systemd can distinguish them). Errors
 that the user can correct are printed in one line (process.errors). All others are our bugs and are logged with a
-traceback.
+traceback. `process.watchdog` ends a process whose event loop stands still.
 """
 
 import asyncio
@@ -17,7 +17,7 @@ from typing import Protocol, Self, TypeVar
 import uvloop
 
 from k8sfromscratch import KUBERNETES_VERSION, __version__
-from k8sfromscratch.process import logs
+from k8sfromscratch.process import logs, watchdog
 from k8sfromscratch.process.clock import Env
 from k8sfromscratch.process.errors import Fatal
 from k8sfromscratch.process.errors import StartError as StartError
@@ -86,8 +86,7 @@ async def _until_signalled(name: str, work: Awaitable[None]) -> int:
         task.cancel()
         loop.remove_signal_handler(which)
 
-    for which in (signal.SIGTERM, signal.SIGINT):
-        loop.add_signal_handler(which, stop, which)
+    watchdog.watch_event_loop(name, stop)
     try:
         await task
     except asyncio.CancelledError:

@@ -3,9 +3,13 @@
 from collections.abc import Sequence
 
 from roles.lib.commands import File
-from roles.lib.services import unit
+from roles.lib.services import get_patience, unit
 
 PYTHON = "/opt/k8sfromscratch/bin/python"
+WATCHDOG_S = 60
+"""Time for which an event loop may stand still, also while the service imports its modules. The host's `patience`
+multiplies it.
+"""
 
 
 def component_unit(
@@ -32,4 +36,5 @@ def component_unit(
         argv=argv,
         description=description,
         stop_s=stop_s,
+        watchdog_s=round(WATCHDOG_S * max(get_patience(), 1)),
     )

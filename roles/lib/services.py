@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from pyinfra.api.operation import operation
-from pyinfra.context import host
+from pyinfra.context import ctx_host, host
 
 from k8sfromscratch.lab.environment import VENV
 from roles.lib.commands import File, Steps
@@ -25,6 +25,11 @@ UNIT_MODE = "600"
 """Only root needs to read the components' flags."""
 PROBE = File("/usr/local/lib/k8sfromscratch/probe.py", Path(__file__).with_name("probe.py").read_text(), mode="755")
 POLL_S = 0.1
+
+
+def get_patience() -> float:
+    """Returns the factor for the time limits of the current host, or 1 outside a deployment."""
+    return (ctx_host.isset() and getattr(host.data, "patience", None)) or 1
 
 
 def unit(template: str, reads: Sequence[File | str] = (), **values: Any) -> str:
@@ -86,7 +91,7 @@ def healthy(units: Mapping[str, str], timeout_s: int = 60) -> Generator[str, Non
     The host's `patience` multiplies all times. A virtual machine without KVM is ten times slower, and frequent checks
     would slow it down further.
     """
-    patience = getattr(host.data, "patience", None) or 1
+    patience = get_patience()
     slow = (f"--patience={patience:g}",) if patience > 1 else ()
     if host.get_fact(Answers, check=probe(units, *slow)):
         return

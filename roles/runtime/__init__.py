@@ -17,7 +17,7 @@ from roles.base import packages
 from roles.lib.commands import File, Steps
 from roles.lib.facts import ContainerdImages
 from roles.lib.files import files, private_files, render
-from roles.lib.services import healthy, services, unit
+from roles.lib.services import get_patience, healthy, services, unit
 from roles.runtime.docker import CHECKS as DOCKER_CHECKS
 from roles.runtime.docker import CLIENT_PACKAGES, docker_config, docker_units, load_docker_images
 from roles.runtime.docker import PACKAGES as DOCKER_PACKAGES
@@ -55,10 +55,6 @@ def _find_cgroup_driver() -> str:
     return getattr(host.data, "cgroup_driver", None) or "cgroupfs"
 
 
-def _patience() -> float:
-    return getattr(host.data, "patience", None) or 1
-
-
 def uses_docker() -> bool:
     return getattr(host.data, "container_runtime", None) == "docker"
 
@@ -75,7 +71,7 @@ def runtime_packages(release: str = "") -> tuple[str, ...]:
 def runtime(images: Sequence[Image], wheel: str, release: str) -> None:
     packages(name="The runtime's packages", wanted=runtime_packages(release))
     directories, certificates = containerd_registries()
-    config = File("/etc/containerd/config.toml", configuration(_patience(), directories, _find_cgroup_driver()))
+    config = File("/etc/containerd/config.toml", configuration(get_patience(), directories, _find_cgroup_driver()))
     files(name="containerd's configuration", wanted=[config, *certificates])
     private_files(name="Credentials of registries are private", patterns=EARLIER_FILES)
     services(name="containerd", units={"containerd.service": unit("containerd.service.j2", reads=[config])})
@@ -101,7 +97,7 @@ def load_images(wanted: Sequence[Image]) -> Generator[Any, None, None]:
     # Images are unpacked when the first container uses them, because most machines never run most images. On slow
     # machines they are unpacked here: otherwise creating the first container would exceed its time limit again and
     # again.
-    unpacking = "" if _patience() > 1 else "--no-unpack "
+    unpacking = "" if get_patience() > 1 else "--no-unpack "
     missing = {
         f"/var/tmp/{image.archive.name}": image for image in wanted if present.get(image.reference) != image.digest
     }

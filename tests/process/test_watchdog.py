@@ -1,0 +1,87 @@
+"""A process whose event loop stands still: messages to systemd's watchdog, signals, and the stack in the log."""
+
+import os
+import resource
+import signal
+import socket
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+PROGRAM = """
+import asyncio, os, sys, uvloop
+from k8sfromscratch import cli
+from k8sfromscratch.embedded import late_imports
+from k8sfromscratch.process import watchdog
+from k8sfromscratch.process.flags import Flags
+from k8sfromscratch.process.service import run_service
+
+def spin_forever():
+    print("stuck", flush=True)
+    while True:
+        pass
+
+async def run(flags=None, env=None):
+    assert "NOTIFY_SOCKET" not in os.environ
+    await asyncio.to_thread(sys.stdin.readline)
+    spin_forever()
+
+watchdog.REACTION_S = 0.1
+if sys.argv[1] == "kfs up":
+    late_imports.import_late_modules = run
+    sys.exit(cli.main(["up", "--port=0", "--nodes=0"]))
+loop = {"uvloop": uvloop.new_event_loop, "asyncio": asyncio.new_event_loop}[sys.argv[1]]
+sys.exit(run_service("example", Flags, run, [], new_event_loop=loop))
+"""
+
+
+@contextmanager
+def start(kind: str, **environment: str) -> Iterator[subprocess.Popen[str]]:
+    pipe = subprocess.PIPE
+    command = [sys.executable, "-c", PROGRAM, kind]
+    with subprocess.Popen(
+        command, stdin=pipe, stdout=pipe, stderr=pipe, text=True, env=os.environ | environment
+    ) as run:
+        try:
+            resource.prlimit(run.pid, resource.RLIMIT_CORE, (0, 0))
+            yield run
+        finally:
+            run.kill()
+
+
+def block_loop(process: subprocess.Popen[str]) -> None:
+    assert process.stdin is not None and process.stdout is not None
+    print(file=process.stdin, flush=True)
+    assert "stuck\n" in iter(process.stdout.readline, "")
+
+
+@pytest.mark.parametrize(
+    ("kind", "which"), [("uvloop", signal.SIGTERM), ("asyncio", signal.SIGTERM), ("kfs up", signal.SIGINT)]
+)
+def test_a_signal_ends_a_stuck_process_and_shows_its_stack(kind: str, which: signal.Signals, tmp_path: Path) -> None:
+    with start(kind, TMPDIR=str(tmp_path)) as process:
+        block_loop(process)
+        process.send_signal(which)
+        _, log = process.communicate(timeout=60)
+        assert process.returncode == 1
+        assert "the event loop did not react to the signal" in log and "in spin_forever" in log
+
+
+def test_only_a_running_loop_reports_to_systemd() -> None:
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as systemd:
+        systemd.bind("")  # the kernel chooses an abstract address
+        systemd.settimeout(60)
+        with start("uvloop", NOTIFY_SOCKET=f"@{systemd.getsockname()[1:].decode()}", WATCHDOG_USEC="60000") as process:
+            assert [systemd.recv(100) for _ in range(3)] == [b"WATCHDOG=1"] * 3
+            block_loop(process)
+            systemd.settimeout(0.2)
+            with pytest.raises(TimeoutError):
+                for _ in range(10_000):  # the messages from before are still in the socket
+                    systemd.recv(100)
+            process.send_signal(signal.SIGABRT)
+            _, log = process.communicate(timeout=60)
+            assert process.returncode == -signal.SIGABRT and "in spin_forever" in log
