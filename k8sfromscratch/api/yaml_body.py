@@ -25,6 +25,7 @@ import yaml
 from k8sfromscratch.api import json_body
 from k8sfromscratch.api.errors import BadRequest
 from k8sfromscratch.api.json_body import DEPTH_MAX, INTEGER_MAX
+from k8sfromscratch.api.yaml_limits import Meter
 
 _TAG = "tag:yaml.org,2002:"
 _RESOLVED_TAGS = frozenset(f"{_TAG}{name}" for name in ("str", "bool", "int", "float", "null", "timestamp"))
@@ -38,10 +39,12 @@ _CONSTANTS: Mapping[str, Any] = {
 }
 _INTEGER = re.compile(r"([-+]?)(0[xX][0-9a-fA-F]+|0[bB][01]+|0[oO]?[0-7]+|0|[1-9][0-9]*)")
 _FLOAT = re.compile(r"[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)([eE][-+]?[0-9]+)?")
+_INTEGER_CHARS_MAX = 600
+"""Longer numbers exceed 64 bits. Python can refuse to convert them."""
 _BASES = {"x": 16, "b": 2, "o": 8}
 
 # An alias repeats the nodes of its anchor, so a short text can contain billions of nodes. Go's parser limits the share
-# of repeated nodes.
+# of repeated nodes. `yaml_limits` also limits their bytes.
 _ALIASED_NODES_UNLIMITED, _NODES_UNLIMITED = 100, 1000
 _NODES_SMALL, _NODES_LARGE = 400_000, 4_000_000
 
@@ -57,8 +60,7 @@ class _Node:
 @dataclass(slots=True)
 class _Document:
     events: Iterator[Any]
-    anchors: dict[str, _Node | None] = field(default_factory=dict)
-    """The values of anchors. A value is None while the parser reads it."""
+    anchors: dict[str, _Node] = field(default_factory=dict)
     nodes: int = 0
     aliased: int = 0
     duplicates: list[str] = field(default_factory=list)
@@ -79,7 +81,9 @@ def parse(body: bytes) -> tuple[Any, list[str]]:
         if not duplicates:
             return json_body.convert_go_numbers(value), []
     try:
-        events = yaml.parse(body, Loader=yaml.CSafeLoader)
+        events: Iterator[Any] = yaml.parse(body, Loader=yaml.CSafeLoader)
+        if b"*" in body:  # only then it can have aliases
+            events = map(Meter().count, events)
         for event in events:
             if isinstance(event, yaml.DocumentStartEvent):
                 document = _Document(events)
@@ -94,8 +98,6 @@ def _read_node(document: _Document, event: Any, depth: int) -> _Node:
         raise yaml.YAMLError(f"exceeded max depth of {DEPTH_MAX}")
     if isinstance(event, yaml.AliasEvent):
         return _resolve_alias(document, event.anchor or "")
-    if event.anchor is not None:
-        document.anchors[event.anchor] = None
     document.nodes += 1
     if isinstance(event, yaml.ScalarEvent):
         node = _Node(_convert_number(_parse_scalar(event)))
@@ -118,6 +120,8 @@ def _read_mapping(document: _Document, depth: int) -> _Node:
     size = 1
     while not isinstance(event := next(document.events), yaml.MappingEndEvent):
         if _is_merge(event):
+            if event.anchor is not None:
+                document.anchors[event.anchor] = _Node(event.value)
             source_event = next(document.events)
             node = _read_node(document, source_event, depth + 1)
             is_list = isinstance(source_event, yaml.SequenceStartEvent)
@@ -131,6 +135,7 @@ def _read_mapping(document: _Document, depth: int) -> _Node:
         raw = (
             _parse_scalar(event)
             if isinstance(event, yaml.ScalarEvent)
+            and event.anchor is None  # the meter and this module see the same anchors
             else _read_node(document, event, depth + 1).value
         )
         key = _format_key(raw)
@@ -147,8 +152,6 @@ def _resolve_alias(document: _Document, name: str) -> _Node:
     if name not in document.anchors:
         raise yaml.YAMLError(f"unknown anchor '{name}' referenced")
     node = document.anchors[name]
-    if node is None:
-        raise yaml.YAMLError(f"anchor '{name}' value contains itself")
     document.nodes += node.size
     document.aliased += node.size
     if document.aliased > _ALIASED_NODES_UNLIMITED and document.nodes > _NODES_UNLIMITED:
@@ -201,7 +204,7 @@ def resolve_plain(text: str) -> Any:
     if not text[0].isascii() or text[0] not in "+-.0123456789":
         return text
     plain = text if text[0] == "." else text.replace("_", "")
-    if match := _INTEGER.fullmatch(plain):
+    if len(plain) <= _INTEGER_CHARS_MAX and (match := _INTEGER.fullmatch(plain)):
         number = _parse_integer(match[1], match[2])
         if -(INTEGER_MAX + 1) <= number <= (INTEGER_MAX if match[1] else 2 * INTEGER_MAX + 1):
             return number

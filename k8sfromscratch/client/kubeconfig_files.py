@@ -10,6 +10,7 @@ from typing import Any
 
 import yaml
 
+from k8sfromscratch.api import yaml_limits
 from k8sfromscratch.core.configuration import ConfigurationError
 
 PATHS = {
@@ -41,7 +42,7 @@ def read_kubeconfig(files: Sequence[Path]) -> dict[str, Any]:
 
 def _read_file(file: Path) -> Mapping[str, Any]:
     try:
-        config = yaml.safe_load(file.read_text())
+        config = yaml_limits.load(file.read_text())
     except OSError as error:
         raise ConfigurationError(f"{file} cannot be read: {error.strerror}") from error
     except yaml.YAMLError as error:

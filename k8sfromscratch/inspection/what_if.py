@@ -14,6 +14,7 @@ from pathlib import Path
 
 import yaml
 
+from k8sfromscratch.api import yaml_limits
 from k8sfromscratch.api.errors import BadRequest, Forbidden, Invalid
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import NODES, PODS, RESOURCE_CLAIM_TEMPLATES
@@ -78,7 +79,7 @@ def read_pods(filename: str) -> list[Object]:
     """Returns the pods of a manifest, and one pod for each workload in it. Raises InspectionError."""
     try:
         text = sys.stdin.read() if filename == "-" else Path(filename).read_text()
-        documents = [document for document in yaml.safe_load_all(text) if document]
+        documents = [document for document in yaml_limits.load_all(text) if document]
     except (OSError, UnicodeDecodeError) as error:
         reason = error.strerror if isinstance(error, OSError) else "it is not text"
         raise InspectionError(f"{filename} cannot be read: {reason}") from error

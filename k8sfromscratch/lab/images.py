@@ -18,6 +18,7 @@ from pathlib import Path
 import yaml
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
+from k8sfromscratch.api import yaml_limits
 from k8sfromscratch.lab.environment import SHIPPED, Environment
 from k8sfromscratch.lab.errors import SpecError
 from k8sfromscratch.lab.oci import ImageConfig, Layer, config_digest, make_layer, manifest_digest, write_archive
@@ -104,7 +105,7 @@ def ensure(environment: Environment, optional: Iterable[str] = ()) -> list[Image
 
 def load_recipe(file: Path) -> Recipe:
     try:
-        return Recipe.model_validate(yaml.safe_load(file.read_text()))
+        return Recipe.model_validate(yaml_limits.load(file.read_text()))
     except (ValidationError, yaml.YAMLError) as error:
         raise SpecError(f"{file}: {error}") from error
 

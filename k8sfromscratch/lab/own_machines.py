@@ -21,6 +21,7 @@ from typing import Annotated, Any
 import yaml
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationError, model_validator
 
+from k8sfromscratch.api import yaml_limits
 from k8sfromscratch.lab.errors import SpecError
 from k8sfromscratch.lab.ip_families import (
     POD_CIDR_IPV6,
@@ -269,7 +270,7 @@ def load_machines(environ: Mapping[str, str] = os.environ) -> OwnMachines:
         raise SpecError(f"set {VARIABLE} to the file that lists your machines: docs/machines.md contains an example")
     file = Path(environ[VARIABLE]).expanduser()
     try:
-        return OwnMachines.model_validate(yaml.safe_load(file.read_text()))
+        return OwnMachines.model_validate(yaml_limits.load(file.read_text()))
     except (OSError, yaml.YAMLError) as error:
         raise SpecError(f"{file}: {error}") from error
     except ValidationError as error:

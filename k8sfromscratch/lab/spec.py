@@ -17,6 +17,7 @@ from typing import Annotated, Any, Literal
 import yaml
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationError, field_validator, model_validator
 
+from k8sfromscratch.api import yaml_limits
 from k8sfromscratch.core.configuration_model import ConfigurationModel
 from k8sfromscratch.core.network.address_pools import parse_range
 from k8sfromscratch.lab.errors import SpecError
@@ -455,7 +456,7 @@ def load_spec(
     Has no side effects.
     """
     try:
-        values: Any = yaml.safe_load(file.read_text()) if file.exists() else {}
+        values: Any = yaml_limits.load(file.read_text()) if file.exists() else {}
     except (OSError, yaml.YAMLError) as error:
         raise SpecError(f"{file}: {error}") from error
     if values is None:

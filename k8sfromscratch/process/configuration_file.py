@@ -17,8 +17,12 @@ def decode_yaml(content: bytes) -> object:
     """Parses YAML. Raises ConfigurationError if the content is not valid YAML."""
     import yaml
 
+    from k8sfromscratch.api import yaml_limits
+
     try:
-        return yaml.safe_load(content)
+        return yaml_limits.load(content)
+    except yaml_limits.LimitError as error:
+        raise ConfigurationError(f"the YAML is too large: {error}") from error
     except (yaml.YAMLError, ValueError) as error:
         # The parser's message is left out because it quotes the file, which may contain keys.
         mark = getattr(error, "problem_mark", None)

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import yaml
 
+from k8sfromscratch.api import yaml_limits
 from k8sfromscratch.api.objects import Object
 
 log = logging.getLogger(__name__)
@@ -22,7 +23,7 @@ def read_cdi_files(directories: Sequence[str | Path] = CDI_DIRECTORIES) -> Itera
     for path in (path for directory in directories for path in sorted(Path(directory).glob("*"))):
         if path.suffix in (".json", ".yaml"):
             try:
-                content = yaml.safe_load(path.read_text())
+                content = yaml_limits.load(path.read_text())
             except (OSError, ValueError, yaml.YAMLError) as error:
                 log.warning("cannot read the CDI file %s: %s", path, error)
                 continue

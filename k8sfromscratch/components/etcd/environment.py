@@ -13,6 +13,7 @@ from typing import Any
 
 import yaml
 
+from k8sfromscratch.api import yaml_limits
 from k8sfromscratch.components.etcd.config import EtcdFlags
 from k8sfromscratch.process.flags import FlagError
 
@@ -51,7 +52,7 @@ def read_flags(argv: Sequence[str], environ: Mapping[str, str]) -> tuple[EtcdFla
 def read_config_file(path: Path) -> list[str]:
     """Converts a configuration file to command line arguments. Raises FlagError."""
     try:
-        content = yaml.safe_load(path.read_text())
+        content = yaml_limits.load(path.read_text())
     except (OSError, UnicodeDecodeError, yaml.YAMLError) as error:
         raise FlagError(f"cannot read --config-file {path}: {error}".replace("\n", " ")) from error
     if not isinstance(content, dict):

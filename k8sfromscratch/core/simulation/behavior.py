@@ -137,9 +137,13 @@ def _reason(text: str) -> str:
 def _answers(text: str) -> dict[tuple[str, ...], ExecAnswer]:
     import yaml
 
+    from k8sfromscratch.api import yaml_limits
+
     expected = "is not a YAML mapping of commands to answers"
     try:
-        found = yaml.safe_load(text)
+        found = yaml_limits.load(text)
+    except yaml_limits.LimitError as error:
+        raise ValueError(f"is too large: {error}") from error
     except (yaml.YAMLError, ValueError) as error:
         raise ValueError(expected) from error
     if not isinstance(found, dict):
