@@ -12,9 +12,10 @@ Source: client-go's util/jsonpath.
 import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from functools import lru_cache
 from operator import eq, ge, gt, le, lt, ne
 from typing import Any
+
+from k8sfromscratch.api.bounded_cache import cached
 
 VALUES_MAX = 1000
 """The maximum number of values that a path returns. `..` can find the values of a deep object many times."""
@@ -25,7 +26,7 @@ _FIELD = re.compile(r"(?:[^\s.\[\]{}()?@'\"\\*,]|\\.)+")
 _QUOTED = re.compile(r"\['(?P<quoted>(?:[^'\\]|\\.)+)'\]")
 _INDEX = re.compile(r"-?\d+")
 _SLICE = re.compile(r"(-?\d*):(-?\d*)(?::(\d+))?")
-_FILTER = re.compile(r"\s*@((?:[^=!<>]|\\.)*?)\s*(?:(==|!=|<=|>=|<|>)\s*(.+?)\s*)?", re.DOTALL)
+_FILTER = re.compile(r"\s*@((?:\\.|[^=!<>])*+)(?:(==|!=|<=|>=|<|>)(.+))?", re.DOTALL)
 
 
 class PathError(ValueError):
@@ -43,7 +44,7 @@ class JsonPath:
         return values
 
 
-@lru_cache(maxsize=1024)
+@cached()
 def compile_path(text: str) -> JsonPath:
     """Compiles a path, with or without braces around it. Raises PathError."""
     inner = text[1:-1] if text.startswith("{") and text.endswith("}") else text
@@ -142,10 +143,10 @@ def _parse_filter(condition: str) -> Step:
     if match is None:
         raise PathError(f"unrecognized filter {condition!r}")
     left, operator, right = match.groups()
-    path = JsonPath(tuple(_parse_steps(left)))
+    path = JsonPath(tuple(_parse_steps(left.rstrip())))
     if operator is None:
         return lambda value: [item for item in _as_list(value) if path.find(item)]
-    find_right_values = _parse_operand(right)
+    find_right_values = _parse_operand(right.strip() or right)
     is_true = _OPERATORS[operator]
 
     def select(value: Any) -> list[Any]:

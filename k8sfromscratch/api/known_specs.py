@@ -11,6 +11,7 @@ from typing import Any
 
 import orjson
 
+from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.api.result_cache import BYTES_MAX
 
 TOTAL_BYTES_MAX = 2 * 1024**2
@@ -19,8 +20,7 @@ TOTAL_BYTES_MAX = 2 * 1024**2
 
 class KnownSpecs:
     def __init__(self) -> None:
-        self._completed: dict[bytes, bytes] = {}
-        self._total_bytes = 0
+        self._completed = BoundedCache[bytes, bytes](TOTAL_BYTES_MAX)
 
     def find(self, key: bytes) -> Any:
         """Returns the completed spec as a new object, which the caller may change. Returns None for an unknown spec."""
@@ -32,11 +32,7 @@ class KnownSpecs:
         if not 0 < len(key) <= BYTES_MAX:
             return
         encoded = orjson.dumps(completed)
-        self._total_bytes += len(key) + len(encoded)
-        if self._total_bytes > TOTAL_BYTES_MAX:
-            self._completed.clear()
-            self._total_bytes = len(key) + len(encoded)
-        self._completed[key] = encoded
+        self._completed.put(key, encoded, len(encoded))
 
 
 def encode_spec(obj: Any) -> bytes:

@@ -8,7 +8,8 @@
 
 import ipaddress
 import re
-from functools import lru_cache
+
+from k8sfromscratch.api.bounded_cache import cached
 
 DNS_LABEL_LENGTH_MAX = 63
 DNS_SUBDOMAIN_LENGTH_MAX = 253
@@ -90,7 +91,7 @@ _C_IDENTIFIER_MESSAGE = _build_message(
 
 
 # The cache of the module `re` is slower: a lookup there takes longer than matching most names.
-_compile = lru_cache(maxsize=None)(re.compile)
+_compile = cached()(re.compile)
 
 
 def _check(value: str, pattern: str, message: str, length_max: int) -> list[str]:
@@ -148,7 +149,7 @@ def check_path_segment(value: str) -> list[str]:
     return [f"may not contain '{character}'" for character in "/%" if character in value]
 
 
-@lru_cache(maxsize=4096)
+@cached()
 def _check_qualified_name(value: str) -> tuple[str, ...]:
     parts = value.split("/")
     messages: list[str] = []
@@ -179,7 +180,7 @@ def check_qualified_name(value: str) -> list[str]:
     return list(_check_qualified_name(value))
 
 
-@lru_cache(maxsize=4096)
+@cached()
 def _check_label_value(value: str) -> tuple[str, ...]:
     return tuple(_check(value, _LABEL_VALUE, _LABEL_VALUE_MESSAGE, LABEL_LENGTH_MAX))
 

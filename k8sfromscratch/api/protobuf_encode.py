@@ -13,11 +13,12 @@ import base64
 import struct
 from collections.abc import Callable, Iterable, Mapping
 from datetime import UTC, datetime
-from functools import cache, lru_cache, partial
+from functools import cache, partial
 from typing import Any
 
 import orjson
 
+from k8sfromscratch.api.bounded_cache import cached
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.protobuf_messages import MAGIC, Field, find_message, get_fields
 from k8sfromscratch.api.protobuf_wire import encode_chunk, encode_integer, encode_tag, encode_varint
@@ -127,7 +128,7 @@ def _create_value_writer(number: int, kind: str) -> Writer:
 # -- scalars
 
 
-@lru_cache(4096)
+@cached()
 def _encode_time(text: str | None) -> bytes:
     if text is None:
         return b""  # in a map, a time that is not set

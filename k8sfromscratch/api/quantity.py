@@ -7,8 +7,9 @@ from zero to multiples of 10⁻⁹, and limited to 2⁶³-1.
 
 import re
 from decimal import ROUND_CEILING, ROUND_UP, Context, Decimal
-from functools import lru_cache
 from typing import Literal
+
+from k8sfromscratch.api.bounded_cache import cached
 
 Form = Literal["DecimalSI", "BinarySI", "DecimalExponent"]
 
@@ -29,7 +30,7 @@ _FORM_MESSAGE = "quantities must match the regular expression '^([+-]?[0-9.]+)([
 _SUFFIX_MESSAGE = "unable to parse quantity's suffix"
 
 
-@lru_cache(maxsize=4096)
+@cached()
 def _parse(text: str) -> tuple[Decimal, Form]:
     number = _NUMBER.match(text)
     if number is None:
@@ -55,7 +56,7 @@ def parse_quantity(text: str) -> Decimal:
     return _parse(text)[0]
 
 
-@lru_cache(maxsize=4096)
+@cached()
 def parse_milli(text: str) -> int:
     """Returns a quantity in thousandths, rounded up like upstream's MilliValue."""
     return int((parse_quantity(text) * 1000).to_integral_value(ROUND_CEILING))
@@ -66,13 +67,13 @@ def parse_cpu_m(text: str) -> int:
     return parse_milli(text)
 
 
-@lru_cache(maxsize=4096)
+@cached()
 def parse_bytes(text: str) -> int:
     """Returns a quantity in whole units, rounded up like upstream's Value."""
     return int(parse_quantity(text).to_integral_value(ROUND_CEILING))
 
 
-@lru_cache(maxsize=4096)
+@cached()
 def canonicalize_quantity(text: str) -> str:
     """Returns the canonical form of a quantity. Raises ValueError with upstream's message."""
     return format_quantity(*_parse(text))

@@ -3,13 +3,17 @@
 RE2 matches in linear time. Python's own module backtracks, so that a malicious pattern could block the server.
 """
 
-from functools import lru_cache
 from typing import Any
 
 import re2
 
+from k8sfromscratch.api.bounded_cache import BoundedCache
+
 _MEMORY_BYTES_MAX = 8 << 20
 """The memory limit of a compiled pattern: RE2's default."""
+_CACHE_BYTES_MAX = 32 << 20
+_PATTERN_BYTES, _INSTRUCTION_BYTES = 16 * 1024, 32
+"""Estimates for the memory of a compiled pattern. A short one such as `x{1000}` can have many instructions."""
 _GO_MESSAGES = {
     "missing ]": "missing closing ]",
     "missing )": "missing closing )",
@@ -27,16 +31,23 @@ class BadPattern(ValueError):
     """An invalid regular expression. The message contains the reason."""
 
 
-@lru_cache(maxsize=2048)
+_compiled = BoundedCache[str, Any](_CACHE_BYTES_MAX)
+
+
 def compile_pattern(text: str) -> Any:
-    """Compiles a regular expression. Raises BadPattern."""
+    """Compiles a regular expression, or returns it from the cache. Raises BadPattern."""
+    if (pattern := _compiled.get(text)) is not None:
+        return pattern
     options = re2.Options()
     options.log_errors = False
     options.max_mem = _MEMORY_BYTES_MAX
     try:
-        return re2.compile(text, options)
+        pattern = re2.compile(text, options)
     except (re2.error, UnicodeError) as error:
         raise BadPattern(f"error parsing regexp: {_reason(error)}") from None
+    re2.purge()  # the library's own cache has no limit in bytes
+    _compiled.put(text, pattern, _PATTERN_BYTES + _INSTRUCTION_BYTES * (pattern.programsize + len(text)))
+    return pattern
 
 
 def _reason(error: Exception) -> str:

@@ -10,10 +10,12 @@ from typing import Any, Generic, TypeVar
 
 import orjson
 
-RESULTS_MAX = 1024
-"""The maximum number of results of a function. Clusters use fewer templates at the same time."""
+from k8sfromscratch.api.bounded_cache import BoundedCache
+
+TOTAL_BYTES_MAX = 2 * 1024**2
+"""The size of all cached values of a function. This is enough for a thousand pod templates."""
 BYTES_MAX = 16 * 1024
-"""Longer values are not cached. This limits the memory of the cache."""
+"""Longer values are not cached. They would displace many others."""
 
 T = TypeVar("T")
 
@@ -27,7 +29,7 @@ class ResultCache(Generic[T]):
 
     def __init__(self, function: Callable[[Any, Any], T], keep: Callable[[T], bool] = lambda result: True) -> None:
         self._function, self._keep = function, keep
-        self._known: dict[tuple[bytes, Hashable], T] = {}
+        self._known = BoundedCache[tuple[bytes, Hashable], T](TOTAL_BYTES_MAX)
 
     def __call__(self, value: Any, detail: Hashable) -> T:
         key = (orjson.dumps(value), detail)
@@ -36,7 +38,5 @@ class ResultCache(Generic[T]):
             return cached
         result = self._function(value, detail)
         if len(key[0]) <= BYTES_MAX and self._keep(result):
-            if len(self._known) >= RESULTS_MAX:
-                self._known.clear()
-            self._known[key] = result
+            self._known.put(key, result)
         return result

@@ -8,9 +8,9 @@ import binascii
 import re
 from datetime import UTC, datetime
 from decimal import Decimal
-from functools import lru_cache
 from typing import Any
 
+from k8sfromscratch.api.bounded_cache import cached
 from k8sfromscratch.api.quantity import canonicalize_quantity
 from k8sfromscratch.api.times import format_micro_time, format_time
 
@@ -21,13 +21,13 @@ _MICRO_LAYOUT = "2006-01-02T15:04:05.000000Z07:00"
 _MICROS = re.compile(r"\.\d{6}(?!\d)")
 
 
-@lru_cache(maxsize=4096)
+@cached()
 def normalize_time(text: str) -> str:
     """Returns a metav1.Time: whole seconds in UTC."""
     return format_time(_parse_utc(text, "2006-01-02T15:04:05Z07:00"))
 
 
-@lru_cache(maxsize=4096)
+@cached()
 def normalize_micro_time(text: str) -> str:
     """Returns a metav1.MicroTime: six digits after the second, in UTC. The given time must have them too."""
     moment = _parse_utc(text, _MICRO_LAYOUT)

@@ -10,8 +10,8 @@ import ipaddress
 import re
 from collections.abc import Callable, Mapping
 from datetime import date
-from functools import lru_cache
 
+from k8sfromscratch.api.bounded_cache import cached
 from k8sfromscratch.api.json_body import INTEGER_MAX
 from k8sfromscratch.api.regexes import compile_pattern, replace_surrogates
 
@@ -35,7 +35,7 @@ def _build_matcher(pattern: str) -> Callable[[str], bool]:
 
 _TIME = re.compile(r"(\d\d):(\d\d):(\d\d)(.\d+)?(z|[+-]\d\d:\d\d)", re.ASCII)
 _GO_DURATION = re.compile(r"[-+]?(0|((\d+(\.\d*)?|\.\d+)(ns|us|µs|μs|ms|s|m|h))+)", re.ASCII)
-_SPOKEN_DURATION = re.compile(r"(\d+)\s*([A-Za-zµ]+)", re.ASCII)
+_SPOKEN_DURATION = re.compile(r"(?<!\d)(\d++)\s*+([A-Za-zµ]+)", re.ASCII)
 _UNITS = frozenset({"ns", "us", "µs", "ms", "s", "m", "h", "hr", "d", "w", "wk"})
 _UNIT_BEGINNINGS = ("nano", "micro", "milli", "sec", "min", "hour", "day", "week")
 
@@ -176,7 +176,7 @@ _FORMATS: Mapping[str, Callable[[str], bool]] = {
     "password": lambda value: True,
     "uri": _is_uri,
     "email": _build_matcher(rf"\s*({_ADDRESS}|[^<>@]*<\s*{_ADDRESS}\s*>)\s*"),
-    "hostname": lru_cache(maxsize=256)(_is_hostname),
+    "hostname": cached()(_is_hostname),
     "ipv4": lambda value: "." in value and _parse_address(value) is not None,
     "ipv6": lambda value: ":" in value and "%" not in value and _parse_address(value) is not None,
     "cidr": _is_cidr,

@@ -12,11 +12,11 @@ constant has double quotes. Source: goyaml.v2's encode.go and sorter.go.
 import re
 import string
 from collections.abc import Mapping
-from functools import lru_cache
 from typing import Any
 
 import yaml
 
+from k8sfromscratch.api.bounded_cache import cached
 from k8sfromscratch.api.yaml_body import resolve_plain
 
 _NUMBER_OR_TIME = re.compile(
@@ -50,7 +50,7 @@ def _represent_mapping(dumper: _Dumper, mapping: Mapping[str, Any]) -> yaml.Mapp
     return dumper.represent_mapping("tag:yaml.org,2002:map", sorted(mapping.items(), key=lambda item: _order(item[0])))
 
 
-@lru_cache(4096)
+@cached()
 def _order(key: str) -> list[tuple[int, int, int]]:
     """Returns the sort key of a text: letters are after digits, and digits are after other characters."""
     return [

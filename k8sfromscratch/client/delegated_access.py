@@ -15,6 +15,7 @@ from typing import Any, Generic, TypeVar
 from cryptography import x509
 from cryptography.x509.oid import NameOID
 
+from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.api.errors import ApiError, Forbidden, InternalError, Unauthorized
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.records import record
@@ -34,7 +35,7 @@ AUTHENTICATED = "system:authenticated"
 
 REVIEW_TIMEOUT_S = 10.0
 """Upstream's time limit for one review. Prometheus also stops a scrape after 10 s."""
-ANSWERS_MAX = 1000
+ANSWERS_BYTES_MAX = 1024**2
 """Limit of each cache. A full cache is cleared."""
 
 
@@ -136,13 +137,11 @@ class _Answers(Generic[K, V]):
 
     def __init__(self, env: Env) -> None:
         self._clock = env.clock
-        self._known: dict[K, tuple[float, V]] = {}
+        self._known = BoundedCache[K, tuple[float, V]](ANSWERS_BYTES_MAX)
 
     def get(self, key: K) -> V | None:
         until_s, answer = self._known.get(key, (0.0, None))
         return answer if self._clock.monotonic() < until_s else None
 
     def put(self, key: K, answer: V, lasts_s: float) -> None:
-        if len(self._known) >= ANSWERS_MAX:
-            self._known.clear()
-        self._known[key] = self._clock.monotonic() + lasts_s, answer
+        self._known.put(key, (self._clock.monotonic() + lasts_s, answer))

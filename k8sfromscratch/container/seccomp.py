@@ -17,6 +17,8 @@ import struct
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
+from k8sfromscratch.api.bounded_cache import cached
+
 PRIVILEGED_CALLS = {
     "SYS_ADMIN": (
         *(
@@ -84,6 +86,9 @@ _PR_SET_SECCOMP, _MODE_FILTER = 22, 2
 
 Profile = Mapping[str, Any]
 
+_CAPABILITIES_BYTES_MAX = 32 * 1024
+"""Limits the cache to about 100 filters, because pods choose their capabilities."""
+
 
 class InvalidProfile(Exception):
     """The profile contains something that libseccomp or this module does not support."""
@@ -118,7 +123,7 @@ def _refuse_flag(name: str, flag: int, mask: int) -> Profile:
     return {"names": [name], "action": "SCMP_ACT_ERRNO", "args": [condition]}
 
 
-@functools.cache
+@cached(_CAPABILITIES_BYTES_MAX)
 def compile_default(capabilities: frozenset[str]) -> bytes:
     return compile_profile(build_default(capabilities))
 

@@ -3,22 +3,17 @@
 Header names, and the lines that depend only on a response's status and content type, are cached because they repeat.
 """
 
-from functools import lru_cache
 from http import HTTPStatus
 from urllib.parse import unquote, unquote_plus
 
 import httptools
 
+from k8sfromscratch.api.bounded_cache import BoundedCache, cached
 from k8sfromscratch.api.errors import BadRequest
 from k8sfromscratch.process.http import Response
 
-_KEPT_MAX = 512
-"""Size limit of each cache. It is larger than what normal clients and handlers use, and small enough that a hostile
-client cannot fill the memory.
-"""
-
-_names: dict[bytes, str] = {}
-_starts: dict[tuple[int, str], bytes] = {}
+_names = BoundedCache[bytes, str]()
+_starts = BoundedCache[tuple[int, str], bytes]()
 
 
 def header_name(raw: bytes) -> str:
@@ -26,8 +21,7 @@ def header_name(raw: bytes) -> str:
     name = _names.get(raw)
     if name is None:
         name = raw.decode("latin-1").lower()
-        if len(_names) < _KEPT_MAX:
-            _names[raw] = name
+        _names.put(raw, name)
     return name
 
 
@@ -73,8 +67,7 @@ def response_head(response: Response, date: bytes, *, length: int | None, keep_a
     start = _starts.get((response.status, response.content_type))
     if start is None:
         start = _start(response.status, response.content_type)
-        if len(_starts) < _KEPT_MAX:
-            _starts[response.status, response.content_type] = start
+        _starts.put((response.status, response.content_type), start)
     parts = [start, date]
     if response.headers or response.repeated:
         parts += [_line(name, value) for name, value in (*response.headers.items(), *response.repeated)]
@@ -90,7 +83,7 @@ def response_head(response: Response, date: bytes, *, length: int | None, keep_a
     return b"".join(parts)
 
 
-@lru_cache(maxsize=_KEPT_MAX)
+@cached()
 def _line(name: str, value: str) -> bytes:
     """Returns the line of one header. Replaces line breaks in the value, which would start another header."""
     return f"{name}: {value}\r\n".replace("\r", " ").replace("\n", " ").rstrip().encode() + b"\r\n"

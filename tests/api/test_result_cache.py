@@ -44,9 +44,9 @@ def test_unwanted_long_and_old_results_are_not_cached() -> None:
     cached("x" * module.BYTES_MAX, "")
     cached("x" * module.BYTES_MAX, "")
     assert function.times == 4
-    for number in range(3 * module.RESULTS_MAX):
-        cached(number, "")
-    assert len(cached._known) <= module.RESULTS_MAX
+    for number in range(1000):
+        cached(f"{number:10000}", "")
+    assert len(cached._known) <= module.TOTAL_BYTES_MAX / 10_000
 
 
 def test_a_cached_pod_spec_does_not_hide_other_errors() -> None:

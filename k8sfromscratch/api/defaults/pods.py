@@ -5,8 +5,8 @@ controller creates the pod.
 """
 
 from decimal import Decimal
-from functools import lru_cache
 
+from k8sfromscratch.api.bounded_cache import cached
 from k8sfromscratch.api.defaults import volumes
 from k8sfromscratch.api.defaults.fill import get_or_create, iterate_objects, set_if_absent, set_if_empty
 from k8sfromscratch.api.defaults.images import choose_pull_policy
@@ -134,7 +134,7 @@ def _round_amounts(amounts: Object) -> None:
             amounts[name] = rounded
 
 
-@lru_cache(maxsize=4096)
+@cached()
 def _round_amount(amount: str) -> str | None:
     """Rounds an amount to thousandths, away from zero. Returns None if the amount does not change."""
     exact = parse_quantity(amount)

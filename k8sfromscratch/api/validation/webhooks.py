@@ -7,11 +7,11 @@ Source: pkg/apis/admissionregistration/validation, apiserver/pkg/util/webhook/va
 
 from collections.abc import Mapping, Sequence
 from typing import Any
-from urllib.parse import urlsplit
 
 from k8sfromscratch.api import names
 from k8sfromscratch.api.errors import Cause
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.urls import urlsplit
 from k8sfromscratch.api.validation.field import (
     check_enum,
     check_optional_enum,
@@ -136,19 +136,20 @@ def _validate_resources(resources: Sequence[str], path: str) -> list[Cause]:
     causes: list[Cause] = []
     wildcard_plurals = {text.partition("/")[0] for text in resources if text.endswith("/*")}
     wildcard_subresources = {text.partition("/")[2] for text in resources if text.startswith("*/")}
+    has_everything, has_all_plurals = "*/*" in resources, "*" in resources
     for index, text in enumerate(resources):
         at = f"{path}[{index}]"
         plural, slash, sub = text.partition("/")
         if not text:
             causes.append(required(at))
-        elif text != "*/*" and "*/*" in resources:
+        elif text != "*/*" and has_everything:
             causes.append(invalid(path, list(resources), "if '*/*' is present, must not specify other resources"))
             break
         elif slash and sub != "*" and plural in wildcard_plurals:
             causes.append(invalid(at, text, f"if '{plural}/*' is present, must not specify {text}"))
         elif slash and plural != "*" and sub in wildcard_subresources:
             causes.append(invalid(at, text, f"if '*/{sub}' is present, must not specify {text}"))
-        elif not slash and plural != "*" and "*" in resources:
+        elif not slash and plural != "*" and has_all_plurals:
             causes.append(
                 invalid(
                     path, list(resources), "if '*' is present, must not specify other resources without subresources"

@@ -12,9 +12,9 @@ A variable is evaluated when an expression first reads it.
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
-from functools import lru_cache
 from typing import Any
 
+from k8sfromscratch.api.bounded_cache import cached
 from k8sfromscratch.core.admission import authorizer, mutation_types
 from k8sfromscratch.core.cel import (
     BOOL,
@@ -38,7 +38,8 @@ CALL_COST_MAX = 1_000_000
 """The cost limit of one expression. Upstream has the same limit."""
 COST_MAX = 10_000_000
 """The cost limit of all expressions of a policy for one request. Upstream has the same limit."""
-_COMPILED_MAX = 1024
+_EXPRESSIONS_BYTES_MAX = 1024**2
+"""Limits the cache. It is enough for several thousand usual expressions."""
 _PLAIN_KINDS = frozenset(("bool", "int", "uint", "double", "string", "bytes", "null", "timestamp", "duration"))
 
 
@@ -105,7 +106,7 @@ class Scope:
     variables: tuple[tuple[str, CelType], ...] = ()
 
 
-@lru_cache(maxsize=_COMPILED_MAX)
+@cached(_EXPRESSIONS_BYTES_MAX)
 def compile_cached(expression: str, scope: Scope, result: CelType) -> Program:
     """Compiles an expression, or returns it from the cache. Raises CelError."""
     return compile_expression(
@@ -138,7 +139,7 @@ def check_result(program: Program, *wanted: CelType) -> str:
     return f"must evaluate to {types} but got {program.type}"
 
 
-@lru_cache(maxsize=_COMPILED_MAX)
+@cached(_EXPRESSIONS_BYTES_MAX)
 def build_scopes(variables: tuple[tuple[str, str], ...], has_params: bool) -> tuple[Mapping[str, Scope], Scope]:
     """Returns the scope of each variable by name, and the scope of the other expressions.
 

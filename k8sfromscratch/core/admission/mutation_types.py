@@ -10,15 +10,16 @@ Source: apiserver/pkg/cel/mutation.
 """
 
 from collections.abc import Iterator, Mapping
-from functools import lru_cache
 
+from k8sfromscratch.api.bounded_cache import cached
 from k8sfromscratch.core.cel import DYN, STRING, CelEvaluationError, CelType, Overload, list_of, object_of
 from k8sfromscratch.core.cel.parser import parse
 from k8sfromscratch.core.cel.syntax import ListLiteral, MessageLiteral, Node, Ternary, list_children
 from k8sfromscratch.core.cel.types import Field
 
 _ROOT = "Object"
-_CHECKED_MAX = 1024
+_EXPRESSIONS_BYTES_MAX = 1024**2
+"""Limits the cache. It is enough for several thousand usual expressions."""
 
 
 class _AnyField(Mapping[str, Field]):
@@ -63,7 +64,7 @@ def _escape_key(key: str) -> str:
 FUNCTIONS = (Overload("jsonpatch.escapeKey", (STRING,), STRING, _escape_key),)
 
 
-@lru_cache(maxsize=_CHECKED_MAX)
+@cached(_EXPRESSIONS_BYTES_MAX)
 def check_names(expression: str) -> None:
     """Raises CelEvaluationError if an object has the type of another path: `Object.spec{selector: Object.spec.x{}}`."""
     waiting: list[Node] = [parse(expression)]

@@ -11,8 +11,8 @@ Source: k8s.io/pod-security-admission/{api,policy}.
 
 import re
 from collections.abc import Mapping
-from functools import lru_cache
 
+from k8sfromscratch.api.bounded_cache import cached
 from k8sfromscratch.api.errors import Cause
 from k8sfromscratch.api.records import record
 from k8sfromscratch.core.admission.pod_security_baseline import BASELINE, Check, Finding, Subject, Versions
@@ -90,7 +90,7 @@ def format_findings(findings: list[Finding]) -> str:
     )
 
 
-@lru_cache(maxsize=128)
+@cached()
 def list_checks(standard: Standard) -> tuple[Check, ...]:
     if standard.level == "privileged":
         return ()

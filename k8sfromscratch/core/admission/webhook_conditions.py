@@ -10,10 +10,10 @@ Source: apiserver/pkg/admission/plugin/webhook/matchconditions.
 """
 
 from collections.abc import Mapping, Sequence
-from functools import lru_cache
 from typing import Any
 
 from k8sfromscratch.api import errors
+from k8sfromscratch.api.bounded_cache import cached
 from k8sfromscratch.api.errors import Cause
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.core.admission import authorizer
@@ -25,10 +25,11 @@ from k8sfromscratch.core.cel import BOOL, DYN, CelError, CelEvaluationError, Cel
 VARIABLES = {"object": DYN, "oldObject": DYN, "request": REQUEST, **authorizer.VARIABLES}
 COST_MAX = 2_500_000
 """The cost limit of all conditions of a webhook. Upstream has the same limit."""
-_COMPILED_MAX = 1024
+_EXPRESSIONS_BYTES_MAX = 1024**2
+"""Limits the cache. It is enough for several thousand usual expressions."""
 
 
-@lru_cache(maxsize=_COMPILED_MAX)
+@cached(_EXPRESSIONS_BYTES_MAX)
 def _compile(expression: str, result: CelType = BOOL) -> Program:
     """Compiles an expression, or returns it from the cache. Raises CelError."""
     return compile_expression(expression, VARIABLES, result=result, functions=authorizer.FUNCTIONS)

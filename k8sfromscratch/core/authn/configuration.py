@@ -15,13 +15,13 @@ Source of the rules: staging/src/k8s.io/apiserver/pkg/apis/apiserver/validation/
 import re
 from collections import Counter
 from collections.abc import Iterable, Sequence
-from functools import lru_cache
 from typing import Literal
 from urllib.parse import urlsplit
 
 from pydantic import ConfigDict, Field, model_validator
 from pydantic.alias_generators import to_camel
 
+from k8sfromscratch.api.bounded_cache import cached
 from k8sfromscratch.api.names import check_dns_subdomain
 from k8sfromscratch.core.cel import (
     BOOL,
@@ -48,13 +48,13 @@ _USER = {
 _KUBERNETES_DOMAIN = re.compile(r"(^|\.)(k8s|kubernetes)\.io$")
 
 
-@lru_cache(maxsize=1024)
+@cached()
 def claims_program(expression: str, result: CelType | None = None) -> Program:
     """Compiles a CEL expression with the variable `claims`. Raises ValueError."""
     return _compiled(expression, _CLAIMS, result)
 
 
-@lru_cache(maxsize=1024)
+@cached()
 def user_program(expression: str) -> Program:
     """Compiles a CEL condition with the variable `user`. Raises ValueError."""
     return _compiled(expression, _USER, BOOL)

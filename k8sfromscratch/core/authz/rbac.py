@@ -11,6 +11,7 @@ The clusterrole-aggregation controller fills in the rules of aggregated ClusterR
 from collections.abc import Callable, Iterator
 from typing import Any
 
+from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, ROLE_BINDINGS, ROLES
 from k8sfromscratch.api.resource import Resource
@@ -20,8 +21,8 @@ from k8sfromscratch.core.authz.view import CachedView
 
 RBAC_GROUP = "rbac.authorization.k8s.io"
 
-_CACHED_DECISIONS_MAX = 4096
-"""The maximum number of cached decisions.
+_DECISIONS_BYTES_MAX = 1024**2
+"""The size of the cache of decisions.
 
 Clients often repeat the same kinds of requests. The limit is needed because requests can contain any namespace.
 """
@@ -65,7 +66,7 @@ class RbacAuthorizer:
         self._roles: dict[RoleKey, tuple[Rule, ...]] = {}
         self._bindings: dict[tuple[Resource, str], Binding] = {}
         self._by_subject: dict[tuple[str, Subject], dict[str, Binding]] = {}
-        self._decisions: dict[tuple[str, ...], Decision] = {}
+        self._decisions = BoundedCache[tuple[str, ...], Decision](_DECISIONS_BYTES_MAX)
 
     def authorize(self, a: Attributes, view: CachedView) -> Decision:
         self._follow(view)
@@ -85,7 +86,7 @@ class RbacAuthorizer:
                 if rule.allows(a):
                     decision = Decision(True, f"RBAC: allowed by {binding.describe(subject)}")
                     if not rule.names:
-                        self._cache_decision(key, decision)
+                        self._decisions.put(key, decision)
                     return decision
         return Decision(False, f"RBAC: {_join_messages(missing)}" if missing else "")
 
@@ -120,11 +121,6 @@ class RbacAuthorizer:
             for subject in subjects:
                 for binding in self._by_subject.get((scope, subject), {}).values():
                     yield binding, subject
-
-    def _cache_decision(self, key: tuple[str, ...], decision: Decision) -> None:
-        if len(self._decisions) >= _CACHED_DECISIONS_MAX:
-            self._decisions.clear()
-        self._decisions[key] = decision
 
     def _follow(self, view: CachedView) -> None:
         seen = tuple([view.changes(resource) for resource in _INDEXED])

@@ -9,9 +9,10 @@ Names of attributes without a domain belong to the domain of the driver. An unkn
 """
 
 from collections.abc import Iterable, Mapping
-from functools import cache, lru_cache
+from functools import cache
 from typing import TYPE_CHECKING, Any
 
+from k8sfromscratch.api.bounded_cache import cached
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.core.dra.pools import Device
 
@@ -61,7 +62,7 @@ def check_expression(expression: str) -> None:
     compile_selector(expression)
 
 
-@lru_cache(maxsize=256)
+@cached()
 def compile_selector(expression: str) -> "Program":
     from k8sfromscratch.core.cel import BOOL, compile_expression
 

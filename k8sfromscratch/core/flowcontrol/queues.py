@@ -15,9 +15,9 @@ Source: KEP-1040.
 
 from collections import deque
 from dataclasses import dataclass, field
-from functools import lru_cache
 from hashlib import sha256
 
+from k8sfromscratch.api.bounded_cache import cached
 from k8sfromscratch.api.objects import Object
 
 ESTIMATED_S = 0.003
@@ -124,7 +124,7 @@ def _work(queue: Queue) -> int:
     return queue.work
 
 
-@lru_cache(maxsize=4096)
+@cached()
 def hand(schema: str, flow: str, queues: int, size: int) -> tuple[int, ...]:
     """Returns the indexes of the flow's queues: `size` different ones. Each combination has the same probability."""
     digest = int.from_bytes(sha256(f"{schema}\0{flow}".encode()).digest()[:16], "big")

@@ -19,10 +19,10 @@ The holder of an address broadcasts heartbeats, as in VRRP (RFC 5798). The other
 import hashlib
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field
-from functools import lru_cache
 
 import orjson
 
+from k8sfromscratch.api.bounded_cache import cached
 from k8sfromscratch.core.network.families import parse_address
 
 HEARTBEAT_S = 0.25
@@ -182,7 +182,7 @@ class Announcer:
         return generation, -_delay_s(node, address), node
 
 
-@lru_cache(4096)
+@cached()
 def _delay_s(node: str, address: str) -> float:
     digest = hashlib.sha256(f"{address} {node}".encode()).digest()
     return DELAY_MAX_S * int.from_bytes(digest[:4]) / 2**32

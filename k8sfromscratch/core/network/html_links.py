@@ -10,7 +10,9 @@ reads each character a constant number of times, because the page comes from a p
 import re
 from collections.abc import Callable
 from html import escape, unescape
-from urllib.parse import urlsplit, urlunsplit
+from urllib.parse import urlunsplit
+
+from k8sfromscratch.api.urls import urlsplit
 
 _LINKS = {
     "a": "href", "applet": "codebase", "area": "href", "audio": "src", "base": "href", "blockquote": "cite",

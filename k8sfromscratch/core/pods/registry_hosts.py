@@ -11,7 +11,8 @@ The mirrors are tried in this order, and then the server itself.
 import tomllib
 from dataclasses import dataclass
 from typing import Any
-from urllib.parse import urlsplit
+
+from k8sfromscratch.api.urls import urlsplit
 
 DEFAULT = "_default"
 """Name of the directory for all registries without one of their own."""

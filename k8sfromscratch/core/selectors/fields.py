@@ -5,8 +5,8 @@ The apiserver checks which fields a resource supports.
 
 import re
 from collections.abc import Mapping
-from functools import lru_cache
 
+from k8sfromscratch.api.bounded_cache import cached
 from k8sfromscratch.api.errors import BadRequest
 from k8sfromscratch.api.records import record
 
@@ -29,7 +29,7 @@ class FieldSelector:
         return all((values.get(term.field, "") == term.value) is term.equal for term in self.terms)
 
 
-@lru_cache(maxsize=1024)
+@cached()
 def parse(text: str) -> FieldSelector:
     """Parses a selector. Raises BadRequest."""
     terms: list[Term] = []

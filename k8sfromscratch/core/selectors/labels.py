@@ -5,9 +5,9 @@ env=prod,tier in (a, b),!canary,version notin (1)      selects labels that meet 
 
 import re
 from collections.abc import Mapping, Sequence
-from functools import lru_cache
 from typing import Any
 
+from k8sfromscratch.api.bounded_cache import cached
 from k8sfromscratch.api.errors import BadRequest
 from k8sfromscratch.api.names import check_label_value, check_qualified_name
 from k8sfromscratch.api.records import record
@@ -56,7 +56,7 @@ class Selector:
 EVERYTHING = Selector()
 
 
-@lru_cache(maxsize=1024)
+@cached()
 def parse(text: str) -> Selector:
     """Parses the text of a selector. Raises BadRequest with a message that contains the unexpected token."""
     tokens = _split_tokens(text)

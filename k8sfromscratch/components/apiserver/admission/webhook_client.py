@@ -17,11 +17,11 @@ import posixpath
 import ssl
 from collections import OrderedDict
 from typing import TYPE_CHECKING, Any
-from urllib.parse import urlsplit
 
 import orjson
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.urls import urlsplit
 from k8sfromscratch.components.apiserver.aggregation.service_resolver import ServiceResolver, Unresolved
 from k8sfromscratch.core.network.families import format_host
 from k8sfromscratch.process.tls import TlsError, client_context

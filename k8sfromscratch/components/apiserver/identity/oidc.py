@@ -18,6 +18,7 @@ import aiohttp
 import jwt
 import orjson
 
+from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.components.apiserver.identity.tokens import InvalidToken
 from k8sfromscratch.core.authn.claims import Rejected, user_of
 from k8sfromscratch.core.authn.configuration import JwtAuthenticator
@@ -36,7 +37,7 @@ _REFRESH_EVERY_S = 1.0
 _NOT_BEFORE_LEEWAY_S = 300.0
 _CACHE_S = 10.0
 """How long the result of a verification is cached."""
-_CACHE_MAX = 4096
+_CACHE_BYTES_MAX = 8 * 1024**2
 _ONLY_SIGNATURE: Any = {
     "verify_signature": True,
     **{f"verify_{claim}": False for claim in ("aud", "exp", "iat", "iss", "nbf", "sub", "jti")},
@@ -145,12 +146,12 @@ class OidcAuthenticator:
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
         self._issuers: dict[str, _Issuer] = {}
-        self._cache: dict[str, _CachedUser] = {}
+        self._cache = BoundedCache[str, _CachedUser](_CACHE_BYTES_MAX)
 
     def configure(self, authenticators: Sequence[JwtAuthenticator], algorithms: Sequence[str] = ALGORITHMS) -> None:
         """Replaces the configured issuers. Raises TlsError if the CA bundle of one is invalid."""
         self._issuers = {each.issuer.url: _Issuer(each, self._clock, algorithms) for each in authenticators}
-        self._cache = {}
+        self._cache = BoundedCache(_CACHE_BYTES_MAX)
 
     async def authenticate(self, token: str) -> UserInfo | None:
         """Returns the user, or None if the token is not from a configured issuer. Raises InvalidToken."""
@@ -168,10 +169,8 @@ class OidcAuthenticator:
             return None
         kept = self._cache
         user = await issuer.user(token)
-        if len(kept) >= _CACHE_MAX:
-            del kept[next(iter(kept))]
         left_s = float(claims["exp"]) - self._clock.now().timestamp()
-        kept[token] = _CachedUser(user, now_s + min(_CACHE_S, left_s))
+        kept.put(token, _CachedUser(user, now_s + min(_CACHE_S, left_s)))
         return user
 
 

@@ -22,6 +22,7 @@ from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
+from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.records import mutable_record, record
 from k8sfromscratch.api.registry import NODES, PODS, SECRETS, SERVICE_ACCOUNTS
@@ -33,8 +34,8 @@ from k8sfromscratch.core.authz.service_accounts import build_account_groups
 from k8sfromscratch.core.authz.types import UserInfo
 
 RECHECK_S = 10.0
-TOKENS_KEPT = 4096
-"""The size of the cache. A large cluster has about one token for each pod. At 1 KiB each, the cache needs 4 MiB."""
+TOKENS_BYTES_MAX = 12 * 1024**2
+"""The size of the cache. A large cluster has about one token for each pod. A token has about 1 KiB."""
 
 _LEEWAY_S = 60.0
 """The tolerated difference between the clocks of the masters. The value is the default of go-jose."""
@@ -79,7 +80,7 @@ class TokenVerifier:
         self.issuers = tuple(issuers)
         self.api_audiences = tuple(api_audiences)
         self._keys = {key.kid: key for key in keys}
-        self._known: dict[str, _VerifiedToken] = {}
+        self._known = BoundedCache[str, _VerifiedToken](TOKENS_BYTES_MAX)
 
     @property
     def keys(self) -> tuple[VerificationKey, ...]:
@@ -99,11 +100,9 @@ class TokenVerifier:
             known = self._verify(token)
             if known is None:
                 return None
-            if len(self._known) >= TOKENS_KEPT:
-                del self._known[next(iter(self._known))]
-            self._known[token] = known
+            self._known.put(token, known)
         if moment > known.expires + _LEEWAY_S:
-            del self._known[token]
+            self._known.pop(token, None)
             raise InvalidToken("service account token has expired")
         if moment < known.not_before - _LEEWAY_S:
             raise InvalidToken("service account token is not valid yet")

@@ -15,6 +15,7 @@ import asyncio
 import math
 from collections.abc import Iterable, Mapping
 
+from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.api.errors import NotFound
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.records import record
@@ -35,7 +36,7 @@ from k8sfromscratch.process.http import Request
 
 WAIT_S = 15.0
 """How long a request can wait in a queue: a quarter of the time limit for requests."""
-_CLASSIFIED_MAX = 10_000
+_CLASSIFIED_BYTES_MAX = 3 * 1024**2
 """The size of the cache of classifications. It needs a limit, because clients can send any number of different paths."""
 _OBJECTS_PER_SEAT = 100
 _SEATS_MAX = 10
@@ -61,7 +62,7 @@ class FlowControl:
         self._caches = catalog.get(FLOW_SCHEMAS).cache, catalog.get(PRIORITY_LEVEL_CONFIGURATIONS).cache
         self._seen = (-1, -1)
         self._schemas: list[FlowSchema] = []
-        self._flows: dict[tuple[object, ...], Flow] = {}
+        self._flows = BoundedCache[tuple[object, ...], Flow](_CLASSIFIED_BYTES_MAX)
         self._turns: dict[Ticket, asyncio.Future[None]] = {}
 
     def classify(self, info: RequestInfo, user: UserInfo) -> Flow:
@@ -73,9 +74,7 @@ class FlowControl:
         flow = self._flows.get(key)
         if flow is None:
             flow = self._find_flow(info, user)
-            if len(self._flows) >= _CLASSIFIED_MAX:
-                self._flows.clear()
-            self._flows[key] = flow
+            self._flows.put(key, flow)
         return flow
 
     def enter(self, flow: Flow, request: Request, info: RequestInfo) -> Ticket:

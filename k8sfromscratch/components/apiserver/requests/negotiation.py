@@ -14,6 +14,7 @@ from typing import Any, Literal
 import orjson
 
 from k8sfromscratch.api import protobuf_body, protobuf_messages
+from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.api.errors import BadRequest, NotAcceptable, RequestEntityTooLarge, UnsupportedMediaType
 from k8sfromscratch.api.records import record
 from k8sfromscratch.components.apiserver.requests.accept import Clause, parse
@@ -59,11 +60,7 @@ class Endpoint(Enum):
 
 
 _PLAIN = Output()
-_BY_HEADER: dict[tuple[str, Endpoint], Output] = {
-    (header, endpoint): _PLAIN for header in ("", JSON, "*/*") for endpoint in Endpoint
-}
-_HEADERS_KEPT_MAX = 256
-"""The size of the cache by header. It needs a limit, because clients can send any number of different headers."""
+_BY_HEADER = BoundedCache[tuple[str, Endpoint], Output]()
 
 
 def choose_output(request: Request, endpoint: Endpoint = Endpoint.OTHER) -> Output:
@@ -74,11 +71,13 @@ def choose_output(request: Request, endpoint: Endpoint = Endpoint.OTHER) -> Outp
     header = request.headers.get("accept", "")
     known = _BY_HEADER.get((header, endpoint))
     if known is None:
-        if endpoint in (Endpoint.RESOURCE, Endpoint.COLLECTION):
-            check_route(request, is_watchable=endpoint is Endpoint.COLLECTION)
-        known = _choose(parse(header), endpoint)
-        if len(_BY_HEADER) < _HEADERS_KEPT_MAX:
-            _BY_HEADER[header, endpoint] = known
+        if header in ("", JSON, "*/*"):
+            known = _PLAIN
+        else:
+            if endpoint in (Endpoint.RESOURCE, Endpoint.COLLECTION):
+                check_route(request, is_watchable=endpoint is Endpoint.COLLECTION)
+            known = _choose(parse(header), endpoint)
+        _BY_HEADER.put((header, endpoint), known)
     return known
 
 

@@ -8,8 +8,9 @@ IPv4 addresses that are mapped to IPv6, addresses with a zone, and addresses wit
 
 import ipaddress
 from dataclasses import dataclass
-from urllib.parse import parse_qs, unquote, urlsplit
+from urllib.parse import parse_qs, unquote
 
+from k8sfromscratch.api.urls import urlsplit
 from k8sfromscratch.core.cel.errors import CelEvaluationError
 from k8sfromscratch.core.cel.library.regexes import compile_regex
 from k8sfromscratch.core.cel.overload import Overload, count_units

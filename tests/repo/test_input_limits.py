@@ -1,0 +1,43 @@
+"""Caches and YAML parsers go through the modules that limit their memory."""
+
+import re
+from collections.abc import Mapping
+from pathlib import Path
+
+import pytest
+
+PACKAGE = Path(__file__).resolve().parents[2] / "k8sfromscratch"
+FIXED_ARGUMENTS = {
+    "api/json_fields.py: find_kept_fields",
+    "api/protobuf_encode.py: _create_message_writer",
+    "api/protobuf_messages.py: get_fields",
+    "api/schema.py: _load_schema",
+    "api/schema.py: find_definition",
+    "components/apiserver/verbs/strategies.py: _build_initial_status",
+    "lab/artifacts.py: _environment",
+    "lab/artifacts.py: _images",
+    "process/temporary_folder.py: _delete_left_folders",
+}
+"""Functions that may use `functools.cache`, because no client chooses their arguments, or unknown ones raise an error."""
+
+
+@pytest.fixture(scope="module")
+def sources() -> Mapping[str, str]:
+    paths = (path for path in PACKAGE.rglob("*.py") if not path.is_relative_to(PACKAGE / "testing"))
+    return {str(path.relative_to(PACKAGE)): path.read_text() for path in paths}
+
+
+def test_no_cache_is_limited_only_by_its_number_of_entries(sources: Mapping[str, str]) -> None:
+    users = {name for name, text in sources.items() if "lru_cache" in text}
+    assert users == {"api/bounded_cache.py"}, "use api.bounded_cache"
+
+
+def test_caches_without_a_limit_have_fixed_arguments(sources: Mapping[str, str]) -> None:
+    pattern = re.compile(r"@(?:functools\.)?cache\n\s*def (\w+)\((?!\))")
+    users = {f"{name}: {function}" for name, text in sources.items() for function in pattern.findall(text)}
+    assert users == FIXED_ARGUMENTS, "use api.bounded_cache if a client can influence the arguments"
+
+
+def test_all_yaml_has_limits_for_aliases(sources: Mapping[str, str]) -> None:
+    pattern = re.compile(r"\byaml\.(\w+_)?(load|compose)(_all)?\b|from yaml import")
+    assert {name for name, text in sources.items() if pattern.search(text)} == {"api/yaml_limits.py"}
