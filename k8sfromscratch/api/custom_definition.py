@@ -14,6 +14,7 @@ from cryptography.x509 import load_pem_x509_certificates
 from k8sfromscratch.api import names
 from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.errors import Cause
+from k8sfromscratch.api.identity import find_first_positions, subtract
 from k8sfromscratch.api.jsonpath import parse_field_names
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.structural_rules import validate_schema
@@ -70,9 +71,9 @@ def validate_stored_versions(definition: Object) -> list[Cause]:
         for index, name in enumerate(stored)
         if name not in versions
     ]
-    for name, version in versions.items():
-        if version.get("storage") and name not in stored:
-            causes.append(invalid("status.storedVersions", stored, f"must have the storage version {name}"))
+    # Only one version may be the storage version, which another rule checks.
+    for name in subtract((name for name, version in versions.items() if version.get("storage")), stored)[:1]:
+        causes.append(invalid("status.storedVersions", stored, f"must have the storage version {name}"))
     return causes
 
 
@@ -175,8 +176,9 @@ def _validate_review_versions(versions: Sequence[str], path: str) -> list[Cause]
     if not versions:
         return [required(path)]
     causes: list[Cause] = []
+    first = find_first_positions(versions)
     for index, version in enumerate(versions):
-        if version in versions[:index]:
+        if first[version] < index:
             causes.append(invalid(f"{path}[{index}]", version, "duplicate version"))
         else:
             causes += check_string(f"{path}[{index}]", version, names.check_dns_1035_label)

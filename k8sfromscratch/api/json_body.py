@@ -7,6 +7,9 @@ duplicate fields) and reports each pair of key and value.
 """
 
 import json
+from collections import Counter
+from collections.abc import Iterator
+from itertools import islice
 from typing import Any
 
 import orjson
@@ -17,6 +20,10 @@ DEPTH_MAX = 254
 """The maximum nesting depth: orjson cannot encode deeper values."""
 INTEGER_MAX = 2**63 - 1
 """Go's decoder reads larger integers as floats."""
+DUPLICATES_MAX = 100
+"""Go's decoder reports no more duplicate fields."""
+PATH_CHARS_MAX = 1024
+"""Longer paths are cut in messages. Otherwise, the path of each field below a long key would repeat this key."""
 
 
 def parse(body: bytes) -> tuple[Any, list[str]]:
@@ -50,23 +57,21 @@ def _find_duplicate_fields(body: bytes) -> list[str]:
     def collect(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
         obj = dict(pairs)
         if len(obj) != len(pairs):
-            keys = [key for key, _ in pairs]
-            duplicate_keys[id(obj)] = [key for key in obj if keys.count(key) > 1]
+            duplicate_keys[id(obj)] = [key for key, count in Counter(key for key, _ in pairs).items() if count > 1]
             objects.append(obj)  # keeps it alive, so that no other object gets its id
         return obj
 
     root = json.loads(body, object_pairs_hook=collect)
-    return _build_paths(root, "", duplicate_keys) if objects else []
+    return list(islice(_find_paths(root, "", duplicate_keys), DUPLICATES_MAX)) if objects else []
 
 
-def _build_paths(value: Any, path: str, duplicate_keys: dict[int, list[str]]) -> list[str]:
-    paths: list[str] = []
+def _find_paths(value: Any, path: str, duplicate_keys: dict[int, list[str]]) -> Iterator[str]:
+    path = path[:PATH_CHARS_MAX]
     if isinstance(value, dict):
         prefix = f"{path}." if path else ""
-        paths += [prefix + key for key in duplicate_keys.get(id(value), ())]
+        yield from (prefix + key for key in duplicate_keys.get(id(value), ()))
         for key, child in value.items():
-            paths += _build_paths(child, prefix + key, duplicate_keys)
+            yield from _find_paths(child, prefix + key, duplicate_keys)
     elif isinstance(value, list):
         for index, child in enumerate(value):
-            paths += _build_paths(child, f"{path}[{index}]", duplicate_keys)
-    return paths
+            yield from _find_paths(child, f"{path}[{index}]", duplicate_keys)

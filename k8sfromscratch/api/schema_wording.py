@@ -29,11 +29,15 @@ def format_path(location: Iterable[str | int]) -> str:
 def sort_by_position(locations: Iterable[Location], document: Any) -> list[Location]:
     """Sorts locations by their position in the document, in which Go's decoder finds them."""
 
+    indexes: dict[int, dict[Any, int]] = {}  # id of a map -> key -> position
+
     def position(location: Location) -> list[int]:
         order, value = [], document
         for step in location:
             if isinstance(value, Mapping):
-                order.append(list(value).index(step) if step in value else len(value))
+                if id(value) not in indexes:
+                    indexes[id(value)] = {key: index for index, key in enumerate(value)}
+                order.append(indexes[id(value)].get(step, len(value)))
                 value = value.get(step)
             elif isinstance(value, Sequence) and isinstance(step, int):
                 order.append(step)

@@ -19,6 +19,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from k8sfromscratch.api.errors import Cause
+from k8sfromscratch.api.identity import find_first_positions
 from k8sfromscratch.api.regexes import BadPattern, compile_pattern
 from k8sfromscratch.api.structural import find_unknown_fields
 from k8sfromscratch.api.structural_values import Checker
@@ -230,9 +231,10 @@ def _validate_map_keys(keys: Sequence[str], items: Schema, path: str) -> list[Ca
                 "must be object if parent array's x-kubernetes-list-type is map",
             )
         )
+    first, required_keys = find_first_positions(keys), set(items.get("required") or ())
     for index, key in enumerate(keys):
         key_schema = (items.get("properties") or {}).get(key)
-        if key in keys[:index]:
+        if first[key] < index:
             causes.append(duplicate(f"{keys_path}[{index}]", key))
         elif key_schema is None:
             causes.append(invalid(f"{keys_path}[{index}]", key, "entries must all be names of item properties"))
@@ -253,7 +255,7 @@ def _validate_map_keys(keys: Sequence[str], items: Schema, path: str) -> list[Ca
                         "this property is in x-kubernetes-list-map-keys, so it cannot be nullable",
                     )
                 )
-            if "default" not in key_schema and key not in (items.get("required") or ()):
+            if "default" not in key_schema and key not in required_keys:
                 detail = (
                     "this property is in x-kubernetes-list-map-keys, so it must have a default or be a required"
                     " property"

@@ -184,7 +184,7 @@ def validate_update(
     """
     causes = _validate_changed_object(resource, new, old, subresource, version)
     if causes and resource in _MAY_KEEP_INVALID:
-        stored = _CREATE[resource](old)
+        stored = set(_CREATE[resource](old))
         causes = [cause for cause in causes if cause not in stored]
     return validate_metadata_update(resource, new, old) + causes
 

@@ -385,12 +385,13 @@ def _check_device_conflicts(container: Object, path: str) -> list[Cause]:
     mounts, devices = (list(iterate_items(container, key, path)) for key in ("volumeMounts", "volumeDevices"))
     for mount_key, device_key, role in (("name", "name", ""), ("mountPath", "devicePath", "as a path ")):
         earlier: set[str] = set()
+        mounted = {mount.get(mount_key) for _, mount in mounts}
         for at, device in devices:
             value, field = device.get(device_key, ""), f"{at}.{device_key}"
             if value in earlier:
                 causes.append(invalid(field, value, "must be unique"))
             earlier.add(value)
-            if any(mount.get(mount_key) == value for _, mount in mounts):
+            if value in mounted:
                 causes.append(invalid(field, value, f"must not already exist {role}in volumeMounts"))
         causes += [
             invalid(f"{at}.{mount_key}", mount[mount_key], f"must not already exist {role}in volumeDevices")

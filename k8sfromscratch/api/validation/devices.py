@@ -9,6 +9,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from k8sfromscratch.api import names
 from k8sfromscratch.api.errors import Cause
 from k8sfromscratch.api.extended_resources import is_extended
+from k8sfromscratch.api.identity import subtract
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.quantity import parse_quantity
 from k8sfromscratch.api.validation.field import (
@@ -68,9 +69,7 @@ def validate_resource_claim_status(new: Object, old: Object) -> list[Cause]:
     )
     if users and allocation is None:
         causes.append(forbidden("status.reservedFor", "may not be specified when `allocated` is not set"))
-    elif (new.get("metadata") or {}).get("deletionTimestamp") and any(
-        user not in (old_status.get("reservedFor") or ()) for user in users
-    ):
+    elif (new.get("metadata") or {}).get("deletionTimestamp") and subtract(users, old_status.get("reservedFor") or ()):
         reason = "new entries may not be added while `deallocationRequested` or `deletionTimestamp` are set"
         causes.append(forbidden("status.reservedFor", reason))
     if allocation is not None and old_status.get("allocation") is not None:

@@ -8,6 +8,7 @@ from typing import Any
 
 from k8sfromscratch.api import names
 from k8sfromscratch.api.errors import Cause
+from k8sfromscratch.api.identity import find_first_positions
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.validation.field import (
     check_enum,
@@ -84,10 +85,11 @@ def _validate_exit_codes(codes: Object, path: str, containers: set[Any]) -> list
         causes.append(invalid(f"{path}.values", values, "at least one value is required"))
     elif len(values) > _EXIT_CODES_MAX:
         causes.append(too_many(f"{path}.values", len(values), _EXIT_CODES_MAX))
+    first = find_first_positions(values)
     for number, value in enumerate(values):
         if codes.get("operator") == "In" and value == 0:
             causes.append(invalid(f"{path}.values[{number}]", value, "must not be 0 for the In operator"))
-        if value in values[:number]:
+        if first[value] < number:
             causes.append(duplicate(f"{path}.values[{number}]", value))
     if values != sorted(values):
         causes.append(invalid(f"{path}.values", values, "must be ordered"))

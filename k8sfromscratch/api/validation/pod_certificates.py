@@ -26,7 +26,9 @@ _EXPIRATION_S_MAX = 91 * 86400
 _OWN_EXPIRATION_S_MAX = 86400
 """The maximum for signers of Kubernetes itself."""
 _OMITTED = "<value omitted>"
-_PEM_BLOCK = re.compile(r"^-----BEGIN ([^-\n]+)-----\s*?$(.*?)^-----END \1-----", re.DOTALL | re.MULTILINE)
+_PEM_BLOCK = re.compile(
+    r"^-----BEGIN ([^-\n]+)-----[ \t\r]*+$((?:(?!^-----(?:BEGIN|END) ).)*+)^-----END \1-----", re.DOTALL | re.MULTILINE
+)
 
 
 def validate_cluster_trust_bundle(obj: Object) -> list[Cause]:

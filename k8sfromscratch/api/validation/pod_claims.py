@@ -22,6 +22,8 @@ from k8sfromscratch.api.validation.field import (
 
 _SOURCES = ("resourceClaimName", "resourceClaimTemplateName")
 
+_LISTED_MAX = 32
+
 
 def validate_pod_claims(spec: Object, path: str) -> list[Cause]:
     """`path` is that of the pod's spec."""
@@ -52,6 +54,7 @@ def _validate_references(resources: Object, path: str, known: set[str]) -> list[
     """A container may name several requests of a claim, but not a claim and one of its requests."""
     causes: list[Cause] = []
     seen: set[tuple[str, str]] = set()
+    seen_names: set[str] = set()
     for at, reference in iterate_items(resources, "claims", path):
         name, request = reference.get("name") or "", reference.get("request") or ""
         if not name:
@@ -59,13 +62,20 @@ def _validate_references(resources: Object, path: str, known: set[str]) -> list[
             continue
         if request:
             causes += check_string(f"{at}.request", request, names.check_dns_label)
-        if (name, "") in seen or (not request and any(name == other for other, _ in seen)):
+        if (name, "") in seen or (not request and name in seen_names):
             causes.append(duplicate(at, name))
         elif (name, request) in seen:
             causes.append(duplicate(at, f"{name}/{request}"))
         seen.add((name, request))
+        seen_names.add(name)
         if name not in known:
-            listed = f": {', '.join(sorted(known))}" if known else " which is empty"
+            # Each cause repeats the names, so it lists them only if they are few.
+            shown = (
+                ", ".join(sorted(name[: names.DNS_LABEL_LENGTH_MAX] for name in known))
+                if len(known) <= _LISTED_MAX
+                else "…"
+            )
+            listed = f": {shown}" if known else " which is empty"
             cause = not_found(at, name)
             hint = f"must be one of the names in pod.spec.resourceClaims{listed}"
             causes.append(Cause(cause.reason, f"{cause.message}: {hint}", at))

@@ -7,6 +7,7 @@ import re
 
 from k8sfromscratch.api import names
 from k8sfromscratch.api.errors import Cause
+from k8sfromscratch.api.identity import subtract
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.result_cache import ResultCache
 from k8sfromscratch.api.static_pods import MIRROR_ANNOTATION, is_mirror_pod
@@ -265,10 +266,11 @@ def _validate_pod_affinity_term(term: Object, path: str) -> list[Cause]:
     if not key:
         causes.append(required(f"{path}.topologyKey", "can not be empty"))
     causes += _validate_label_keys(term, path, "matchLabelKeys") + _validate_label_keys(term, path, "mismatchLabelKeys")
+    mismatched = set(term.get("mismatchLabelKeys") or ())
     causes += [
         invalid(f"{path}.matchLabelKeys[{index}]", label, "exists in both matchLabelKeys and mismatchLabelKeys")
         for index, label in enumerate(term.get("matchLabelKeys") or ())
-        if label in (term.get("mismatchLabelKeys") or ())
+        if label in mismatched
     ]
     return causes + check_string(f"{path}.topologyKey", key, names.check_qualified_name)
 
@@ -383,7 +385,7 @@ def _validate_changed_pod(new: Object, old: Object, subresource: str) -> list[Ca
         case "resize":
             return validate_pod_spec(new.get("spec") or {}, "spec") + validate_pod_resize(new, old)
         case "status":
-            stored = _validate_addresses(old.get("status") or {})
+            stored = set(_validate_addresses(old.get("status") or {}))
             return [cause for cause in _validate_addresses(new.get("status") or {}) if cause not in stored]
         case _:
             return []
@@ -452,14 +454,13 @@ def _validate_tolerations_update(new: list[Object], old: list[Object]) -> list[C
     def remove_seconds(toleration: Object) -> Object:
         return {key: value for key, value in toleration.items() if key != "tolerationSeconds"}
 
-    kept = [remove_seconds(toleration) for toleration in new]
-    if all(remove_seconds(toleration) in kept for toleration in old):
+    if not subtract(map(remove_seconds, old), map(remove_seconds, new)):
         return []
     return [forbidden("spec.tolerations", "existing toleration can not be modified except its tolerationSeconds")]
 
 
 def _validate_gates_update(new: list[Object], old: list[Object]) -> list[Cause]:
-    added = [gate for gate in new if gate not in old]
+    added = subtract(new, old)
     if not added:
         return []
     return [

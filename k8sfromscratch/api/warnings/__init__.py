@@ -92,7 +92,7 @@ def check_update(resource: Resource, new: Object, old: Object) -> list[str]:
     if new.get("spec") == old.get("spec") and new.get("template") == old.get("template"):
         return []
     if resource == r.CUSTOM_RESOURCE_DEFINITIONS:
-        known = _check_definition(old)
+        known = set(_check_definition(old))
         return [warning for warning in _check_definition(new) if warning not in known]
     return check(new) if check else []
 

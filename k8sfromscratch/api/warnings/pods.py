@@ -43,6 +43,9 @@ _DEPRECATED_VOLUMES = {
 _BYTE_RESOURCES = ("memory", "ephemeral-storage")
 _NO_SELECTOR = "a null labelSelector results in matching no pod"
 
+_COMPARED_PORTS_MAX = 16
+"""A port is compared with this many earlier ones with its number. The header has no room for more warnings."""
+
 
 def check_pod_spec(template: Object, at: str = "") -> list[str]:
     """Returns warnings for a Pod, or for the pod template at the path `at`."""
@@ -206,7 +209,8 @@ def _check_ports(spec: Object) -> Iterator[str]:
                 conflict = _describe_overlap(port, other)
                 if conflict:
                     yield f"{at}: {conflict} port definition with {{prefix}}{other_at}"
-            others.append((at, port))
+            if len(others) < _COMPARED_PORTS_MAX:
+                others.append((at, port))
 
 
 def _describe_overlap(port: Object, other: Object) -> str:

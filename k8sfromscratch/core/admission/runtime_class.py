@@ -5,11 +5,15 @@ A pod cannot define an overhead itself.
 Source: plugin/pkg/admission/runtimeclass.
 """
 
+import math
 from collections.abc import Sequence
 
+from k8sfromscratch.api.identity import identify
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import PODS, RUNTIME_CLASSES
 from k8sfromscratch.core.admission.types import AdmissionRequest, View
+
+_EXISTS = ("Exists", "")
 
 
 class RuntimeClass:
@@ -71,15 +75,28 @@ def _select_nodes(request: AdmissionRequest, spec: Object, wanted: dict[str, str
 
 def merge_tolerations(first: Sequence[Object], second: Sequence[Object]) -> list[Object]:
     """Returns all tolerations, without those that another one covers."""
-    tolerations = [*first, *second]
-    merged: list[Object] = []
-    for index, toleration in enumerate(tolerations):
-        later = (other for other in tolerations[index + 1 :] if other != toleration)
-        if not any(_covers(other, toleration) for other in merged) and not any(
-            _covers(other, toleration) for other in later
-        ):
-            merged.append(dict(toleration))
-    return merged
+    tolerations = {identify(toleration): toleration for toleration in (*first, *second)}.values()
+    # Of those that match the same taints, only the longest can remain. Each is then compared with at most 7 wider ones.
+    longest = {_describe_match(toleration): toleration for toleration in sorted(tolerations, key=_get_duration_s)}
+
+    def is_needed(toleration: Object) -> bool:
+        key, test, effect = own = _describe_match(toleration)
+        wider = {(k, t, e) for k in (key, "") for t in (test, _EXISTS) for e in (effect, "")} - {own}
+        return longest[own] is toleration and not any(_covers(longest[w], toleration) for w in wider if w in longest)
+
+    return [dict(toleration) for toleration in tolerations if is_needed(toleration)]
+
+
+def _describe_match(toleration: Object) -> tuple[str, tuple[str, str], str]:
+    """Returns the key, the operator with its value, and the effect."""
+    operator = toleration.get("operator") or "Equal"
+    test = _EXISTS if operator == "Exists" else (operator, toleration.get("value", ""))
+    return toleration.get("key", ""), test, toleration.get("effect", "")
+
+
+def _get_duration_s(toleration: Object) -> float:
+    seconds = toleration.get("tolerationSeconds")
+    return math.inf if seconds is None or toleration.get("effect") != "NoExecute" else float(seconds)
 
 
 def _covers(wide: Object, narrow: Object) -> bool:

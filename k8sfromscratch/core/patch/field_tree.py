@@ -18,6 +18,8 @@ from typing import Any
 
 import orjson
 
+from k8sfromscratch.api.json_body import PATH_CHARS_MAX
+
 Tree = dict[str, Any]
 
 SELF = "."
@@ -46,14 +48,18 @@ def has_self(tree: Tree) -> bool:
     return not tree or SELF in tree
 
 
-def union(a: Tree, b: Tree) -> Tree:
-    """Returns the fields that are in `a` or `b`."""
-    if not a or not b:
-        return with_self(a or b)
-    result = dict(a)
-    for element, child in b.items():
-        result[element] = union(result[element], child) if element in result and element != SELF else child
-    return result
+def union(*trees: Tree) -> Tree:
+    """Returns the fields that are in any of the trees."""
+    result: Tree = {}
+    shared: dict[str, list[Tree]] = {}
+    for tree in trees:
+        for element in tree if result else ():
+            if element in result and element != SELF:
+                shared.setdefault(element, [result[element]]).append(tree[element])
+        result.update(tree)
+    for element, children in shared.items():
+        result[element] = union(*children)
+    return result if all(trees) else with_self(result)
 
 
 def with_self(tree: Tree) -> Tree:
@@ -97,8 +103,10 @@ def format_path(path: tuple[str, ...]) -> str:
     """Formats a path for the messages of conflicts: `.spec.containers[name="web"].image`."""
     parts = []
     for element in path:
-        kind, _, rest = element.partition(":")
-        if kind == "f":
+        kind, _, rest = element[:PATH_CHARS_MAX].partition(":")
+        if len(element) > PATH_CHARS_MAX:
+            parts.append(f".{rest}…")
+        elif kind == "f":
             parts.append(f".{rest}")
         elif kind == "k":
             pairs = ",".join(f"{key}={orjson.dumps(value).decode()}" for key, value in orjson.loads(rest).items())

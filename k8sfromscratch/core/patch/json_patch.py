@@ -13,14 +13,17 @@ document.
 import re
 from typing import Any
 
+import orjson
+
 from k8sfromscratch.api.errors import BadRequest, Invalid, RequestEntityTooLarge
+from k8sfromscratch.api.json_body import DEPTH_MAX
 from k8sfromscratch.core.patch.values import copy_value, is_equal
 
 OPERATIONS_MAX = 10_000
 """Upstream's limit."""
-COPIED_VALUES_MAX = 200_000
-"""The limit of values in all copied subtrees. Without it, repeated `copy` operations could double the size of the
-object each time.
+COPIED_BYTES_MAX = 3 * 1024**2
+"""The size of all copied values as JSON. Without a limit, each `copy` could double the size of the object. The value is
+upstream's.
 """
 
 _INDEX = re.compile(r"0|[1-9][0-9]{0,9}")
@@ -47,7 +50,7 @@ def apply_json_patch(obj: dict[str, Any], patch: Any) -> Any:
             f"The allowed maximum operations in a JSON patch is {OPERATIONS_MAX}, got {len(patch)}"
         )
     document: Any = copy_value(obj)
-    copied_values = 0
+    copied_bytes = 0
     for operation in patch:
         op = ""
         try:
@@ -55,9 +58,11 @@ def apply_json_patch(obj: dict[str, Any], patch: Any) -> Any:
             if op in ("copy", "move"):
                 value = _get(document, source, or_null=op == "copy")
                 if op == "copy":
-                    copied_values += _count_values(value)
-                    if copied_values > COPIED_VALUES_MAX:
-                        raise RequestEntityTooLarge("the copy operations of this JSON patch copy too many values")
+                    copied_bytes += _measure(value)
+                    if copied_bytes > COPIED_BYTES_MAX:
+                        raise RequestEntityTooLarge(
+                            f"the copy operations of this JSON patch copy more than {COPIED_BYTES_MAX} bytes"
+                        )
                 elif path[: len(source)] == source and path != source:
                     raise _InapplicableError("a value cannot be moved into itself")
                 else:
@@ -69,7 +74,7 @@ def apply_json_patch(obj: dict[str, Any], patch: Any) -> Any:
             elif op == "remove":
                 _remove(document, path)
             else:
-                _put(document, path, copy_value(value), replace=op == "replace")
+                _put(document, path, value if op == "move" else copy_value(value), replace=op == "replace")
         except _InapplicableError as error:
             raise (FailedTest if op == "test" else Invalid)(
                 "the server rejected our request due to an error in our request",
@@ -82,6 +87,7 @@ def apply_json_patch(obj: dict[str, Any], patch: Any) -> Any:
                     ]
                 },
             ) from error
+    _measure(document)
     return document
 
 
@@ -162,9 +168,9 @@ def _test(document: Any, path: tuple[str, ...], value: Any) -> None:
         raise _InapplicableError("the value differs from the tested one")
 
 
-def _count_values(value: Any) -> int:
-    if isinstance(value, dict):
-        return 1 + sum(_count_values(item) for item in value.values())
-    if isinstance(value, list):
-        return 1 + sum(_count_values(item) for item in value)
-    return 1
+def _measure(value: Any) -> int:
+    """Returns the size of a value as JSON. Raises BadRequest if the operations have nested it too deeply."""
+    try:
+        return len(orjson.dumps(value))
+    except orjson.JSONEncodeError:
+        raise BadRequest(f"the result of this JSON patch exceeds the max depth of {DEPTH_MAX}") from None

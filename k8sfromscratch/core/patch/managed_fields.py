@@ -151,9 +151,7 @@ def apply(
     wanted = _remove_unowned(build_field_tree(_remove_type(applied), schema))
     result = merge(live, applied, schema)
     if mine is not None:
-        kept: Tree = wanted or {SELF: LEAF}
-        for entry in others:
-            kept = union(kept, entry.fields)
+        kept = union(wanted or {SELF: LEAF}, *(entry.fields for entry in others))
         result = prune(result, mine.fields, kept, schema)
     changed, removed = compare(_remove_type(live), _remove_type(result), schema)
     if changed is not None:
@@ -227,12 +225,11 @@ def _merge_oldest(entries: list[Ownership]) -> list[Ownership]:
     surplus = updates[: len(updates) - UPDATE_MANAGERS_MAX + 1] if len(updates) > UPDATE_MANAGERS_MAX else []
     if not surplus:
         return entries
-    merged = surplus[0].fields
-    for entry in surplus[1:]:
-        merged = union(merged, entry.fields)
+    merged = union(*(entry.fields for entry in surplus))
     newest = surplus[-1]
     ancient = Ownership(newest.manager._replace(name=ANCIENT_CHANGES), merged, newest.time)
-    return [ancient, *(entry for entry in entries if entry not in surplus)]
+    merged_ids = set(map(id, surplus))
+    return [ancient, *(entry for entry in entries if id(entry) not in merged_ids)]
 
 
 def _format_entry(entry: Ownership) -> Object:

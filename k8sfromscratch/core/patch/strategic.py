@@ -24,13 +24,16 @@ Without $setElementOrder, the items of the patch define the order, so a new item
 Source: apimachinery/pkg/util/strategicpatch. Upstream orders the items of merged lists in the same way.
 """
 
-from collections.abc import Sequence
+from collections.abc import Hashable, Sequence
 from typing import Any
 
+import orjson
+
 from k8sfromscratch.api.errors import BadRequest
+from k8sfromscratch.api.identity import find_first_positions, identify, subtract
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.schema_node import SchemaNode
-from k8sfromscratch.core.patch.values import copy_value, is_equal
+from k8sfromscratch.core.patch.values import copy_value
 
 Map = dict[str, Any]
 
@@ -38,6 +41,11 @@ _PATCH = "$patch"
 _RETAIN_KEYS = "$retainKeys"
 _DELETE_PRIMITIVES = "$deleteFromPrimitiveList/"
 _ORDER = "$setElementOrder/"
+_NO_KEY = object()
+_REPEATS_MAX = 16
+"""Limits the work for items of a patch that have the same merge key, in multiples of the size of both lists. Each of them
+is merged into the whole result of the earlier ones.
+"""
 
 
 @record
@@ -112,6 +120,7 @@ def _retain_keys(original: Map, patch: Map) -> Map:
     keys = patch[_RETAIN_KEYS]
     if not isinstance(keys, list) or not all(isinstance(key, str) for key in keys):
         raise BadRequest("invalid patch format of retainKeys: a list of keys is needed")
+    keys = set(keys)
     for key, value in patch.items():
         if (
             value is not None
@@ -138,33 +147,45 @@ def _merge_list(original: list[Any], patch: list[Any], rule: _Rule, field: str) 
     if not key:
         raise BadRequest(f"cannot merge lists without merge key for {field}")
     kept, patched = _apply_item_directives(original, patch, key)
-    merged = list(kept)
-    for item in patched:
-        index = _find_position(merged, item, key, must_have_key=True)
-        if index < 0:
+    return _sort_items(_merge_items(kept, patched, rule, field), patched, kept, key)
+
+
+def _merge_items(original: list[Any], patch: list[Any], rule: _Rule, field: str) -> list[Any]:
+    """Merges each item of the patch into the first item with its key, or appends it."""
+    merged, positions = list(original), _index_items(original, rule.key)
+    visited: set[int] = set()
+    repeated_bytes = allowed_bytes = 0
+    for item in patch:
+        index = positions.setdefault(_require_key(item, rule.key), len(merged))
+        if index in visited:
+            allowed_bytes = allowed_bytes or _REPEATS_MAX * (len(orjson.dumps(original)) + len(orjson.dumps(patch)))
+            repeated_bytes += len(orjson.dumps(merged[index]))
+            if repeated_bytes > allowed_bytes:
+                raise BadRequest(f"too many items of {field} in the patch have the same {rule.key}: combine them")
+        visited.add(index)
+        if index == len(merged):
             merged.append(_remove_directives(item))
         else:
             merged[index] = _merge_map(merged[index], item, rule.schema)
-    return _sort_items(merged, patched, kept, key)
+    return merged
 
 
 def _apply_item_directives(original: list[Any], patch: list[Any], key: str) -> tuple[list[Any], list[Any]]:
     """Applies the items that contain `$patch`. Returns the list to merge into, and the remaining items of the patch."""
     patched: list[Any] = []
-    kept = list(original)
+    deleted: set[Hashable] = set()
     replace = False
     for item in patch:
         directive = item.get(_PATCH)
         if directive is None:
             patched.append(item)
         elif directive == "delete":
-            if key not in item:
-                raise BadRequest(f"map: {item} does not contain declared merge key: {key}")
-            kept = [old for old in kept if not (isinstance(old, dict) and key in old and is_equal(old[key], item[key]))]
+            deleted.add(_require_key(item, key))
         elif directive == "replace":
             replace = True
         else:
             raise BadRequest(f"unknown patch type found in a list: {directive!r}")
+    kept = [item for item in original if _identify_item(item, key) not in deleted]
     return ([_remove_directives(item) for item in patched], []) if replace else (kept, patched)
 
 
@@ -191,7 +212,7 @@ def _apply_orders(result: Map, changes: Map, schema: SchemaNode | None) -> set[s
             merged = _merge_list(original, patch, rule, field)
         primitives = changes.get(_DELETE_PRIMITIVES + field)
         if isinstance(primitives, list):
-            merged = [item for item in merged if not _contains(primitives, item)]
+            merged = subtract(merged, primitives)
         result[field] = _sort_items(merged, order, original or [], rule.key)
         done.add(field)
     return done
@@ -203,7 +224,8 @@ def _check_order(patch: Sequence[Any], order: Sequence[Any], key: str, field: st
     for item in patch:
         if isinstance(item, dict) and item.get(_PATCH) is not None:
             continue
-        while position < len(order) and not _is_same_item(order[position], item, key):
+        identity = _identify_item(item, key)
+        while position < len(order) and (identity is _NO_KEY or _identify_item(order[position], key) != identity):
             position += 1
         if position == len(order):
             raise BadRequest(f"the order in patch list of {field} doesn't match {_ORDER} list: {list(order)}")
@@ -214,42 +236,43 @@ def _sort_items(merged: list[Any], order: Sequence[Any], server_order: Sequence[
     """Sorts the items that `order` contains. Each other item stays before the first of them that it preceded in
     `server_order`.
     """
-    ordered = sorted(
-        (item for item in merged if _find_position(order, item, key) >= 0),
-        key=lambda item: _find_position(order, item, key),
-    )
-    others = sorted(
-        (item for item in merged if _find_position(order, item, key) < 0),
-        key=lambda item: _sort_position(server_order, item, key),
-    )
-    result: list[Any] = []
+    wanted, stored = _index_items(order, key), _index_items(server_order, key)
+    identities = [_identify_item(item, key) for item in merged]
+    ordered = [index for index, identity in enumerate(identities) if identity in wanted]
+    ordered.sort(key=lambda index: wanted[identities[index]])
+    others = [index for index, identity in enumerate(identities) if identity not in wanted]
+    others.sort(key=lambda index: stored.get(identities[index], len(server_order)))
+    result: list[int] = []
     i = j = 0
     while i < len(others) and j < len(ordered):
-        left, right = _find_position(server_order, others[i], key), _find_position(server_order, ordered[j], key)
-        if 0 <= left < right:
+        if 0 <= stored.get(identities[others[i]], -1) < stored.get(identities[ordered[j]], -1):
             result.append(others[i])
             i += 1
         else:
             result.append(ordered[j])
             j += 1
-    return result + others[i:] + ordered[j:]
+    return [merged[index] for index in result + others[i:] + ordered[j:]]
 
 
-def _sort_position(server_order: Sequence[Any], item: Any, key: str) -> int:
-    position = _find_position(server_order, item, key)
-    return position if position >= 0 else len(server_order)
-
-
-def _find_position(items: Sequence[Any], item: Any, key: str, *, must_have_key: bool = False) -> int:
-    if must_have_key and (not isinstance(item, dict) or key not in item):
-        raise BadRequest(f"map: {item} does not contain declared merge key: {key}")
-    return next((index for index, other in enumerate(items) if _is_same_item(other, item, key)), -1)
-
-
-def _is_same_item(a: Any, b: Any, key: str) -> bool:
+def _identify_item(item: Any, key: str) -> Hashable:
+    """Returns what identifies an item: its merge key, or its value in a list without one. Otherwise returns _NO_KEY."""
     if not key:
-        return is_equal(a, b)
-    return isinstance(a, dict) and isinstance(b, dict) and key in a and key in b and is_equal(a[key], b[key])
+        return identify(item)
+    return identify(item[key]) if isinstance(item, dict) and key in item else _NO_KEY
+
+
+def _require_key(item: Any, key: str) -> Hashable:
+    identity = _identify_item(item, key)
+    if identity is _NO_KEY:
+        raise BadRequest(f"map: {item} does not contain declared merge key: {key}")
+    return identity
+
+
+def _index_items(items: Sequence[Any], key: str) -> dict[Hashable, int]:
+    """Returns the position of the first item with each identity."""
+    positions = find_first_positions(_identify_item(item, key) for item in items)
+    positions.pop(_NO_KEY, None)
+    return positions
 
 
 def _has_maps(field: str, *lists: list[Any]) -> bool:
@@ -262,11 +285,7 @@ def _has_maps(field: str, *lists: list[Any]) -> bool:
 
 
 def _remove_duplicates(values: list[Any]) -> list[Any]:
-    result: list[Any] = []
-    for value in values:
-        if not _contains(result, value):
-            result.append(value)
-    return result
+    return [values[index] for index in _index_items(values, "").values()]
 
 
 def _delete_primitives(result: Map, field: str, values: Any) -> None:
@@ -274,11 +293,7 @@ def _delete_primitives(result: Map, field: str, values: Any) -> None:
         raise BadRequest(f"{_DELETE_PRIMITIVES}{field} must be a list")
     present = result.get(field)
     if isinstance(present, list):
-        result[field] = [item for item in present if not _contains(values, item)]
-
-
-def _contains(values: Sequence[Any], value: Any) -> bool:
-    return any(is_equal(value, other) for other in values)
+        result[field] = subtract(present, values)
 
 
 # Values that the patch sets without merging

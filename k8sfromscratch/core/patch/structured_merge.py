@@ -16,10 +16,11 @@ Source: structured-merge-diff's typed (merge, compare, remove).
 
 from typing import Any
 
+from k8sfromscratch.api.identity import subtract
 from k8sfromscratch.api.result_cache import ResultCache
 from k8sfromscratch.api.schema_node import SchemaNode
 from k8sfromscratch.core.patch.field_tree import LEAF, SELF, Tree, field_element, key_element, value_element
-from k8sfromscratch.core.patch.values import copy_value, is_equal
+from k8sfromscratch.core.patch.values import copy_value
 
 _UNCACHED_SIZE_MAX = 3
 """Up to this number of keys, building the tree of a map is faster than finding it in the cache."""
@@ -96,7 +97,7 @@ def merge(live: Any, applied: Any, schema: SchemaNode | None) -> Any:
         if kind == "map":
             return _merge_items(live, applied, schema)
         if kind == "set":
-            return [*live, *(item for item in applied if not any(is_equal(item, other) for other in live))]
+            return [*live, *subtract(applied, live)]
     return copy_value(applied)
 
 

@@ -150,3 +150,18 @@ def test_any_patch_returns_json_or_an_api_error(document, patch):
 def test_operation_test_finds_an_added_value(document, value):
     patch = [{"op": "add", "path": "/k", "value": value}, {"op": "test", "path": "/k", "value": value}]
     assert is_equal(apply_json_patch(document, patch), {**document, "k": value})
+
+
+def test_copies_of_long_texts_count_with_their_bytes():
+    with pytest.raises(RequestEntityTooLarge, match="copy more than"):
+        apply_json_patch({"a": "x" * 100_000, "b": []}, [{"op": "copy", "from": "/a", "path": "/b/-"}] * 40)
+
+
+def test_moves_cannot_nest_a_value_without_limit():
+    wrap = [
+        {"op": "add", "path": "/b", "value": {}},
+        {"op": "move", "from": "/a", "path": "/b/a"},
+        {"op": "move", "from": "/b", "path": "/a"},
+    ]
+    with pytest.raises(BadRequest, match="max depth"):
+        apply_json_patch({"a": 1}, wrap * 2000)

@@ -6,6 +6,7 @@ from typing import Any
 
 from k8sfromscratch.api import errors, json_body, schema, warnings
 from k8sfromscratch.api.defaults import set_defaults
+from k8sfromscratch.api.identity import subtract
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import CUSTOM_RESOURCE_DEFINITIONS
 from k8sfromscratch.api.validation import validate_create, validate_update
@@ -209,7 +210,7 @@ class ObjectDecoder:
     @staticmethod
     def _warn(call: Call, texts: list[str]) -> None:
         """Adds warnings to the response. A repeated update adds each warning only once."""
-        call.warnings += [text for text in texts if text not in call.warnings]
+        call.warnings += subtract(texts, call.warnings)
 
     @staticmethod
     def _check_causes(call: Call, obj: Object, causes: list[errors.Cause]) -> None:

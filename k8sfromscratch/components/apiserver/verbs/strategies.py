@@ -10,6 +10,7 @@ Source: the strategy.go of each kind in pkg/registry.
 from collections.abc import Callable, Sequence
 from functools import cache
 
+from k8sfromscratch.api.identity import subtract
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.qos import compute_qos_class
 from k8sfromscratch.api.resource import Resource
@@ -206,7 +207,7 @@ def _update_definition(definition: Object, old: Object) -> None:
     An administrator removes a version after all of its objects have been rewritten.
     """
     stored = list((old.get("status") or {}).get("storedVersions") or [])
-    stored += [name for name in _list_storage_versions(definition) if name not in stored]
+    stored += subtract(_list_storage_versions(definition), stored)
     definition["status"] = {**(definition.get("status") or {}), "storedVersions": stored}
 
 

@@ -42,7 +42,7 @@ from k8sfromscratch.core.cel.values import (
 )
 
 _INT = re.compile(r"[+-]?[0-9]{1,32}")
-_DOUBLE = re.compile(r"[+-]?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:[eE][+-]?[0-9]+)?|[+-]?[iI]nf(?:inity)?|NaN|nan")
+_DOUBLE = re.compile(r"[+-]?(?:[0-9]++\.?[0-9]*+|\.[0-9]+)(?:[eE][+-]?[0-9]+)?|[+-]?[iI]nf(?:inity)?|NaN|nan")
 _TRUE = frozenset(("1", "t", "T", "true", "TRUE", "True"))
 _FALSE = frozenset(("0", "f", "F", "false", "FALSE", "False"))
 _OFFSET = re.compile(r"([+-]?)(\d\d):(\d\d)", re.ASCII)
