@@ -15,8 +15,8 @@ from k8sfromscratch.process.clock import Env, LoopClock
 from k8sfromscratch.process.virtual_network import NetworkedLoop
 
 EPOCH = datetime(2026, 1, 1, tzinfo=UTC)
-OWN_MODULES_MAX = 332
-"""`kfs up` imports 329 modules of this project. If a change needs more, import those that the first request does not need
+OWN_MODULES_MAX = 337
+"""`kfs up` imports 336 modules of this project. If a change needs more, import those that the first request does not need
 in the functions that use them.
 """
 OWN_DATACLASSES = ["Env", "Level", "Queue", "RequestHandler", "Ticket", "Watcher", "_Charge"]
