@@ -254,6 +254,7 @@ class EtcdCluster:
         fails: bool = False,
         again: str = "",
         stdin: str = "",
+        timeout_s: float = WITHIN_S,
     ) -> str:
         """Runs etcdctl and returns its output. If `again` is set, repeats the command while the error output contains
         this text.
@@ -268,7 +269,7 @@ class EtcdCluster:
                 input=stdin,
                 text=True,
                 capture_output=True,
-                timeout=WITHIN_S,
+                timeout=timeout_s,
             )
             if not again or again not in done.stderr or time.monotonic() > end:
                 break

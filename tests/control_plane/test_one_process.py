@@ -58,11 +58,8 @@ SPEC = PkiSpec.model_validate(
         "key_pairs": [{"name": "sa"}],
     }
 )
-QUICK_LEASE = [
-    "--leader-elect-lease-duration=3s",
-    "--leader-elect-renew-deadline=2s",
-    "--leader-elect-retry-period=500ms",
-]
+RETRY_SOON = "--leader-elect-retry-period=500ms"
+"""The leases keep their usual duration, because a part would lose a shorter one on a busy machine."""
 
 
 def write_kubeconfig(directory: Path, name: str, port: int) -> Path:
@@ -108,11 +105,11 @@ class Running:
             f"--kubeconfig={manager}",
             f"--secure-port={self.manager_port}",
             "--use-service-account-credentials",
-            *QUICK_LEASE,
+            RETRY_SOON,
             "kube-scheduler",
             f"--kubeconfig={scheduler}",
             f"--secure-port={self.scheduler_port}",
-            *QUICK_LEASE,
+            RETRY_SOON,
         ]
         with self.log.open("wb") as log:
             self.process = subprocess.Popen(command, stdout=log, stderr=log)
@@ -167,9 +164,10 @@ def node(control_plane: Running) -> None:
 
 @pytest.mark.usefixtures("node")
 def test_the_parts_work_together(control_plane: Running) -> None:
-    tolerate = {"spec": {"template": {"spec": {"tolerations": [{"operator": "Exists"}]}}}}
-    assert control_plane.kubectl("create", "deployment", "web", "--image=web", "--replicas=3").returncode == 0
-    control_plane.kubectl("patch", "deployment", "web", "-p", orjson.dumps(tolerate).decode())
+    # The node has no kubelet, so it gets taints. All pods must tolerate them from the start.
+    tolerate = {"spec": {"replicas": 3, "template": {"spec": {"tolerations": [{"operator": "Exists"}]}}}}
+    assert control_plane.kubectl("create", "deployment", "web", "--image=web", "--replicas=0").returncode == 0
+    assert control_plane.kubectl("patch", "deployment", "web", "-p", orjson.dumps(tolerate).decode()).returncode == 0
 
     def bound() -> int:
         pods = control_plane.get("pods", "-l", "app=web").get("items", [])
@@ -186,6 +184,8 @@ def test_each_part_has_its_own_identity_lease_and_port(control_plane: Running) -
         control_plane.until(
             lambda health=health: subprocess.run(health, capture_output=True, text=True).stdout == "ok", "/healthz"
         )
+    # A controller gets its service account with its first request.
+    assert control_plane.kubectl("create", "deployment", "idle", "--image=idle", "--replicas=0").returncode == 0
     created = control_plane.until(
         lambda: control_plane.get("serviceaccounts", "-n", "kube-system", "deployment-controller"), "service accounts"
     )

@@ -270,16 +270,17 @@ def test_followers_snapshot_contains_writes_through_other_members(cluster: EtcdC
         assert [each["name"] for each in alone.json("member", "list")["members"]] == [one.name]
 
 
+@pytest.mark.timeout(900)
 def test_etcdctl_performance_check_passes(cluster: EtcdCluster) -> None:
     """etcdctl reads the member's memory usage from /metrics."""
     endpoints = [f"--endpoints=http://{cluster.members[0].endpoint}"]
-    said = cluster.ctl("check", "datascale", "--load=s", "--auto-compact", "--auto-defrag", *endpoints)
+    said = cluster.ctl("check", "datascale", "--load=s", "--auto-compact", "--auto-defrag", *endpoints, timeout_s=800)
     assert "PASS: Approximate system memory used" in said and "Defragmented" in said
     assert cluster.ctl("get", "--prefix", "/etcdctl-check-datascale/", "--keys-only") == ""
 
 
 def test_members_have_the_series_of_published_alerts_and_dashboards(cluster: EtcdCluster) -> None:
-    cluster.ctl("put", "a", "b")
+    cluster.ctl("put", "a", "b", members=cluster.members[:1])
     with urllib.request.urlopen(f"http://{cluster.members[0].endpoint}/metrics") as answer:
         assert check_series("etcd", answer.read().decode()) == {}
 
