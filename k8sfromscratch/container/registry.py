@@ -6,7 +6,7 @@
 A registry that needs authentication answers 401 and names the method: a password with each request (Basic), or a token
 that another server provides (Bearer).
 
-Anyone who may create pods chooses the registry. So `documents` checks all its digests, and `_parse_url` all its URLs.
+The author of a pod chooses the registry. So `documents` checks all its digests, and `_parse_url` all its URLs.
 """
 
 import base64
