@@ -18,6 +18,7 @@ from typing import Any
 
 from k8sfromscratch.api import structural_embedded
 from k8sfromscratch.api.errors import Cause
+from k8sfromscratch.api.json_body import PATH_CHARS_MAX
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.schema_node import SchemaNode
 from k8sfromscratch.api.structural_values import Checker
@@ -108,7 +109,7 @@ def _prune(
         child = properties.get(name)
         if child is None and isinstance(additional, Mapping):
             child = additional
-        inner = f"{path}.{name}" if path else name
+        inner = (f"{path}.{name}" if path else name)[:PATH_CHARS_MAX]
         if child is not None:
             if value[name] is None and not child.get("nullable") and child.get("default") is None:
                 del value[name]

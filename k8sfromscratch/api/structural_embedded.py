@@ -11,6 +11,7 @@ from typing import Any
 
 from k8sfromscratch.api import names
 from k8sfromscratch.api.errors import Cause
+from k8sfromscratch.api.json_body import PATH_CHARS_MAX
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.validation.field import invalid, required
@@ -58,7 +59,7 @@ def _iterate_embedded(schema: Mapping[str, Any], value: Any, path: str) -> Itera
             if name in properties:
                 yield from _iterate_embedded(properties[name], child, f"{path}.{name}" if path else name)
             elif isinstance(additional, Mapping):
-                yield from _iterate_embedded(additional, child, f"{path}[{name}]")
+                yield from _iterate_embedded(additional, child, f"{path}[{name}]"[:PATH_CHARS_MAX])
     elif isinstance(value, list) and isinstance(schema.get("items"), Mapping):
         for index, child in enumerate(value):
             yield from _iterate_embedded(schema["items"], child, f"{path}[{index}]")

@@ -21,6 +21,7 @@ from typing import Any
 import orjson
 
 from k8sfromscratch.api.errors import Cause
+from k8sfromscratch.api.json_body import PATH_CHARS_MAX
 from k8sfromscratch.api.regexes import compile_pattern, replace_surrogates
 from k8sfromscratch.api.structural_formats import has_format
 from k8sfromscratch.api.structural_numbers import build_number_check, is_whole
@@ -171,7 +172,7 @@ class Checker:
             if checker is None and self._additional_checker is not None and not (self._is_resource and name in _META):
                 checker = self._additional_checker
             if checker is not None:
-                causes += checker.check(child, old.get(name), prefix + name)
+                causes += checker.check(child, old.get(name), (prefix + name)[:PATH_CHARS_MAX])
         return causes + [required(prefix + name) for name in self._required if name not in value]
 
     def _check_items(self, value: Sequence[Any], old: Sequence[Any], path: str) -> list[Cause]:

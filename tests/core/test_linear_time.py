@@ -18,6 +18,7 @@ from k8sfromscratch.api import json_body, schema, warnings
 from k8sfromscratch.api.errors import BadRequest
 from k8sfromscratch.api.jsonpath import compile_path
 from k8sfromscratch.api.registry import JOBS, PODS, VALIDATING_WEBHOOK_CONFIGURATIONS
+from k8sfromscratch.api.structural_values import Checker
 from k8sfromscratch.api.validation import validate_create, validate_update
 from k8sfromscratch.core.admission.runtime_class import merge_tolerations
 from k8sfromscratch.core.patch import managed_fields
@@ -30,6 +31,7 @@ FACTOR = 8
 RATIO_MAX = 3 * FACTOR
 """Linear work has the ratio 8, and quadratic work 64."""
 POD = schema.field_schema(PODS)
+LISTS_BY_KEY = {"additionalProperties": {"type": "array", "items": {"type": "string"}}}
 ME = Manager("me", "Apply", "v1")
 
 
@@ -154,6 +156,10 @@ CASES: dict[str, tuple[int, Callable[[int], Work]]] = {
         ),
     ),
     "spaces in a JSONPath": (1000, lambda n: partial(compile_path, f".a[?(@.b{' ' * n}== 1)]")),
+    "list below a long key of a custom resource": (
+        300,
+        lambda n: partial(Checker(LISTS_BY_KEY, is_resource=False).check, {"k" * 1000 * n: words(n)}),
+    ),
     "equal ports": (
         200,
         lambda n: partial(warnings.check_creation, PODS, pod({"ports": named(n, "p" * 60, containerPort=80)})),

@@ -16,6 +16,7 @@ from typing import Any
 import orjson
 
 from k8sfromscratch.api.errors import Cause
+from k8sfromscratch.api.json_body import PATH_CHARS_MAX
 from k8sfromscratch.api.jsonpath import parse_field_names
 from k8sfromscratch.api.structural_values import are_equal
 from k8sfromscratch.api.validation.field import NOWHERE, forbidden, invalid, not_supported, required
@@ -106,7 +107,8 @@ class _Evaluation:
             for name, child_value in value.items():
                 child = node.properties.get(name) or node.additional
                 if child is not None:
-                    causes += self.check(child, child_value, before.get(name), f"{path}.{name}" if path else name)
+                    inner = (f"{path}.{name}" if path else name)[:PATH_CHARS_MAX]
+                    causes += self.check(child, child_value, before.get(name), inner)
         elif isinstance(value, list) and node.items is not None:
             keys = node.map_keys
             olds = (
