@@ -1,13 +1,18 @@
-"""Common fixtures, and requirements of tests for the machine.
+"""Common fixtures, the tests' requirements for the machine, and their division between `make test` and `make e2e`.
 
-A test that needs root, a program or a running lab calls `needs`. If the machine does not have it, the test is skipped
-with the reason. With KFS_REQUIRE=all (in CI) it fails instead, so that no test is skipped unnoticed.
+A test that needs root or a program calls `needs`. If the machine does not have it, the test is skipped with the reason.
+With KFS_REQUIRE=all (in CI) it fails instead, so that no test is skipped unnoticed.
+
+`make test` needs only Python, so it leaves out the tests with the mark `e2e`. A test gets this mark if it uses `needs`
+or is in one of the `E2E_FOLDERS`.
 """
 
+import gc
 import os
 import random
 import shutil
 from collections.abc import Callable
+from pathlib import Path
 
 import pytest
 from hypothesis import HealthCheck, settings
@@ -26,6 +31,21 @@ settings.register_profile(
 )
 settings.load_profile("any machine")
 
+E2E_FOLDERS = (
+    "tests/console",
+    "tests/docs",
+    "tests/install",
+    "tests/kubectl",
+    "tests/lab",
+    "tests/newcomers",
+    "tests/vm",
+)
+"""Tests that use the whole product as a user does: through a browser, the documentation, a wheel, kubectl or a lab."""
+
+_ROOT = Path(__file__).parents[1]
+_IS_E2E = pytest.StashKey[bool]()
+"""Whether the running test has the mark `e2e`."""
+
 
 def pytest_configure() -> None:
     """Finalizes the fixtures after SIGTERM, and after SIGINT even if a shell started the tests in the background."""
@@ -38,14 +58,27 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     )
 
 
+@pytest.hookimpl(tryfirst=True)  # before pytest selects tests by their marks
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Lets parallel runs (`pytest -n 2 --dist loadgroup`) give each folder to one process: its tests share fixtures."""
+    """Sets the mark `e2e`, and shuffles the tests for `--shuffle`."""
+    folders = tuple(f"{_ROOT / folder}/" for folder in E2E_FOLDERS)
     for item in items:
-        item.add_marker(pytest.mark.xdist_group(str(item.path.parent)))
+        if "needs" in getattr(item, "fixturenames", ()) or str(item.path).startswith(folders):
+            item.add_marker(pytest.mark.e2e)
     if (seed := config.getoption("--shuffle")) is not None:
         rng = random.Random(seed)
         places = {path: rng.random() for path in sorted({item.path for item in items})}
         items.sort(key=lambda item: (places[item.path], rng.random()))
+
+
+def pytest_collection_finish() -> None:
+    """Hides the collected tests from the garbage collector, which would otherwise walk them in each full collection."""
+    gc.freeze()
+
+
+@pytest.hookimpl(tryfirst=True)  # before the fixtures
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    item.config.stash[_IS_E2E] = item.get_closest_marker("e2e") is not None
 
 
 def skip_or_fail(reason: str) -> None:
@@ -56,10 +89,11 @@ def skip_or_fail(reason: str) -> None:
 
 
 @pytest.fixture(scope="session")
-def needs() -> Callable[..., None]:
+def needs(pytestconfig: pytest.Config) -> Callable[..., None]:
     """`needs("etcdctl", "containerd", root=True)`: requires programs on PATH, and root."""
 
     def check(*programs: str, root: bool = False) -> None:
+        assert pytestconfig.stash[_IS_E2E], "a test that requests `needs` only when it runs must have the mark `e2e`"
         if root and os.geteuid() != 0:
             skip_or_fail("root")
         for program in programs:

@@ -1,4 +1,4 @@
-# Everything that a pull request must pass, except the tests of the lab. Run these on a machine with root: sudo make test
+# Everything that a pull request must pass, except the end-to-end tests. Run these on Debian 12: sudo make e2e
 name: checks
 on:
   pull_request:
@@ -23,9 +23,9 @@ jobs:
       - uses: actions/checkout@v4
       - run: make docs
       - run: .venv/bin/python -m pytest tests/docs
-  unit:
+  test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 20
     steps:
       - uses: actions/checkout@v4
-      - run: sudo make unit
+      - run: make test

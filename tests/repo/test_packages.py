@@ -84,13 +84,13 @@ def installed(target: str) -> set[str]:
 
 
 def test_make_installs_what_the_tests_need() -> None:
-    unit, nightly = installed("unit"), installed("nightly")
-    packages = {"lab": unit | installed("lab"), "vm": nightly}
+    e2e = installed("e2e") & installed("soak")
+    packages = {"lab": e2e & installed("nightly"), "vm": installed("nightly")}
     missing = []
     for file in (ROOT / "tests").rglob("*.py"):
         if "needs(" in (source := file.read_text()):
             directory = file.relative_to(ROOT / "tests").parts[0]
             for program in set(needed(source)) - PRESENT - DOWNLOADED:
-                if PACKAGES.get(program) not in packages.get(directory, unit) & nightly:
+                if PACKAGES.get(program) not in packages.get(directory, e2e):
                     missing.append(f"{program}: {file.relative_to(ROOT)}")
     assert missing == [], "add the package to the Makefile, and the program to PACKAGES above"

@@ -33,7 +33,7 @@ __all__ = [
 ]
 
 
-@pytest.fixture(params=["docker", "native"])
+@pytest.fixture(params=[pytest.param(name, marks=pytest.mark.e2e) for name in ("docker", "native")])
 def containerd(request: Any) -> PrivateContainerd:
     daemon: PrivateContainerd = request.getfixturevalue(request.param)
     return daemon

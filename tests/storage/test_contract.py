@@ -87,10 +87,12 @@ async def opened(backend: str, folder: Path) -> AsyncIterator[Storage]:
             yield await stack.enter_async_context(served(argv, port))
 
 
-@pytest.fixture(params=BACKENDS)
-def run(request: pytest.FixtureRequest, tmp_path: Path, needs: Callable[..., None]) -> Iterator[Run]:
+@pytest.fixture(
+    params=[pytest.param(name, marks=[pytest.mark.e2e] if name == "upstream etcd" else []) for name in BACKENDS]
+)
+def run(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Run]:
     if request.param == "upstream etcd":
-        needs("etcd")
+        request.getfixturevalue("needs")("etcd")
 
     def go(scenario: Scenario) -> None:
         async def main() -> None:
