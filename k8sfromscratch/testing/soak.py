@@ -44,6 +44,7 @@ def _nspawn_labs() -> tuple[Group, ...]:
                 "LAB_LOG_ENDPOINT": "http://10.82.0.1:3182/loki/api/v1/push",
                 "KFS_POWER_OFFS": "3",
                 "KFS_PRESSURE": "1",
+                "KFS_TIMING": "1",
             },
         ),
         Group(
