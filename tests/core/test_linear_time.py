@@ -17,7 +17,7 @@ import pytest
 from k8sfromscratch.api import json_body, schema, warnings
 from k8sfromscratch.api.errors import BadRequest
 from k8sfromscratch.api.jsonpath import compile_path
-from k8sfromscratch.api.registry import JOBS, PODS, VALIDATING_WEBHOOK_CONFIGURATIONS
+from k8sfromscratch.api.registry import JOBS, PODS, RESOURCE_QUOTAS, VALIDATING_WEBHOOK_CONFIGURATIONS
 from k8sfromscratch.api.structural_values import Checker
 from k8sfromscratch.api.validation import validate_create, validate_update
 from k8sfromscratch.core.admission.runtime_class import merge_tolerations
@@ -155,10 +155,18 @@ CASES: dict[str, tuple[int, Callable[[int], Work]]] = {
             validate_create, VALIDATING_WEBHOOK_CONFIGURATIONS, {"webhooks": [{"rules": [{"resources": words(n)}]}]}
         ),
     ),
-    "spaces in a JSONPath": (1000, lambda n: partial(compile_path, f".a[?(@.b{' ' * n}== 1)]")),
+    "spaces in a JSONPath": (1000, lambda n: partial(compile_path, f".a[?(@.b == '{' ' * n}')]")),
     "list below a long key of a custom resource": (
         300,
         lambda n: partial(Checker(LISTS_BY_KEY, is_resource=False).check, {"k" * 1000 * n: words(n)}),
+    ),
+    "scopes of a quota": (
+        20,
+        lambda n: partial(
+            validate_create,
+            RESOURCE_QUOTAS,
+            {"spec": {"scopes": ["BestEffort"] * n, "hard": dict.fromkeys(words(n), "1")}},
+        ),
     ),
     "equal ports": (
         200,

@@ -42,6 +42,8 @@ _POD_RESOURCES = frozenset(
     | {"requests.ephemeral-storage", "limits.ephemeral-storage"}
 )
 _LIMITED_RESOURCES = frozenset({"cpu", "memory", "ephemeral-storage"})
+_SCOPE_FAULTS_MAX = 16
+"""Each of these causes repeats the whole list of scopes."""
 
 
 def validate_resource_quota(obj: Object) -> list[Cause]:
@@ -76,15 +78,14 @@ def _validate_scope_requirement(requirement: Object) -> list[Cause]:
 
 def _validate_scopes(scopes: list[str], hard: Iterable[str]) -> list[Cause]:
     path = "spec.scopes"
-    unknown = [invalid(path, scopes, "unsupported scope") for scope in scopes if scope not in _SCOPES]
-    misplaced = [
-        invalid(path, scopes, "unsupported scope applied to resource")
-        for scope in scopes
+    faults = ["unsupported scope" for scope in scopes if scope not in _SCOPES] + [
+        "unsupported scope applied to resource"
+        for scope in _SCOPES.intersection(scopes)
         for name in hard
         if not _has_scope(scope, name)
     ]
     contradictions = [invalid(path, scopes, "conflicting scopes") for pair in _CONTRADICTIONS if pair <= set(scopes)]
-    return unknown + misplaced + contradictions
+    return [invalid(path, scopes, fault) for fault in faults[:_SCOPE_FAULTS_MAX]] + contradictions
 
 
 def _has_scope(scope: str, name: str) -> bool:
