@@ -13,7 +13,7 @@ LIBVIRT_PACKAGES := $(IMAGE_PACKAGES) e2fsprogs iproute2 openssh-client qemu-sys
 VM_PACKAGES := $(LIBVIRT_PACKAGES) vagrant vagrant-libvirt
 # Directory for downloaded kubectl and helm, used if they are not installed.
 export PATH := $(PATH):$(CURDIR)/.cache/bin
-CONSOLE := k8sfromscratch/console/assets/index.html
+CONSOLE := k8sfromscratch/cli/console/assets/index.html
 NPM_PACKAGES := console/node_modules/.package-lock.json
 # Tests start hundreds of Python processes. They start in half the time if Python keeps compiled modules.
 unexport PYTHONDONTWRITEBYTECODE

@@ -18,7 +18,8 @@ from docutils import nodes
 from sphinx.application import Sphinx
 from sphinx.util.docutils import SphinxDirective
 
-from k8sfromscratch import cli, components
+from k8sfromscratch import components
+from k8sfromscratch.cli.main import build_parser
 from k8sfromscratch.client import component_metrics
 from k8sfromscratch.lab.spec import ClusterSpec
 from k8sfromscratch.process.flags import Flags
@@ -121,7 +122,7 @@ def find_commands(parser: argparse.ArgumentParser) -> Iterator[tuple[str, str, a
 
 def commands_markdown() -> str:
     text = ""
-    for words, description, command in find_commands(cli.build_parser()):
+    for words, description, command in find_commands(build_parser()):
         formatter = command._get_formatter()
         rows = (
             [

@@ -14,7 +14,7 @@ A container is a process that the kernel shows only a part of the machine. Read 
     sandbox            the process to which the common namespaces of a pod belong
     tasks              all steps together
     fork_server        how a supervisor starts in milliseconds
-    run, command       `kfs run`
+    run                runs the container of `kfs run`
 
 `image_archive` reads the archives of Docker and other tools. The lab uses it too.
 """

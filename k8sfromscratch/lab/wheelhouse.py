@@ -29,7 +29,7 @@ NODE_PLATFORMS = tuple(f"manylinux_2_{minor}_x86_64" for minor in (35, 34, 31, 2
 
 PROJECT_FILES = ("pyproject.toml", "hatch_build.py", "README.md", "LICENSE")
 PROJECT_DIRECTORIES = ("k8sfromscratch",)
-GENERATED = (ROOT / "k8sfromscratch" / "api" / "data", ROOT / "k8sfromscratch" / "console" / "assets")
+GENERATED = (ROOT / "k8sfromscratch" / "api" / "data", ROOT / "k8sfromscratch" / "cli" / "console" / "assets")
 """The build hook creates the first folder from files that are already part of the hash. Nodes do not use the second."""
 
 

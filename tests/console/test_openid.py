@@ -16,7 +16,7 @@ import pytest
 import requests
 from playwright.sync_api import Browser, Page, expect
 
-from k8sfromscratch.console.openid_provider import ProviderError, ProviderSettings, discover
+from k8sfromscratch.cli.console.openid_provider import ProviderError, ProviderSettings, discover
 from k8sfromscratch.testing.console_page import LOADING_MS, Console, run_console
 from k8sfromscratch.testing.kfs_process import Up, kfs_up
 from k8sfromscratch.testing.openid_provider import (

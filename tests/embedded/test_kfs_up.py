@@ -15,9 +15,11 @@ from pathlib import Path
 import pytest
 import yaml
 
-from k8sfromscratch import KUBERNETES_VERSION, cli
+from k8sfromscratch import KUBERNETES_VERSION
 from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.registry import CONFIG_MAPS
+from k8sfromscratch.cli.main import build_parser
+from k8sfromscratch.cli.up import find_storage_error
 from k8sfromscratch.embedded import Settings, cluster
 from k8sfromscratch.process.clock import Env
 from k8sfromscratch.storage.interface import Unavailable
@@ -66,7 +68,7 @@ def test_a_cluster_can_serve_on_an_ipv6_address(tools: None, tmp_path: Path) -> 
     with kfs_up(tmp_path, "--host=::1") as up:
         assert up.server.startswith("https://[::1]:") and up.run("kubectl", "get", "--raw=/readyz") == "ok"
     with pytest.raises(SystemExit):
-        cli.build_parser().parse_args(["up", "--host=localhost"])
+        build_parser().parse_args(["up", "--host=localhost"])
 
 
 def test_json_output_is_one_line_when_the_cluster_is_ready() -> None:
@@ -142,7 +144,7 @@ def test_a_store_that_fails_ends_the_cluster(tmp_path: Path, monkeypatch: pytest
     assert (
         rest is None
         and failed is not None
-        and "the write-ahead log failed: [Errno 28] No space left on device" in str(cli.find_storage_error(ended.value))
+        and "the write-ahead log failed: [Errno 28] No space left on device" in str(find_storage_error(ended.value))
     )
 
 
@@ -163,23 +165,23 @@ def test_wrong_arguments_result_in_one_line_and_no_traceback(argv: list[str], sa
 
 INTERRUPTED_AT_THE_START = """
 import asyncio, os, signal
-from k8sfromscratch import cli
+from k8sfromscratch.cli import main, up
 
 async def interrupt_while_loading(arguments, folder):
     os.kill(os.getpid(), signal.SIGINT)
     await asyncio.sleep(60)
 
-cli._serve = interrupt_while_loading
-raise SystemExit(cli.main(["up"]))
+up._serve = interrupt_while_loading
+raise SystemExit(main.main(["up"]))
 """
 
 
 @pytest.mark.parametrize("command", ["status", "logs"])
 def test_an_interrupt_while_a_command_loads_its_modules_shows_no_traceback(command: str) -> None:
-    module = {"status": "rich.console", "logs": "k8sfromscratch.inspection.dispatch"}[command]
+    module = {"status": "rich.console", "logs": "k8sfromscratch.cli.inspection.dispatch"}[command]
     program = f"""
 import os, signal, sys
-from k8sfromscratch import cli
+from k8sfromscratch.cli import main
 
 class Interrupt:
     def find_spec(self, name, *arguments):
@@ -187,7 +189,7 @@ class Interrupt:
             os.kill(os.getpid(), signal.SIGINT)
 
 sys.meta_path.insert(0, Interrupt())
-raise SystemExit(cli.main([{command!r}]))
+raise SystemExit(main.main([{command!r}]))
 """
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True)
     assert (done.returncode, done.stderr) == (130, "")

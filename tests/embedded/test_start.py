@@ -26,7 +26,7 @@ WRITES_MAX = 190
 
 START = """
 import json, sys, types
-from k8sfromscratch import cli
+from k8sfromscratch.cli import main, up
 
 async def serve(arguments, folder):
     from k8sfromscratch.embedded import Settings, cluster
@@ -39,8 +39,8 @@ async def serve(arguments, folder):
         print(json.dumps([sorted(sys.modules), sorted(compiled)]))
 
 NONE = types.SimpleNamespace(init=False)
-cli._serve = serve
-sys.exit(cli.main(["up"]))
+up._serve = serve
+sys.exit(main.main(["up"]))
 """
 """Runs `kfs up` until the cluster is ready. Prints the loaded modules and the classes that `@dataclass` has created."""
 
@@ -54,7 +54,7 @@ def test_start_imports_no_module_that_can_be_imported_later() -> None:
 
 
 def test_command_line_imports_no_component_for_its_help() -> None:
-    code = "import sys; from k8sfromscratch import cli; cli.build_parser().format_help(); print(*sys.modules)"
+    code = "import sys; from k8sfromscratch.cli.main import build_parser; build_parser().format_help(); print(*sys.modules)"
     loaded = subprocess.run([sys.executable, "-c", code], check=True, capture_output=True, text=True).stdout.split()
     components = {f"k8sfromscratch.{name}" for name in ("api", "client", "components", "core", "embedded", "process")}
     assert sorted(set(loaded) & {"asyncio", "ssl", *PACKAGES, *components}) == []

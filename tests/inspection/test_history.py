@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from k8sfromscratch.cli import main
+from k8sfromscratch.cli.main import main
 from k8sfromscratch.cluster import BlockingCluster
 
 

@@ -10,10 +10,10 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.api.errors import NotFound
-from k8sfromscratch.cli import main
+from k8sfromscratch.cli.inspection import log_sources
+from k8sfromscratch.cli.main import main
 from k8sfromscratch.client import Client
 from k8sfromscratch.cluster import BlockingCluster
-from k8sfromscratch.inspection import log_sources
 
 NAMESPACE = "printed"
 LOGS = "k8sfromscratch.io/simulated-logs"

@@ -19,7 +19,7 @@ from k8sfromscratch.process.http import Request, Response
 from k8sfromscratch.process.server import serve
 from k8sfromscratch.testing.kfs_process import kfs_up
 
-KFS_TRACE = (sys.executable, "-c", "from k8sfromscratch.cli import main; raise SystemExit(main())", "trace")
+KFS_TRACE = (sys.executable, "-c", "from k8sfromscratch.cli.main import main; raise SystemExit(main())", "trace")
 
 
 def build_environment(cluster: BlockingCluster) -> dict[str, str]:

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from k8sfromscratch.cli import main
+from k8sfromscratch.cli.main import main
 from k8sfromscratch.cluster import BlockingCluster
 
 DEPLOYMENT = """

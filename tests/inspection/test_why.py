@@ -11,7 +11,7 @@ from dataclasses import dataclass
 import pytest
 import yaml
 
-from k8sfromscratch.cli import main
+from k8sfromscratch.cli.main import main
 from k8sfromscratch.cluster import BlockingCluster
 from k8sfromscratch.core.simulation.behavior import PREFIX
 from tests.inspection.conftest import start_cluster

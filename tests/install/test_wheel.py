@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 
 from k8sfromscratch import __version__
-from k8sfromscratch.console import assets
+from k8sfromscratch.cli.console import assets
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -53,5 +53,5 @@ def test_a_released_wheel_works_without_the_repository(tmp_path: Path) -> None:
     (suite / "web.yaml").write_text(MANIFEST)
     assert "1 passed" in run(python, "-m", "pytest", folder=suite, PYTHONPATH="")
     assert __version__ in run(machine / "bin" / "kfs", "version", folder=suite, PYTHONPATH="")
-    page = "from k8sfromscratch.console.assets import load_assets; print(load_assets()['/'].status)"
+    page = "from k8sfromscratch.cli.console.assets import load_assets; print(load_assets()['/'].status)"
     assert run(python, "-c", page, folder=suite, PYTHONPATH="") == "200\n"

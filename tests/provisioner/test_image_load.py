@@ -13,14 +13,15 @@ from pathlib import Path
 import pytest
 from rich.console import Console
 
+from k8sfromscratch.cli.image import commands as image_commands
+from k8sfromscratch.cli.image import sources as image_sources
+from k8sfromscratch.cli.image.sources import find_images
+from k8sfromscratch.cli.image.targets import NATIVE, Machine, find_targets
+from k8sfromscratch.cli.image.transfer import list_images, send_images
 from k8sfromscratch.container.cluster_lock import hold_cluster_lock
 from k8sfromscratch.container.image_archive import InvalidArchive, read_images
 from k8sfromscratch.container.images import ImageStore
-from k8sfromscratch.lab import image_commands, image_sources
 from k8sfromscratch.lab.errors import LabError
-from k8sfromscratch.lab.image_sources import find_images
-from k8sfromscratch.lab.image_targets import NATIVE, Machine, find_targets
-from k8sfromscratch.lab.image_transfer import list_images, send_images
 from k8sfromscratch.lab.oci import ImageConfig, make_layer, write_archive
 from k8sfromscratch.runtime.cri import CriRuntime
 from k8sfromscratch.testing.private_containerd import PROGRAMS, PrivateContainerd

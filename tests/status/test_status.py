@@ -9,9 +9,9 @@ import pytest
 from rich.console import Console
 
 from k8sfromscratch import KUBERNETES_VERSION
-from k8sfromscratch.status.gather import ClusterStatus, Component, Leader, Node
-from k8sfromscratch.status.store import Certificate, Member
-from k8sfromscratch.status.view import draw
+from k8sfromscratch.cli.status.gather import ClusterStatus, Component, Leader, Node
+from k8sfromscratch.cli.status.store import Certificate, Member
+from k8sfromscratch.cli.status.view import draw
 from k8sfromscratch.testing.kfs_process import kfs_up
 
 KFS = (sys.executable, "-m", "k8sfromscratch.cli")
@@ -57,7 +57,7 @@ def test_a_cluster_that_does_not_respond_is_reported(tmp_path: Path) -> None:
 def test_errors_in_the_kubeconfig_name_the_file(
     tmp_path: Path, text: str, said: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    from k8sfromscratch.cli import main
+    from k8sfromscratch.cli.main import main
 
     file = tmp_path / "config"
     file.write_text(text)

@@ -15,7 +15,7 @@ from tests.vm.qemu import VirtualMachine, running
 
 SCRIPT = """
 import argparse, sys
-from k8sfromscratch.container import command
+from k8sfromscratch.cli import run as command
 parser = argparse.ArgumentParser()
 command.add_parser(parser.add_subparsers())
 sys.exit(command.run(parser.parse_args(["run", *sys.argv[1:]])))

@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 import pytest
 
-from k8sfromscratch.cli import main
+from k8sfromscratch.cli.main import main
 from tests.kubectl.containers.conftest import FOREVER, Containers
 
 Why = Callable[[str], list[str]]

@@ -11,10 +11,10 @@ from rich.console import Console
 from rich.filesize import decimal
 from rich.progress import BarColumn, DownloadColumn, Progress, TextColumn
 
+from k8sfromscratch.cli.image.sources import find_images
+from k8sfromscratch.cli.image.targets import Target, Targets
 from k8sfromscratch.container.image_archive import ArchivedImage
 from k8sfromscratch.lab.errors import LabError
-from k8sfromscratch.lab.image_sources import find_images
-from k8sfromscratch.lab.image_targets import Target, Targets
 
 
 def load(names: list[str], nodes: Targets, console: Console) -> int:

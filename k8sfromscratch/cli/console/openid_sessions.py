@@ -23,8 +23,7 @@ from typing import TypeVar
 import orjson
 
 from k8sfromscratch.api.errors import BadRequest, ServiceUnavailable, Unauthorized
-from k8sfromscratch.client.transport import Transport, TransportError
-from k8sfromscratch.console.openid_provider import (
+from k8sfromscratch.cli.console.openid_provider import (
     BegunSignIn,
     Provider,
     ProviderError,
@@ -32,6 +31,7 @@ from k8sfromscratch.console.openid_provider import (
     Tokens,
     parse_date,
 )
+from k8sfromscratch.client.transport import Transport, TransportError
 from k8sfromscratch.process.clock import Clock, SystemClock
 
 log = logging.getLogger(__name__)

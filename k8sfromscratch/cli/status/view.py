@@ -6,8 +6,8 @@ from rich.console import Console, Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
-from k8sfromscratch.status.gather import ClusterStatus, Component, Leader, Node
-from k8sfromscratch.status.store import Certificate, Member
+from k8sfromscratch.cli.status.gather import ClusterStatus, Component, Leader, Node
+from k8sfromscratch.cli.status.store import Certificate, Member
 
 DAYS_SOON = 30
 """Certificates with fewer remaining days are displayed in yellow."""

@@ -3,10 +3,10 @@
 import argparse
 from collections.abc import Iterator
 
+from k8sfromscratch.cli.inspection.connection import Connection
+from k8sfromscratch.cli.inspection.gather import read_snapshot
 from k8sfromscratch.core.explain.answer import explain
 from k8sfromscratch.core.explain.types import Explanation, NodeResult
-from k8sfromscratch.inspection.connection import Connection
-from k8sfromscratch.inspection.gather import read_snapshot
 
 NODES_MAX = 20
 """Number of nodes in the table. A large cluster has many equal lines."""

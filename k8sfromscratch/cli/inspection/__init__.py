@@ -115,9 +115,9 @@ def run(arguments: argparse.Namespace) -> int:
     import asyncio
 
     from k8sfromscratch.api.errors import ApiError
+    from k8sfromscratch.cli.inspection.dispatch import ask
+    from k8sfromscratch.cli.inspection.errors import InspectionError, describe_error
     from k8sfromscratch.client.transport import TransportError
-    from k8sfromscratch.inspection.dispatch import ask
-    from k8sfromscratch.inspection.errors import InspectionError, describe_error
     from k8sfromscratch.process.errors import Fatal
     from k8sfromscratch.process.interrupts import raise_on_signals
 

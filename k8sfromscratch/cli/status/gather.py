@@ -23,10 +23,10 @@ from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.nodes import node_addresses
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import DEPLOYMENTS, LEASES, NODES, PODS
+from k8sfromscratch.cli.status import store
+from k8sfromscratch.cli.status.store import Certificate, Member, days
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.transport import TransportError
-from k8sfromscratch.status import store
-from k8sfromscratch.status.store import Certificate, Member, days
 from k8sfromscratch.storage.interface import StorageError
 
 T = TypeVar("T")

@@ -21,15 +21,15 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.regexes import BadPattern, compile_pattern
 from k8sfromscratch.api.registry import NODES, PODS
 from k8sfromscratch.api.times import format_time, parse_duration_s, parse_time
+from k8sfromscratch.cli.inspection.connection import Connection
+from k8sfromscratch.cli.inspection.errors import InspectionError, describe_error
+from k8sfromscratch.cli.inspection.log_sources import ContainerLog, Extent, JournalLog, LogSource, report
 from k8sfromscratch.client import Informer
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.core.log_lines import NS, Line
 from k8sfromscratch.core.pods import spec
 from k8sfromscratch.core.pods.container_status import find_container_status
 from k8sfromscratch.core.selectors.labels import Selector, parse_object
-from k8sfromscratch.inspection.connection import Connection
-from k8sfromscratch.inspection.errors import InspectionError, describe_error
-from k8sfromscratch.inspection.log_sources import ContainerLog, Extent, JournalLog, LogSource, report
 from k8sfromscratch.process.clock import Env
 
 SOURCES_MAX = 200

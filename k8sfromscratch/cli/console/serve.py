@@ -10,18 +10,18 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from k8sfromscratch.cli.console.assets import load_assets
+from k8sfromscratch.cli.console.gateway import Gateway
+from k8sfromscratch.cli.console.sign_in import SignIn
 from k8sfromscratch.client.kubeconfig import Access, load_kubeconfig, transport_for
 from k8sfromscratch.client.kubeconfig_files import find_kubeconfig
-from k8sfromscratch.console.assets import load_assets
-from k8sfromscratch.console.gateway import Gateway
-from k8sfromscratch.console.sign_in import SignIn
 from k8sfromscratch.process import watchdog
 from k8sfromscratch.process.answer import answer
 from k8sfromscratch.process.errors import StartError
 from k8sfromscratch.process.server import serve
 
 if TYPE_CHECKING:
-    from k8sfromscratch.console.openid_sessions import OpenIdSessions
+    from k8sfromscratch.cli.console.openid_sessions import OpenIdSessions
 
 HOST = "127.0.0.1"
 
@@ -58,8 +58,8 @@ async def serve_console(arguments: argparse.Namespace) -> None:
 async def connect_provider(arguments: argparse.Namespace, access: Access) -> "OpenIdSessions":
     """Lets users sign in with the OpenID provider in the flags. Raises Fatal."""
     # Imported only if it is used, because most users have a kubeconfig with credentials.
-    from k8sfromscratch.console.openid_provider import ProviderError, ProviderSettings, discover
-    from k8sfromscratch.console.openid_sessions import OpenIdSessions
+    from k8sfromscratch.cli.console.openid_provider import ProviderError, ProviderSettings, discover
+    from k8sfromscratch.cli.console.openid_sessions import OpenIdSessions
 
     secret_file: Path | None = arguments.oidc_client_secret_file
     try:

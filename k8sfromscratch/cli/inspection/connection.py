@@ -5,9 +5,9 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.cli.inspection.errors import InspectionError
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.resources import ResourceNotServed, Resources
-from k8sfromscratch.inspection.errors import InspectionError
 
 
 @dataclass(frozen=True, slots=True)

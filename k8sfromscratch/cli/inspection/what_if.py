@@ -18,16 +18,16 @@ from k8sfromscratch.api import yaml_limits
 from k8sfromscratch.api.errors import BadRequest, Forbidden, Invalid
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import NODES, PODS, RESOURCE_CLAIM_TEMPLATES
+from k8sfromscratch.cli.inspection.connection import Connection
+from k8sfromscratch.cli.inspection.errors import InspectionError, describe_error
+from k8sfromscratch.cli.inspection.gather import read_snapshot
+from k8sfromscratch.cli.inspection.why import format_nodes
 from k8sfromscratch.core.dra.claims import POD_CLAIM_ANNOTATION
 from k8sfromscratch.core.explain.placement import Placement, place_pod
 from k8sfromscratch.core.explain.rejections import explain_rejection
 from k8sfromscratch.core.explain.types import Snapshot, as_sentence
 from k8sfromscratch.core.reconcile import ephemeral_volume, objects, resource_claims
 from k8sfromscratch.core.reconcile.plan import Create
-from k8sfromscratch.inspection.connection import Connection
-from k8sfromscratch.inspection.errors import InspectionError, describe_error
-from k8sfromscratch.inspection.gather import read_snapshot
-from k8sfromscratch.inspection.why import format_nodes
 
 
 async def run(connection: Connection, arguments: argparse.Namespace) -> int:

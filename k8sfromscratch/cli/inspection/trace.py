@@ -41,6 +41,9 @@ from k8sfromscratch.api.registry import (
     STATEFUL_SETS,
 )
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.cli.inspection.connection import Connection
+from k8sfromscratch.cli.inspection.errors import InspectionError
+from k8sfromscratch.cli.inspection.trace_proxy import TraceProxy
 from k8sfromscratch.client import Client, Informer, Informers, TransportError, informer
 from k8sfromscratch.client.kubeconfig import load_kubeconfig, transport_for
 from k8sfromscratch.client.kubeconfig_files import find_kubeconfig
@@ -49,9 +52,6 @@ from k8sfromscratch.core.tracing.otlp import build_export
 from k8sfromscratch.core.tracing.spans import build_spans
 from k8sfromscratch.core.tracing.timeline import Step, Timeline
 from k8sfromscratch.core.tracing.traceparent import TraceParent
-from k8sfromscratch.inspection.connection import Connection
-from k8sfromscratch.inspection.errors import InspectionError
-from k8sfromscratch.inspection.trace_proxy import TraceProxy
 from k8sfromscratch.process import pki
 from k8sfromscratch.process.clock import Env
 from k8sfromscratch.process.server import serve

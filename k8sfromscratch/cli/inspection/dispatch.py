@@ -3,11 +3,11 @@
 import argparse
 from collections.abc import Awaitable, Callable, Mapping
 
+from k8sfromscratch.cli.inspection import history, logs, trace, what_if, why
+from k8sfromscratch.cli.inspection.connection import Connection
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.kubeconfig import load_kubeconfig, transport_for
 from k8sfromscratch.client.kubeconfig_files import find_kubeconfig
-from k8sfromscratch.inspection import history, logs, trace, what_if, why
-from k8sfromscratch.inspection.connection import Connection
 
 Command = Callable[[Connection, argparse.Namespace], Awaitable[int]]
 

@@ -15,11 +15,11 @@ from k8sfromscratch.api.errors import ApiError, BadRequest, NotFound
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import NODES, PODS
 from k8sfromscratch.api.times import format_time
+from k8sfromscratch.cli.inspection.errors import InspectionError
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.core.log_lines import Cursor, Line, parse_container_line, parse_journal_line
 from k8sfromscratch.core.pods.container_status import find_container_status
-from k8sfromscratch.inspection.errors import InspectionError
 
 RETRY_S = 1.0
 

@@ -56,7 +56,7 @@ def run(arguments: argparse.Namespace) -> int:
     """Serves the console until Ctrl-C, and returns the exit code. Prints errors as one line with a remedy."""
     import asyncio
 
-    from k8sfromscratch.console.serve import serve_console
+    from k8sfromscratch.cli.console.serve import serve_console
     from k8sfromscratch.process import logs
     from k8sfromscratch.process.errors import Fatal
 

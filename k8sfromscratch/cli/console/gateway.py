@@ -28,21 +28,21 @@ from urllib.parse import urlsplit
 import orjson
 
 from k8sfromscratch.api.errors import BadRequest, Forbidden, NotFound, ServiceUnavailable, Unauthorized
+from k8sfromscratch.cli.console.sign_in import SignIn
+from k8sfromscratch.cli.console.websocket import relay
+from k8sfromscratch.cli.inspection.connection import Connection
+from k8sfromscratch.cli.inspection.errors import InspectionError
+from k8sfromscratch.cli.inspection.gather import read_snapshot
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.https import HttpsTransport
 from k8sfromscratch.client.kubeconfig import Access, transport_for
 from k8sfromscratch.client.transport import TransportError
-from k8sfromscratch.console.sign_in import SignIn
-from k8sfromscratch.console.websocket import relay
 from k8sfromscratch.core.explain.answer import explain
 from k8sfromscratch.core.streams.websocket_handshake import BEARER_PROTOCOL
-from k8sfromscratch.inspection.connection import Connection
-from k8sfromscratch.inspection.errors import InspectionError
-from k8sfromscratch.inspection.gather import read_snapshot
 from k8sfromscratch.process.http import Request, Response, Upgrade
 
 if TYPE_CHECKING:
-    from k8sfromscratch.console.openid_sessions import OpenIdSessions
+    from k8sfromscratch.cli.console.openid_sessions import OpenIdSessions
 
 LOCAL_NAMES = ("127.0.0.1", "localhost")
 CALLBACK_PATH = "/console/callback"

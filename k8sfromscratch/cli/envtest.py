@@ -1,0 +1,21 @@
+"""The command `kfs envtest`: writes the programs that test suites of operators start."""
+
+import argparse
+import shlex
+import sys
+
+
+def run(arguments: argparse.Namespace) -> int:
+    from k8sfromscratch.envtest import binaries
+
+    store = arguments.dir or binaries.default_store(complete=arguments.complete)
+    try:
+        folder = binaries.write_binaries(store, complete=arguments.complete)
+    except OSError as error:
+        print(f"kfs: cannot write to {store}: {error.strerror or error}", file=sys.stderr)
+        return 1
+    if not (folder / "kubectl").exists():
+        print("kfs: kubectl is not installed; only envtest suites that do not call it can run", file=sys.stderr)
+    for name, value in binaries.environment(store, folder).items():
+        print(f"export {name}={shlex.quote(value)}")
+    return 0

@@ -1,0 +1,121 @@
+"""The command `kfs up`: runs a cluster in this process until a signal ends it."""
+
+import argparse
+import gc
+import json
+import sys
+import time
+from contextlib import ExitStack
+from pathlib import Path
+
+STARTED = time.monotonic()
+"""Approximate start time of the process."""
+
+
+def run(arguments: argparse.Namespace) -> int:
+    if arguments.runtime == "native" and (arguments.host != "127.0.0.1" or arguments.nodes not in (None, 1)):
+        print("kfs: --runtime=native has one node and its own address: remove --nodes and --host", file=sys.stderr)
+        return 2
+    gc.disable()  # until the cluster is ready, because nearly all objects of the start remain
+    import asyncio
+
+    import uvloop
+
+    from k8sfromscratch.process import logs
+    from k8sfromscratch.process.errors import StartError
+    from k8sfromscratch.process.temporary_folder import temporary_folder
+
+    logs.setup("WARNING")
+    with ExitStack() as stack:
+        folder = arguments.data_dir or stack.enter_context(temporary_folder())
+        try:
+            with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
+                runner.run(_serve(arguments, folder))
+        except OSError as error:
+            where = f": {error.filename}" if error.filename else ""
+            print(f"kfs: the cluster cannot start: {error.strerror or error}{where}", file=sys.stderr)
+            return 1
+        except Exception as error:
+            start_error, storage_error = find_error(error, StartError), find_storage_error(error)
+            if start_error is None and storage_error is None:
+                raise
+            message = start_error or f"the cluster's storage failed: {storage_error}"
+            print(f"kfs: {message}", file=sys.stderr)
+            return 1
+    return 0
+
+
+def find_storage_error(error: Exception) -> Exception | None:
+    """Returns the storage error if the exception contains nothing else, or None."""
+    from k8sfromscratch.storage.frames import WalError
+    from k8sfromscratch.storage.interface import StorageError
+
+    return find_error(error, WalError, StorageError)
+
+
+def find_error(error: Exception, *kinds: type[Exception]) -> Exception | None:
+    """Returns the first error of an exception group if all are of the given kinds, or None."""
+    if isinstance(error, ExceptionGroup):
+        found = [find_error(each, *kinds) for each in error.exceptions]
+        return found[0] if all(found) else None
+    return error if isinstance(error, kinds) else None
+
+
+async def _serve(arguments: argparse.Namespace, folder: Path) -> None:
+    import asyncio
+    import secrets
+
+    from k8sfromscratch.embedded import Settings, cluster
+    from k8sfromscratch.embedded.clock import AdjustableClock
+    from k8sfromscratch.embedded.keys import read_previous_access
+    from k8sfromscratch.embedded.late_imports import import_late_modules
+    from k8sfromscratch.embedded.node_count import read_node_count, write_node_count
+    from k8sfromscratch.process import watchdog
+    from k8sfromscratch.process.clock import Env
+
+    scheduler = None
+    if arguments.scheduler_config is not None:
+        from k8sfromscratch.components.scheduler.configuration_file import build_options, read_file
+
+        scheduler = build_options(read_file(arguments.scheduler_config))
+    stop = asyncio.Event()
+    watchdog.watch_event_loop("kfs", lambda which: stop.set())
+    previous = read_previous_access(folder) if arguments.data_dir else None
+    token = arguments.token or (previous.token if previous else "") or secrets.token_urlsafe(24)
+    nodes = arguments.nodes if arguments.nodes is not None else read_node_count(folder)
+    settings = Settings(
+        folder.resolve(),
+        token,
+        arguments.data_dir is not None,
+        arguments.host,
+        arguments.port,
+        nodes,
+        containers=arguments.root if arguments.runtime == "native" else None,
+        scheduler=scheduler,
+        authentication_config=arguments.authentication_config,
+    )
+    async with cluster(settings, Env(AdjustableClock())) as running:
+        ready_s = time.monotonic() - STARTED
+        if arguments.runtime == "simulated":
+            write_node_count(folder, nodes)
+        if arguments.json:
+            state = {
+                "server": running.server,
+                "kubeconfig": str(running.kubeconfig),
+                "token": token,
+                "ca_file": str(running.kubeconfig.parent / "pki" / "ca.crt"),
+                "ready_s": round(ready_s, 2),
+            }
+            print(json.dumps(state), flush=True)
+        else:
+            print(f"ready in {ready_s:.2f} s: {running.server}")
+            print(f"export KUBECONFIG={running.kubeconfig}", flush=True)
+        from k8sfromscratch.process import memory
+
+        gc.freeze()  # so that `tune` does not search the objects of the start for cycles
+        memory.tune()
+        memory.limit_numpy_threads()
+        gc.enable()
+        importing = asyncio.create_task(import_late_modules(), name="late imports")
+        await stop.wait()
+        importing.cancel()
