@@ -97,7 +97,7 @@ docs: venv ## build the documentation in build/docs; warnings, such as broken li
 
 box: venv ## build a box for Vagrant, if none can be downloaded
 	@tools/system-packages $(VM_PACKAGES)
-	@$(BIN)/python -m k8sfromscratch.lab.box
+	@$(BIN)/python -m k8sfromscratch.lab.providers.libvirt.box
 
 nightly: clients ## run the end-to-end tests on virtual machines, or continue an interrupted run; report in .nightly
 	@tools/system-packages $(TEST_PACKAGES) $(VM_PACKAGES)

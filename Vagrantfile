@@ -2,7 +2,7 @@
 # `vagrant up` creates a cluster of virtual machines, and `vagrant destroy -f` removes it. See docs/vm.md.
 #
 # inventories/lab.yaml and LAB_* configure the number and the addresses of the machines, as for `make lab`. The machines
-# start in parallel, and the hook of the last one (k8sfromscratch/lab/vagrant_hooks.py) deploys the cluster.
+# start in parallel, and the hook of the last one (k8sfromscratch/lab/providers/vagrant/hooks.py) deploys the cluster.
 #
 #   LAB_MASTERS, LAB_WORKERS   1, 2
 #   LAB_DRIVER                 kvm (default), or qemu on hosts without KVM
@@ -84,7 +84,7 @@ hook = lambda do |event, name|
       system("make", "--no-print-directory", "venv", chdir: __dir__) || raise(ClusterError)
     end
   end
-  system(python, "-m", "k8sfromscratch.lab.vagrant_hooks", event, name, chdir: __dir__) || raise(ClusterError)
+  system(python, "-m", "k8sfromscratch.lab.providers.vagrant.hooks", event, name, chdir: __dir__) || raise(ClusterError)
 end
 
 Vagrant.configure("2") do |config|

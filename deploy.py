@@ -7,8 +7,8 @@ on other hosts.
 from pyinfra.api.exceptions import PyinfraError
 from pyinfra.context import host
 
-from k8sfromscratch.lab import artifacts
-from k8sfromscratch.lab.errors import LabError
+from k8sfromscratch.provisioning.artifacts import build as artifacts
+from k8sfromscratch.provisioning.errors import LabError
 from roles.addons import addons
 from roles.base import base
 from roles.checks import checks

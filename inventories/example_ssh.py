@@ -4,8 +4,8 @@ docs/machines.md describes the file and the requirements of the machines. All da
 because `group_data/` in this folder belongs to the lab.
 """
 
-from k8sfromscratch.lab.errors import SpecError
-from k8sfromscratch.lab.own_machines import load_machines
+from k8sfromscratch.provisioning.errors import SpecError
+from k8sfromscratch.provisioning.own_machines import load_machines
 
 try:
     _own = load_machines()

@@ -4,8 +4,8 @@
 evaluates this file more than once, so it must not have side effects.
 """
 
-from k8sfromscratch.lab.errors import SpecError
 from k8sfromscratch.lab.spec import load_spec
+from k8sfromscratch.provisioning.errors import SpecError
 
 try:
     _spec = load_spec()

@@ -7,9 +7,9 @@ evaluates this file more than once, so it must not have side effects.
 
 from typing import Any
 
-from k8sfromscratch.lab import vagrant
-from k8sfromscratch.lab.errors import LabError
+from k8sfromscratch.lab.providers.vagrant import machines as vagrant
 from k8sfromscratch.lab.spec import load_spec
+from k8sfromscratch.provisioning.errors import LabError
 
 try:
     _spec = load_spec()

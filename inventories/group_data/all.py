@@ -1,9 +1,9 @@
 """Data that the roles read for each host of the lab: the defaults of `ClusterSpec`, the lab's file, and LAB_*."""
 
-from k8sfromscratch.lab.disk import is_shared
-from k8sfromscratch.lab.errors import SpecError
+from k8sfromscratch.lab.providers.nspawn.disk import is_shared
 from k8sfromscratch.lab.record import LAB_DIR
 from k8sfromscratch.lab.spec import load_spec
+from k8sfromscratch.provisioning.errors import SpecError
 
 try:
     _spec = load_spec()

@@ -149,7 +149,7 @@ def _image(arguments: argparse.Namespace) -> int:
         from rich.console import Console
 
         from k8sfromscratch.cli.image import commands, targets
-        from k8sfromscratch.lab.errors import LabError
+        from k8sfromscratch.provisioning.errors import LabError
     except ImportError:
         print("kfs: the command `image` needs more packages: install k8sfromscratch[lab]", file=sys.stderr)
         return 2

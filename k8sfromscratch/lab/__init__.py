@@ -2,7 +2,7 @@
 
     `spec`          the configuration of the lab
     `providers`     creates the machines: containers of systemd-nspawn, or virtual machines
-    `provision`     runs pyinfra with `deploy.py`, which applies the `roles` to the machines
+    `deployment`    runs pyinfra with `deploy.py`, which applies the `roles` to the machines
 
-The machine that runs pyinfra is the *control host*.
+`provisioning` contains the parts that a deployment to your own machines needs too.
 """

@@ -18,16 +18,19 @@ from pathlib import Path
 
 from rich.console import Console
 
-from k8sfromscratch.lab import artifacts, fixed_fields, kubectl, node_image
-from k8sfromscratch.lab.errors import LabError, SpecError, describe_os_error
-from k8sfromscratch.lab.phases import THIS_HOST, Event
-from k8sfromscratch.lab.private import ensure_private_directory
-from k8sfromscratch.lab.progress import Progress
-from k8sfromscratch.lab.providers import Provider, provider_for
+from k8sfromscratch.lab import fixed_fields, kubectl, node_image
+from k8sfromscratch.lab.deployment.events import THIS_HOST, Event
+from k8sfromscratch.lab.deployment.progress import Progress
+from k8sfromscratch.lab.providers.base import Provider
+from k8sfromscratch.lab.providers.table import provider_for
 from k8sfromscratch.lab.record import LAB_DIR, Record
 from k8sfromscratch.lab.removal import remove_workers
-from k8sfromscratch.lab.spec import ROOT, ClusterSpec, load_spec
+from k8sfromscratch.lab.spec import ClusterSpec, load_spec
 from k8sfromscratch.process.interrupts import raise_on_signals
+from k8sfromscratch.provisioning.artifacts import build as artifacts
+from k8sfromscratch.provisioning.errors import LabError, SpecError, describe_os_error
+from k8sfromscratch.provisioning.paths import ROOT
+from k8sfromscratch.provisioning.permissions import ensure_private_directory
 
 LOGS_KEPT = 10
 INTERRUPTED = 130
@@ -86,7 +89,7 @@ def _provision(provider: Provider, shown: Progress) -> int:
     code.
     """
     reading, writing = os.pipe()
-    command = [sys.executable, "-m", "k8sfromscratch.lab.provision", provider.inventory, str(writing)]
+    command = [sys.executable, "-m", "k8sfromscratch.lab.deployment.main", provider.inventory, str(writing)]
     with shown.log.open("ab") as log, os.fdopen(reading) as events:
         child = subprocess.Popen(
             command,

@@ -17,10 +17,11 @@ from pyinfra.api.exceptions import ConnectError, InventoryError
 from pyinfra.connectors.ssh import SSHConnector
 
 from k8sfromscratch.lab import keys
-from k8sfromscratch.lab.errors import LabError
-from k8sfromscratch.lab.keepalive import keep_alive
-from k8sfromscratch.lab.providers import Provider, provider_for
+from k8sfromscratch.lab.providers.base import Provider
+from k8sfromscratch.lab.providers.table import provider_for
 from k8sfromscratch.lab.spec import ClusterSpec, load_spec
+from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.provisioning.keepalive import keep_alive
 
 UNANSWERED_S = 20
 

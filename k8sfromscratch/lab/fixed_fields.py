@@ -11,9 +11,9 @@ wrong value, `make lab-down` would search for other machines, find none, and los
 
 from collections.abc import Mapping
 
-from k8sfromscratch.lab.errors import SpecError
 from k8sfromscratch.lab.record import Record
 from k8sfromscratch.lab.spec import ClusterSpec, load_spec
+from k8sfromscratch.provisioning.errors import SpecError
 
 FIELDS = ("provider", "name", "machine_cidr", "masters", "runtime", "backend")
 CLUSTER_FIELDS = ("pod_cidr", "service_cidr", "cluster_domain", "ip_families", "pod_cidr_ipv6", "service_cidr_ipv6")

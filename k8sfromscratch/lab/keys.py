@@ -8,8 +8,8 @@ keys exist before the first connection, because pyinfra reads known_hosts only o
 from pathlib import Path
 
 from k8sfromscratch.lab.record import LAB_DIR
-from k8sfromscratch.lab.shell import run
 from k8sfromscratch.lab.spec import ClusterSpec
+from k8sfromscratch.provisioning.shell import run
 
 KEY_FILE = LAB_DIR / "ssh" / "id_ed25519"
 KNOWN_HOSTS = LAB_DIR / "ssh" / "known_hosts"

@@ -12,9 +12,9 @@ import zipfile
 from pathlib import Path
 from typing import Literal
 
-from k8sfromscratch.lab.errors import MissingTool
-from k8sfromscratch.lab.record import CACHE_DIR
-from k8sfromscratch.lab.shell import run
+from k8sfromscratch.provisioning.errors import MissingTool
+from k8sfromscratch.provisioning.paths import CACHE_DIR
+from k8sfromscratch.provisioning.shell import run
 
 RELEASE = "1.37"
 """The kubectl that the lab and the tests use by default."""

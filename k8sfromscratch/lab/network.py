@@ -20,10 +20,10 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-from k8sfromscratch.lab.errors import LabError, SpecError
 from k8sfromscratch.lab.record import NetworkRecord, Record
-from k8sfromscratch.lab.shell import attempt, has, run
 from k8sfromscratch.lab.spec import ClusterSpec
+from k8sfromscratch.provisioning.errors import LabError, SpecError
+from k8sfromscratch.provisioning.shell import attempt, has, run
 
 IPTABLES = ("iptables", "ip6tables")
 INOTIFY_MINIMA = {

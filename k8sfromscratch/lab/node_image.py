@@ -12,10 +12,10 @@ import shutil
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from k8sfromscratch.lab import layers
-from k8sfromscratch.lab.cache_lock import cache_lock
-from k8sfromscratch.lab.record import CACHE_DIR
-from k8sfromscratch.lab.shell import need_root, run_alone
+from k8sfromscratch.provisioning.artifacts import layers
+from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
+from k8sfromscratch.provisioning.paths import CACHE_DIR
+from k8sfromscratch.provisioning.shell import need_root, run_alone
 
 BUILD_S = 1800
 """Limit for building a root file system. It takes 20 s, but 10 minutes if other programs use all processors."""

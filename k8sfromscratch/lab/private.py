@@ -5,29 +5,13 @@ Each run also repairs files that an earlier release or a copy has left readable.
 are not here: libvirt creates them with mode 600, and lends them to QEMU's user while the machine runs.
 """
 
-import stat
-from collections.abc import Iterable
-from contextlib import suppress
 from pathlib import Path
 
 from k8sfromscratch.lab.record import LAB_DIR
+from k8sfromscratch.provisioning.permissions import ensure_private_directory, make_private
 
 PUBLIC = ("record.json", "shared")
 """Entries of the lab's directory that keep their mode. `status` reads the record, and users share files with pods."""
-
-
-def make_private(paths: Iterable[Path]) -> None:
-    """Removes all permissions of the group and of others. Skips symbolic links."""
-    for path in paths:
-        with suppress(FileNotFoundError):  # another process has renamed a temporary file
-            mode = path.lstat().st_mode
-            if mode & 0o077 and not stat.S_ISLNK(mode):
-                path.chmod(stat.S_IMODE(mode) & ~0o077)
-
-
-def ensure_private_directory(directory: Path) -> None:
-    directory.mkdir(mode=0o700, parents=True, exist_ok=True)
-    make_private([directory.resolve()])
 
 
 def protect_lab(lab_dir: Path = LAB_DIR) -> None:

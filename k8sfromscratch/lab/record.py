@@ -15,16 +15,12 @@ from pathlib import Path
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
-from k8sfromscratch.lab.errors import LabError
-from k8sfromscratch.lab.spec import ROOT
+from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.provisioning.paths import ROOT
 
 LAB_DIR = Path(os.environ.get("KFS_LAB_DIR", ROOT / ".lab"))
 """Directory of the running lab: record, keys, certificates, kubeconfig, and machines."""
 
-CACHE_DIR = Path(os.environ.get("KFS_CACHE_DIR", ROOT / ".cache"))
-"""Directory of everything that can be built again: node image, wheels, and container images. Names contain a hash of
-the sources.
-"""
 
 _THREADS = threading.RLock()
 

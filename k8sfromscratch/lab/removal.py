@@ -13,10 +13,10 @@ from collections.abc import Sequence
 
 from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.lab import kubectl
-from k8sfromscratch.lab.errors import CommandFailed, LabError
-from k8sfromscratch.lab.providers import Provider
+from k8sfromscratch.lab.providers.base import Provider
 from k8sfromscratch.lab.record import Record
-from k8sfromscratch.lab.shell import attempt, run
+from k8sfromscratch.provisioning.errors import CommandFailed, LabError
+from k8sfromscratch.provisioning.shell import attempt, run
 
 DRAIN_TIMEOUT_S = 300
 """Time limit for all nodes together. It is ten times the default grace period of a pod (30 s)."""

@@ -4,7 +4,7 @@ import shutil
 import subprocess
 from pathlib import Path
 
-from k8sfromscratch.lab.oci import Layer, make_layer
+from k8sfromscratch.provisioning.artifacts.oci import Layer, make_layer
 
 
 def make_busybox_layer(base: Path) -> Layer:

@@ -14,7 +14,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from k8sfromscratch.lab.kubectl import ensure_helm
-from k8sfromscratch.lab.spec import ROOT
+from k8sfromscratch.provisioning.paths import ROOT
 
 TESTS = {
     "kubernetes": "tests/clients/test_python_client.py",

@@ -9,9 +9,9 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-from k8sfromscratch.lab import vm_image
-from k8sfromscratch.lab.box import DEBIAN
-from k8sfromscratch.lab.providers.libvirt import kvm_works
+from k8sfromscratch.lab.providers.libvirt import image as vm_image
+from k8sfromscratch.lab.providers.libvirt.box import DEBIAN
+from k8sfromscratch.lab.providers.libvirt.provider import kvm_works
 
 START_TIMEOUT_S = 60
 URI = "qemu:///system"

@@ -22,8 +22,8 @@ from pathlib import Path
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from pydantic import BaseModel, ValidationError
 
-from k8sfromscratch.lab.spec import ROOT
 from k8sfromscratch.process.interrupts import raise_on_signals
+from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.testing.steps import Group, Outcome, run
 
 Prepare = Callable[[Sequence[str]], AbstractContextManager[Sequence[Group]]]

@@ -10,8 +10,8 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
-from k8sfromscratch.lab import box
-from k8sfromscratch.lab.spec import ROOT
+from k8sfromscratch.lab.providers.libvirt import box
+from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.testing import libvirtd, long_run
 from k8sfromscratch.testing.lab_steps import build_lab_variables, run_in_lab, run_lab_tests, run_pytest
 from k8sfromscratch.testing.steps import Group, Step
@@ -28,7 +28,7 @@ EMULATED = f"{MACHINE} and not workers"
 """Selects the lab's tests on emulated machines. Python runs 13 times slower there, so that labs have only one worker."""
 
 _OWN = "tests/vm/test_vm_own_machines.py"
-_BOX = (sys.executable, "-m", "k8sfromscratch.lab.box")
+_BOX = (sys.executable, "-m", "k8sfromscratch.lab.providers.libvirt.box")
 
 
 def plan(driver: str) -> tuple[Group, ...]:

@@ -18,10 +18,11 @@ from pathlib import Path
 import yaml
 
 from k8sfromscratch.lab import keys, node_image
-from k8sfromscratch.lab.errors import LabError
-from k8sfromscratch.lab.providers.nspawn import NspawnProvider
-from k8sfromscratch.lab.record import CACHE_DIR, LAB_DIR
+from k8sfromscratch.lab.providers.nspawn.provider import NspawnProvider
+from k8sfromscratch.lab.record import LAB_DIR
 from k8sfromscratch.lab.spec import ClusterSpec, Machine, load_spec
+from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.provisioning.paths import CACHE_DIR
 
 PACKAGES = (
     "systemd",

@@ -8,7 +8,7 @@ import sys
 from collections.abc import Sequence
 from contextlib import nullcontext
 
-from k8sfromscratch.lab.spec import ROOT
+from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.testing import long_run
 from k8sfromscratch.testing.lab_steps import KILLED, build_lab_variables, run_in_lab, run_lab_tests, run_pytest
 from k8sfromscratch.testing.steps import Group, Step

@@ -1,7 +1,7 @@
 """Base role of all machines: kernel settings, users for the components, and the project's Python environment.
 
 The environment is the venv /opt/k8sfromscratch. It is unpacked from the files that the control host has built
-(`lab.environment`), so the machine needs no network access. Two stamp files contain the hashes of its parts: the
+(`provisioning.artifacts.environment`), so the machine needs no network access. Two stamp files contain the hashes of its parts: the
 dependencies, and the project's own package.
 """
 
@@ -14,7 +14,7 @@ from pyinfra.api.deploy import deploy
 from pyinfra.api.operation import operation
 from pyinfra.context import host
 
-from k8sfromscratch.lab.environment import VENV, Environment
+from k8sfromscratch.provisioning.artifacts.environment import VENV, Environment
 from roles.lib.cluster import node_of
 from roles.lib.commands import PUBLIC, File, Steps
 from roles.lib.facts import MissingModules, MissingPackages, MissingUsers, Texts

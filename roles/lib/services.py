@@ -15,7 +15,7 @@ from typing import Any
 from pyinfra.api.operation import operation
 from pyinfra.context import ctx_host, host
 
-from k8sfromscratch.lab.environment import VENV
+from k8sfromscratch.provisioning.artifacts.environment import VENV
 from roles.lib.commands import File, Steps
 from roles.lib.facts import Answers, Files, Units
 from roles.lib.files import is_as_wanted, render

@@ -23,7 +23,7 @@ from pyinfra.api.deploy import deploy
 from pyinfra.api.exceptions import PyinfraError
 from pyinfra.context import host
 
-from k8sfromscratch.lab.private import make_private
+from k8sfromscratch.provisioning.permissions import make_private
 from roles.lib.cluster import API_PORT, Node, api_server, masters, nodes
 from roles.lib.commands import PUBLIC, File
 from roles.lib.files import files, render

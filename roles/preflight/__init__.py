@@ -19,8 +19,8 @@ from pyinfra.context import host, inventory, state
 from rich.console import Console
 from rich.table import Table
 
-from k8sfromscratch.lab.own_connector import unreachable as reasons
-from k8sfromscratch.lab.wheelhouse import NODE_PYTHON
+from k8sfromscratch.provisioning.artifacts.wheelhouse import NODE_PYTHON
+from k8sfromscratch.provisioning.own_connector import unreachable as reasons
 from roles.base import list_modules, list_packages, list_sysctls
 from roles.lib.cluster import balanced, node_of, unreachable
 from roles.preflight.machine_facts import MachineFacts, ReadMachineFacts

@@ -16,7 +16,7 @@ from pyinfra.api.host import Host
 from pyinfra.context import ctx_host, host, inventory, state
 
 from k8sfromscratch.lab.connector import LabConnector
-from k8sfromscratch.lab.own_connector import unreachable as reasons
+from k8sfromscratch.provisioning.own_connector import unreachable as reasons
 from roles.lib.cluster import node_of, unreachable
 from roles.pki import read_last_deployment
 from roles.pki.identity import read_fingerprints

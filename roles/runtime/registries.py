@@ -10,7 +10,7 @@ from pathlib import Path
 
 from pyinfra.context import host
 
-from k8sfromscratch.lab.registries import DockerRegistries, convert_for_docker, read_registries
+from k8sfromscratch.provisioning.registries import DockerRegistries, convert_for_docker, read_registries
 from roles.lib.commands import File
 from roles.pki import authority
 from roles.registry import REGISTRY_PORT, has_registry, registry_address

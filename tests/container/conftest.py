@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.container.images import ImageStore
-from k8sfromscratch.lab.oci import ImageConfig, write_archive
+from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, write_archive
 from k8sfromscratch.testing.busybox_image import make_busybox_layer
 
 Run = Callable[..., subprocess.CompletedProcess[str]]

@@ -22,7 +22,8 @@ import pytest
 import yaml
 
 from k8sfromscratch.lab import kubectl
-from k8sfromscratch.lab.providers import Provider, provider_for
+from k8sfromscratch.lab.providers.base import Provider
+from k8sfromscratch.lab.providers.table import provider_for
 from k8sfromscratch.lab.spec import load_spec
 from tests.conftest import skip_or_fail
 

@@ -16,7 +16,8 @@ import yaml
 from k8sfromscratch.lab import keys
 from k8sfromscratch.lab.providers.base import Access
 from k8sfromscratch.lab.record import LAB_DIR
-from k8sfromscratch.lab.spec import ROOT, ClusterSpec
+from k8sfromscratch.lab.spec import ClusterSpec
+from k8sfromscratch.provisioning.paths import ROOT
 from tests.lab.conftest import Lab
 
 Entry = dict[str, Any]

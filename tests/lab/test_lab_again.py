@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from k8sfromscratch.lab.spec import ROOT
+from k8sfromscratch.provisioning.paths import ROOT
 from tests.lab.conftest import Lab
 
 

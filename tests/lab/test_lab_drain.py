@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import pytest
 
 from k8sfromscratch.lab import removal
-from k8sfromscratch.lab.errors import LabError
+from k8sfromscratch.provisioning.errors import LabError
 from tests.lab.conftest import Lab, Namespace
 from tests.lab.workloads import web
 

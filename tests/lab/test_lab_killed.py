@@ -21,9 +21,9 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.lab import cgroups
-from k8sfromscratch.lab.spec import ROOT
+from k8sfromscratch.lab.providers.nspawn import cgroups
 from k8sfromscratch.linux.cgroups import list_hierarchies
+from k8sfromscratch.provisioning.paths import ROOT
 from tests.conftest import skip_or_fail
 
 SEEDS = int(os.environ.get("KFS_KILL_SEEDS", "3"))

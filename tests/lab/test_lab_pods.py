@@ -8,7 +8,7 @@ from collections.abc import Callable
 from pathlib import Path
 from shlex import quote
 
-from k8sfromscratch.lab.oci import ImageConfig, make_layer, write_archive
+from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, make_layer, write_archive
 from tests.lab.conftest import Lab, Namespace
 from tests.lab.workloads import IMAGE, idle
 

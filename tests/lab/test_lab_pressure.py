@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.lab.oci import ImageConfig, make_layer, write_archive
+from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, make_layer, write_archive
 from tests.lab.conftest import Lab, Namespace
 from tests.lab.workloads import IMAGE, idle
 

@@ -10,9 +10,10 @@ import pycdlib
 import pytest
 import yaml
 
-from k8sfromscratch.lab import keys, seed, vm_image
-from k8sfromscratch.lab.errors import SpecError
+from k8sfromscratch.lab import keys, seed
+from k8sfromscratch.lab.providers.libvirt import image as vm_image
 from k8sfromscratch.lab.spec import ClusterSpec
+from k8sfromscratch.provisioning.errors import SpecError
 
 MAC = "52:54:00:aa:bb:cc"
 

@@ -7,12 +7,12 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.lab import cgroups
-from k8sfromscratch.lab.errors import LabError
-from k8sfromscratch.lab.providers import provider_for
+from k8sfromscratch.lab.providers.nspawn import cgroups
+from k8sfromscratch.lab.providers.table import provider_for
 from k8sfromscratch.lab.record import Record
 from k8sfromscratch.lab.spec import ClusterSpec
 from k8sfromscratch.linux.cgroups import list_hierarchies
+from k8sfromscratch.provisioning.errors import LabError
 
 
 def test_a_running_machine_of_the_same_name_is_an_error(

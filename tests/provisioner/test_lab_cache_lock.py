@@ -7,13 +7,13 @@ from types import SimpleNamespace
 
 import pytest
 
-from k8sfromscratch.lab import cache_lock as cache_lock_module
-from k8sfromscratch.lab.cache_lock import cache_lock
+from k8sfromscratch.provisioning.artifacts import cache_lock as cache_lock_module
+from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 
 HOLDER = """
 import sys
 from pathlib import Path
-from k8sfromscratch.lab.cache_lock import cache_lock
+from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 with cache_lock("image", Path(sys.argv[1])):
     print("begun", flush=True)
     sys.stdin.readline()

@@ -6,9 +6,9 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from k8sfromscratch.lab import cgroups
-from k8sfromscratch.lab.errors import LabError
+from k8sfromscratch.lab.providers.nspawn import cgroups
 from k8sfromscratch.linux.cgroups import list_hierarchies, read_memory_limit
+from k8sfromscratch.provisioning.errors import LabError
 
 
 def test_processes_that_do_not_end_are_reported_with_a_hint(monkeypatch: pytest.MonkeyPatch) -> None:

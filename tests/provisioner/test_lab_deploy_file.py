@@ -8,11 +8,12 @@ import pytest
 from pyinfra.api.exceptions import ConnectError, PyinfraError
 from pyinfra.connectors.ssh import SSHConnector
 
-from k8sfromscratch.lab import artifacts, connector
+from k8sfromscratch.lab import connector
 from k8sfromscratch.lab.connector import LabConnector
-from k8sfromscratch.lab.errors import CommandFailed, MissingTool
-from k8sfromscratch.lab.phases import CONNECT_REMEDY, fatal, remedy_for
-from k8sfromscratch.lab.spec import ROOT
+from k8sfromscratch.lab.deployment.events import CONNECT_REMEDY, fatal, remedy_for
+from k8sfromscratch.provisioning.artifacts import build as artifacts
+from k8sfromscratch.provisioning.errors import CommandFailed, MissingTool
+from k8sfromscratch.provisioning.paths import ROOT
 from roles import preflight
 from roles.lib import cluster
 

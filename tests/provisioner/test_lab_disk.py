@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.lab import disk
-from k8sfromscratch.lab.errors import MissingTool
+from k8sfromscratch.lab.providers.nspawn import disk
 from k8sfromscratch.lab.spec import ClusterSpec
+from k8sfromscratch.provisioning.errors import MissingTool
 
 
 def make_machine(directory: Path) -> Path:

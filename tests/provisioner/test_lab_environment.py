@@ -4,8 +4,8 @@ import sys
 import zipfile
 from pathlib import Path
 
-from k8sfromscratch.lab import environment
-from k8sfromscratch.lab.environment import Environment
+from k8sfromscratch.provisioning.artifacts import environment
+from k8sfromscratch.provisioning.artifacts.environment import Environment
 
 OTHER = f"{sys.version_info.major}.{sys.version_info.minor + 1}"
 """A Python version that differs from this one."""

@@ -13,9 +13,9 @@ import pytest
 
 import k8sfromscratch.lab.__main__ as lab_main
 from k8sfromscratch.lab import removal
-from k8sfromscratch.lab.errors import CommandFailed, LabError
 from k8sfromscratch.lab.record import MachineRecord, Record
 from k8sfromscratch.lab.spec import ClusterSpec
+from k8sfromscratch.provisioning.errors import CommandFailed, LabError
 
 DRAIN = "--ignore-daemonsets --delete-emptydir-data --force --timeout=300s"
 

@@ -12,9 +12,10 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.lab import fixed_fields
-from k8sfromscratch.lab.errors import SpecError
 from k8sfromscratch.lab.record import Record
-from k8sfromscratch.lab.spec import ROOT, ClusterSpec, load_spec
+from k8sfromscratch.lab.spec import ClusterSpec, load_spec
+from k8sfromscratch.provisioning.errors import SpecError
+from k8sfromscratch.provisioning.paths import ROOT
 
 NO_LIBVIRT = "qemu+unix:///system?socket=/nonexistent"
 LIBVIRT_LAB: dict[str, Any] = {

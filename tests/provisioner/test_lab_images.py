@@ -8,9 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.lab import images, node_image
-from k8sfromscratch.lab.errors import CommandFailed, MissingTool, SpecError
-from k8sfromscratch.lab.images import RECIPES, load_recipe
+from k8sfromscratch.lab import node_image
+from k8sfromscratch.provisioning.artifacts import images
+from k8sfromscratch.provisioning.artifacts.images import RECIPES, load_recipe
+from k8sfromscratch.provisioning.errors import CommandFailed, MissingTool, SpecError
 
 
 @pytest.mark.parametrize("file", sorted(RECIPES.rglob("*.yaml")), ids=lambda file: file.stem)

@@ -8,9 +8,9 @@ from typing import Any
 import gevent
 import pytest
 
-from k8sfromscratch.lab import lanes
-from k8sfromscratch.lab.lanes import Lanes, report_unreadable
-from k8sfromscratch.lab.phases import Event, EventWriter
+from k8sfromscratch.lab.deployment import lanes
+from k8sfromscratch.lab.deployment.events import Event, EventWriter
+from k8sfromscratch.lab.deployment.lanes import Lanes, report_unreadable
 
 UNREADABLE = object()
 """The operation could not read a fact. pyinfra then marks the host as failed, but completes the operation."""

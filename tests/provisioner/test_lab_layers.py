@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from k8sfromscratch.lab import layers
+from k8sfromscratch.provisioning.artifacts import layers
 
 
 def test_a_used_tree_remains_until_its_machine_is_removed(tmp_path: Path) -> None:

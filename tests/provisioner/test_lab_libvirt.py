@@ -13,13 +13,13 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.lab import libvirt_host
-from k8sfromscratch.lab.errors import CommandFailed, LabError
-from k8sfromscratch.lab.libvirt_host import Host, render
-from k8sfromscratch.lab.providers.libvirt import LibvirtProvider
+from k8sfromscratch.lab.providers.libvirt import host as libvirt_host
+from k8sfromscratch.lab.providers.libvirt.host import Host, render
+from k8sfromscratch.lab.providers.libvirt.image import VmImage
+from k8sfromscratch.lab.providers.libvirt.provider import LibvirtProvider
 from k8sfromscratch.lab.record import LibvirtRecord, MachineRecord, Record
 from k8sfromscratch.lab.spec import ClusterSpec
-from k8sfromscratch.lab.vm_image import VmImage
+from k8sfromscratch.provisioning.errors import CommandFailed, LabError
 
 ABSENT, INACTIVE = 1, 2
 

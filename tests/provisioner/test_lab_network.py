@@ -12,9 +12,9 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.lab import network
-from k8sfromscratch.lab.errors import SpecError
 from k8sfromscratch.lab.network import _nft_rules
 from k8sfromscratch.lab.spec import ClusterSpec
+from k8sfromscratch.provisioning.errors import SpecError
 
 # Runs in `unshare --net`. Prints the state before, during and after the lab.
 SCRIPT = """

@@ -9,7 +9,7 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 
-from k8sfromscratch.lab.spec import ROOT
+from k8sfromscratch.provisioning.paths import ROOT
 
 PYTHON = """#!/bin/sh
 # An environment's Python: it has the bindings as soon as they are in its site-packages.

@@ -13,10 +13,11 @@ import pytest
 from rich.console import Console
 
 import k8sfromscratch.lab.__main__ as lab_main
-from k8sfromscratch.lab import box, vagrant_hooks
-from k8sfromscratch.lab.errors import LabError, describe_os_error
-from k8sfromscratch.lab.phases import Event, EventWriter, Timings, remedy_for
-from k8sfromscratch.lab.progress import Progress
+from k8sfromscratch.lab.deployment.events import Event, EventWriter, Timings, remedy_for
+from k8sfromscratch.lab.deployment.progress import Progress
+from k8sfromscratch.lab.providers.libvirt import box
+from k8sfromscratch.lab.providers.vagrant import hooks as vagrant_hooks
+from k8sfromscratch.provisioning.errors import LabError, describe_os_error
 
 RUN = [
     Event("begin", "master-1", "Machine", at_s=100.0),

@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.lab.errors import LabError
-from k8sfromscratch.lab.providers.nspawn import _start_time
+from k8sfromscratch.lab.providers.nspawn.provider import _start_time
 from k8sfromscratch.lab.record import MachineRecord, Record
+from k8sfromscratch.provisioning.errors import LabError
 
 
 def test_changes_are_saved(tmp_path: Path) -> None:

@@ -10,8 +10,8 @@ import pytest
 
 from k8sfromscratch.container.images import ImageError
 from k8sfromscratch.container.registry_servers import find_servers
-from k8sfromscratch.lab.registries import check_registries, convert_for_docker, read_registries
 from k8sfromscratch.process import pki
+from k8sfromscratch.provisioning.registries import check_registries, convert_for_docker, read_registries
 from roles.runtime import configuration
 
 MIRROR = """

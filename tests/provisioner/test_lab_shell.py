@@ -2,8 +2,8 @@
 
 import pytest
 
-from k8sfromscratch.lab.errors import CommandFailed
-from k8sfromscratch.lab.shell import run
+from k8sfromscratch.provisioning.errors import CommandFailed
+from k8sfromscratch.provisioning.shell import run
 
 
 def test_the_error_of_a_long_output_contains_its_beginning_and_its_end() -> None:

@@ -7,8 +7,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from k8sfromscratch.lab.errors import SpecError
 from k8sfromscratch.lab.spec import SPEC_FILE, ClusterSpec, load_spec
+from k8sfromscratch.provisioning.errors import SpecError
 
 
 def test_the_repositorys_configuration_is_the_documented_lab() -> None:

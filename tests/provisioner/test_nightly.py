@@ -19,7 +19,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from k8sfromscratch.lab.spec import ROOT
+from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.testing import long_run, soak, steps
 from k8sfromscratch.testing.long_run import Progress, report
 from k8sfromscratch.testing.nightly import EMULATED, plan

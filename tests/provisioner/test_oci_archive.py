@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.lab.oci import ImageConfig, make_layer, manifest_digest, write_archive
+from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, make_layer, manifest_digest, write_archive
 
 
 @pytest.fixture

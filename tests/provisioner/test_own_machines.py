@@ -13,13 +13,13 @@ import yaml
 from pyinfra.api.exceptions import ConnectError, PyinfraError
 from pyinfra.connectors.ssh import SSHConnector
 
-from k8sfromscratch.lab import own_connector
-from k8sfromscratch.lab.environment import Environment
-from k8sfromscratch.lab.errors import SpecError
-from k8sfromscratch.lab.own_connector import OwnConnector, explain_ssh_error
-from k8sfromscratch.lab.own_machines import OwnMachines, load_machines
-from k8sfromscratch.lab.spec import ROOT
-from k8sfromscratch.lab.wheelhouse import for_nodes
+from k8sfromscratch.provisioning import own_connector
+from k8sfromscratch.provisioning.artifacts.environment import Environment
+from k8sfromscratch.provisioning.artifacts.wheelhouse import for_nodes
+from k8sfromscratch.provisioning.errors import SpecError
+from k8sfromscratch.provisioning.own_connector import OwnConnector, explain_ssh_error
+from k8sfromscratch.provisioning.own_machines import OwnMachines, load_machines
+from k8sfromscratch.provisioning.paths import ROOT
 from roles.preflight.releases import PYTHONS
 
 GOOD: dict[str, Any] = {

@@ -4,12 +4,12 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.lab import vagrant as answers
-from k8sfromscratch.lab.errors import CommandFailed
-from k8sfromscratch.lab.libvirt_host import Host
-from k8sfromscratch.lab.providers import vagrant
+from k8sfromscratch.lab.providers.libvirt.host import Host
+from k8sfromscratch.lab.providers.vagrant import machines as answers
+from k8sfromscratch.lab.providers.vagrant import provider as vagrant
+from k8sfromscratch.lab.providers.vagrant.machines import ssh_options, states
 from k8sfromscratch.lab.spec import ClusterSpec
-from k8sfromscratch.lab.vagrant import ssh_options, states
+from k8sfromscratch.provisioning.errors import CommandFailed
 
 STATUS = """\
 1732172400,master-1,metadata,provider,libvirt

@@ -7,9 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.lab import kubectl, vagrant, vagrant_hooks
-from k8sfromscratch.lab.errors import NotReady
+from k8sfromscratch.lab import kubectl
+from k8sfromscratch.lab.providers.vagrant import hooks as vagrant_hooks
+from k8sfromscratch.lab.providers.vagrant import machines as vagrant
 from k8sfromscratch.lab.spec import ClusterSpec
+from k8sfromscratch.provisioning.errors import NotReady
 
 SPEC = ClusterSpec(workers=2)
 NAMES = [machine.name for machine in SPEC.machines]

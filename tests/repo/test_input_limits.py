@@ -14,8 +14,8 @@ FIXED_ARGUMENTS = {
     "api/schema.py: _load_schema",
     "api/schema.py: find_definition",
     "components/apiserver/verbs/strategies.py: _build_initial_status",
-    "lab/artifacts.py: _environment",
-    "lab/artifacts.py: _images",
+    "provisioning/artifacts/build.py: _environment",
+    "provisioning/artifacts/build.py: _images",
     "process/temporary_folder.py: _delete_left_folders",
 }
 """Functions that may use `functools.cache`, because no client chooses their arguments, or unknown ones raise an error."""

@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 from pyinfra.api.exceptions import PyinfraError
 
-from k8sfromscratch.lab.environment import Environment
-from k8sfromscratch.lab.images import Image
+from k8sfromscratch.provisioning.artifacts.environment import Environment
+from k8sfromscratch.provisioning.artifacts.images import Image
 from roles import preflight
 from tests.roles.machine import cluster_data
 from tests.roles.role_case import CASES, BadCase, Case, load, run

@@ -13,8 +13,8 @@ import pytest
 import yaml
 from cryptography import x509
 
-from k8sfromscratch.lab.environment import Environment
-from k8sfromscratch.lab.images import Image
+from k8sfromscratch.provisioning.artifacts.environment import Environment
+from k8sfromscratch.provisioning.artifacts.images import Image
 from roles import addons, base, checks, control_plane, etcd, node, pki, runtime
 from roles.lib import services
 from tests.roles.machine import Machine, cluster_data, run_role

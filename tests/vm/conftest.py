@@ -9,9 +9,9 @@ from collections.abc import Callable, Mapping
 
 import pytest
 
-from k8sfromscratch.lab import box
-from k8sfromscratch.lab.box import Box
-from k8sfromscratch.lab.spec import ROOT
+from k8sfromscratch.lab.providers.libvirt import box
+from k8sfromscratch.lab.providers.libvirt.box import Box
+from k8sfromscratch.provisioning.paths import ROOT
 
 
 @pytest.fixture(scope="session")

@@ -15,8 +15,8 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.lab import box
-from k8sfromscratch.lab.box import Box
+from k8sfromscratch.lab.providers.libvirt import box
+from k8sfromscratch.lab.providers.libvirt.box import Box
 
 BOOT_TIMEOUT_S = 180
 PORTS = range(21600, 21700)

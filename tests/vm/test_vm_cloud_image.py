@@ -15,8 +15,7 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.lab import node_image
-from k8sfromscratch.lab.record import CACHE_DIR
-from k8sfromscratch.lab.spec import ROOT
+from k8sfromscratch.provisioning.paths import CACHE_DIR, ROOT
 from k8sfromscratch.testing import libvirtd
 from tests.vm.qemu import run_ssh
 

@@ -14,8 +14,8 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.lab.box import Box
-from k8sfromscratch.lab.spec import ROOT
+from k8sfromscratch.lab.providers.libvirt.box import Box
+from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.testing import libvirtd
 from k8sfromscratch.testing.libvirtd import virsh
 from tests.vm.qemu import run_ssh

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.lab.oci import ImageConfig, write_archive
-from k8sfromscratch.lab.spec import ROOT
+from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, write_archive
+from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.testing.busybox_image import make_busybox_layer
 from tests.vm.qemu import VirtualMachine, running
 

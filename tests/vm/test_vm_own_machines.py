@@ -18,7 +18,7 @@ import pytest
 import yaml
 
 from k8sfromscratch.lab import kubectl
-from k8sfromscratch.lab.spec import ROOT
+from k8sfromscratch.provisioning.paths import ROOT
 
 pytestmark = [pytest.mark.vm, pytest.mark.timeout(2400)]
 

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from k8sfromscratch.lab.box import Box
+from k8sfromscratch.lab.providers.libvirt.box import Box
 from roles.base import MODULES, PYTHON, SYSCTLS
 from tests.vm import qemu
 from tests.vm.qemu import VirtualMachine

@@ -11,8 +11,8 @@ import sys
 from pathlib import Path
 
 from k8sfromscratch.container.image_archive import ArchivedImage, InvalidArchive, read_images
-from k8sfromscratch.lab.errors import LabError
-from k8sfromscratch.lab.shell import attempt, has, run
+from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.provisioning.shell import attempt, has, run
 
 ENGINES = ("docker", "podman")
 SAVE_TIMEOUT_S = 1800

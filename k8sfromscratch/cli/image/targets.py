@@ -14,9 +14,9 @@ from k8sfromscratch.cli.image.transfer import Command, PresentImage, Transfer, l
 from k8sfromscratch.container.cluster_lock import has_cluster
 from k8sfromscratch.container.image_archive import ArchivedImage
 from k8sfromscratch.container.images import ImageError, ImageStore
-from k8sfromscratch.lab.errors import LabError
 from k8sfromscratch.lab.fixed_fields import load_existing_spec
-from k8sfromscratch.lab.providers import provider_for
+from k8sfromscratch.lab.providers.table import provider_for
+from k8sfromscratch.provisioning.errors import LabError
 
 NATIVE = "kfs up"
 """The name of the node that `kfs up --runtime native` has."""

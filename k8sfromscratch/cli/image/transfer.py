@@ -16,9 +16,9 @@ from typing import IO, Protocol
 
 from k8sfromscratch.container.image_archive import ArchivedImage, Part
 from k8sfromscratch.core.pods.images import parse_image_name
-from k8sfromscratch.lab.errors import CommandFailed
-from k8sfromscratch.lab.oci import add_file
-from k8sfromscratch.lab.shell import run
+from k8sfromscratch.provisioning.artifacts.oci import add_file
+from k8sfromscratch.provisioning.errors import CommandFailed
+from k8sfromscratch.provisioning.shell import run
 
 CTR = "ctr --namespace k8s.io"
 

@@ -11,7 +11,7 @@ from typing import Any
 
 import yaml
 
-from k8sfromscratch.lab.spec import ROOT
+from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.testing.conformance.suite import Result, read_results
 
 BEHAVIORS = ROOT / "tests" / "conformance" / "behaviors.yaml"

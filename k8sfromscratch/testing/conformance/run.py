@@ -22,7 +22,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from k8sfromscratch.client.kubeconfig import client_from_kubeconfig
-from k8sfromscratch.lab.spec import ROOT
+from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.testing.conformance import suite
 from k8sfromscratch.testing.conformance.suite import Result
 from k8sfromscratch.testing.conformance.token_secrets import provide_token_secrets

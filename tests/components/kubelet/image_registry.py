@@ -7,7 +7,7 @@ from pathlib import Path
 
 from aiohttp import web
 
-from k8sfromscratch.lab.oci import manifest_digest
+from k8sfromscratch.provisioning.artifacts.oci import manifest_digest
 
 
 @asynccontextmanager

@@ -6,7 +6,7 @@ from k8sfromscratch.api.registry import EVENTS, NODES
 from k8sfromscratch.components.kubelet.pressure.eviction import EvictionSettings
 from k8sfromscratch.core.pods.image_garbage import GarbageLimits
 from k8sfromscratch.core.pods.thresholds import build_thresholds
-from k8sfromscratch.lab.oci import ImageConfig, make_layer, write_archive
+from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, make_layer, write_archive
 from k8sfromscratch.testing.private_containerd import BUSYBOX
 from tests.components.kubelet.conftest import FOREVER
 from tests.components.kubelet.image_registry import serve_image

@@ -2,8 +2,8 @@
 
 import shutil
 
-from k8sfromscratch.lab.oci import ImageConfig, make_layer, write_archive
 from k8sfromscratch.linux import mounts
+from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, make_layer, write_archive
 
 
 def load_models(containerd, tmp_path, *versions):

@@ -1,6 +1,6 @@
 """Runs the roles that every machine gets first, for tests of a virtual machine without a cluster."""
 
-from k8sfromscratch.lab import artifacts
+from k8sfromscratch.provisioning.artifacts import build as artifacts
 from roles.base import base
 from roles.runtime import runtime
 

@@ -27,25 +27,17 @@ import time
 import uuid
 from pathlib import Path
 
-from k8sfromscratch.lab import (
-    artifacts,
-    cgroups,
-    disk,
-    fixed_fields,
-    image_store,
-    keys,
-    layers,
-    network,
-    node_image,
-    seed,
-)
-from k8sfromscratch.lab.environment import SHIPPED
-from k8sfromscratch.lab.errors import LabError, MissingTool, NotReady
+from k8sfromscratch.lab import fixed_fields, keys, network, node_image, seed
 from k8sfromscratch.lab.private import protect_lab
 from k8sfromscratch.lab.providers.base import CONTROL_PLANE_WEIGHT, Provider, answers_ssh
+from k8sfromscratch.lab.providers.nspawn import cgroups, disk, image_store
 from k8sfromscratch.lab.record import LAB_DIR, MachineRecord, Record
-from k8sfromscratch.lab.shell import attempt, run
 from k8sfromscratch.lab.spec import ClusterSpec, Machine
+from k8sfromscratch.provisioning.artifacts import build as artifacts
+from k8sfromscratch.provisioning.artifacts import layers
+from k8sfromscratch.provisioning.artifacts.environment import SHIPPED
+from k8sfromscratch.provisioning.errors import LabError, MissingTool, NotReady
+from k8sfromscratch.provisioning.shell import attempt, run
 
 BOOT_TIMEOUT_S = 60
 STOP_TIMEOUT_S = 20

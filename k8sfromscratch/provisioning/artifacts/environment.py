@@ -16,10 +16,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from k8sfromscratch.lab import layers, wheelhouse
-from k8sfromscratch.lab.record import CACHE_DIR
-from k8sfromscratch.lab.shell import attempt, has, run
-from k8sfromscratch.lab.wheelhouse import Wheelhouse
+from k8sfromscratch.provisioning.artifacts import layers, wheelhouse
+from k8sfromscratch.provisioning.artifacts.wheelhouse import Wheelhouse
+from k8sfromscratch.provisioning.paths import CACHE_DIR
+from k8sfromscratch.provisioning.shell import attempt, has, run
 
 VENV = "/opt/k8sfromscratch"
 """Path of the environment on the machines."""

@@ -13,7 +13,7 @@ from pyinfra.api.command import StringCommand
 from pyinfra.api.exceptions import ConnectError, InventoryError, PyinfraError
 from pyinfra.connectors.ssh import SSHConnector
 
-from k8sfromscratch.lab.keepalive import keep_alive
+from k8sfromscratch.provisioning.keepalive import keep_alive
 
 UNANSWERED_S = 60
 """Longer than for machines on this host, because the network is slower."""

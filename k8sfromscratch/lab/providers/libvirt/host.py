@@ -16,8 +16,8 @@ from xml.etree import ElementTree
 
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
-from k8sfromscratch.lab.errors import CommandFailed, LabError, MissingTool
-from k8sfromscratch.lab.spec import ROOT
+from k8sfromscratch.provisioning.errors import CommandFailed, LabError, MissingTool
+from k8sfromscratch.provisioning.paths import ROOT
 
 log = logging.getLogger(__name__)
 

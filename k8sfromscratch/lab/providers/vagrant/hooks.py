@@ -20,10 +20,12 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
-from k8sfromscratch.lab import kubectl, vagrant
-from k8sfromscratch.lab.errors import LabError, NotReady, describe_os_error
+from k8sfromscratch.lab import kubectl
 from k8sfromscratch.lab.providers.base import answers_ssh
-from k8sfromscratch.lab.spec import ROOT, ClusterSpec, Machine, load_spec
+from k8sfromscratch.lab.providers.vagrant import machines as vagrant
+from k8sfromscratch.lab.spec import ClusterSpec, Machine, load_spec
+from k8sfromscratch.provisioning.errors import LabError, NotReady, describe_os_error
+from k8sfromscratch.provisioning.paths import ROOT
 
 DEPLOY = (sys.executable, "-m", "pyinfra", "inventories/vagrant.py", "deploy.py", "-y", "--fail-percent=0")
 

@@ -11,8 +11,8 @@ import signal
 import time
 from pathlib import Path
 
-from k8sfromscratch.lab.errors import NotReady
 from k8sfromscratch.linux.cgroups import limit_memory, list_hierarchies
+from k8sfromscratch.provisioning.errors import NotReady
 
 PROCESSOR_WEIGHTS = {"cpu.shares": 1024, "cpu.weight": 100}
 """Weight files of cgroup v1 and v2, with the default weight."""

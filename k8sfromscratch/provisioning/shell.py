@@ -12,7 +12,7 @@ import subprocess
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from k8sfromscratch.lab.errors import CommandFailed, MissingTool
+from k8sfromscratch.provisioning.errors import CommandFailed, MissingTool
 
 _PART_CHARS = 2000
 """An error contains this much of the beginning and of the end of a long output."""

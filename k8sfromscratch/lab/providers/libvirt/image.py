@@ -11,10 +11,10 @@ import json
 from dataclasses import dataclass
 from pathlib import Path
 
-from k8sfromscratch.lab import box
-from k8sfromscratch.lab.errors import SpecError
-from k8sfromscratch.lab.record import CACHE_DIR
-from k8sfromscratch.lab.shell import run
+from k8sfromscratch.lab.providers.libvirt import box
+from k8sfromscratch.provisioning.errors import SpecError
+from k8sfromscratch.provisioning.paths import CACHE_DIR
+from k8sfromscratch.provisioning.shell import run
 
 CONVERT_TIMEOUT_S = 600
 

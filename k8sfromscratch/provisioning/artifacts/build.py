@@ -8,11 +8,11 @@ import threading
 from dataclasses import dataclass
 from functools import cache
 
-from k8sfromscratch.lab import environment, images, wheelhouse
-from k8sfromscratch.lab.cache_lock import cache_lock
-from k8sfromscratch.lab.environment import Environment
-from k8sfromscratch.lab.images import Image
-from k8sfromscratch.lab.wheelhouse import NODE_PYTHON
+from k8sfromscratch.provisioning.artifacts import environment, images, wheelhouse
+from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
+from k8sfromscratch.provisioning.artifacts.environment import Environment
+from k8sfromscratch.provisioning.artifacts.images import Image
+from k8sfromscratch.provisioning.artifacts.wheelhouse import NODE_PYTHON
 
 _LOCK = threading.Lock()
 

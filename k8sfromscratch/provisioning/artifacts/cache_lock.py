@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from k8sfromscratch.lab.record import CACHE_DIR
+from k8sfromscratch.provisioning.paths import CACHE_DIR
 
 POLL_S = 0.2
 

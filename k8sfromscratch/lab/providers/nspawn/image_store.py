@@ -14,10 +14,10 @@ import threading
 from collections.abc import Collection
 from pathlib import Path
 
-from k8sfromscratch.lab.cache_lock import cache_lock
-from k8sfromscratch.lab.images import Image
-from k8sfromscratch.lab.record import CACHE_DIR
-from k8sfromscratch.lab.shell import run, run_alone
+from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
+from k8sfromscratch.provisioning.artifacts.images import Image
+from k8sfromscratch.provisioning.paths import CACHE_DIR
+from k8sfromscratch.provisioning.shell import run, run_alone
 
 KEPT = ("io.containerd.content.v1.content", "io.containerd.metadata.v1.bolt", "io.containerd.snapshotter.v1.overlayfs")
 """The parts that belong to images. Each machine creates the rest, for example its identity."""

@@ -1,7 +1,7 @@
 """Provider of virtual machines with libvirt. They have their own kernel and cgroup v2, so they also show problems that
 a shared kernel hides.
 
-    the box, or the image in LAB_IMAGE (`lab.vm_image`)
+    the box, or the image in LAB_IMAGE (`lab.providers.libvirt.image`)
                ──upload──► pool NAME: disk-HASH, vmlinuz-HASH, initrd-HASH           once for all machines
                                       MACHINE.qcow2 (a layer over the disk), MACHINE.seed (see `lab.seed`)
     network NAME-machines on bridge NAME-br0: this host is .1 and masquerades, as for nspawn machines
@@ -20,15 +20,18 @@ from contextlib import suppress
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from k8sfromscratch.lab import box, fixed_fields, keys, network, seed, vm_image
-from k8sfromscratch.lab.errors import MissingTool, NotReady, SpecError
-from k8sfromscratch.lab.libvirt_host import Host, read_in_chunks, render
+from k8sfromscratch.lab import fixed_fields, keys, network, seed
 from k8sfromscratch.lab.private import protect_lab
 from k8sfromscratch.lab.providers.base import CONTROL_PLANE_WEIGHT, Provider, answers_ssh
-from k8sfromscratch.lab.record import CACHE_DIR, LibvirtRecord, MachineRecord, Record
-from k8sfromscratch.lab.shell import attempt, has
+from k8sfromscratch.lab.providers.libvirt import box
+from k8sfromscratch.lab.providers.libvirt import image as vm_image
+from k8sfromscratch.lab.providers.libvirt.host import Host, read_in_chunks, render
+from k8sfromscratch.lab.providers.libvirt.image import VmImage
+from k8sfromscratch.lab.record import LibvirtRecord, MachineRecord, Record
 from k8sfromscratch.lab.spec import ClusterSpec, Machine
-from k8sfromscratch.lab.vm_image import VmImage
+from k8sfromscratch.provisioning.errors import MissingTool, NotReady, SpecError
+from k8sfromscratch.provisioning.paths import CACHE_DIR
+from k8sfromscratch.provisioning.shell import attempt, has
 
 BOOT_TIMEOUT_S = 300
 CLOUD_IMAGE_BOOT_TIMEOUT_S = 900

@@ -1,6 +1,6 @@
 """Provider for machines that `vagrant up` has created. It uses Vagrant's commands to list, stop and start them.
 
-The Vagrantfile creates the machines and deploys the cluster (`lab.vagrant_hooks`). With this provider, code for the
+The Vagrantfile creates the machines and deploys the cluster (`lab.providers.vagrant.hooks`). With this provider, code for the
 lab's machines, such as the end-to-end tests, also works with Vagrant's machines.
 """
 
@@ -8,12 +8,13 @@ import os
 import time
 from pathlib import Path
 
-from k8sfromscratch.lab import vagrant
-from k8sfromscratch.lab.errors import NotReady, SpecError
-from k8sfromscratch.lab.libvirt_host import Host
 from k8sfromscratch.lab.providers.base import Access, Provider, answers_ssh
-from k8sfromscratch.lab.shell import run
-from k8sfromscratch.lab.spec import ROOT, Machine
+from k8sfromscratch.lab.providers.libvirt.host import Host
+from k8sfromscratch.lab.providers.vagrant import machines as vagrant
+from k8sfromscratch.lab.spec import Machine
+from k8sfromscratch.provisioning.errors import NotReady, SpecError
+from k8sfromscratch.provisioning.paths import ROOT
+from k8sfromscratch.provisioning.shell import run
 
 COMMAND_TIMEOUT_S = 900
 BOOT_TIMEOUT_S = 300

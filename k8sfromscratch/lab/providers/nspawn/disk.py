@@ -12,10 +12,10 @@ the machine ends, even if it is killed.
 import os
 from pathlib import Path
 
-from k8sfromscratch.lab.errors import CommandFailed, MissingTool
 from k8sfromscratch.lab.record import LAB_DIR
-from k8sfromscratch.lab.shell import run
 from k8sfromscratch.lab.spec import ClusterSpec
+from k8sfromscratch.provisioning.errors import CommandFailed, MissingTool
+from k8sfromscratch.provisioning.shell import run
 
 FILE, MOUNT_POINT = "disk.img", "disk"
 

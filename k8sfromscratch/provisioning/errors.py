@@ -1,4 +1,4 @@
-"""Exceptions of the lab. Each message states what is wrong and how to correct it.
+"""Exceptions of deployments and of the lab. Each message states what is wrong and how to correct it.
 
 LabError
 ├── SpecError       the configuration is invalid; the message names the field

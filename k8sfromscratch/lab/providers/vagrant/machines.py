@@ -14,10 +14,10 @@ from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
 
-from k8sfromscratch.lab.errors import CommandFailed, NotReady
-from k8sfromscratch.lab.private import ensure_private_directory
-from k8sfromscratch.lab.shell import run
-from k8sfromscratch.lab.spec import ROOT
+from k8sfromscratch.provisioning.errors import CommandFailed, NotReady
+from k8sfromscratch.provisioning.paths import ROOT
+from k8sfromscratch.provisioning.permissions import ensure_private_directory
+from k8sfromscratch.provisioning.shell import run
 
 LOCKED_MAX_S = 60.0
 LOCKED_POLL_S = 0.5

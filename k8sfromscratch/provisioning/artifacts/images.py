@@ -19,12 +19,18 @@ import yaml
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 from k8sfromscratch.api import yaml_limits
-from k8sfromscratch.lab.environment import SHIPPED, Environment
-from k8sfromscratch.lab.errors import SpecError
-from k8sfromscratch.lab.oci import ImageConfig, Layer, config_digest, make_layer, manifest_digest, write_archive
-from k8sfromscratch.lab.record import CACHE_DIR
-from k8sfromscratch.lab.shell import need_root, run, run_alone
-from k8sfromscratch.lab.spec import ROOT
+from k8sfromscratch.provisioning.artifacts.environment import SHIPPED, Environment
+from k8sfromscratch.provisioning.artifacts.oci import (
+    ImageConfig,
+    Layer,
+    config_digest,
+    make_layer,
+    manifest_digest,
+    write_archive,
+)
+from k8sfromscratch.provisioning.errors import SpecError
+from k8sfromscratch.provisioning.paths import CACHE_DIR, ROOT
+from k8sfromscratch.provisioning.shell import need_root, run, run_alone
 
 RECIPES = ROOT / "images"
 FORMAT = "-docker"

@@ -20,12 +20,12 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from k8sfromscratch.lab import node_image, seed
-from k8sfromscratch.lab.cache_lock import cache_lock
-from k8sfromscratch.lab.errors import LabError, describe_os_error
-from k8sfromscratch.lab.libvirt_host import Host
-from k8sfromscratch.lab.record import CACHE_DIR
-from k8sfromscratch.lab.shell import run
+from k8sfromscratch.lab.providers.libvirt.host import Host
 from k8sfromscratch.process.interrupts import raise_on_signals
+from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
+from k8sfromscratch.provisioning.errors import LabError, describe_os_error
+from k8sfromscratch.provisioning.paths import CACHE_DIR
+from k8sfromscratch.provisioning.shell import run
 
 PACKAGES = ("linux-image-cloud-amd64", "initramfs-tools", "udev", "sudo")
 DEBIAN = "bookworm"
@@ -197,7 +197,7 @@ def main(argv: Sequence[str]) -> int:
             case ["remove"]:
                 remove()
             case _:
-                print("usage: python -m k8sfromscratch.lab.box [remove]", file=sys.stderr)
+                print("usage: python -m k8sfromscratch.lab.providers.libvirt.box [remove]", file=sys.stderr)
                 return 2
     except LabError as error:
         print(f"box: {error}", file=sys.stderr)

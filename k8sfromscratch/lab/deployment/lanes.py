@@ -21,7 +21,7 @@ from pyinfra.api.operations import run_host_op
 from pyinfra.api.state import State
 from pyinfra.context import ctx_host, ctx_state
 
-from k8sfromscratch.lab.phases import Event, EventWriter, remedy_for
+from k8sfromscratch.lab.deployment.events import Event, EventWriter, remedy_for
 
 CAUSE_LINES = 25
 """Maximum number of lines that are shown of a failed operation's output."""

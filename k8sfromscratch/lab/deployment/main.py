@@ -1,4 +1,4 @@
-"""Provisions all machines: `python -m k8sfromscratch.lab.provision INVENTORY EVENTS_FD`. Does the same as `pyinfra
+"""Provisions all machines: `python -m k8sfromscratch.lab.deployment.main INVENTORY EVENTS_FD`. Does the same as `pyinfra
 INVENTORY deploy.py -y`, but sends events and runs hosts in lanes.
 
 It is a separate process, because pyinfra runs the hosts in greenlets and therefore patches the standard library.
@@ -31,11 +31,12 @@ from pyinfra_cli.log import setup_logging
 from pyinfra_cli.prints import print_results
 from pyinfra_cli.util import load_deploy_file
 
-from k8sfromscratch.lab.errors import LabError
-from k8sfromscratch.lab.lanes import Lanes, is_connected, report_unreadable
-from k8sfromscratch.lab.phases import CONNECT_REMEDY, THIS_HOST, Event, EventWriter, fatal, remedy_for
+from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.lab.deployment.lanes import Lanes, is_connected, report_unreadable
+from k8sfromscratch.lab.deployment.events import CONNECT_REMEDY, THIS_HOST, Event, EventWriter, fatal, remedy_for
 from k8sfromscratch.lab.record import LAB_DIR
-from k8sfromscratch.lab.spec import ROOT, load_spec
+from k8sfromscratch.provisioning.paths import ROOT
+from k8sfromscratch.lab.spec import load_spec
 
 
 def provision(inventory_file: str, event_writer: EventWriter) -> int:

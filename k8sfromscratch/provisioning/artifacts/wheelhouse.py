@@ -15,9 +15,8 @@ import tomllib
 from dataclasses import dataclass
 from pathlib import Path
 
-from k8sfromscratch.lab.record import CACHE_DIR
-from k8sfromscratch.lab.shell import run
-from k8sfromscratch.lab.spec import ROOT
+from k8sfromscratch.provisioning.paths import CACHE_DIR, ROOT
+from k8sfromscratch.provisioning.shell import run
 
 NODE_EXTRAS = ("node", "docker")
 NODE_PYTHON = "3.11"

@@ -22,8 +22,8 @@ import yaml
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationError, model_validator
 
 from k8sfromscratch.api import yaml_limits
-from k8sfromscratch.lab.errors import SpecError
-from k8sfromscratch.lab.ip_families import (
+from k8sfromscratch.provisioning.errors import SpecError
+from k8sfromscratch.provisioning.ip_families import (
     POD_CIDR_IPV6,
     SERVICE_CIDR_IPV6,
     IpFamilies,
@@ -32,9 +32,9 @@ from k8sfromscratch.lab.ip_families import (
     check_room_for_nodes,
     select_versions,
 )
-from k8sfromscratch.lab.registries import check_registries
-from k8sfromscratch.lab.spec import (
-    ROOT,
+from k8sfromscratch.provisioning.paths import ROOT
+from k8sfromscratch.provisioning.registries import check_registries
+from k8sfromscratch.provisioning.settings import (
     Backend,
     CgroupDriver,
     ContainerRuntime,

@@ -1,0 +1,1 @@
+"""Virtual machines that Vagrant creates: the `provider`, Vagrant's list of `machines`, and the Vagrantfile's `hooks`."""
