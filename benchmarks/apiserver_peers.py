@@ -26,7 +26,7 @@ from typing import Any
 import yaml
 from measuring import cpu_s, free_port, process, rss_mb, server_python
 
-from k8sfromscratch.process import pki
+from k8sfromscratch.component_base.tls import pki
 
 ADMIN_TOKEN, CLIENT_TOKEN, CLIENT = "admin-token", "client-token", "load"
 NAMESPACE = "bench"
@@ -111,7 +111,7 @@ def running(peer: Peer, folder: Path, more: Sequence[str] = (), *, our_etcd: boo
     if peer is Peer.UPSTREAM:
         program = [upstream_apiserver() or "kube-apiserver"]
     elif peer is Peer.OURS_IN_ONE:
-        program = [*server_python(), "-m", "k8sfromscratch.control_plane", "kube-apiserver"]
+        program = [*server_python(), "-m", "k8sfromscratch.embedded.control_plane", "kube-apiserver"]
     else:
         program = [*server_python(), "-m", "k8sfromscratch.components.apiserver"]
     apiserver = [

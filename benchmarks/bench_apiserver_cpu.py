@@ -18,11 +18,11 @@ import orjson
 from http_load import pod, pod_name
 
 from k8sfromscratch.api.protobuf_messages import MEDIA_TYPE as PROTOBUF
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.messages import Request, Response
+from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.core.authz.types import LOOPBACK
-from k8sfromscratch.process import pki
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.http import Request, Response
 from k8sfromscratch.storage.local import LocalStorage
 
 PODS = "/api/v1/namespaces/default/pods"

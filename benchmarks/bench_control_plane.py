@@ -29,8 +29,8 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import DEPLOYMENTS, JOBS, NODES, SERVICE_ACCOUNTS
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client import Client, client_from_kubeconfig
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.kubelet.simulated.kubelet import run_simulated_nodes
-from k8sfromscratch.process.clock import Env
 
 NODE_COUNT = 20
 WITHIN_S = 600.0

@@ -1,12 +1,12 @@
 """A complete Kubernetes in readable Python, and the provisioner that installs it on machines.
 
-The public Python API is `Cluster`, `Faults` and `simulate`, see `k8sfromscratch.cluster`.
+The public Python API is `Cluster`, `Faults` and `simulate`, see `k8sfromscratch.embedded.python_api`.
 """
 
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from k8sfromscratch.cluster import Cluster, Faults, simulate
+    from k8sfromscratch.embedded.python_api import Cluster, Faults, simulate
 
 __all__ = ["KUBERNETES_VERSION", "Cluster", "Faults", "__version__", "simulate"]
 
@@ -20,7 +20,7 @@ KUBERNETES_VERSION = "v1.37.0"
 def __getattr__(name: str) -> Any:
     """Imports the public API when it is first used: the components import this module for the version."""
     if name in ("Cluster", "Faults", "simulate"):
-        from k8sfromscratch import cluster
+        from k8sfromscratch.embedded import python_api
 
-        return getattr(cluster, name)
+        return getattr(python_api, name)
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

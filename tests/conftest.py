@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 from hypothesis import HealthCheck, settings
 
-from k8sfromscratch.process.interrupts import raise_on_signals
+from k8sfromscratch.component_base.interrupts import raise_on_signals
 
 # Examples have no time limit, because Hypothesis would otherwise fail one that takes 200 ms on a busy machine. The
 # examples are the same in each run, so that only a change of the code can change the result. KFS_FUZZ=all selects new

@@ -21,8 +21,8 @@ from sphinx.util.docutils import SphinxDirective
 from k8sfromscratch import components
 from k8sfromscratch.cli.main import build_parser
 from k8sfromscratch.client import component_metrics
+from k8sfromscratch.component_base.flags import Flags
 from k8sfromscratch.lab.spec import ClusterSpec
-from k8sfromscratch.process.flags import Flags
 
 COMPONENTS = Path(components.__path__[0])
 METRIC_TYPES = ("counter", "gauge", "histogram")

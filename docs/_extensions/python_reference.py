@@ -11,7 +11,7 @@ from component_reference import GeneratedDirective
 from sphinx.application import Sphinx
 from sphinx.errors import ExtensionError
 
-from k8sfromscratch import cluster, pytest_plugin
+from k8sfromscratch.embedded import pytest_plugin, python_api
 
 Function: TypeAlias = ast.FunctionDef | ast.AsyncFunctionDef
 
@@ -26,9 +26,11 @@ _ALIGNED = re.compile(r"^( |\w+ {2,}\S)")
 
 
 def build_python_reference() -> str:
-    """Returns Markdown with the names in `k8sfromscratch.cluster.__all__`, and the fixtures."""
-    if set(NAMES) != set(cluster.__all__):
-        raise ExtensionError(f"{__name__}.NAMES differs from cluster.__all__: {set(NAMES) ^ set(cluster.__all__)}")
+    """Returns Markdown with the names in `k8sfromscratch.embedded.python_api.__all__`, and the fixtures."""
+    if set(NAMES) != set(python_api.__all__):
+        raise ExtensionError(
+            f"{__name__}.NAMES differs from python_api.__all__: {set(NAMES) ^ set(python_api.__all__)}"
+        )
     parts = [part for name in NAMES for part in _describe_name(name)]
     parts.append("## Fixtures for pytest")
     for node in _parse(pytest_plugin.__name__).body:
@@ -38,7 +40,7 @@ def build_python_reference() -> str:
 
 
 def _describe_name(name: str) -> Iterator[str]:
-    module = _parse(getattr(cluster, name).__module__)
+    module = _parse(getattr(python_api, name).__module__)
     node = next(node for node in module.body if getattr(node, "name", "") == name)
     assert isinstance(node, ast.ClassDef | ast.FunctionDef)
     yield f"## {name}"

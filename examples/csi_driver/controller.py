@@ -10,8 +10,8 @@ from typing import Any
 from grpc import StatusCode
 from storage import DIRECTORY, DISK, Snapshot, Storage, Volume, find_volume_id
 
-from k8sfromscratch.csi.messages import messages
-from k8sfromscratch.csi.server import Locks, Rejected, require
+from k8sfromscratch.node_interfaces.csi.messages import messages
+from k8sfromscratch.node_interfaces.csi.server import Locks, Rejected, require
 
 TOPOLOGY_KEY = "topology.files.example.com/node"
 DEFAULT_BYTES = 1 << 30

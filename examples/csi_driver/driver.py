@@ -16,8 +16,8 @@ from controller import TOPOLOGY_KEY, Controller
 from node import Node
 from storage import Storage
 
-from k8sfromscratch.csi.messages import messages
-from k8sfromscratch.csi.server import Locks, serve_driver
+from k8sfromscratch.node_interfaces.csi.messages import messages
+from k8sfromscratch.node_interfaces.csi.server import Locks, serve_driver
 
 NAME, VERSION = "files.example.com", "1.0.0"
 

@@ -14,8 +14,8 @@ from typing import Any
 from grpc import StatusCode
 from storage import DISK, Storage, Volume, find_device
 
-from k8sfromscratch.csi.messages import messages
-from k8sfromscratch.csi.server import Locks, Rejected, require
+from k8sfromscratch.node_interfaces.csi.messages import messages
+from k8sfromscratch.node_interfaces.csi.server import Locks, Rejected, require
 
 _RPC = messages.NodeServiceCapability.RPC
 _CAPABILITIES = (_RPC.STAGE_UNSTAGE_VOLUME, _RPC.GET_VOLUME_STATS, _RPC.EXPAND_VOLUME)

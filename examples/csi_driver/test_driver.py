@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.csi.driver import Driver, DriverError
+from k8sfromscratch.node_interfaces.csi.driver import Driver, DriverError
 
 MIB = 1 << 20
 CAP_SYS_RESOURCE = 24

@@ -17,8 +17,8 @@ from typing import Any
 from k8sfromscratch.api.errors import AlreadyExists, ApiError
 from k8sfromscratch.api.registry import RESOURCE_CLAIMS, RESOURCE_SLICES
 from k8sfromscratch.client import Client, TransportError, client_in_cluster
-from k8sfromscratch.dra.messages import messages
-from k8sfromscratch.dra.server import DriverError, serve_driver
+from k8sfromscratch.node_interfaces.dra.messages import messages
+from k8sfromscratch.node_interfaces.dra.server import DriverError, serve_driver
 
 log = logging.getLogger(__name__)
 

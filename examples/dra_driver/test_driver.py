@@ -8,7 +8,7 @@ from driver import NAME, Gpus
 
 from k8sfromscratch import Cluster
 from k8sfromscratch.client import client_from_kubeconfig
-from k8sfromscratch.dra.messages import messages
+from k8sfromscratch.node_interfaces.dra.messages import messages
 
 HERE = Path(__file__).parent
 POD = """

@@ -6,7 +6,7 @@ import sys
 
 
 def run(arguments: argparse.Namespace) -> int:
-    from k8sfromscratch.envtest import binaries
+    from k8sfromscratch.embedded.envtest import binaries
 
     store = arguments.dir or binaries.default_store(complete=arguments.complete)
     try:

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from k8sfromscratch.container.specification import Mount
+    from k8sfromscratch.native_runtime.specification import Mount
 
 ROOT = Path("/var/lib/kfs/containers")
 NOT_STARTED = 125
@@ -57,8 +57,8 @@ def add_root(command: argparse.ArgumentParser) -> None:
 
 def run(arguments: argparse.Namespace) -> int:
     """Returns the exit code of the program in the container."""
-    from k8sfromscratch.container.images import ImageError, ImageStore
-    from k8sfromscratch.container.run import RunError, RunOptions, find_image, run_container
+    from k8sfromscratch.native_runtime.images import ImageError, ImageStore
+    from k8sfromscratch.native_runtime.run import RunError, RunOptions, find_image, run_container
 
     if os.geteuid() != 0:
         print("kfs: containers need root: run the command with sudo", file=sys.stderr)
@@ -96,7 +96,7 @@ def _variables(entries: list[str]) -> list[str]:
 
 
 def _mount(text: str) -> "Mount":
-    from k8sfromscratch.container.specification import Mount
+    from k8sfromscratch.native_runtime.specification import Mount
 
     source, _, rest = text.partition(":")
     target, _, mode = rest.partition(":")

@@ -21,9 +21,9 @@ def run(arguments: argparse.Namespace) -> int:
 
     import uvloop
 
-    from k8sfromscratch.process import logs
-    from k8sfromscratch.process.errors import StartError
-    from k8sfromscratch.process.temporary_folder import temporary_folder
+    from k8sfromscratch.component_base import logs
+    from k8sfromscratch.component_base.errors import StartError
+    from k8sfromscratch.component_base.temporary_folder import temporary_folder
 
     logs.setup("WARNING")
     with ExitStack() as stack:
@@ -65,13 +65,13 @@ async def _serve(arguments: argparse.Namespace, folder: Path) -> None:
     import asyncio
     import secrets
 
-    from k8sfromscratch.embedded import Settings, cluster
+    from k8sfromscratch.component_base import watchdog
+    from k8sfromscratch.component_base.clock import Env
     from k8sfromscratch.embedded.clock import AdjustableClock
+    from k8sfromscratch.embedded.cluster import Settings, cluster
     from k8sfromscratch.embedded.keys import read_previous_access
     from k8sfromscratch.embedded.late_imports import import_late_modules
     from k8sfromscratch.embedded.node_count import read_node_count, write_node_count
-    from k8sfromscratch.process import watchdog
-    from k8sfromscratch.process.clock import Env
 
     scheduler = None
     if arguments.scheduler_config is not None:
@@ -110,7 +110,7 @@ async def _serve(arguments: argparse.Namespace, folder: Path) -> None:
         else:
             print(f"ready in {ready_s:.2f} s: {running.server}")
             print(f"export KUBECONFIG={running.kubeconfig}", flush=True)
-        from k8sfromscratch.process import memory
+        from k8sfromscratch.component_base import memory
 
         gc.freeze()  # so that `tune` does not search the objects of the start for cycles
         memory.tune()

@@ -16,9 +16,9 @@ from urllib.parse import urlsplit
 from k8sfromscratch.api.version import build_version
 from k8sfromscratch.client.kubeconfig import Access, Connect
 from k8sfromscratch.client.transport import Query, Reply, StreamReply, Transport
-from k8sfromscratch.process.histogram import FastHistogram
-from k8sfromscratch.process.metric_source import register_source
-from k8sfromscratch.process.tracing import find_traceparent, measure
+from k8sfromscratch.component_base.telemetry.histogram import FastHistogram
+from k8sfromscratch.component_base.telemetry.metric_source import register_source
+from k8sfromscratch.component_base.telemetry.tracing import find_traceparent, measure
 
 if TYPE_CHECKING:
     from prometheus_client import CollectorRegistry

@@ -20,7 +20,7 @@ import orjson
 
 from k8sfromscratch.api.times import parse_time
 from k8sfromscratch.client.transport import TransportError
-from k8sfromscratch.process.clock import Clock, SystemClock
+from k8sfromscratch.component_base.clock import Clock, SystemClock
 
 GROUP = "client.authentication.k8s.io"
 VERSIONS = (f"{GROUP}/v1", f"{GROUP}/v1beta1")

@@ -23,9 +23,9 @@ from k8sfromscratch.api.registry import SUBJECT_ACCESS_REVIEWS, TOKEN_REVIEWS
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client.rest import Client
 from k8sfromscratch.client.transport import TransportError
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.core.authz.types import ANONYMOUS, UserInfo
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.http import Request
 
 K = TypeVar("K")
 V = TypeVar("V")

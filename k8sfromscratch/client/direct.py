@@ -12,8 +12,8 @@ from contextlib import asynccontextmanager
 from urllib.parse import unquote
 
 from k8sfromscratch.client.transport import Query, Reply, StreamReply, TransportError
-from k8sfromscratch.process.answer import answer
-from k8sfromscratch.process.http import Handler, Request, Response
+from k8sfromscratch.component_base.http.answer import answer
+from k8sfromscratch.component_base.http.messages import Handler, Request, Response
 
 log = logging.getLogger(__name__)
 

@@ -20,8 +20,8 @@ from k8sfromscratch.api.registry import EVENTS
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.client.rest import Client
 from k8sfromscratch.client.transport import TransportError
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.core.event_limits import COMBINED, EventLimits
-from k8sfromscratch.process.clock import Env
 
 log = logging.getLogger(__name__)
 

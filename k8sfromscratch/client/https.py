@@ -24,8 +24,8 @@ from yarl import URL
 
 from k8sfromscratch.client.credential_plugin import CredentialPlugin, CredentialPluginError, IssuedCredentials
 from k8sfromscratch.client.transport import NotConnected, Query, Reply, StreamReply, TransportError
-from k8sfromscratch.process.sockets import watch_peer
-from k8sfromscratch.process.tls import CertificateReload, TlsError
+from k8sfromscratch.component_base.http.sockets import watch_peer
+from k8sfromscratch.component_base.tls.contexts import CertificateReload, TlsError
 
 log = logging.getLogger(__name__)
 

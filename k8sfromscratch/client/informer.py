@@ -29,9 +29,9 @@ from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client.rest import Client
 from k8sfromscratch.client.store import IndexFunction, Store, object_key
 from k8sfromscratch.client.transport import TransportError
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.supervision import Supervisor
 from k8sfromscratch.core.backoff import backoff_s
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.supervision import Supervisor
 
 log = logging.getLogger(__name__)
 

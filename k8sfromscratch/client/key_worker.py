@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable
 from k8sfromscratch.api.errors import ApiError, Conflict, NotFound
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.client.workqueue import WorkQueue
-from k8sfromscratch.process.clock import Env
+from k8sfromscratch.component_base.clock import Env
 
 log = logging.getLogger(__name__)
 

@@ -17,10 +17,10 @@ from typing import TYPE_CHECKING, Any
 from k8sfromscratch.api.records import record
 from k8sfromscratch.client.rest import Client
 from k8sfromscratch.client.transport import Transport
+from k8sfromscratch.component_base.errors import Fatal, StartError
+from k8sfromscratch.component_base.temporary_folder import temporary_folder
+from k8sfromscratch.component_base.tls.contexts import CertificateReload, TlsError, TlsFiles, client_context
 from k8sfromscratch.core.configuration import ConfigurationError
-from k8sfromscratch.process.errors import Fatal, StartError
-from k8sfromscratch.process.temporary_folder import temporary_folder
-from k8sfromscratch.process.tls import CertificateReload, TlsError, TlsFiles, client_context
 
 if TYPE_CHECKING:  # few kubeconfigs have a plugin
     from k8sfromscratch.client.credential_plugin import IssuedCredentials, PluginSettings

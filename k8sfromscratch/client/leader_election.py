@@ -25,11 +25,11 @@ from k8sfromscratch.api.times import format_micro_time
 from k8sfromscratch.client.lease_fence import FencedTransport, LeaseFence
 from k8sfromscratch.client.rest import Client
 from k8sfromscratch.client.transport import TransportError
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.errors import Fatal, StartError
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.errors import Fatal, StartError
 
 if TYPE_CHECKING:
-    from k8sfromscratch.process.leader_flags import LeaderFlags
+    from k8sfromscratch.component_base.leader_flags import LeaderFlags
 
 log = logging.getLogger(__name__)
 

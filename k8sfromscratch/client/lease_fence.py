@@ -18,7 +18,7 @@ from collections.abc import Mapping
 from contextlib import AbstractAsyncContextManager
 
 from k8sfromscratch.client.transport import Query, Reply, StreamReply, Transport, TransportError
-from k8sfromscratch.process.clock import Clock
+from k8sfromscratch.component_base.clock import Clock
 
 _READS = ("GET", "HEAD")
 

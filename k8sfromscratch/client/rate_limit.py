@@ -4,8 +4,8 @@ backoff of the key      5 ms, doubled with each failure, at most 1000 s; reset a
 shared token bucket     10 retries a second for all keys, bursts of 100; protects the server if everything fails
 """
 
+from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.core.backoff import backoff_s
-from k8sfromscratch.process.clock import Clock
 
 BACKOFF_FIRST_S = 0.005
 BACKOFF_MAX_S = 1000.0

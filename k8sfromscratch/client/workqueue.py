@@ -18,7 +18,7 @@ import heapq
 from collections import deque
 
 from k8sfromscratch.client.rate_limit import RateLimiter
-from k8sfromscratch.process.clock import Env, Timer
+from k8sfromscratch.component_base.clock import Env, Timer
 
 
 class ShutDown(Exception):

@@ -6,9 +6,9 @@ use this package.
 
 It is made for tests of operators and clients. It needs neither root nor containers, and the API is ready in about a
 second. The other components are imported and started after the apiserver, so that they do not delay it.
+
+    `cluster`          starts the cluster
+    `python_api`       the public interface, which `pytest_plugin` provides as fixtures
+    `envtest`          programs for the test suites of Go and Java operators
+    `control_plane`    the three components of a real master in one process
 """
-
-from k8sfromscratch.embedded.cluster import Settings, cluster
-from k8sfromscratch.embedded.running import Running
-
-__all__ = ["Running", "Settings", "cluster"]

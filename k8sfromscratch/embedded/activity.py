@@ -12,7 +12,7 @@ import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
-from k8sfromscratch.process.http import Handler, Request, Response, Upgrade
+from k8sfromscratch.component_base.http.messages import Handler, Request, Response, Upgrade
 
 QUIET_TURNS = 20
 """Turns of the event loop without a request after which the cluster is quiet. A controller needs up to 4 from one

@@ -13,7 +13,7 @@ import time
 from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime, timedelta
 
-from k8sfromscratch.process.clock import Clock, Timer
+from k8sfromscratch.component_base.clock import Clock, Timer
 
 ROUNDING_S = 1e-6
 """Added to each step, so that rounding errors do not leave the clock slightly before a timer's time."""

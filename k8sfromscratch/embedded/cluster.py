@@ -12,6 +12,11 @@ from urllib.parse import urlsplit
 
 from k8sfromscratch.api.records import record
 from k8sfromscratch.client import Client, DirectTransport
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.messages import Handler
+from k8sfromscratch.component_base.http.server import Server, serve
+from k8sfromscratch.component_base.tls import pki
+from k8sfromscratch.component_base.tls.contexts import client_context
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.components.apiserver.nodes.kubelet import Kubelets
 from k8sfromscratch.components.kubelet.pods.disconnected import DisconnectedNodes
@@ -27,11 +32,6 @@ from k8sfromscratch.embedded.ports import ApiPort, KubeletPort
 from k8sfromscratch.embedded.running import Running
 from k8sfromscratch.embedded.system_workloads import create_system_workloads
 from k8sfromscratch.embedded.workers import SIMULATED_PODS, direct_client, run_workers
-from k8sfromscratch.process import pki
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.http import Handler
-from k8sfromscratch.process.server import Server, serve
-from k8sfromscratch.process.tls import client_context
 from k8sfromscratch.storage.interface import Storage
 from k8sfromscratch.storage.local import LocalStorage
 

@@ -18,9 +18,9 @@ import orjson
 
 from k8sfromscratch.api.errors import BadRequest, MethodNotAllowed, NotFound, Unauthorized
 from k8sfromscratch.api.registry import NODES
+from k8sfromscratch.component_base.http.messages import Handler, Request, Response, Upgrade
 from k8sfromscratch.core.simulation.faults import Faults
 from k8sfromscratch.embedded.running import Running
-from k8sfromscratch.process.http import Handler, Request, Response, Upgrade
 
 PREFIX = "/k8sfromscratch/"
 UNITS = ("days", "hours", "minutes", "seconds")

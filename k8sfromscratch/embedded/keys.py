@@ -11,8 +11,8 @@ from cryptography.hazmat.primitives.serialization import Encoding
 
 from k8sfromscratch.api.records import record
 from k8sfromscratch.client.kubeconfig import Access, KubeconfigError, load_kubeconfig
-from k8sfromscratch.process import pki
-from k8sfromscratch.process.tls import TlsFiles
+from k8sfromscratch.component_base.tls import pki
+from k8sfromscratch.component_base.tls.contexts import TlsFiles
 
 log = logging.getLogger(__name__)
 

@@ -15,7 +15,7 @@ WORKERS = (
     "numpy",
     "k8sfromscratch.components.controller_manager.app",
     "k8sfromscratch.components.kubelet.simulated.kubelet",
-    "k8sfromscratch.components.provisioner.app",
+    "k8sfromscratch.components.local_volumes.app",
     "k8sfromscratch.components.scheduler.app",
 )
 """The clients of the apiserver. Importing them takes as long as the start."""

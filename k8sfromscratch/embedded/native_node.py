@@ -19,6 +19,9 @@ from pathlib import Path
 
 from k8sfromscratch.api.registry import ENDPOINT_SLICES
 from k8sfromscratch.client import Client, DirectTransport
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.errors import StartError
+from k8sfromscratch.component_base.http.messages import Handler
 from k8sfromscratch.components.cri_native import app as cri_native
 from k8sfromscratch.components.cri_native.config import NativeFlags
 from k8sfromscratch.components.dns import app as dns
@@ -26,12 +29,10 @@ from k8sfromscratch.components.dns.config import DnsFlags
 from k8sfromscratch.components.kubelet.agent import run_kubelet
 from k8sfromscratch.components.kubelet.node.node_object import NodeSettings
 from k8sfromscratch.components.kubelet.options import KubeletOptions
-from k8sfromscratch.components.provisioner import app as provisioner
-from k8sfromscratch.components.provisioner.config import ProvisionerFlags
+from k8sfromscratch.components.local_volumes import app as provisioner
+from k8sfromscratch.components.local_volumes.config import ProvisionerFlags
 from k8sfromscratch.components.proxy import app as proxy
 from k8sfromscratch.components.proxy.config import ProxyFlags
-from k8sfromscratch.container.cluster_lock import InUse, hold_cluster_lock
-from k8sfromscratch.container.control_group import ControlGroup
 from k8sfromscratch.core.authz.types import UserInfo
 from k8sfromscratch.core.pods.cgroup_tree import list_possible_groups
 from k8sfromscratch.core.pods.names import ClusterDns
@@ -41,10 +42,9 @@ from k8sfromscratch.embedded.system_workloads import DNS_ADDRESS, build_service,
 from k8sfromscratch.linux import mounts
 from k8sfromscratch.linux.beneath import Directory
 from k8sfromscratch.linux.command import run_command
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.errors import StartError
-from k8sfromscratch.process.http import Handler
-from k8sfromscratch.runtime.cri import CriRuntime
+from k8sfromscratch.native_runtime.cluster_lock import InUse, hold_cluster_lock
+from k8sfromscratch.native_runtime.control_group import ControlGroup
+from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
 
 BRIDGE, ADDRESS, POD_RANGE = "kfs0", "10.247.0.1", "10.247.0.0/16"
 DNS_PORT = 10053

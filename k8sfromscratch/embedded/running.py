@@ -5,11 +5,11 @@ from pathlib import Path
 
 from k8sfromscratch.api.records import record
 from k8sfromscratch.client import Client
+from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.components.kubelet.pods.disconnected import DisconnectedNodes
 from k8sfromscratch.embedded.activity import Activity
 from k8sfromscratch.embedded.clock import AdjustableClock
 from k8sfromscratch.embedded.injector import FaultInjector
-from k8sfromscratch.process.clock import Clock
 from k8sfromscratch.storage.interface import Storage
 
 

@@ -5,12 +5,12 @@ from ipaddress import IPv4Network
 from typing import TYPE_CHECKING
 
 from k8sfromscratch.client import Client, DirectTransport
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.messages import Handler
+from k8sfromscratch.component_base.tls.contexts import TlsFiles
 from k8sfromscratch.components.kubelet.pods.disconnected import DisconnectedNodes
 from k8sfromscratch.core.authz.types import LOOPBACK
 from k8sfromscratch.core.volumes.fields import LOCAL_PROVISIONER
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.http import Handler
-from k8sfromscratch.process.tls import TlsFiles
 
 if TYPE_CHECKING:
     from k8sfromscratch.components.scheduler.loop import SchedulerOptions
@@ -44,7 +44,7 @@ async def run_workers(
     from k8sfromscratch.components.controller_manager.signer import Signer
     from k8sfromscratch.components.kubelet.simulated.http_answers import answer_probe
     from k8sfromscratch.components.kubelet.simulated.kubelet import run_simulated_nodes, simulated_node_names
-    from k8sfromscratch.components.provisioner.app import run_simulated_provisioner
+    from k8sfromscratch.components.local_volumes.app import run_simulated_provisioner
     from k8sfromscratch.components.scheduler.app import run_scheduler
 
     options = Options(

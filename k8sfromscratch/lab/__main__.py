@@ -18,6 +18,7 @@ from pathlib import Path
 
 from rich.console import Console
 
+from k8sfromscratch.component_base.interrupts import raise_on_signals
 from k8sfromscratch.lab import fixed_fields, kubectl, node_image
 from k8sfromscratch.lab.deployment.events import THIS_HOST, Event
 from k8sfromscratch.lab.deployment.progress import Progress
@@ -26,7 +27,6 @@ from k8sfromscratch.lab.providers.table import provider_for
 from k8sfromscratch.lab.record import LAB_DIR, Record
 from k8sfromscratch.lab.removal import remove_workers
 from k8sfromscratch.lab.spec import ClusterSpec, load_spec
-from k8sfromscratch.process.interrupts import raise_on_signals
 from k8sfromscratch.provisioning.artifacts import build as artifacts
 from k8sfromscratch.provisioning.errors import LabError, SpecError, describe_os_error
 from k8sfromscratch.provisioning.paths import ROOT

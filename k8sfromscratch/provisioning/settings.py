@@ -45,8 +45,8 @@ def check_authentication(path: str) -> str:
 def check_kubelet_flags(text: str) -> str:
     """Raises ValueError if a kubelet would reject these flags."""
     if text:
+        from k8sfromscratch.component_base.flags import FlagError
         from k8sfromscratch.components.kubelet.config import KubeletFlags  # few clusters have such flags
-        from k8sfromscratch.process.flags import FlagError
 
         needed = ("kubeconfig", "tls-cert-file", "tls-private-key-file", "client-ca-file")
         try:
@@ -69,7 +69,7 @@ def check_scheduler(path: str) -> str:
 
 
 def _check_file(path: str, model: type[ConfigurationModel]) -> str:
-    from k8sfromscratch.process.configuration_file import decode_yaml, read_content
+    from k8sfromscratch.component_base.configuration_file import decode_yaml, read_content
 
     file = Path(path).expanduser().absolute()
     model.parse(decode_yaml(read_content(file)))

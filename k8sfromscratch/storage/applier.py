@@ -9,12 +9,12 @@ decoded.
 
 from collections.abc import Callable, Sequence
 
+from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.core.mvcc.errors import MvccError
 from k8sfromscratch.core.mvcc.types import Event
 from k8sfromscratch.core.raft import confchange, raftpb
 from k8sfromscratch.core.raft.node import RawNode
 from k8sfromscratch.core.raft.types import ConfChangeRefused, Entry
-from k8sfromscratch.process.clock import Clock
 from k8sfromscratch.storage.entries import HEAD_BYTES, read_context, read_head
 from k8sfromscratch.storage.group import LastVoter, MembershipRefused
 from k8sfromscratch.storage.lmdb_backend import Meta

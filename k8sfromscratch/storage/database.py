@@ -21,7 +21,7 @@ from typing import BinaryIO
 
 import lmdb
 
-from k8sfromscratch.process.histogram import FastHistogram
+from k8sfromscratch.component_base.telemetry.histogram import FastHistogram
 from k8sfromscratch.storage.applier import Applier
 from k8sfromscratch.storage.interface import DiskFailed, Unavailable
 from k8sfromscratch.storage.lifecycle import Lifecycle

@@ -5,11 +5,11 @@ from collections.abc import AsyncIterator, Sequence
 from pathlib import Path
 from typing import Any
 
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.core.mvcc import errors
 from k8sfromscratch.core.mvcc.types import Compare, Op, RangeOp, RangeResult, TxnOp, TxnResult, WatchBatch
 from k8sfromscratch.core.rpc import etcd_convert as convert
 from k8sfromscratch.core.rpc.etcd_messages import messages as m
-from k8sfromscratch.process.clock import Env
 from k8sfromscratch.storage.engine import Engine
 from k8sfromscratch.storage.interface import NoSpace, Unavailable
 from k8sfromscratch.storage.local import translate_error, watch_store

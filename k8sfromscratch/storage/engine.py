@@ -29,10 +29,10 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.core.raft.node import RawNode, Status
 from k8sfromscratch.core.raft.state import Config
 from k8sfromscratch.core.raft.types import ConfChangeV2, Role
-from k8sfromscratch.process.clock import Env
 from k8sfromscratch.storage.applier import Applier, Published
 from k8sfromscratch.storage.commit_mark import CommitMark, mark_path
 from k8sfromscratch.storage.data_directory import Opened, open_data

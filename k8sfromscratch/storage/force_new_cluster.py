@@ -17,11 +17,11 @@ import logging
 from collections.abc import Callable
 from contextlib import closing
 
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.core.raft import raftpb
 from k8sfromscratch.core.raft.node import RawNode
 from k8sfromscratch.core.raft.state import Config
 from k8sfromscratch.core.raft.types import ConfChangeSingle, ConfChangeType, ConfChangeV2, Entry, EntryType
-from k8sfromscratch.process.clock import Env
 from k8sfromscratch.storage.applier import Applier
 from k8sfromscratch.storage.commit_mark import CommitMark, mark_path
 from k8sfromscratch.storage.data_directory import Opened

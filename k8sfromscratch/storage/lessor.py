@@ -16,10 +16,10 @@ import asyncio
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.core.mvcc.lease import Lease
 from k8sfromscratch.core.mvcc.store import MvccStore
 from k8sfromscratch.core.rpc.etcd_messages import messages as m
-from k8sfromscratch.process.clock import Clock
 from k8sfromscratch.storage.group import NotLeader
 from k8sfromscratch.storage.proposals import Done, create_waiter
 from k8sfromscratch.storage.state_machine import Kind

@@ -11,9 +11,9 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.core.raft.node import RawNode
 from k8sfromscratch.core.raft.types import Entry, Message, ProposalDropped, ReadState, Snapshot
-from k8sfromscratch.process.clock import Clock
 from k8sfromscratch.storage.applier import Applier
 from k8sfromscratch.storage.commit_mark import CommitMark
 from k8sfromscratch.storage.database import Database

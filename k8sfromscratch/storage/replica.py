@@ -23,9 +23,9 @@ from collections.abc import Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Protocol
 
+from k8sfromscratch.component_base.telemetry.histogram import FastHistogram
 from k8sfromscratch.core.raft.node import RawNode, Ready
 from k8sfromscratch.core.raft.types import Entry, HardState, Message, MessageType, ReadState, Snapshot
-from k8sfromscratch.process.histogram import FastHistogram
 from k8sfromscratch.storage.group import Transport
 from k8sfromscratch.storage.interface import DiskFailed, Unavailable
 from k8sfromscratch.storage.wal import Wal

@@ -16,8 +16,8 @@ from typing import Protocol
 
 import lmdb
 
+from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.core.raft.types import Message, Snapshot
-from k8sfromscratch.process.clock import Clock
 from k8sfromscratch.storage.data_directory import load
 from k8sfromscratch.storage.interface import StorageError
 from k8sfromscratch.storage.lmdb_backend import Identity, LmdbBackend, Meta

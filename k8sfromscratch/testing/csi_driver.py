@@ -8,10 +8,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from k8sfromscratch.csi.messages import messages
-from k8sfromscratch.csi.server import Rejected, serve_driver, serve_registration
 from k8sfromscratch.linux import mounts
 from k8sfromscratch.linux.beneath import Directory
+from k8sfromscratch.node_interfaces.csi.messages import messages
+from k8sfromscratch.node_interfaces.csi.server import Rejected, serve_driver, serve_registration
 
 _RPC = messages.NodeServiceCapability.RPC
 

@@ -12,8 +12,8 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any
 
-from k8sfromscratch.device_plugins.messages import HEALTHY, UNHEALTHY, messages
-from k8sfromscratch.device_plugins.server import serve_plugin
+from k8sfromscratch.node_interfaces.device_plugins.messages import HEALTHY, UNHEALTHY, messages
+from k8sfromscratch.node_interfaces.device_plugins.server import serve_plugin
 
 SCAN_S = 0.05
 DEVICES, CALLS = "devices.txt", "calls.txt"

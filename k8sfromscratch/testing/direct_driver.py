@@ -2,14 +2,14 @@
 
 from typing import Any
 
-from k8sfromscratch.csi.driver import DriverError
-from k8sfromscratch.csi.messages import messages
-from k8sfromscratch.csi.server import Rejected
+from k8sfromscratch.node_interfaces.csi.driver import DriverError
+from k8sfromscratch.node_interfaces.csi.messages import messages
+from k8sfromscratch.node_interfaces.csi.server import Rejected
 from k8sfromscratch.testing.killer import Killer
 
 
 class DirectDriver:
-    """Replaces `csi.driver.Driver`. With a `killer`, each request that changes something is a step."""
+    """Replaces `node_interfaces.csi.driver.Driver`. With a `killer`, each request that changes something is a step."""
 
     def __init__(self, *services: object, killer: Killer | None = None) -> None:
         self._services, self._killer = services, killer

@@ -20,10 +20,10 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any
 
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.core.mvcc.types import PutOp, RangeOp
 from k8sfromscratch.core.raft.types import ConfChangeSingle, ConfChangeType, ConfChangeV2, Message
 from k8sfromscratch.core.rpc.etcd_messages import messages as m
-from k8sfromscratch.process.clock import Env
 from k8sfromscratch.storage.engine import Engine
 from k8sfromscratch.storage.group import Group, MemberInfo
 from k8sfromscratch.storage.interface import StorageError

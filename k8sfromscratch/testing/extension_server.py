@@ -12,7 +12,7 @@ from typing import Any
 import orjson
 
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.process.http import Connection, Request, Response, Upgrade
+from k8sfromscratch.component_base.http.messages import Connection, Request, Response, Upgrade
 
 GROUP, VERSION = "metrics.k8s.io", "v1beta1"
 _PATH = f"/apis/{GROUP}/{VERSION}"

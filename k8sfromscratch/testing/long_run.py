@@ -22,7 +22,7 @@ from pathlib import Path
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from pydantic import BaseModel, ValidationError
 
-from k8sfromscratch.process.interrupts import raise_on_signals
+from k8sfromscratch.component_base.interrupts import raise_on_signals
 from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.testing.steps import Group, Outcome, run
 

@@ -27,8 +27,8 @@ import orjson
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.transport import Reply
-from k8sfromscratch.embedded import Settings, cluster
-from k8sfromscratch.process.clock import Env
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.embedded.cluster import Settings, cluster
 from k8sfromscratch.testing.manifest_files import Manifest, Unreadable, read_folder
 
 CRD = "CustomResourceDefinition"

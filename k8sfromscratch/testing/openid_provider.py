@@ -9,7 +9,7 @@ from pathlib import Path
 
 import yaml
 
-from k8sfromscratch.process import pki
+from k8sfromscratch.component_base.tls import pki
 
 SCRIPT = Path(__file__).parents[2] / "console" / "test" / "openid_provider.mjs"
 PACKAGE = SCRIPT.parents[1] / "node_modules" / "oidc-provider"

@@ -27,7 +27,7 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 from cryptography.x509.oid import NameOID
 
-from k8sfromscratch.process import pki
+from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.testing.ports import free_port
 
 WITHIN_S = 120.0

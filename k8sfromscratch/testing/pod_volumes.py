@@ -9,13 +9,13 @@ from prometheus_client import CollectorRegistry
 from k8sfromscratch.api.registry import CSI_DRIVERS
 from k8sfromscratch.client import Client, EventRecorder, Informers
 from k8sfromscratch.client.transport import NotConnected, Reply, StreamReply
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.kubelet.measurements import Measurements
 from k8sfromscratch.components.kubelet.sources.objects import Sources
 from k8sfromscratch.components.kubelet.volumes.csi_volumes import CsiVolumes
 from k8sfromscratch.components.kubelet.volumes.nfs_volumes import NfsVolumes
 from k8sfromscratch.components.kubelet.volumes.persistent_volumes import PersistentVolumes
 from k8sfromscratch.components.kubelet.volumes.pod_volumes import Volumes
-from k8sfromscratch.process.clock import Env
 
 
 class _NoApi:

@@ -16,9 +16,9 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
+from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
+from k8sfromscratch.node_interfaces.cri.interface import RuntimeFailure
 from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, write_archive
-from k8sfromscratch.runtime.cri import CriRuntime
-from k8sfromscratch.runtime.interface import RuntimeFailure
 from k8sfromscratch.testing.busybox_image import make_busybox_layer
 
 PROGRAMS = ("containerd", "ctr", "runc", "busybox")

@@ -6,8 +6,8 @@ import sys
 import time
 from pathlib import Path
 
-from k8sfromscratch.container.images import ImageStore
-from k8sfromscratch.runtime.cdi_files import CDI_DIRECTORIES
+from k8sfromscratch.native_runtime.images import ImageStore
+from k8sfromscratch.node_interfaces.cri.cdi_files import CDI_DIRECTORIES
 from k8sfromscratch.testing.private_containerd import CNI_PLUGINS, PAUSE, START_TIMEOUT_S, PrivateContainerd
 
 

@@ -11,10 +11,10 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 
-from k8sfromscratch.process import pki
-from k8sfromscratch.process.http import Handler
-from k8sfromscratch.process.server import serve
-from k8sfromscratch.process.tls import TlsFiles
+from k8sfromscratch.component_base.http.messages import Handler
+from k8sfromscratch.component_base.http.server import serve
+from k8sfromscratch.component_base.tls import pki
+from k8sfromscratch.component_base.tls.contexts import TlsFiles
 
 _GRACE_S = 0.1
 

@@ -6,8 +6,8 @@ from collections.abc import Callable, Coroutine
 from datetime import UTC, datetime
 from typing import Any, TypeVar
 
-from k8sfromscratch.process.clock import Env, LoopClock
-from k8sfromscratch.process.virtual_loop import Deadlock, VirtualLoop
+from k8sfromscratch.component_base.clock import Env, LoopClock
+from k8sfromscratch.component_base.virtual_time.loop import Deadlock, VirtualLoop
 
 __all__ = ["EPOCH", "Deadlock", "VirtualLoop", "run_virtual", "virtual_env"]
 

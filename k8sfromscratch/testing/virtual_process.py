@@ -20,7 +20,7 @@ from contextlib import asynccontextmanager
 from typing import Any, TypeVar
 
 from k8sfromscratch.client.transport import Reply, StreamReply, Transport, TransportError
-from k8sfromscratch.process.clock import Env
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.testing.virtual import VirtualLoop
 
 T = TypeVar("T")

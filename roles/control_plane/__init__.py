@@ -7,7 +7,7 @@ By default, each is a service with its own user, which can read only its own key
 from pyinfra.api.deploy import deploy
 from pyinfra.context import host
 
-from k8sfromscratch.control_plane.config import APISERVER, CONTROLLER_MANAGER, SCHEDULER
+from k8sfromscratch.embedded.control_plane.config import APISERVER, CONTROLLER_MANAGER, SCHEDULER
 from roles.control_plane.flags import (
     NO_PROFILES,
     apiserver_argv,
@@ -47,7 +47,7 @@ def control_plane(wheel: str) -> None:
         text = component_unit(
             APISERVER,
             "control_plane",
-            package="k8sfromscratch",
+            package="k8sfromscratch.embedded",
             argv=[APISERVER, *apiserver, CONTROLLER_MANAGER, *manager, SCHEDULER, *scheduler],
             reads=[authority(), *own, *signing, manager_config, *of_scheduler],
             wheel=wheel,

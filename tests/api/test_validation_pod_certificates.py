@@ -11,7 +11,7 @@ from cryptography.hazmat.primitives.serialization import Encoding
 
 from k8sfromscratch.api.registry import CLUSTER_TRUST_BUNDLES, POD_CERTIFICATE_REQUESTS, PODS
 from k8sfromscratch.api.validation import validate_create, validate_update
-from k8sfromscratch.process import pki
+from k8sfromscratch.component_base.tls import pki
 
 NOW = datetime(2026, 1, 1, tzinfo=UTC)
 

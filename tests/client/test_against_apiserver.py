@@ -9,8 +9,8 @@ import pytest
 from k8sfromscratch.api.errors import AlreadyExists, Conflict, Invalid, NotFound
 from k8sfromscratch.api.registry import CONFIG_MAPS
 from k8sfromscratch.client import Client, Informers, client_from_kubeconfig, rest, retry_on_conflict
-from k8sfromscratch.embedded import Settings, cluster
-from k8sfromscratch.process.clock import Env
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.embedded.cluster import Settings, cluster
 
 Story = Callable[[Client, Env], Awaitable[None]]
 

@@ -20,10 +20,10 @@ from k8sfromscratch.client import TransportError
 from k8sfromscratch.client.credential_plugin import GROUP, CredentialPluginError
 from k8sfromscratch.client.https import HttpsTransport
 from k8sfromscratch.client.kubeconfig import load_kubeconfig, transport_for
-from k8sfromscratch.process import pki
-from k8sfromscratch.process.http import Request, Response
-from k8sfromscratch.process.server import serve
-from k8sfromscratch.process.tls import TlsFiles
+from k8sfromscratch.component_base.http.messages import Request, Response
+from k8sfromscratch.component_base.http.server import serve
+from k8sfromscratch.component_base.tls import pki
+from k8sfromscratch.component_base.tls.contexts import TlsFiles
 from k8sfromscratch.testing.kfs_process import Up, kfs_up
 from tests.client.test_https import common_name
 

@@ -17,6 +17,10 @@ from k8sfromscratch.api.errors import InternalError
 from k8sfromscratch.api.registry import CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, SERVICE_ACCOUNTS
 from k8sfromscratch.client import Client, DirectTransport
 from k8sfromscratch.client.delegated_access import REVIEW_TIMEOUT_S, DelegatedAccess, Lifetimes, path_guard
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.messages import Request
+from k8sfromscratch.component_base.secure_port import secure_port
+from k8sfromscratch.component_base.tls.contexts import TlsFiles, client_context
 from k8sfromscratch.components.apiserver import app
 from k8sfromscratch.components.apiserver.config import ApiServerFlags
 from k8sfromscratch.components.apiserver.identity.security_flags import from_flags
@@ -24,10 +28,6 @@ from k8sfromscratch.components.apiserver.server import ApiServer
 from k8sfromscratch.components.pki.app import ensure
 from k8sfromscratch.components.pki.config import PkiSpec
 from k8sfromscratch.core.authz.types import LOOPBACK, UserInfo
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.http import Request
-from k8sfromscratch.process.secure_port import secure_port
-from k8sfromscratch.process.tls import TlsFiles, client_context
 from k8sfromscratch.storage.local import LocalStorage
 from k8sfromscratch.testing.ports import free_port
 

@@ -14,10 +14,10 @@ from cryptography import x509
 from k8sfromscratch.client import NotConnected, TransportError, https
 from k8sfromscratch.client.https import HttpsTransport
 from k8sfromscratch.client.kubeconfig import load_kubeconfig, transport_for
-from k8sfromscratch.process import pki
-from k8sfromscratch.process.http import Request, Response
-from k8sfromscratch.process.server import Server, serve
-from k8sfromscratch.process.tls import TlsFiles
+from k8sfromscratch.component_base.http.messages import Request, Response
+from k8sfromscratch.component_base.http.server import Server, serve
+from k8sfromscratch.component_base.tls import pki
+from k8sfromscratch.component_base.tls.contexts import TlsFiles
 
 
 def common_name(certificate: bytes | None) -> str:

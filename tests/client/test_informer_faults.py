@@ -13,8 +13,8 @@ import pytest
 from k8sfromscratch.api.registry import CONFIG_MAPS
 from k8sfromscratch.client import Client, DirectTransport, Informer, Informers
 from k8sfromscratch.client.informer import BACKOFF_MAX_S
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.http import Request, Response
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.testing.virtual import run_virtual
 
 HOUR_S = 3600

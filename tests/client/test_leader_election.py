@@ -6,8 +6,8 @@ import pytest
 
 from k8sfromscratch.api.registry import LEASES
 from k8sfromscratch.client import Client, LeaderElector, LostLease
+from k8sfromscratch.component_base.errors import StartError
 from k8sfromscratch.components.scheduler.config import SchedulerFlags
-from k8sfromscratch.process.errors import StartError
 
 
 class Candidate:

@@ -3,7 +3,7 @@ import pytest
 from k8sfromscratch.api.errors import Conflict
 from k8sfromscratch.client import WorkQueue, retry_on_conflict
 from k8sfromscratch.client.rate_limit import RateLimiter
-from k8sfromscratch.process.clock import Env
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.testing.virtual import run_virtual
 
 

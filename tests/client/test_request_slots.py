@@ -12,9 +12,9 @@ from k8sfromscratch.client.https import HttpsTransport
 from k8sfromscratch.client.lease_fence import FencedTransport, LeaseFence, NotLeading
 from k8sfromscratch.client.request_slots import WAIT_MAX_S, RequestSlots
 from k8sfromscratch.client.transport import Reply
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.http import Request, Response
-from k8sfromscratch.process.server import serve
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.messages import Request, Response
+from k8sfromscratch.component_base.http.server import serve
 from k8sfromscratch.testing.virtual import run_virtual
 
 

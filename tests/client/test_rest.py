@@ -9,8 +9,8 @@ import pytest
 from k8sfromscratch.api.errors import ApiError, BadRequest, Gone, TooManyRequests
 from k8sfromscratch.api.registry import CONFIG_MAPS, PODS
 from k8sfromscratch.client import Client, DirectTransport, NotConnected, TransportError, WatchEvent
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.http import Request, Response
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.testing.faulty_transport import FaultyTransport
 from k8sfromscratch.testing.virtual import run_virtual
 

@@ -3,7 +3,7 @@ import asyncio
 import pytest
 
 from k8sfromscratch.client import ShutDown, WorkQueue
-from k8sfromscratch.process.clock import Env
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.testing.virtual import run_virtual
 
 

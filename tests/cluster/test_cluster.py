@@ -10,7 +10,7 @@ import pytest
 
 from k8sfromscratch import Cluster
 from k8sfromscratch.api.errors import Invalid, NotFound
-from k8sfromscratch.cluster import BlockingCluster, ClusterEnded, NotInTime, UnknownResource
+from k8sfromscratch.embedded.python_api import BlockingCluster, ClusterEnded, NotInTime, UnknownResource
 
 DEPLOYMENT = """
 apiVersion: apps/v1

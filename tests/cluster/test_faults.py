@@ -8,7 +8,7 @@ from kubernetes import client, config, watch
 from kubernetes.client.exceptions import ApiException
 
 from k8sfromscratch import Cluster, Faults
-from k8sfromscratch.cluster import BlockingCluster
+from k8sfromscratch.embedded.python_api import BlockingCluster
 
 NONE: dict[str, Any] = {
     "conflicts": 0, "rejected_requests": 0, "lost_answers": 0, "delay_max_s": 0, "broken_watches": 0, "expired_watches": 0,

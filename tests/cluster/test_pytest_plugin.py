@@ -36,6 +36,6 @@ def test_clients_use_the_cluster_and_a_failure_shows_its_namespace(tmp_path: Pat
 
 def test_the_plugin_starts_nothing_if_no_test_uses_it(tmp_path: Path) -> None:
     (tmp_path / "test_suite.py").write_text(
-        "import sys\ndef test_imports():\n    assert 'k8sfromscratch.embedded' not in sys.modules\n"
+        "import sys\ndef test_imports():\n    assert 'k8sfromscratch.embedded.cluster' not in sys.modules\n"
     )
     assert "1 passed" in run(tmp_path)

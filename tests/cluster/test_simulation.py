@@ -12,7 +12,7 @@ import pytest
 from kubernetes_asyncio import client, config, watch
 
 from k8sfromscratch import Faults, simulate
-from k8sfromscratch.cluster import AsyncCluster, NotInTime
+from k8sfromscratch.embedded.python_api import AsyncCluster, NotInTime
 
 Api = client.CoreV1Api
 

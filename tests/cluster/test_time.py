@@ -15,7 +15,7 @@ import pytest
 from k8sfromscratch import Cluster
 from k8sfromscratch.api.conditions import condition_of
 from k8sfromscratch.api.times import parse_time
-from k8sfromscratch.cluster import BlockingCluster
+from k8sfromscratch.embedded.python_api import BlockingCluster
 
 TOKEN = "administrator"
 CRON_JOB = """

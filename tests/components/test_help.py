@@ -13,8 +13,8 @@ COMPONENTS = (
     "etcd",
     "flannel",
     "kubelet",
+    "local_volumes",
     "log_collector",
-    "provisioner",
     "proxy",
     "scheduler",
 )

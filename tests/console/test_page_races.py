@@ -4,7 +4,7 @@ import re
 
 from playwright.sync_api import Page, Route, expect
 
-from k8sfromscratch.cluster import BlockingCluster
+from k8sfromscratch.embedded.python_api import BlockingCluster
 from tests.console.test_page import DEFINITION, go
 
 WHEN_SHOWN = """

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.container.images import ImageStore
+from k8sfromscratch.native_runtime.images import ImageStore
 from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, write_archive
 from k8sfromscratch.testing.busybox_image import make_busybox_layer
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.components.cri_native.images import Images
-from k8sfromscratch.container.images import ImageError, ImageStore, Layer, StoredImage
+from k8sfromscratch.native_runtime.images import ImageError, ImageStore, Layer, StoredImage
 from tests.container.test_layers import digest, entry, pack
 
 

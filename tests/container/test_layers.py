@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.container.layers import InvalidLayer, unpack_layer
+from k8sfromscratch.native_runtime.layers import InvalidLayer, unpack_layer
 
 
 @pytest.fixture(autouse=True)

@@ -13,11 +13,11 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.container import registry as client
-from k8sfromscratch.container.images import ARCHITECTURE, ImageError, ImageStore
-from k8sfromscratch.container.registry import Credentials, pull_image
-from k8sfromscratch.container.registry_servers import RegistryServer
 from k8sfromscratch.core.pods.images import parse_image_name
+from k8sfromscratch.native_runtime import registry as client
+from k8sfromscratch.native_runtime.images import ARCHITECTURE, ImageError, ImageStore
+from k8sfromscratch.native_runtime.registry import Credentials, pull_image
+from k8sfromscratch.native_runtime.registry_servers import RegistryServer
 
 MANIFEST = "application/vnd.oci.image.manifest.v1+json"
 INDEX = "application/vnd.oci.image.index.v1+json"

@@ -15,11 +15,11 @@ import pytest
 import yaml
 
 from k8sfromscratch.client import KubeconfigError, load_kubeconfig
+from k8sfromscratch.component_base.flags import FlagError
 from k8sfromscratch.components.pki.app import ensure
 from k8sfromscratch.components.pki.config import PkiSpec
-from k8sfromscratch.control_plane.config import ControlPlaneFlags
-from k8sfromscratch.control_plane.transport import connect_directly
-from k8sfromscratch.process.flags import FlagError
+from k8sfromscratch.embedded.control_plane.config import ControlPlaneFlags
+from k8sfromscratch.embedded.control_plane.transport import connect_directly
 from k8sfromscratch.testing.etcd_cluster import until
 from k8sfromscratch.testing.etcd_process import EtcdProcess
 from k8sfromscratch.testing.metric_series import check_series
@@ -89,7 +89,7 @@ class Running:
         command = [
             sys.executable,
             "-m",
-            "k8sfromscratch.control_plane",
+            "k8sfromscratch.embedded.control_plane",
             "kube-apiserver",
             f"--etcd-servers=http://{etcd.endpoint}",
             "--bind-address=127.0.0.1",

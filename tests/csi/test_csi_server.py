@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.csi.driver import Driver, DriverError
-from k8sfromscratch.csi.messages import messages
-from k8sfromscratch.csi.server import serve_driver
+from k8sfromscratch.node_interfaces.csi.driver import Driver, DriverError
+from k8sfromscratch.node_interfaces.csi.messages import messages
+from k8sfromscratch.node_interfaces.csi.server import serve_driver
 
 
 class Identity:

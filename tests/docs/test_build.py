@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch import cluster
+from k8sfromscratch.embedded import python_api as cluster
 
 ROOT = Path(__file__).resolve().parents[2]
 

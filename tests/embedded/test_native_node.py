@@ -9,12 +9,12 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.container.images import ImageStore
 from k8sfromscratch.core.pods.cgroup_tree import list_possible_groups
 from k8sfromscratch.embedded.native_node import unmount_left_volumes
 from k8sfromscratch.linux import mounts
 from k8sfromscratch.linux.beneath import Directory
 from k8sfromscratch.linux.cgroups import find_group
+from k8sfromscratch.native_runtime.images import ImageStore
 from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, write_archive
 from k8sfromscratch.testing.busybox_image import make_busybox_layer
 

@@ -9,7 +9,7 @@ import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 
-from k8sfromscratch.process import pki
+from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.testing.kfs_process import kfs_up
 
 

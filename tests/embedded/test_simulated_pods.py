@@ -24,8 +24,8 @@ from k8sfromscratch.api.registry import (
 )
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client import Client
-from k8sfromscratch.embedded import Settings, cluster
-from k8sfromscratch.process.clock import Env
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.embedded.cluster import Settings, cluster
 
 RULE = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["configmaps"]}
 

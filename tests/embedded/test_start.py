@@ -8,11 +8,11 @@ import sys
 from datetime import UTC, datetime
 from pathlib import Path
 
+from k8sfromscratch.component_base.clock import Env, LoopClock
+from k8sfromscratch.component_base.virtual_time.network import NetworkedLoop
 from k8sfromscratch.core.mvcc.types import RangeOp
-from k8sfromscratch.embedded import Settings, cluster
+from k8sfromscratch.embedded.cluster import Settings, cluster
 from k8sfromscratch.embedded.late_imports import MODULES, PACKAGES, WORKERS
-from k8sfromscratch.process.clock import Env, LoopClock
-from k8sfromscratch.process.virtual_network import NetworkedLoop
 
 EPOCH = datetime(2026, 1, 1, tzinfo=UTC)
 OWN_MODULES_MAX = 337
@@ -29,8 +29,8 @@ import json, sys, types
 from k8sfromscratch.cli import main, up
 
 async def serve(arguments, folder):
-    from k8sfromscratch.embedded import Settings, cluster
-    from k8sfromscratch.process.clock import Env
+    from k8sfromscratch.embedded.cluster import Settings, cluster
+    from k8sfromscratch.component_base.clock import Env
 
     async with cluster(Settings(folder, "token"), Env()):
         own = [module for name, module in sys.modules.items() if name.startswith("k8sfromscratch")]
@@ -56,7 +56,9 @@ def test_start_imports_no_module_that_can_be_imported_later() -> None:
 def test_command_line_imports_no_component_for_its_help() -> None:
     code = "import sys; from k8sfromscratch.cli.main import build_parser; build_parser().format_help(); print(*sys.modules)"
     loaded = subprocess.run([sys.executable, "-c", code], check=True, capture_output=True, text=True).stdout.split()
-    components = {f"k8sfromscratch.{name}" for name in ("api", "client", "components", "core", "embedded", "process")}
+    components = {
+        f"k8sfromscratch.{name}" for name in ("api", "client", "components", "core", "embedded", "component_base")
+    }
     assert sorted(set(loaded) & {"asyncio", "ssl", *PACKAGES, *components}) == []
 
 

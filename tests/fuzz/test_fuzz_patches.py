@@ -13,10 +13,10 @@ from typing import Any
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from k8sfromscratch.component_base.http.messages import Request, Response
+from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.core.authz.types import LOOPBACK
-from k8sfromscratch.process import pki
-from k8sfromscratch.process.http import Request, Response
 from k8sfromscratch.storage.local import LocalStorage
 from k8sfromscratch.testing.virtual import VirtualLoop, virtual_env
 

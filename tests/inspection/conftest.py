@@ -6,7 +6,7 @@ from contextlib import contextmanager
 import pytest
 
 from k8sfromscratch import Cluster
-from k8sfromscratch.cluster import BlockingCluster
+from k8sfromscratch.embedded.python_api import BlockingCluster
 
 
 @contextmanager

@@ -5,7 +5,7 @@ import re
 import pytest
 
 from k8sfromscratch.cli.main import main
-from k8sfromscratch.cluster import BlockingCluster
+from k8sfromscratch.embedded.python_api import BlockingCluster
 
 
 def test_changes_have_their_fields_and_authors(cluster: BlockingCluster, capsys: pytest.CaptureFixture[str]) -> None:

@@ -13,7 +13,7 @@ from k8sfromscratch.api.errors import NotFound
 from k8sfromscratch.cli.inspection import log_sources
 from k8sfromscratch.cli.main import main
 from k8sfromscratch.client import Client
-from k8sfromscratch.cluster import BlockingCluster
+from k8sfromscratch.embedded.python_api import BlockingCluster
 
 NAMESPACE = "printed"
 LOGS = "k8sfromscratch.io/simulated-logs"

@@ -6,7 +6,7 @@ import pytest
 import yaml
 
 from k8sfromscratch.cli.main import main
-from k8sfromscratch.cluster import BlockingCluster
+from k8sfromscratch.embedded.python_api import BlockingCluster
 
 DEPLOYMENT = """
 apiVersion: apps/v1

@@ -12,8 +12,8 @@ import pytest
 import yaml
 
 from k8sfromscratch.cli.main import main
-from k8sfromscratch.cluster import BlockingCluster
 from k8sfromscratch.core.simulation.behavior import PREFIX
+from k8sfromscratch.embedded.python_api import BlockingCluster
 from tests.inspection.conftest import start_cluster
 
 CONTAINER = "{name: app, image: nginx}"

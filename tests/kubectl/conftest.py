@@ -35,8 +35,8 @@ from cryptography.hazmat.primitives.serialization import Encoding
 from cryptography.x509.oid import NameOID
 
 from k8sfromscratch.api.registry import NAMESPACES, SERVICE_ACCOUNTS
+from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.lab.kubectl import ensure_release
-from k8sfromscratch.process import pki
 from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.testing.kubectl import RELEASES, Kubectl
 from k8sfromscratch.testing.ports import free_port

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.process import pki
+from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.testing.kubectl import Kubectl
 
 

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
+from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.lab.record import LAB_DIR
-from k8sfromscratch.process import pki
 from roles.pki.identity import IDENTITY
 from tests.lab.conftest import Lab
 from tests.lab.guarded import UNREACHABLE, Checkout, Spare, hash_files, run_python, start_spares

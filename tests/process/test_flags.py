@@ -1,7 +1,7 @@
 import pytest
 from pydantic import Field, field_validator
 
-from k8sfromscratch.process.flags import Duration, FlagError, Flags
+from k8sfromscratch.component_base.flags import Duration, FlagError, Flags
 
 
 class Example(Flags):

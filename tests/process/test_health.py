@@ -2,8 +2,8 @@ import asyncio
 
 from prometheus_client import CollectorRegistry, Counter
 
-from k8sfromscratch.process.health import health_handler
-from k8sfromscratch.process.http import Request, Response
+from k8sfromscratch.component_base.http.messages import Request, Response
+from k8sfromscratch.component_base.telemetry.health import health_handler
 
 
 def asked(path: str, *, method: str = "GET", **query: str) -> tuple[int, str]:

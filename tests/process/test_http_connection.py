@@ -11,9 +11,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from k8sfromscratch.process import http_head
-from k8sfromscratch.process.http import Request, Response
-from k8sfromscratch.process.http_connection import PIPELINED_MAX, HttpConnection, Shared
+from k8sfromscratch.component_base.http import head as http_head
+from k8sfromscratch.component_base.http.connection import PIPELINED_MAX, HttpConnection, Shared
+from k8sfromscratch.component_base.http.messages import Request, Response
 
 BODY_MAX_BYTES = 1000
 TURNS = 200
@@ -144,7 +144,7 @@ LINES = st.sampled_from(
     st.integers(min_value=1, max_value=50),
 )
 def test_no_input_causes_an_internal_error(sent: bytes, step: int) -> None:
-    logger = logging.getLogger("k8sfromscratch.process")
+    logger = logging.getLogger("k8sfromscratch.component_base")
     faults: list[logging.LogRecord] = []
     handler = logging.Handler(logging.WARNING)
     handler.emit = faults.append

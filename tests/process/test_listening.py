@@ -5,7 +5,7 @@ import socket
 
 import pytest
 
-from k8sfromscratch.process.listening import bind, open_wildcard
+from k8sfromscratch.component_base.http.listening import bind, open_wildcard
 
 
 @pytest.mark.parametrize(("kind", "protocol"), [(socket.SOCK_STREAM, "tcp"), (socket.SOCK_DGRAM, "udp")])

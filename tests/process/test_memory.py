@@ -8,7 +8,7 @@ import pytest
 
 FAULTS = """
 import gc, resource, sys
-from k8sfromscratch.process import memory
+from k8sfromscratch.component_base import memory
 if sys.argv[1] == "settled":
     memory.tune()
     memory.tune()  # a service does it again when its data has come

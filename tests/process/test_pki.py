@@ -12,10 +12,10 @@ from typing import Any
 
 import pytest
 
+from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.pki.__main__ import main
 from k8sfromscratch.components.pki.app import ensure
 from k8sfromscratch.components.pki.config import PkiSpec
-from k8sfromscratch.process import pki
 
 NOW = datetime(2026, 1, 1, tzinfo=UTC)
 

@@ -6,9 +6,9 @@ from collections.abc import Awaitable, Callable
 import pytest
 
 from k8sfromscratch.api.errors import ApiError, BadRequest, MethodNotAllowed, TooManyRequests
+from k8sfromscratch.component_base.http.messages import Request, Response
+from k8sfromscratch.component_base.telemetry.profiling import Profiling
 from k8sfromscratch.core.authz.types import LOOPBACK
-from k8sfromscratch.process.http import Request, Response
-from k8sfromscratch.process.profiling import Profiling
 
 
 async def ask(profiling: Profiling, path: str, *, method: str = "GET", **query: str) -> str:

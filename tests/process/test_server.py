@@ -16,13 +16,13 @@ import uvloop
 from k8sfromscratch.api.errors import NotFound
 from k8sfromscratch.client import TransportError
 from k8sfromscratch.client.https import HttpsTransport
-from k8sfromscratch.process import http_connection as connection_module
-from k8sfromscratch.process import pki
-from k8sfromscratch.process import server as server_module
-from k8sfromscratch.process.http import Connection, Request, Response, Upgrade
-from k8sfromscratch.process.http_head import response_head
-from k8sfromscratch.process.server import Server, serve
-from k8sfromscratch.process.tls import TlsError, TlsFiles, client_context
+from k8sfromscratch.component_base.http import connection as connection_module
+from k8sfromscratch.component_base.http import server as server_module
+from k8sfromscratch.component_base.http.head import response_head
+from k8sfromscratch.component_base.http.messages import Connection, Request, Response, Upgrade
+from k8sfromscratch.component_base.http.server import Server, serve
+from k8sfromscratch.component_base.tls import pki
+from k8sfromscratch.component_base.tls.contexts import TlsError, TlsFiles, client_context
 
 
 class Site:

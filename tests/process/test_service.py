@@ -12,9 +12,9 @@ from k8sfromscratch import KUBERNETES_VERSION
 
 PROGRAM = """
 import asyncio, sys
-from k8sfromscratch.process.errors import Fatal
-from k8sfromscratch.process.flags import Flags
-from k8sfromscratch.process.service import StartError, run_service
+from k8sfromscratch.component_base.errors import Fatal
+from k8sfromscratch.component_base.flags import Flags
+from k8sfromscratch.component_base.service import StartError, run_service
 
 class Example(Flags):
     mode: str = "serve"

@@ -6,12 +6,12 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.process import pki
-from k8sfromscratch.process.errors import TlsError
-from k8sfromscratch.process.http import Request, Response
-from k8sfromscratch.process.server import serve
-from k8sfromscratch.process.serving_certificate import find_or_create_certificate
-from k8sfromscratch.process.tls import client_context
+from k8sfromscratch.component_base.errors import TlsError
+from k8sfromscratch.component_base.http.messages import Request, Response
+from k8sfromscratch.component_base.http.server import serve
+from k8sfromscratch.component_base.tls import pki
+from k8sfromscratch.component_base.tls.contexts import client_context
+from k8sfromscratch.component_base.tls.serving_certificate import find_or_create_certificate
 
 SPEC = pki.Spec("127.0.0.1", dns_names=("localhost",), ip_addresses=("127.0.0.1",), usages=("server",))
 

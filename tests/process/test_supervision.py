@@ -5,11 +5,11 @@ from collections.abc import Awaitable, Callable
 
 import pytest
 
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.errors import StartError
-from k8sfromscratch.process.health import report, task_check
-from k8sfromscratch.process.http import Request
-from k8sfromscratch.process.supervision import PAUSE_MAX_S, Supervisor, TaskFailed
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.errors import StartError
+from k8sfromscratch.component_base.http.messages import Request
+from k8sfromscratch.component_base.supervision import PAUSE_MAX_S, Supervisor, TaskFailed
+from k8sfromscratch.component_base.telemetry.health import report, task_check
 from k8sfromscratch.testing.virtual import run_virtual
 
 pytestmark = pytest.mark.filterwarnings("error")

@@ -5,7 +5,7 @@ import sys
 from pathlib import Path
 
 SCRIPT = """
-from k8sfromscratch.process.temporary_folder import temporary_folder
+from k8sfromscratch.component_base.temporary_folder import temporary_folder
 with temporary_folder() as folder:
     (folder / "kubeconfig").write_text("secret")
     print(folder, flush=True)

@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.process import pki
-from k8sfromscratch.process.http import Request, Response
-from k8sfromscratch.process.server import serve
-from k8sfromscratch.process.tls import TlsFiles, client_context
+from k8sfromscratch.component_base.http.messages import Request, Response
+from k8sfromscratch.component_base.http.server import serve
+from k8sfromscratch.component_base.tls import pki
+from k8sfromscratch.component_base.tls.contexts import TlsFiles, client_context
 
 NOW = datetime.now(UTC)
 

@@ -7,12 +7,12 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.process import pki
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.http import Request, Response
-from k8sfromscratch.process.server import serve
-from k8sfromscratch.process.tls import TlsFiles
-from k8sfromscratch.process.tls_protocol import TlsProtocol, protocol_of
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.messages import Request, Response
+from k8sfromscratch.component_base.http.server import serve
+from k8sfromscratch.component_base.tls import pki
+from k8sfromscratch.component_base.tls.contexts import TlsFiles
+from k8sfromscratch.component_base.tls.protocol import TlsProtocol, protocol_of
 
 CBC, GCM = "ECDHE-ECDSA-AES128-SHA", "ECDHE-ECDSA-AES128-GCM-SHA256"
 

@@ -7,8 +7,8 @@ import struct
 
 import pytest
 
-from k8sfromscratch.process.http import Connection, Request, Upgrade
-from k8sfromscratch.process.server import serve
+from k8sfromscratch.component_base.http.messages import Connection, Request, Upgrade
+from k8sfromscratch.component_base.http.server import serve
 
 
 def test_a_client_that_resets_an_upgraded_connection_causes_no_error_in_the_log(

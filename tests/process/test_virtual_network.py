@@ -10,11 +10,11 @@ from typing import TypeVar
 import aiohttp
 import pytest
 
-from k8sfromscratch.process import pki
-from k8sfromscratch.process.http import Request, Response
-from k8sfromscratch.process.server import serve
-from k8sfromscratch.process.tls import TlsFiles
-from k8sfromscratch.process.virtual_network import NetworkedLoop
+from k8sfromscratch.component_base.http.messages import Request, Response
+from k8sfromscratch.component_base.http.server import serve
+from k8sfromscratch.component_base.tls import pki
+from k8sfromscratch.component_base.tls.contexts import TlsFiles
+from k8sfromscratch.component_base.virtual_time.network import NetworkedLoop
 
 T = TypeVar("T")
 

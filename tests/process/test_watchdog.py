@@ -16,9 +16,9 @@ PROGRAM = """
 import asyncio, os, sys, uvloop
 from k8sfromscratch import cli
 from k8sfromscratch.embedded import late_imports
-from k8sfromscratch.process import watchdog
-from k8sfromscratch.process.flags import Flags
-from k8sfromscratch.process.service import run_service
+from k8sfromscratch.component_base import watchdog
+from k8sfromscratch.component_base.flags import Flags
+from k8sfromscratch.component_base.service import run_service
 
 def spin_forever():
     print("stuck", flush=True)

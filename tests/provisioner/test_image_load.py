@@ -18,12 +18,12 @@ from k8sfromscratch.cli.image import sources as image_sources
 from k8sfromscratch.cli.image.sources import find_images
 from k8sfromscratch.cli.image.targets import NATIVE, Machine, find_targets
 from k8sfromscratch.cli.image.transfer import list_images, send_images
-from k8sfromscratch.container.cluster_lock import hold_cluster_lock
-from k8sfromscratch.container.image_archive import InvalidArchive, read_images
-from k8sfromscratch.container.images import ImageStore
+from k8sfromscratch.native_runtime.cluster_lock import hold_cluster_lock
+from k8sfromscratch.native_runtime.image_archive import InvalidArchive, read_images
+from k8sfromscratch.native_runtime.images import ImageStore
+from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
 from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, make_layer, write_archive
 from k8sfromscratch.provisioning.errors import LabError
-from k8sfromscratch.runtime.cri import CriRuntime
 from k8sfromscratch.testing.private_containerd import PROGRAMS, PrivateContainerd
 
 APP = "docker.io/library/app:1"

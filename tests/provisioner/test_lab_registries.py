@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.container.images import ImageError
-from k8sfromscratch.container.registry_servers import find_servers
-from k8sfromscratch.process import pki
+from k8sfromscratch.component_base.tls import pki
+from k8sfromscratch.native_runtime.images import ImageError
+from k8sfromscratch.native_runtime.registry_servers import find_servers
 from k8sfromscratch.provisioning.registries import check_registries, convert_for_docker, read_registries
 from roles.runtime import configuration
 

@@ -60,12 +60,12 @@ def test_a_failure_ends_its_group_but_the_cleanup_steps_run(tmp_path: Path) -> N
 INTERRUPTED = '''
 import sys, threading
 from pathlib import Path
-from k8sfromscratch.process.interrupts import raise_on_signals
+from k8sfromscratch.component_base.interrupts import raise_on_signals
 from k8sfromscratch.testing.steps import Group, Step, run
 raise_on_signals()
 waits = """
 import threading
-from k8sfromscratch.process.interrupts import raise_on_signals
+from k8sfromscratch.component_base.interrupts import raise_on_signals
 raise_on_signals()
 try:
     print("begun", flush=True)

@@ -22,14 +22,14 @@ from k8sfromscratch.api.protobuf_messages import MEDIA_TYPE
 from k8sfromscratch.api.registry import RESOURCES
 from k8sfromscratch.api.schema import field_schema
 from k8sfromscratch.api.schema_data import load_disabled_fields
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.messages import Request, Response
+from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.components.apiserver.server import ApiServer
 from k8sfromscratch.components.apiserver.store import keys
 from k8sfromscratch.core.authz.types import UserInfo
 from k8sfromscratch.core.mvcc.types import DeleteOp
-from k8sfromscratch.process import pki
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.http import Request, Response
 from k8sfromscratch.storage.local import LocalStorage
 from k8sfromscratch.testing.recorded.deviations import Deviations
 from k8sfromscratch.testing.recorded.generated import (

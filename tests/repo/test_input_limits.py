@@ -16,7 +16,7 @@ FIXED_ARGUMENTS = {
     "components/apiserver/verbs/strategies.py: _build_initial_status",
     "provisioning/artifacts/build.py: _environment",
     "provisioning/artifacts/build.py: _images",
-    "process/temporary_folder.py: _delete_left_folders",
+    "component_base/temporary_folder.py: _delete_left_folders",
 }
 """Functions that may use `functools.cache`, because no client chooses their arguments, or unknown ones raise an error."""
 

@@ -12,10 +12,10 @@ from typing import Any
 import pytest
 from rich.console import Console
 
+from k8sfromscratch.component_base.flags import Flags
 from k8sfromscratch.components.apiserver.config import ApiServerFlags
 from k8sfromscratch.components.kubelet.config import KubeletFlags
 from k8sfromscratch.components.proxy.config import ProxyFlags
-from k8sfromscratch.process.flags import Flags
 from roles import preflight
 from roles.base import MODULES, PACKAGES, SYSCTLS
 from roles.lib.component import component_unit

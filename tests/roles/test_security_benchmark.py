@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 from cryptography import x509
 
+from k8sfromscratch.component_base.flags import Flags
 from k8sfromscratch.components.apiserver.config import ApiServerFlags
 from k8sfromscratch.components.controller_manager.config import ControllerManagerFlags
 from k8sfromscratch.components.etcd.config import EtcdFlags
@@ -13,7 +14,6 @@ from k8sfromscratch.components.flannel.config import FlannelFlags
 from k8sfromscratch.components.kubelet.config import KubeletFlags
 from k8sfromscratch.components.proxy.config import ProxyFlags
 from k8sfromscratch.components.scheduler.config import SchedulerFlags
-from k8sfromscratch.process.flags import Flags
 from roles import addons, control_plane, etcd, node, pki
 from tests.roles.machine import SYSTEMD, Machine, cluster_data, run_role
 

@@ -24,8 +24,13 @@ from k8sfromscratch.core.pods.runtime_config import (
 )
 from k8sfromscratch.core.pods.runtime_state import ContainerState
 from k8sfromscratch.linux.cpu_topology import read_usable_cpus
-from k8sfromscratch.runtime.cri import CriRuntime
-from k8sfromscratch.runtime.interface import NotInRuntime, RuntimeFailure, RuntimeTimeout, RuntimeUnavailable
+from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
+from k8sfromscratch.node_interfaces.cri.interface import (
+    NotInRuntime,
+    RuntimeFailure,
+    RuntimeTimeout,
+    RuntimeUnavailable,
+)
 from k8sfromscratch.testing.private_containerd import BUSYBOX, PAUSE, PrivateContainerd
 
 FOREVER = ("sh", "-c", "trap 'exit 3' TERM; echo up; while :; do sleep 0.05; done")

@@ -7,7 +7,7 @@ import grpc
 import grpc.aio
 import pytest
 
-from k8sfromscratch.runtime.cri import CriRuntime
+from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
 
 
 class EndingChannel:

@@ -9,12 +9,12 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.container.tasks import read_running
 from k8sfromscratch.core.pods.runtime_config import Device, Mount, Namespaces, Security
 from k8sfromscratch.core.pods.runtime_state import ContainerState
-from k8sfromscratch.runtime.cri import CriRuntime
-from k8sfromscratch.runtime.interface import RuntimeFailure
-from k8sfromscratch.runtime.streaming import OUTPUT_BYTES_MAX
+from k8sfromscratch.native_runtime.tasks import read_running
+from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
+from k8sfromscratch.node_interfaces.cri.interface import RuntimeFailure
+from k8sfromscratch.node_interfaces.cri.streaming import OUTPUT_BYTES_MAX
 from k8sfromscratch.testing.private_containerd import PrivateContainerd
 from tests.runtime.test_cri_containerd import (
     FOREVER,

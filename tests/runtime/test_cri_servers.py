@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.runtime.cdi_files import CDI_DIRECTORIES
-from k8sfromscratch.runtime.cri import CriRuntime
-from k8sfromscratch.runtime.interface import RuntimeFailure
+from k8sfromscratch.node_interfaces.cri.cdi_files import CDI_DIRECTORIES
+from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
+from k8sfromscratch.node_interfaces.cri.interface import RuntimeFailure
 from k8sfromscratch.testing.private_containerd import PrivateContainerd
 from tests.runtime.test_cri_containerd import (
     against,

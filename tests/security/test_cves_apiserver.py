@@ -13,10 +13,10 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.client.https import HttpsTransport
+from k8sfromscratch.component_base.http.messages import Response
+from k8sfromscratch.component_base.http.server import serve
 from k8sfromscratch.core.admission.chain import UnknownPlugin, build_chain
 from k8sfromscratch.core.authz.types import UserInfo
-from k8sfromscratch.process.http import Response
-from k8sfromscratch.process.server import serve
 from tests.components.apiserver.conftest import Api, RunWithApi
 
 Run = Callable[[Callable[[Any], Awaitable[None]]], None]

@@ -2,8 +2,8 @@
 
 import asyncio
 
-from k8sfromscratch.process.health import health_handler
-from k8sfromscratch.process.http import Request, Response
+from k8sfromscratch.component_base.http.messages import Request, Response
+from k8sfromscratch.component_base.telemetry.health import health_handler
 
 
 def test_cve_2019_11248_profiles_on_the_health_port() -> None:

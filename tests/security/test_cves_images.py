@@ -7,12 +7,12 @@ from typing import Any
 
 from prometheus_client import CollectorRegistry
 
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.kubelet.images.credentials import ImageCredentials
 from k8sfromscratch.components.kubelet.images.pull import Images
 from k8sfromscratch.components.kubelet.images.records import ImageRecords
 from k8sfromscratch.components.kubelet.measurements import Measurements
 from k8sfromscratch.components.kubelet.sources.objects import Sources
-from k8sfromscratch.process.clock import Env
 from k8sfromscratch.testing.pod_machine import make_pod
 
 

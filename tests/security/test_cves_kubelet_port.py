@@ -5,9 +5,9 @@ from typing import Any
 
 from prometheus_client import CollectorRegistry
 
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.components.kubelet.server.http_api import KubeletApi
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.http import Request
 
 
 class Gate:

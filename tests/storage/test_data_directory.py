@@ -10,8 +10,8 @@ from pathlib import Path
 import lmdb
 import pytest
 
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.etcd import restore
-from k8sfromscratch.process.clock import Env
 from k8sfromscratch.storage.data_directory import identity
 from k8sfromscratch.storage.engine import Engine
 from k8sfromscratch.storage.frames import WalError

@@ -10,9 +10,9 @@ from typing import Any
 
 import pytest
 
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.core.mvcc.types import Compare, DeleteOp, PutOp, RangeOp
 from k8sfromscratch.core.raft.types import Entry, HardState
-from k8sfromscratch.process.clock import Env
 from k8sfromscratch.storage import database, pipeline, proposals, replica, wal
 from k8sfromscratch.storage.durable import DurableStorage
 from k8sfromscratch.storage.engine import QUOTA_BYTES, Engine

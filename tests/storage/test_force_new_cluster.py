@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.core.raft.types import ConfChangeType
-from k8sfromscratch.process.clock import Env
 from k8sfromscratch.storage import database
 from k8sfromscratch.storage.engine import Engine
 from k8sfromscratch.storage.force_new_cluster import NoMemberData

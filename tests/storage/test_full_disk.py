@@ -13,8 +13,8 @@ from typing import Any
 import lmdb
 import pytest
 
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.core.rpc.etcd_messages import messages as m
-from k8sfromscratch.process.clock import Env
 from k8sfromscratch.storage import wal
 from k8sfromscratch.storage.data_directory import DatabaseFailed, identity
 from k8sfromscratch.storage.engine import Engine

@@ -18,8 +18,8 @@ from typing import Any
 
 import pytest
 
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.core.rpc.etcd_messages import messages as m
-from k8sfromscratch.process.clock import Env
 from k8sfromscratch.storage import database, wal
 from k8sfromscratch.storage.engine import Engine
 from k8sfromscratch.storage.group import ALONE, Group

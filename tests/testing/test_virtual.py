@@ -5,7 +5,7 @@ from collections.abc import Callable, Coroutine
 import pytest
 
 from k8sfromscratch.api.times import format_time
-from k8sfromscratch.process.clock import Env
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.testing.virtual import Deadlock, run_virtual
 
 

@@ -24,7 +24,7 @@ CTR = "ctr --namespace k8s.io"
 
 ASK_CRI = f"""
 import asyncio
-from k8sfromscratch.runtime.cri import CriRuntime
+from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
 
 async def main():
     runtime = CriRuntime("unix:///run/containerd/containerd.sock")

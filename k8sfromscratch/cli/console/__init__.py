@@ -57,8 +57,8 @@ def run(arguments: argparse.Namespace) -> int:
     import asyncio
 
     from k8sfromscratch.cli.console.serve import serve_console
-    from k8sfromscratch.process import logs
-    from k8sfromscratch.process.errors import Fatal
+    from k8sfromscratch.component_base import logs
+    from k8sfromscratch.component_base.errors import Fatal
 
     if bool(arguments.oidc_issuer_url) != bool(arguments.oidc_client_id):
         print("kfs: --oidc-issuer-url and --oidc-client-id must be specified together", file=sys.stderr)

@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 from pathlib import Path
 
-from k8sfromscratch.process.errors import Fatal
-from k8sfromscratch.process.http import Response
+from k8sfromscratch.component_base.errors import Fatal
+from k8sfromscratch.component_base.http.messages import Response
 
 FOLDER = Path(__file__).parent / "assets"
 

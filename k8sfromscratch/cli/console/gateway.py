@@ -37,9 +37,9 @@ from k8sfromscratch.client import Client
 from k8sfromscratch.client.https import HttpsTransport
 from k8sfromscratch.client.kubeconfig import Access, transport_for
 from k8sfromscratch.client.transport import TransportError
+from k8sfromscratch.component_base.http.messages import Request, Response, Upgrade
 from k8sfromscratch.core.explain.answer import explain
 from k8sfromscratch.core.streams.websocket_handshake import BEARER_PROTOCOL
-from k8sfromscratch.process.http import Request, Response, Upgrade
 
 if TYPE_CHECKING:
     from k8sfromscratch.cli.console.openid_sessions import OpenIdSessions

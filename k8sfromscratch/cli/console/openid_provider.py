@@ -30,8 +30,8 @@ import jwt
 import orjson
 from oauthlib.oauth2 import OAuth2Error, WebApplicationClient
 
-from k8sfromscratch.process.clock import Clock, SystemClock
-from k8sfromscratch.process.tls import client_context
+from k8sfromscratch.component_base.clock import Clock, SystemClock
+from k8sfromscratch.component_base.tls.contexts import client_context
 
 log = logging.getLogger(__name__)
 

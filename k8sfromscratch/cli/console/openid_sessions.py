@@ -32,7 +32,7 @@ from k8sfromscratch.cli.console.openid_provider import (
     parse_date,
 )
 from k8sfromscratch.client.transport import Transport, TransportError
-from k8sfromscratch.process.clock import Clock, SystemClock
+from k8sfromscratch.component_base.clock import Clock, SystemClock
 
 log = logging.getLogger(__name__)
 

@@ -15,10 +15,10 @@ from k8sfromscratch.cli.console.gateway import Gateway
 from k8sfromscratch.cli.console.sign_in import SignIn
 from k8sfromscratch.client.kubeconfig import Access, load_kubeconfig, transport_for
 from k8sfromscratch.client.kubeconfig_files import find_kubeconfig
-from k8sfromscratch.process import watchdog
-from k8sfromscratch.process.answer import answer
-from k8sfromscratch.process.errors import StartError
-from k8sfromscratch.process.server import serve
+from k8sfromscratch.component_base import watchdog
+from k8sfromscratch.component_base.errors import StartError
+from k8sfromscratch.component_base.http.answer import answer
+from k8sfromscratch.component_base.http.server import serve
 
 if TYPE_CHECKING:
     from k8sfromscratch.cli.console.openid_sessions import OpenIdSessions

@@ -10,7 +10,7 @@ import shutil
 import sys
 from pathlib import Path
 
-from k8sfromscratch.container.image_archive import ArchivedImage, InvalidArchive, read_images
+from k8sfromscratch.native_runtime.image_archive import ArchivedImage, InvalidArchive, read_images
 from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.provisioning.shell import attempt, has, run
 

@@ -11,11 +11,11 @@ from typing import Protocol
 from rich.filesize import decimal
 
 from k8sfromscratch.cli.image.transfer import Command, PresentImage, Transfer, list_images, send_images
-from k8sfromscratch.container.cluster_lock import has_cluster
-from k8sfromscratch.container.image_archive import ArchivedImage
-from k8sfromscratch.container.images import ImageError, ImageStore
 from k8sfromscratch.lab.fixed_fields import load_existing_spec
 from k8sfromscratch.lab.providers.table import provider_for
+from k8sfromscratch.native_runtime.cluster_lock import has_cluster
+from k8sfromscratch.native_runtime.image_archive import ArchivedImage
+from k8sfromscratch.native_runtime.images import ImageError, ImageStore
 from k8sfromscratch.provisioning.errors import LabError
 
 NATIVE = "kfs up"

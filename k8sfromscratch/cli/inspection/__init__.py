@@ -118,8 +118,8 @@ def run(arguments: argparse.Namespace) -> int:
     from k8sfromscratch.cli.inspection.dispatch import ask
     from k8sfromscratch.cli.inspection.errors import InspectionError, describe_error
     from k8sfromscratch.client.transport import TransportError
-    from k8sfromscratch.process.errors import Fatal
-    from k8sfromscratch.process.interrupts import raise_on_signals
+    from k8sfromscratch.component_base.errors import Fatal
+    from k8sfromscratch.component_base.interrupts import raise_on_signals
 
     raise_on_signals()
     try:

@@ -47,16 +47,16 @@ from k8sfromscratch.cli.inspection.trace_proxy import TraceProxy
 from k8sfromscratch.client import Client, Informer, Informers, TransportError, informer
 from k8sfromscratch.client.kubeconfig import load_kubeconfig, transport_for
 from k8sfromscratch.client.kubeconfig_files import find_kubeconfig
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.server import serve
+from k8sfromscratch.component_base.telemetry.span_exporter import SpanExporter
+from k8sfromscratch.component_base.tls import pki
+from k8sfromscratch.component_base.tls.contexts import TlsFiles
 from k8sfromscratch.core.tracing.configuration import build_url
 from k8sfromscratch.core.tracing.otlp import build_export
 from k8sfromscratch.core.tracing.spans import build_spans
 from k8sfromscratch.core.tracing.timeline import Step, Timeline
 from k8sfromscratch.core.tracing.traceparent import TraceParent
-from k8sfromscratch.process import pki
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.server import serve
-from k8sfromscratch.process.span_exporter import SpanExporter
-from k8sfromscratch.process.tls import TlsFiles
 
 FOLLOWED = (
     DEPLOYMENTS,

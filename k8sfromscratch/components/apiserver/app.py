@@ -18,6 +18,16 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from k8sfromscratch.api.enablement import select_betas
+from k8sfromscratch.component_base import memory
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.configuration_file import decode_yaml, read_content
+from k8sfromscratch.component_base.errors import StartError
+from k8sfromscratch.component_base.http.server import serve
+from k8sfromscratch.component_base.telemetry.profiling import Profiling
+from k8sfromscratch.component_base.tls import pki
+from k8sfromscratch.component_base.tls.contexts import TlsError, TlsFiles, client_context
+from k8sfromscratch.component_base.tls.protocol import protocol_of
+from k8sfromscratch.component_base.tls.serving_certificate import find_or_create_certificate
 from k8sfromscratch.components.apiserver.config import ApiServerFlags
 from k8sfromscratch.components.apiserver.embedded import (
     create_encryption,
@@ -43,15 +53,6 @@ from k8sfromscratch.core.admission.chain import (
 from k8sfromscratch.core.admission.configuration import AdmissionConfiguration
 from k8sfromscratch.core.configuration import ConfigurationError
 from k8sfromscratch.core.network.families import format_host, get_version
-from k8sfromscratch.process import memory, pki
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.configuration_file import decode_yaml, read_content
-from k8sfromscratch.process.errors import StartError
-from k8sfromscratch.process.profiling import Profiling
-from k8sfromscratch.process.server import serve
-from k8sfromscratch.process.serving_certificate import find_or_create_certificate
-from k8sfromscratch.process.tls import TlsError, TlsFiles, client_context
-from k8sfromscratch.process.tls_protocol import protocol_of
 from k8sfromscratch.storage.interface import Storage
 from k8sfromscratch.storage.remote import RemoteStorage
 

@@ -5,8 +5,8 @@ from typing import Literal
 from pydantic import Field, field_validator, model_validator
 
 from k8sfromscratch.api.enablement import check_feature_gates, check_runtime_config
-from k8sfromscratch.process.flags import Duration, Flags
-from k8sfromscratch.process.tls_protocol import Version, protocol_of
+from k8sfromscratch.component_base.flags import Duration, Flags
+from k8sfromscratch.component_base.tls.protocol import Version, protocol_of
 
 
 class ApiServerFlags(Flags):

@@ -1,5 +1,5 @@
 """Creates an apiserver that is part of another process, without flags: callers use `ApiServer.handle` through a
-DirectTransport, or serve it with `process.server`.
+DirectTransport, or serve it with `component_base.http.server`.
 
     embedded(storage, env, signing_key=…)
 
@@ -15,6 +15,9 @@ from typing import TYPE_CHECKING
 
 from cryptography import x509
 
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.messages import Handler
+from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.admission.phases import AsyncValidator
 from k8sfromscratch.components.apiserver.admission.quota import ResourceQuota
 from k8sfromscratch.components.apiserver.bootstrap import hooks as bootstrap
@@ -32,9 +35,6 @@ from k8sfromscratch.core.admission.chain import (
 from k8sfromscratch.core.authz.types import UserInfo
 from k8sfromscratch.core.metrics.objects import GROUP, VERSIONS
 from k8sfromscratch.core.network.families import format_host
-from k8sfromscratch.process import pki
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.http import Handler
 from k8sfromscratch.storage.interface import Storage
 
 if TYPE_CHECKING:

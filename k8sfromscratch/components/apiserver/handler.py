@@ -10,6 +10,9 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from k8sfromscratch.api import errors, warnings
+from k8sfromscratch.component_base.clock import Clock
+from k8sfromscratch.component_base.http.messages import Request, Response, Upgrade
+from k8sfromscratch.component_base.telemetry.tracing import end_step, measure, recording
 from k8sfromscratch.components.apiserver.aggregation.proxy import Aggregation
 from k8sfromscratch.components.apiserver.published.paths import Paths
 from k8sfromscratch.components.apiserver.requests import info as request_info
@@ -30,9 +33,6 @@ from k8sfromscratch.components.apiserver.store.catalog import Catalog, Served
 from k8sfromscratch.components.apiserver.store.feed import Feed
 from k8sfromscratch.components.apiserver.verbs.routes import Routes
 from k8sfromscratch.core.authz.types import UserInfo
-from k8sfromscratch.process.clock import Clock
-from k8sfromscratch.process.http import Request, Response, Upgrade
-from k8sfromscratch.process.tracing import end_step, measure, recording
 
 if TYPE_CHECKING:
     from k8sfromscratch.components.apiserver.audit.auditor import Auditor

@@ -29,6 +29,11 @@ from k8sfromscratch.api.registry import (
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client import Client, DirectTransport
 from k8sfromscratch.client.component_metrics import ClientMetrics, MeasuredTransport
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.messages import Handler, Request, Response, Upgrade
+from k8sfromscratch.component_base.supervision import Supervisor
+from k8sfromscratch.component_base.telemetry.metric_source import MetricSource
+from k8sfromscratch.component_base.tls.contexts import TlsFiles
 from k8sfromscratch.components.apiserver.admission.on_demand import OnDemand
 from k8sfromscratch.components.apiserver.admission.phases import Admission, AsyncValidator
 from k8sfromscratch.components.apiserver.admission.webhook_client import WebhookClient
@@ -70,11 +75,6 @@ from k8sfromscratch.components.apiserver.verbs.writes import Writes
 from k8sfromscratch.core.admission.chain import Chain
 from k8sfromscratch.core.authz.chain import Authorizer
 from k8sfromscratch.core.authz.types import LOOPBACK
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.http import Handler, Request, Response, Upgrade
-from k8sfromscratch.process.metric_source import MetricSource
-from k8sfromscratch.process.supervision import Supervisor
-from k8sfromscratch.process.tls import TlsFiles
 from k8sfromscratch.storage.interface import Storage, StorageError
 
 if TYPE_CHECKING:

@@ -17,6 +17,11 @@ from prometheus_client import CollectorRegistry, Counter, Gauge
 
 from k8sfromscratch.client.https import HttpsTransport
 from k8sfromscratch.client.transport import TransportError
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.errors import StartError
+from k8sfromscratch.component_base.http.server import serve
+from k8sfromscratch.component_base.telemetry.health import health_handler
+from k8sfromscratch.component_base.tls.contexts import TlsError, client_context
 from k8sfromscratch.components.balancer.config import BalancerFlags
 from k8sfromscratch.components.balancer.relay import RelayEnd, join
 from k8sfromscratch.core.network.backends import (
@@ -28,11 +33,6 @@ from k8sfromscratch.core.network.backends import (
     record_check,
     record_failed_connection,
 )
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.errors import StartError
-from k8sfromscratch.process.health import health_handler
-from k8sfromscratch.process.server import serve
-from k8sfromscratch.process.tls import TlsError, client_context
 
 log = logging.getLogger(__name__)
 

@@ -2,7 +2,7 @@
 
 from pydantic import Field, field_validator
 
-from k8sfromscratch.process.flags import Duration, Flags
+from k8sfromscratch.component_base.flags import Duration, Flags
 
 
 class BalancerFlags(Flags):

@@ -11,7 +11,7 @@ import socket
 from collections.abc import Callable
 from typing import cast
 
-from k8sfromscratch.process.sockets import watch_peer
+from k8sfromscratch.component_base.http.sockets import watch_peer
 
 STALL_MAX_S = 30.0
 """If a side does not accept data for this time, it counts as failed."""

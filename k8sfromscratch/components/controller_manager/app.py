@@ -28,6 +28,11 @@ from k8sfromscratch.client.component_metrics import measure_requests, register_c
 from k8sfromscratch.client.delegated_access import DelegatedAccess, path_guard
 from k8sfromscratch.client.kubeconfig import Connect, transport_for
 from k8sfromscratch.client.request_slots import RequestSlots
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.errors import StartError
+from k8sfromscratch.component_base.secure_port import secure_port
+from k8sfromscratch.component_base.tls.contexts import TlsError
+from k8sfromscratch.component_base.tls.pki import PkiError
 from k8sfromscratch.components.controller_manager.controller import Context
 from k8sfromscratch.components.controller_manager.identities import OWN, AccountTransport, account_of
 from k8sfromscratch.components.controller_manager.metrics import WorkQueueMetrics
@@ -39,11 +44,6 @@ from k8sfromscratch.core.reconcile.autoscaling.types import Settings as Autoscal
 from k8sfromscratch.core.reconcile.node_ipam import Pool
 from k8sfromscratch.core.reconcile.node_lifecycle import Monitoring
 from k8sfromscratch.core.reconcile.sla.terms import Prices
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.errors import StartError
-from k8sfromscratch.process.pki import PkiError
-from k8sfromscratch.process.secure_port import secure_port
-from k8sfromscratch.process.tls import TlsError
 
 if TYPE_CHECKING:
     from k8sfromscratch.components.controller_manager.config import ControllerManagerFlags

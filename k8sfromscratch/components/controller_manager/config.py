@@ -2,8 +2,8 @@
 
 from pydantic import Field, field_validator, model_validator
 
-from k8sfromscratch.process.flags import Duration
-from k8sfromscratch.process.leader_flags import LeaderFlags
+from k8sfromscratch.component_base.flags import Duration
+from k8sfromscratch.component_base.leader_flags import LeaderFlags
 
 
 class ControllerManagerFlags(LeaderFlags):

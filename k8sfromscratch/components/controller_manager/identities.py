@@ -18,7 +18,7 @@ from k8sfromscratch.api.errors import AlreadyExists, ApiError, NotFound
 from k8sfromscratch.api.registry import SERVICE_ACCOUNTS
 from k8sfromscratch.client import Client, NotConnected, Reply, StreamReply, Transport
 from k8sfromscratch.client.transport import Query
-from k8sfromscratch.process.clock import Clock
+from k8sfromscratch.component_base.clock import Clock
 
 NAMESPACE = "kube-system"
 TOKEN_S = 3600

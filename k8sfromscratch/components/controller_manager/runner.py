@@ -22,12 +22,12 @@ from functools import partial
 from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.client import Client, EventRecorder, TransportError, WorkQueue
+from k8sfromscratch.component_base.clock import Env, Timer
 from k8sfromscratch.components.controller_manager.controller import Controller, Trigger
 from k8sfromscratch.components.controller_manager.executor import Executor, PlanFailed
 from k8sfromscratch.components.controller_manager.metrics import WorkQueueMetrics
 from k8sfromscratch.components.controller_manager.read_your_writes import ReadYourWrites
 from k8sfromscratch.core.reconcile.plan import Plan
-from k8sfromscratch.process.clock import Env, Timer
 
 log = logging.getLogger(__name__)
 

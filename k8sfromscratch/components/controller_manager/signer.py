@@ -12,7 +12,7 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from k8sfromscratch.api.records import record
-from k8sfromscratch.process import pki
+from k8sfromscratch.component_base.tls import pki
 
 BACKDATED = timedelta(minutes=5)
 """Certificates are valid from this much earlier, so that machines with a slow clock accept them."""

@@ -2,9 +2,9 @@
 
 from collections.abc import Awaitable
 
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.service import run_service
 from k8sfromscratch.components.cri_dockerd.config import DockerFlags
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.service import run_service
 
 
 def run(flags: DockerFlags, env: Env) -> Awaitable[None]:

@@ -6,6 +6,8 @@ import logging
 from pathlib import Path
 from typing import Any
 
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.grpc.server import Rejected, serve_socket
 from k8sfromscratch.components.cri_dockerd.commands import Commands
 from k8sfromscratch.components.cri_dockerd.config import DockerFlags
 from k8sfromscratch.components.cri_dockerd.container_logs import ContainerLogs
@@ -13,12 +15,10 @@ from k8sfromscratch.components.cri_dockerd.containers import Containers
 from k8sfromscratch.components.cri_dockerd.engine import Engine
 from k8sfromscratch.components.cri_dockerd.images import Images
 from k8sfromscratch.components.cri_dockerd.sandboxes import Sandboxes
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.grpc_server import Rejected, serve_socket
-from k8sfromscratch.runtime.cri_messages import messages
-from k8sfromscratch.runtime.cri_services import list_services
-from k8sfromscratch.runtime.pod_network import PodNetwork
-from k8sfromscratch.runtime.streaming import Streaming
+from k8sfromscratch.node_interfaces.cri.cri_messages import messages
+from k8sfromscratch.node_interfaces.cri.cri_services import list_services
+from k8sfromscratch.node_interfaces.cri.pod_network import PodNetwork
+from k8sfromscratch.node_interfaces.cri.streaming import Streaming
 
 log = logging.getLogger(__name__)
 

@@ -2,8 +2,8 @@
 
 from pydantic import Field
 
-from k8sfromscratch.process.flags import UnixEndpoint
-from k8sfromscratch.runtime.server_flags import CriServerFlags
+from k8sfromscratch.component_base.flags import UnixEndpoint
+from k8sfromscratch.node_interfaces.cri.server_flags import CriServerFlags
 
 
 class DockerFlags(CriServerFlags):

@@ -17,11 +17,11 @@ from k8sfromscratch.components.cri_dockerd.docker_state import convert_state, co
 from k8sfromscratch.components.cri_dockerd.engine import Engine
 from k8sfromscratch.core.pods.cgroup_tree import is_slice, locate_slice
 from k8sfromscratch.linux.cgroup_usage import GroupReader
-from k8sfromscratch.runtime import cri_messages as cri
-from k8sfromscratch.runtime.cdi_devices import add_cdi_devices
-from k8sfromscratch.runtime.cdi_files import CDI_DIRECTORIES
-from k8sfromscratch.runtime.container_usage import read_usage
-from k8sfromscratch.runtime.cri_messages import messages
+from k8sfromscratch.node_interfaces.cri import cri_messages as cri
+from k8sfromscratch.node_interfaces.cri.cdi_devices import add_cdi_devices
+from k8sfromscratch.node_interfaces.cri.cdi_files import CDI_DIRECTORIES
+from k8sfromscratch.node_interfaces.cri.container_usage import read_usage
+from k8sfromscratch.node_interfaces.cri.cri_messages import messages
 
 DEFAULT_PARENT = "/docker"
 """Docker's cgroup for containers without another one."""

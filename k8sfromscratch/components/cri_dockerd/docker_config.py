@@ -10,9 +10,9 @@ from typing import Any
 
 from grpc import StatusCode
 
+from k8sfromscratch.component_base.grpc.server import Rejected
 from k8sfromscratch.linux.capabilities import has_all_capabilities
-from k8sfromscratch.process.grpc_server import Rejected
-from k8sfromscratch.runtime import cri_messages as cri
+from k8sfromscratch.node_interfaces.cri import cri_messages as cri
 
 TYPE_LABEL = "io.kubernetes.docker.type"
 SANDBOX_TYPE, CONTAINER_TYPE = "podsandbox", "container"

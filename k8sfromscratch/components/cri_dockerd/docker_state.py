@@ -16,7 +16,7 @@ from k8sfromscratch.components.cri_dockerd.docker_config import (
     TYPE_LABEL,
 )
 from k8sfromscratch.core.pods.images import parse_image_name
-from k8sfromscratch.runtime import cri_messages as cri
+from k8sfromscratch.node_interfaces.cri import cri_messages as cri
 
 START_ERROR, START_ERROR_CODE = "StartError", 128
 """The reason and the exit code with which containerd reports a container that did not start."""

@@ -16,7 +16,7 @@ import requests
 from docker.errors import APIError, DockerException, NotFound
 from grpc import StatusCode
 
-from k8sfromscratch.process.grpc_server import Rejected
+from k8sfromscratch.component_base.grpc.server import Rejected
 
 REQUESTS_MAX = 256
 """Stopping a container occupies a thread during its grace period, and all containers of a node can stop at once."""

@@ -5,10 +5,10 @@ from typing import Any
 
 from grpc import StatusCode
 
+from k8sfromscratch.component_base.grpc.server import Rejected
 from k8sfromscratch.components.cri_dockerd.docker_state import convert_image
 from k8sfromscratch.components.cri_dockerd.engine import Engine
-from k8sfromscratch.process.grpc_server import Rejected
-from k8sfromscratch.runtime.cri_messages import messages
+from k8sfromscratch.node_interfaces.cri.cri_messages import messages
 
 
 class Images:

@@ -15,9 +15,9 @@ from k8sfromscratch.components.cri_dockerd.docker_config import (
 )
 from k8sfromscratch.components.cri_dockerd.docker_state import describe, parse_time
 from k8sfromscratch.components.cri_dockerd.engine import Engine, ignored_if_missing
-from k8sfromscratch.runtime import cri_messages as cri
-from k8sfromscratch.runtime.cri_messages import messages
-from k8sfromscratch.runtime.pod_network import PodNetwork, build_resolv_conf, dial
+from k8sfromscratch.node_interfaces.cri import cri_messages as cri
+from k8sfromscratch.node_interfaces.cri.cri_messages import messages
+from k8sfromscratch.node_interfaces.cri.pod_network import PodNetwork, build_resolv_conf, dial
 
 
 class Sandboxes:

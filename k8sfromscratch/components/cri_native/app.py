@@ -6,6 +6,8 @@ from pathlib import Path
 from typing import Any
 
 from k8sfromscratch import __version__
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.grpc.server import serve_socket
 from k8sfromscratch.components.cri_native.commands import Commands
 from k8sfromscratch.components.cri_native.config import NativeFlags
 from k8sfromscratch.components.cri_native.containers import Containers
@@ -13,13 +15,11 @@ from k8sfromscratch.components.cri_native.images import Images
 from k8sfromscratch.components.cri_native.launcher import Launcher
 from k8sfromscratch.components.cri_native.records import Records
 from k8sfromscratch.components.cri_native.sandboxes import Sandboxes
-from k8sfromscratch.container.images import ImageStore
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.grpc_server import serve_socket
-from k8sfromscratch.runtime.cri_messages import messages
-from k8sfromscratch.runtime.cri_services import list_services
-from k8sfromscratch.runtime.pod_network import PodNetwork
-from k8sfromscratch.runtime.streaming import Streaming
+from k8sfromscratch.native_runtime.images import ImageStore
+from k8sfromscratch.node_interfaces.cri.cri_messages import messages
+from k8sfromscratch.node_interfaces.cri.cri_services import list_services
+from k8sfromscratch.node_interfaces.cri.pod_network import PodNetwork
+from k8sfromscratch.node_interfaces.cri.streaming import Streaming
 
 
 class Information:

@@ -8,16 +8,16 @@ from typing import Any
 
 from grpc import StatusCode
 
+from k8sfromscratch.component_base.grpc.server import Rejected
 from k8sfromscratch.components.cri_native.launcher import Connection, Launcher, attach
 from k8sfromscratch.components.cri_native.records import CONTAINERS, Record, Records
-from k8sfromscratch.container.frames import EXITED, RESIZE, STDERR, STDIN, STDOUT
-from k8sfromscratch.container.specification import read_container
-from k8sfromscratch.container.tasks import CONFIG
 from k8sfromscratch.core.streams.remotecommand import RequestedStreams
-from k8sfromscratch.process.grpc_server import Rejected
-from k8sfromscratch.runtime import cri_messages as cri
-from k8sfromscratch.runtime.cri_messages import messages
-from k8sfromscratch.runtime.streaming import collect_output
+from k8sfromscratch.native_runtime.frames import EXITED, RESIZE, STDERR, STDIN, STDOUT
+from k8sfromscratch.native_runtime.specification import read_container
+from k8sfromscratch.native_runtime.tasks import CONFIG
+from k8sfromscratch.node_interfaces.cri import cri_messages as cri
+from k8sfromscratch.node_interfaces.cri.cri_messages import messages
+from k8sfromscratch.node_interfaces.cri.streaming import collect_output
 
 
 class Session:

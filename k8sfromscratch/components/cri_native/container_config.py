@@ -9,10 +9,13 @@ from typing import Any
 
 from grpc import StatusCode
 
+from k8sfromscratch.component_base.grpc.server import Rejected
 from k8sfromscratch.components.cri_native.records import Record
-from k8sfromscratch.container.images import ImageStore, StoredImage
-from k8sfromscratch.container.seccomp import InvalidProfile, read_profile
-from k8sfromscratch.container.specification import (
+from k8sfromscratch.linux.capabilities import read_capabilities
+from k8sfromscratch.linux.processes import ProcessId
+from k8sfromscratch.native_runtime.images import ImageStore, StoredImage
+from k8sfromscratch.native_runtime.seccomp import InvalidProfile, read_profile
+from k8sfromscratch.native_runtime.specification import (
     DEFAULT_CAPABILITIES,
     Container,
     Device,
@@ -21,10 +24,7 @@ from k8sfromscratch.container.specification import (
     Namespaces,
     Process,
 )
-from k8sfromscratch.linux.capabilities import read_capabilities
-from k8sfromscratch.linux.processes import ProcessId
-from k8sfromscratch.process.grpc_server import Rejected
-from k8sfromscratch.runtime import cri_messages as cri
+from k8sfromscratch.node_interfaces.cri import cri_messages as cri
 
 DEFAULT_GROUP = "/kfs"
 """The control group above those of pods for which the kubelet selects none."""

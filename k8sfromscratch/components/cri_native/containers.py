@@ -7,21 +7,21 @@ from typing import Any
 
 from grpc import StatusCode
 
+from k8sfromscratch.component_base.grpc.server import Rejected
 from k8sfromscratch.components.cri_native.container_config import DEFAULT_GROUP, build_container, build_limits
 from k8sfromscratch.components.cri_native.launcher import Launcher, attach
 from k8sfromscratch.components.cri_native.records import CONTAINERS, SANDBOXES, Record, Records, describe
-from k8sfromscratch.container.control_group import ControlGroup
-from k8sfromscratch.container.frames import REOPEN_LOG
-from k8sfromscratch.container.images import ImageStore
-from k8sfromscratch.container.specification import encode
-from k8sfromscratch.container.tasks import CONFIG
 from k8sfromscratch.linux.cgroup_usage import GroupReader
 from k8sfromscratch.linux.processes import ProcessId
-from k8sfromscratch.process.grpc_server import Rejected
-from k8sfromscratch.runtime import cri_messages as cri
-from k8sfromscratch.runtime.cdi_devices import add_cdi_devices
-from k8sfromscratch.runtime.container_usage import read_usage
-from k8sfromscratch.runtime.cri_messages import messages
+from k8sfromscratch.native_runtime.control_group import ControlGroup
+from k8sfromscratch.native_runtime.frames import REOPEN_LOG
+from k8sfromscratch.native_runtime.images import ImageStore
+from k8sfromscratch.native_runtime.specification import encode
+from k8sfromscratch.native_runtime.tasks import CONFIG
+from k8sfromscratch.node_interfaces.cri import cri_messages as cri
+from k8sfromscratch.node_interfaces.cri.cdi_devices import add_cdi_devices
+from k8sfromscratch.node_interfaces.cri.container_usage import read_usage
+from k8sfromscratch.node_interfaces.cri.cri_messages import messages
 
 EXIT_POLL_S = 0.01
 KILL_TIMEOUT_S = 60.0

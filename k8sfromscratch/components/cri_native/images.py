@@ -8,10 +8,10 @@ from typing import Any
 
 from grpc import StatusCode
 
-from k8sfromscratch.container.images import ImageError, ImageStore, StoredImage
-from k8sfromscratch.container.registry import Credentials, pull_image
-from k8sfromscratch.process.grpc_server import Rejected
-from k8sfromscratch.runtime.cri_messages import messages
+from k8sfromscratch.component_base.grpc.server import Rejected
+from k8sfromscratch.native_runtime.images import ImageError, ImageStore, StoredImage
+from k8sfromscratch.native_runtime.registry import Credentials, pull_image
+from k8sfromscratch.node_interfaces.cri.cri_messages import messages
 
 
 class Images:

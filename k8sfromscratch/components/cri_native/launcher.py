@@ -11,15 +11,15 @@ from typing import Any
 
 from grpc import StatusCode
 
-from k8sfromscratch.container.fork_server import request_connection, start_fork_server
-from k8sfromscratch.container.frames import HEAD, REQUEST, STARTED, encode_frame
-from k8sfromscratch.container.tasks import socket_path
+from k8sfromscratch.component_base.grpc.server import Rejected
 from k8sfromscratch.linux.beneath import Directory
-from k8sfromscratch.process.grpc_server import Rejected
+from k8sfromscratch.native_runtime.fork_server import request_connection, start_fork_server
+from k8sfromscratch.native_runtime.frames import HEAD, REQUEST, STARTED, encode_frame
+from k8sfromscratch.native_runtime.tasks import socket_path
 
 
 class Connection:
-    """A connection to a supervisor. Messages are those of `container.frames`."""
+    """A connection to a supervisor. Messages are those of `native_runtime.frames`."""
 
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._reader, self._writer = reader, writer
@@ -57,7 +57,7 @@ class Launcher:
         self._control: socket.socket | None = None
 
     async def start(self, action: str, directory: Path, **fields: Any) -> Connection:
-        """Starts a container, a sandbox or a command (`container.tasks`). Raises Rejected if it does not start."""
+        """Starts a container, a sandbox or a command (`native_runtime.tasks`). Raises Rejected if it does not start."""
         connection = await Connection.open(self._request())
         request = {"action": action, "directory": str(directory), **fields}
         try:

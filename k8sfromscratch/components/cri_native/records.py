@@ -2,7 +2,7 @@
 
     ROOT/sandboxes/ID/cri.json      what the kubelet wants to read again: names, labels, annotations
     ROOT/containers/ID/cri.json
-    ROOT/containers/ID/…            the files of `container.tasks`
+    ROOT/containers/ID/…            the files of `native_runtime.tasks`
 
 The fields in cri.json never change, so they are read only once. The state comes from the other files.
 """
@@ -18,12 +18,12 @@ from typing import Any
 
 from grpc import StatusCode
 
-from k8sfromscratch.container.control_group import ControlGroup
-from k8sfromscratch.container.tasks import EXIT, Exit, Running, read_exit, read_running, write_file
+from k8sfromscratch.component_base.grpc.server import Rejected
 from k8sfromscratch.linux.beneath import Directory
 from k8sfromscratch.linux.processes import ProcessId
-from k8sfromscratch.process.grpc_server import Rejected
-from k8sfromscratch.runtime import cri_messages as cri
+from k8sfromscratch.native_runtime.control_group import ControlGroup
+from k8sfromscratch.native_runtime.tasks import EXIT, Exit, Running, read_exit, read_running, write_file
+from k8sfromscratch.node_interfaces.cri import cri_messages as cri
 
 SANDBOXES, CONTAINERS = "sandboxes", "containers"
 _FIELDS = "cri.json"

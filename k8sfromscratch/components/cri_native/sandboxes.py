@@ -8,18 +8,18 @@ from typing import Any
 
 from grpc import StatusCode
 
+from k8sfromscratch.component_base.grpc.server import Rejected
 from k8sfromscratch.components.cri_native.container_config import DEFAULT_GROUP
 from k8sfromscratch.components.cri_native.containers import Containers
 from k8sfromscratch.components.cri_native.launcher import Launcher
 from k8sfromscratch.components.cri_native.records import SANDBOXES, Record, Records, describe
-from k8sfromscratch.container.control_group import ControlGroup
-from k8sfromscratch.container.specification import Sandbox, encode
-from k8sfromscratch.container.tasks import CONFIG
 from k8sfromscratch.core.pods.cgroup_tree import is_slice
-from k8sfromscratch.process.grpc_server import Rejected
-from k8sfromscratch.runtime import cri_messages as cri
-from k8sfromscratch.runtime.cri_messages import messages
-from k8sfromscratch.runtime.pod_network import PodNetwork, build_resolv_conf, dial
+from k8sfromscratch.native_runtime.control_group import ControlGroup
+from k8sfromscratch.native_runtime.specification import Sandbox, encode
+from k8sfromscratch.native_runtime.tasks import CONFIG
+from k8sfromscratch.node_interfaces.cri import cri_messages as cri
+from k8sfromscratch.node_interfaces.cri.cri_messages import messages
+from k8sfromscratch.node_interfaces.cri.pod_network import PodNetwork, build_resolv_conf, dial
 
 HANDLERS = ("", "native")
 """The names that a RuntimeClass can select. They have the same effect."""

@@ -2,9 +2,9 @@
 
 from collections.abc import Awaitable
 
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.service import run_service
 from k8sfromscratch.components.csi_sidecar.config import SidecarFlags
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.service import run_service
 
 
 def run(flags: SidecarFlags, env: Env) -> Awaitable[None]:

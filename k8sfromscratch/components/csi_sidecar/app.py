@@ -21,6 +21,9 @@ from k8sfromscratch.client import (
     LeaderElector,
     client_for_addon,
 )
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.server import serve
+from k8sfromscratch.component_base.telemetry.health import health_handler
 from k8sfromscratch.components.csi_sidecar.attacher import Attacher
 from k8sfromscratch.components.csi_sidecar.capacity import CapacityReporter
 from k8sfromscratch.components.csi_sidecar.config import SidecarFlags
@@ -29,11 +32,8 @@ from k8sfromscratch.components.csi_sidecar.modifier import Modifier
 from k8sfromscratch.components.csi_sidecar.provisioner import Provisioner
 from k8sfromscratch.components.csi_sidecar.resizer import Resizer
 from k8sfromscratch.components.csi_sidecar.snapshotter import Snapshotter
-from k8sfromscratch.csi.driver import Driver
-from k8sfromscratch.csi.server import serve_registration
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.health import health_handler
-from k8sfromscratch.process.server import serve
+from k8sfromscratch.node_interfaces.csi.driver import Driver
+from k8sfromscratch.node_interfaces.csi.server import serve_registration
 
 USER_AGENT = "csi-sidecar"
 

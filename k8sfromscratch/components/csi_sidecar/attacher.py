@@ -13,7 +13,7 @@ from k8sfromscratch.client.finalizers import add_finalizer, remove_finalizer
 from k8sfromscratch.components.csi_sidecar.context import Context, create_worker
 from k8sfromscratch.core.volumes import csi, fields
 from k8sfromscratch.core.volumes.csi_provisioning import ParameterError
-from k8sfromscratch.csi.driver import DriverError
+from k8sfromscratch.node_interfaces.csi.driver import DriverError
 
 NODE_ID = "csi.alpha.kubernetes.io/node-id"
 """On a VolumeAttachment: the driver's id of the node, in case the node is gone when the volume is detached."""

@@ -16,7 +16,7 @@ from k8sfromscratch.client import TransportError
 from k8sfromscratch.components.csi_sidecar.context import Context
 from k8sfromscratch.core.volumes import storage_capacity
 from k8sfromscratch.core.volumes.csi_provisioning import Segments, find_topologies, list_driver_parameters
-from k8sfromscratch.csi.driver import DriverError
+from k8sfromscratch.node_interfaces.csi.driver import DriverError
 
 log = logging.getLogger(__name__)
 

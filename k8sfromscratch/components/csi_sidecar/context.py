@@ -16,14 +16,14 @@ from k8sfromscratch.api.registry import (
 )
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.client import Client, EventRecorder, Informers, KeyWorker
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.core.pods.environment import secret_data
 from k8sfromscratch.core.scheduling.cluster import Cluster
 from k8sfromscratch.core.scheduling.volume_filters import is_reached
 from k8sfromscratch.core.volumes import csi
 from k8sfromscratch.core.volumes.csi_provisioning import ParameterError
-from k8sfromscratch.csi.driver import Driver, DriverError
-from k8sfromscratch.csi.messages import messages
-from k8sfromscratch.process.clock import Env
+from k8sfromscratch.node_interfaces.csi.driver import Driver, DriverError
+from k8sfromscratch.node_interfaces.csi.messages import messages
 
 log = logging.getLogger(__name__)
 

@@ -6,7 +6,7 @@ from k8sfromscratch.client import split_key
 from k8sfromscratch.components.csi_sidecar.context import Context, create_worker, has_new_request
 from k8sfromscratch.core.volumes import fields, modification
 from k8sfromscratch.core.volumes.csi_provisioning import ParameterError
-from k8sfromscratch.csi.driver import DriverError
+from k8sfromscratch.node_interfaces.csi.driver import DriverError
 
 
 class Modifier:

@@ -31,7 +31,7 @@ from k8sfromscratch.components.csi_sidecar.snapshot_kinds import CONTENTS, SNAPS
 from k8sfromscratch.core.volumes import csi_provisioning, fields
 from k8sfromscratch.core.volumes.csi_provisioning import CreatedVolume, ParameterError, Topology
 from k8sfromscratch.core.volumes.provisioning import FINALIZER, must_create, must_delete, volume_name
-from k8sfromscratch.csi.driver import DriverError
+from k8sfromscratch.node_interfaces.csi.driver import DriverError
 
 log = logging.getLogger(__name__)
 

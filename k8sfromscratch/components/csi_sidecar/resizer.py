@@ -7,8 +7,8 @@ from k8sfromscratch.client import split_key
 from k8sfromscratch.components.csi_sidecar.context import Context, create_worker, has_new_request
 from k8sfromscratch.core.volumes import csi, expansion, fields
 from k8sfromscratch.core.volumes.csi_provisioning import format_bytes
-from k8sfromscratch.csi.driver import DriverError
-from k8sfromscratch.csi.messages import messages
+from k8sfromscratch.node_interfaces.csi.driver import DriverError
+from k8sfromscratch.node_interfaces.csi.messages import messages
 
 _NODE_EXPANDS = messages.NodeServiceCapability.RPC.EXPAND_VOLUME
 

@@ -18,7 +18,7 @@ from k8sfromscratch.components.csi_sidecar.context import Context, create_worker
 from k8sfromscratch.components.csi_sidecar.snapshot_kinds import CLASSES, CONTENTS, SNAPSHOTS
 from k8sfromscratch.core.volumes import csi_provisioning, fields, snapshots
 from k8sfromscratch.core.volumes.csi_provisioning import ParameterError
-from k8sfromscratch.csi.driver import DriverError
+from k8sfromscratch.node_interfaces.csi.driver import DriverError
 
 log = logging.getLogger(__name__)
 

@@ -20,13 +20,13 @@ from prometheus_client import CollectorRegistry
 
 from k8sfromscratch.api.registry import CONFIG_MAPS
 from k8sfromscratch.client import Client, EventRecorder, Informer, Informers, client_for_addon
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.dns.cluster import ClusterCaches
 from k8sfromscratch.components.dns.config import DnsFlags
 from k8sfromscratch.components.dns.corefile_source import DIRECTORY, CorefileSource
 from k8sfromscratch.components.dns.server import DnsServer
 from k8sfromscratch.core.network.dns_corefile import CorefileError
 from k8sfromscratch.core.network.dns_settings import RELOAD_LEAST_S
-from k8sfromscratch.process.clock import Env
 
 log = logging.getLogger(__name__)
 

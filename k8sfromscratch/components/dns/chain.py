@@ -12,6 +12,7 @@ import math
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, replace
 
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.dns.forward import Forwarder, ForwardError, LimitExceeded
 from k8sfromscratch.components.dns.hosts_file import HostsFile
 from k8sfromscratch.components.dns.loop import LoopDetector
@@ -26,7 +27,6 @@ from k8sfromscratch.core.network.dns_rewrite import rewrite_answer, rewrite_quer
 from k8sfromscratch.core.network.dns_settings import Server
 from k8sfromscratch.core.network.dns_template import answer_from_templates
 from k8sfromscratch.core.network.dns_zone import Zone
-from k8sfromscratch.process.clock import Env
 
 log = logging.getLogger(__name__)
 

@@ -2,8 +2,8 @@
 
 from pydantic import Field
 
+from k8sfromscratch.component_base.flags import Flags
 from k8sfromscratch.core.network.dns_default import build_corefile as build_corefile
-from k8sfromscratch.process.flags import Flags
 
 
 class DnsFlags(Flags):

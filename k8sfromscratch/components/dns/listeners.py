@@ -6,10 +6,16 @@ import socket
 import struct
 from typing import Any
 
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.listening import (
+    WILDCARDS,
+    bind,
+    open_wildcard,
+    read_client_address,
+    start_stream_server,
+)
 from k8sfromscratch.components.dns.chain import Client
 from k8sfromscratch.components.dns.router import Router
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.listening import WILDCARDS, bind, open_wildcard, read_client_address, start_stream_server
 
 TCP_IDLE_S = 10.0
 TCP_CONNECTIONS_MAX = 500

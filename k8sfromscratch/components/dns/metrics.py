@@ -14,7 +14,7 @@ from prometheus_client.core import CounterMetricFamily, HistogramMetricFamily, M
 from prometheus_client.registry import Collector
 
 from k8sfromscratch import __version__
-from k8sfromscratch.process.histogram import FastHistogram
+from k8sfromscratch.component_base.telemetry.histogram import FastHistogram
 
 TIME_BUCKETS_S = tuple(0.00025 * 2**i for i in range(16))
 SIZE_BUCKETS_BYTES = (0, 100, 200, 300, 400, 511, 1023, 2047, 4095, 8291, 16e3, 32e3, 48e3, 64e3)

@@ -7,11 +7,11 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.core.network.dns_message import NOERROR, NXDOMAIN, RCODE_NAMES, Answer, Query
 from k8sfromscratch.core.network.dns_names import find_zone, format_name
 from k8sfromscratch.core.network.dns_records import CLASS_NAMES, TYPE_NAMES
 from k8sfromscratch.core.network.dns_settings import Consolidation, LogRule, Server
-from k8sfromscratch.process.clock import Env
 
 log = logging.getLogger(__name__)
 

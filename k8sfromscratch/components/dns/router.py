@@ -4,6 +4,7 @@ import logging
 from collections.abc import Mapping
 from dataclasses import replace
 
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.dns.chain import Chain, Client, Reply
 from k8sfromscratch.components.dns.metrics import DROPPED, DnsMetrics, ResponseLabels
 from k8sfromscratch.components.dns.query_log import LoggedQuery, log_query
@@ -22,7 +23,6 @@ from k8sfromscratch.core.network.dns_message import (
 )
 from k8sfromscratch.core.network.dns_names import Name, format_name
 from k8sfromscratch.core.network.dns_records import IN, TYPE_NAMES, FormatError
-from k8sfromscratch.process.clock import Env
 
 log = logging.getLogger(__name__)
 

@@ -13,6 +13,11 @@ from typing import Any
 
 from prometheus_client import CollectorRegistry
 
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.messages import Handler, Request, Response
+from k8sfromscratch.component_base.http.server import Server as HttpServer
+from k8sfromscratch.component_base.http.server import serve
+from k8sfromscratch.component_base.telemetry.health import health_handler
 from k8sfromscratch.components.dns.chain import Chain
 from k8sfromscratch.components.dns.cluster import ClusterCaches
 from k8sfromscratch.components.dns.config import DnsFlags
@@ -27,11 +32,6 @@ from k8sfromscratch.core.network.dns_message import Query
 from k8sfromscratch.core.network.dns_names import Name, format_name
 from k8sfromscratch.core.network.dns_settings import PORT, Address, Configuration, Server
 from k8sfromscratch.core.network.dns_zone import Zone
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.health import health_handler
-from k8sfromscratch.process.http import Handler, Request, Response
-from k8sfromscratch.process.server import Server as HttpServer
-from k8sfromscratch.process.server import serve
 
 log = logging.getLogger(__name__)
 

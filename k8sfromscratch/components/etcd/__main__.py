@@ -4,11 +4,11 @@ import logging
 import os
 import sys
 
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.flags import FlagError
+from k8sfromscratch.component_base.service import run_service
 from k8sfromscratch.components.etcd.config import EtcdFlags
 from k8sfromscratch.components.etcd.environment import read_flags
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.flags import FlagError
-from k8sfromscratch.process.service import run_service
 
 LEVELS = {"warn": "WARNING", "panic": "CRITICAL", "fatal": "CRITICAL"}
 

@@ -22,6 +22,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import urlsplit
 
+from k8sfromscratch.component_base import memory
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.errors import Fatal, StartError
+from k8sfromscratch.component_base.http.server import serve
+from k8sfromscratch.component_base.tls.contexts import TlsError
 from k8sfromscratch.components.etcd import bootstrap, corruption
 from k8sfromscratch.components.etcd.auth import AuthServices
 from k8sfromscratch.components.etcd.certificates import Certificates, ClientTls
@@ -41,11 +46,6 @@ from k8sfromscratch.components.etcd.queues import QueueServices
 from k8sfromscratch.components.etcd.rpc_metrics import RpcStats
 from k8sfromscratch.components.etcd.services import KvServices
 from k8sfromscratch.components.etcd.watch import WatchHub
-from k8sfromscratch.process import memory
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.errors import Fatal, StartError
-from k8sfromscratch.process.server import serve
-from k8sfromscratch.process.tls import TlsError
 from k8sfromscratch.storage.data_directory import identity
 from k8sfromscratch.storage.engine import QUOTA_BYTES, Engine
 from k8sfromscratch.storage.group import Group, MemberInfo, MemberRemoved

@@ -16,6 +16,7 @@ from typing import Any
 
 from google.protobuf.message import DecodeError
 
+from k8sfromscratch.component_base.errors import StartError
 from k8sfromscratch.components.etcd import peer_messages as wire
 from k8sfromscratch.components.etcd.certificates import ClientTls
 from k8sfromscratch.components.etcd.config import EtcdFlags
@@ -29,7 +30,6 @@ from k8sfromscratch.components.etcd.initial import (
 )
 from k8sfromscratch.components.etcd.peer_link import PeerRefused, connect
 from k8sfromscratch.core.rpc.etcd_messages import messages as m
-from k8sfromscratch.process.errors import StartError
 from k8sfromscratch.storage.group import MemberInfo
 from k8sfromscratch.storage.interface import Unavailable
 

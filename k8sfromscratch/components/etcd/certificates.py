@@ -9,8 +9,14 @@ import logging
 import ssl
 from collections.abc import Callable
 
+from k8sfromscratch.component_base.tls.contexts import (
+    CertificateReload,
+    TlsError,
+    TlsFiles,
+    client_context,
+    server_context,
+)
 from k8sfromscratch.components.etcd.config import EtcdFlags
-from k8sfromscratch.process.tls import CertificateReload, TlsError, TlsFiles, client_context, server_context
 
 log = logging.getLogger(__name__)
 

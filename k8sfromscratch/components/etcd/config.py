@@ -5,8 +5,8 @@ from typing import ClassVar, Literal, Self
 
 from pydantic import Field, field_validator, model_validator
 
+from k8sfromscratch.component_base.flags import Duration, Flags, duration_s
 from k8sfromscratch.components.etcd.initial import Urls, check_url, parse_initial_cluster
-from k8sfromscratch.process.flags import Duration, Flags, duration_s
 
 ELECTION_MAX_MS = 50_000
 ELECTION_HEARTBEATS_MIN = 5

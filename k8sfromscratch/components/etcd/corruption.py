@@ -13,13 +13,13 @@ import logging
 
 from google.protobuf.message import DecodeError
 
+from k8sfromscratch.component_base.errors import StartError
 from k8sfromscratch.components.etcd import peer_messages as wire
 from k8sfromscratch.components.etcd.member import Member
 from k8sfromscratch.components.etcd.peer_link import PeerRefused
 from k8sfromscratch.components.etcd.peers import Peers
 from k8sfromscratch.core.mvcc.errors import MvccError
 from k8sfromscratch.core.rpc.etcd_messages import messages as m
-from k8sfromscratch.process.errors import StartError
 from k8sfromscratch.storage.interface import Unavailable
 from k8sfromscratch.storage.state_machine import ALARM_ACTIVATE, ALARM_CORRUPT, Kind
 

@@ -14,8 +14,8 @@ from typing import Any
 import yaml
 
 from k8sfromscratch.api import yaml_limits
+from k8sfromscratch.component_base.flags import FlagError
 from k8sfromscratch.components.etcd.config import EtcdFlags
-from k8sfromscratch.process.flags import FlagError
 
 PREFIX = "ETCD_"
 SECTIONS = {"client-transport-security": "", "peer-transport-security": "peer-"}

@@ -13,6 +13,7 @@ from typing import Any, TypeVar
 
 from google.protobuf.message import DecodeError
 
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.etcd.connection import Call
 from k8sfromscratch.components.etcd.tokens import Tokens
 from k8sfromscratch.core.etcd_auth import Caller
@@ -22,7 +23,6 @@ from k8sfromscratch.core.rpc import grpc
 from k8sfromscratch.core.rpc.etcd_messages import messages as m
 from k8sfromscratch.core.rpc.etcd_responses import make_header_writer
 from k8sfromscratch.core.rpc.headers import header
-from k8sfromscratch.process.clock import Env
 from k8sfromscratch.storage import group
 from k8sfromscratch.storage.engine import TXN_OPS_MAX, Done, Engine, Overloaded
 from k8sfromscratch.storage.interface import StorageError

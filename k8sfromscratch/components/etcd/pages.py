@@ -16,9 +16,9 @@ from urllib.parse import parse_qs, urlsplit
 
 from prometheus_client import CollectorRegistry, generate_latest
 
+from k8sfromscratch.component_base.http.messages import Request, Response
+from k8sfromscratch.component_base.telemetry.health import METRICS_TYPE
 from k8sfromscratch.components.etcd.member import VERSION, Member
-from k8sfromscratch.process.health import METRICS_TYPE
-from k8sfromscratch.process.http import Request, Response
 
 JSON, TEXT = "application/json", "text/plain; charset=utf-8"
 

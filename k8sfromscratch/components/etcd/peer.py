@@ -13,14 +13,14 @@ import logging
 from collections.abc import Sequence
 from typing import Protocol
 
+from k8sfromscratch.component_base.clock import Clock
+from k8sfromscratch.component_base.telemetry.histogram import FastHistogram
 from k8sfromscratch.components.etcd import peer_messages as wire
 from k8sfromscratch.components.etcd.certificates import ClientTls
 from k8sfromscratch.components.etcd.peer_link import PeerLink, PeerRefused, connect
 from k8sfromscratch.core.backoff import backoff_s
 from k8sfromscratch.core.raft import raftpb
 from k8sfromscratch.core.raft.types import Message
-from k8sfromscratch.process.clock import Clock
-from k8sfromscratch.process.histogram import FastHistogram
 from k8sfromscratch.storage.interface import Unavailable
 
 log = logging.getLogger(__name__)

@@ -15,6 +15,7 @@ import logging
 from collections.abc import Iterable, Mapping, Sequence, Set
 from typing import BinaryIO
 
+from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.components.etcd import peer_messages as wire
 from k8sfromscratch.components.etcd.certificates import ClientTls
 from k8sfromscratch.components.etcd.initial import check_url
@@ -22,7 +23,6 @@ from k8sfromscratch.components.etcd.peer import Peer
 from k8sfromscratch.components.etcd.peer_link import PeerLink, PeerRefused, connect
 from k8sfromscratch.core.raft import raftpb
 from k8sfromscratch.core.raft.types import Message
-from k8sfromscratch.process.clock import Clock
 from k8sfromscratch.storage.group import MemberInfo, PeerEngine
 from k8sfromscratch.storage.interface import StorageError, Unavailable
 

@@ -21,8 +21,8 @@ from typing import Self
 
 from pydantic import Field, model_validator
 
+from k8sfromscratch.component_base.flags import FlagError, Flags
 from k8sfromscratch.components.etcd.initial import Urls, check_own_part, cluster_id, member_id, parse_initial_cluster
-from k8sfromscratch.process.flags import FlagError, Flags
 from k8sfromscratch.storage.engine import QUOTA_BYTES
 from k8sfromscratch.storage.folders import sync_folders
 from k8sfromscratch.storage.group import MemberInfo

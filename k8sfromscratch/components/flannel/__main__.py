@@ -3,9 +3,9 @@
 import asyncio
 from collections.abc import Awaitable
 
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.service import run_service
 from k8sfromscratch.components.flannel.config import FlannelFlags
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.service import run_service
 
 
 def run(flags: FlannelFlags, env: Env) -> Awaitable[None]:

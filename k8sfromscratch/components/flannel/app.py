@@ -24,6 +24,12 @@ from k8sfromscratch.api.nodes import node_addresses
 from k8sfromscratch.api.registry import NODES
 from k8sfromscratch.client import Client, Informers, KubeconfigError, client_from_kubeconfig
 from k8sfromscratch.client.transport import TransportError
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.errors import StartError
+from k8sfromscratch.component_base.http.server import serve
+from k8sfromscratch.component_base.supervision import Supervisor
+from k8sfromscratch.component_base.telemetry.health import Check, health_handler, task_check
+from k8sfromscratch.component_base.tls.contexts import TlsError
 from k8sfromscratch.components.flannel.backends import Backend, Place, UnreachablePeers, build_backend
 from k8sfromscratch.components.flannel.config import FlannelFlags
 from k8sfromscratch.components.flannel.policies import PolicyEnforcer, PolicyMetrics, remove_rules
@@ -34,13 +40,7 @@ from k8sfromscratch.core.network.subnet import build_subnet_file
 from k8sfromscratch.linux.command import CommandError, run_command
 from k8sfromscratch.linux.host_routes import HostRoutes
 from k8sfromscratch.linux.vxlan import VxlanDevice
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.errors import StartError
-from k8sfromscratch.process.health import Check, health_handler, task_check
-from k8sfromscratch.process.server import serve
-from k8sfromscratch.process.supervision import Supervisor
-from k8sfromscratch.process.tls import TlsError
-from k8sfromscratch.runtime.interface import RuntimeFailure
+from k8sfromscratch.node_interfaces.cri.interface import RuntimeFailure
 
 log = logging.getLogger(__name__)
 

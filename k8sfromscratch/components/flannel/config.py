@@ -4,8 +4,8 @@ from typing import Literal
 
 from pydantic import Field, field_validator
 
+from k8sfromscratch.component_base.flags import Duration, Flags
 from k8sfromscratch.core.network.families import check_cluster_cidrs
-from k8sfromscratch.process.flags import Duration, Flags
 
 
 class FlannelFlags(Flags):

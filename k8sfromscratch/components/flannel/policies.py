@@ -21,6 +21,7 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import NAMESPACES, NETWORK_POLICIES, NODES, PODS
 from k8sfromscratch.client import Informers
 from k8sfromscratch.client.store import object_key
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.core.network.overlay import BRIDGE
 from k8sfromscratch.core.network.policies.assignments import locate_pods, read_result
 from k8sfromscratch.core.network.policies.objects import (
@@ -35,7 +36,6 @@ from k8sfromscratch.core.network.policies.planner import TABLE
 from k8sfromscratch.core.network.policies.tables import FAMILIES, PolicyTables, build_removal
 from k8sfromscratch.linux.command import CommandError, run_command
 from k8sfromscratch.linux.directory_watch import watch_directory
-from k8sfromscratch.process.clock import Env
 
 log = logging.getLogger(__name__)
 

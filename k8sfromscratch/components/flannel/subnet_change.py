@@ -19,7 +19,7 @@ from pathlib import Path
 from k8sfromscratch.core.network.overlay import BRIDGE
 from k8sfromscratch.core.network.subnet import has_changed, is_outside, read_subnet_file
 from k8sfromscratch.linux.bridge import read_bridge_addresses, remove_bridge
-from k8sfromscratch.runtime.interface import NotInRuntime
+from k8sfromscratch.node_interfaces.cri.interface import NotInRuntime
 
 log = logging.getLogger(__name__)
 
@@ -54,7 +54,7 @@ async def finish_change(subnets: Mapping[str, str], subnet_file: Path, runtime_e
 
 async def _stop_sandboxes(subnets: Mapping[str, str], runtime_endpoint: str) -> int:
     """Stops all sandboxes with an address outside of the subnets. Returns their number."""
-    from k8sfromscratch.runtime.cri import (
+    from k8sfromscratch.node_interfaces.cri.cri import (
         CriRuntime,
     )  # imported here since gRPC would increase flanneld's memory by a sixth
 

@@ -6,15 +6,15 @@ from pathlib import Path
 from prometheus_client import CollectorRegistry
 
 from k8sfromscratch.client import client_for_addon
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.errors import StartError
+from k8sfromscratch.component_base.http.listening import has_ipv6
+from k8sfromscratch.component_base.http.server import serve
+from k8sfromscratch.component_base.telemetry.health import health_handler
 from k8sfromscratch.components.ingress.config import IngressFlags
 from k8sfromscratch.components.ingress.controller import IngressController
 from k8sfromscratch.components.ingress.nginx import Nginx
 from k8sfromscratch.core.network.ingress.nginx_config import NginxSettings
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.errors import StartError
-from k8sfromscratch.process.health import health_handler
-from k8sfromscratch.process.listening import has_ipv6
-from k8sfromscratch.process.server import serve
 
 USER_AGENT = "nginx-ingress-controller"
 WORKERS_MAX = 4

@@ -2,7 +2,7 @@
 
 from pydantic import Field
 
-from k8sfromscratch.process.flags import Flags
+from k8sfromscratch.component_base.flags import Flags
 
 
 class IngressFlags(Flags):

@@ -21,6 +21,7 @@ from k8sfromscratch.api.registry import ENDPOINT_SLICES, INGRESS_CLASSES, INGRES
 from k8sfromscratch.client import Client, Informers
 from k8sfromscratch.client.store import object_key
 from k8sfromscratch.client.transport import TransportError
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.ingress.config import IngressFlags
 from k8sfromscratch.components.ingress.external_names import ExternalNames
 from k8sfromscratch.components.ingress.gateway_api import (
@@ -46,7 +47,6 @@ from k8sfromscratch.core.network.ingress.cluster import EXTERNAL_NAME, Cluster, 
 from k8sfromscratch.core.network.ingress.external import is_external, list_networks, shrink_node
 from k8sfromscratch.core.network.ingress.routes import REJECTED, Problem, Routing, build_routing
 from k8sfromscratch.linux.command import CommandError
-from k8sfromscratch.process.clock import Env
 
 log = logging.getLogger(__name__)
 

@@ -8,6 +8,8 @@ from collections.abc import Callable, Iterator, Sequence, Set
 from ipaddress import ip_address
 from pathlib import Path
 
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.dns_exchange import exchange_by_udp
 from k8sfromscratch.core.network.dns_forwarding import Upstream
 from k8sfromscratch.core.network.dns_message import (
     NOERROR,
@@ -21,8 +23,6 @@ from k8sfromscratch.core.network.dns_message import (
 from k8sfromscratch.core.network.dns_names import parse_name
 from k8sfromscratch.core.network.dns_records import AAAA, IN, A
 from k8sfromscratch.core.pods.names import parse_resolv_conf
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.dns_exchange import exchange_by_udp
 
 log = logging.getLogger(__name__)
 

@@ -11,8 +11,8 @@ from k8sfromscratch.api.registry import NAMESPACES
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client import Client, Informer, Informers
 from k8sfromscratch.client.transport import TransportError
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.core.network.gateway.references import GROUP
-from k8sfromscratch.process.clock import Env
 
 log = logging.getLogger(__name__)
 

@@ -10,8 +10,8 @@ from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 
 from k8sfromscratch.client import Client, LeaderElector, LostLease
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.supervision import Supervisor
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.supervision import Supervisor
 
 log = logging.getLogger(__name__)
 

@@ -11,8 +11,8 @@ from k8sfromscratch.api.registry import INGRESSES
 from k8sfromscratch.client import Client, EventRecorder
 from k8sfromscratch.client.store import object_key
 from k8sfromscratch.client.transport import TransportError
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.core.network.ingress.routes import REJECTED, Problem
-from k8sfromscratch.process.clock import Env
 
 log = logging.getLogger(__name__)
 

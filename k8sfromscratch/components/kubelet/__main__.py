@@ -2,10 +2,10 @@
 
 from collections.abc import Awaitable
 
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.service import run_service
 from k8sfromscratch.components.kubelet.config import KubeletFlags
 from k8sfromscratch.components.kubelet.configuration_file import KubeletCommandLine
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.service import run_service
 
 
 def run(flags: KubeletFlags, env: Env) -> Awaitable[None]:

@@ -9,6 +9,11 @@ from prometheus_client import CollectorRegistry
 from k8sfromscratch.api.registry import CSI_DRIVERS, PODS, RUNTIME_CLASSES, SERVICES
 from k8sfromscratch.api.static_pods import correct_source
 from k8sfromscratch.client import Client, EventRecorder, Informers
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.errors import StartError
+from k8sfromscratch.component_base.http.server import Server, serve
+from k8sfromscratch.component_base.telemetry.traced_handler import TracedHandler
+from k8sfromscratch.component_base.telemetry.tracing import Tracer
 from k8sfromscratch.components.kubelet.devices.manager import DeviceManager
 from k8sfromscratch.components.kubelet.dra.claims import DraClaims
 from k8sfromscratch.components.kubelet.dra.drivers import DraDrivers
@@ -59,14 +64,9 @@ from k8sfromscratch.components.kubelet.volumes.volume_stats import VolumeStats
 from k8sfromscratch.core.pods.admission import NodePolicy
 from k8sfromscratch.core.pods.container_config import NodeFacts
 from k8sfromscratch.core.pods.resources import cpu_shares
-from k8sfromscratch.dra.messages import PLUGIN_KIND
 from k8sfromscratch.linux.cgroups import GroupLimits
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.errors import StartError
-from k8sfromscratch.process.server import Server, serve
-from k8sfromscratch.process.traced_handler import TracedHandler
-from k8sfromscratch.process.tracing import Tracer
-from k8sfromscratch.runtime.interface import Runtime, RuntimeFailure, RuntimeVersion
+from k8sfromscratch.node_interfaces.cri.interface import Runtime, RuntimeFailure, RuntimeVersion
+from k8sfromscratch.node_interfaces.dra.messages import PLUGIN_KIND
 
 log = logging.getLogger(__name__)
 

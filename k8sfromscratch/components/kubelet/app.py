@@ -6,6 +6,12 @@ from k8sfromscratch.client import Client, KubeconfigError, load_kubeconfig
 from k8sfromscratch.client.component_metrics import measure_requests, register_component
 from k8sfromscratch.client.kubeconfig import transport_for
 from k8sfromscratch.client.request_slots import RequestSlots
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.errors import StartError
+from k8sfromscratch.component_base.http.server import Server, serve
+from k8sfromscratch.component_base.telemetry import health
+from k8sfromscratch.component_base.tls.contexts import TlsError
+from k8sfromscratch.component_base.tls.pki import PkiError
 from k8sfromscratch.components.kubelet.agent import run_kubelet
 from k8sfromscratch.components.kubelet.config import KubeletFlags
 from k8sfromscratch.components.kubelet.node.certificates import (
@@ -14,13 +20,7 @@ from k8sfromscratch.components.kubelet.node.certificates import (
 from k8sfromscratch.components.kubelet.options import options_from
 from k8sfromscratch.core.configuration import ConfigurationError
 from k8sfromscratch.core.pods.credential_providers import InvalidProviderConfig
-from k8sfromscratch.process import health
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.errors import StartError
-from k8sfromscratch.process.pki import PkiError
-from k8sfromscratch.process.server import Server, serve
-from k8sfromscratch.process.tls import TlsError
-from k8sfromscratch.runtime.cri import CriRuntime
+from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
 
 
 async def run(flags: KubeletFlags, env: Env) -> None:

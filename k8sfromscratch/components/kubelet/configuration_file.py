@@ -14,11 +14,11 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Self
 
+from k8sfromscratch.component_base.configuration_file import decode_yaml, read_content
+from k8sfromscratch.component_base.flags import FlagError
 from k8sfromscratch.components.kubelet.config import KubeletFlags
 from k8sfromscratch.core.configuration import ConfigurationError
 from k8sfromscratch.core.pods.kubelet_configuration import KubeletConfiguration
-from k8sfromscratch.process.configuration_file import decode_yaml, read_content
-from k8sfromscratch.process.flags import FlagError
 
 API_VERSION, KIND = "kubelet.config.k8s.io/v1beta1", "KubeletConfiguration"
 

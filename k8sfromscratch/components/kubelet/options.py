@@ -8,6 +8,8 @@ from pathlib import Path
 from typing import Any
 
 from k8sfromscratch.api.quantity import parse_bytes
+from k8sfromscratch.component_base.configuration_file import decode_yaml, read_content
+from k8sfromscratch.component_base.tls.contexts import TlsFiles
 from k8sfromscratch.components.kubelet.config import KubeletFlags, parse_taint
 from k8sfromscratch.components.kubelet.configuration_file import KIND
 from k8sfromscratch.components.kubelet.images.credential_plugins import read_providers
@@ -32,8 +34,6 @@ from k8sfromscratch.core.pods.names import ClusterDns
 from k8sfromscratch.core.pods.shutdown import ShutdownPeriods
 from k8sfromscratch.core.pods.thresholds import parse_minimums
 from k8sfromscratch.core.tracing.configuration import TracingConfiguration
-from k8sfromscratch.process.configuration_file import decode_yaml, read_content
-from k8sfromscratch.process.tls import TlsFiles
 
 TRACING_TYPE = {"apiVersion": "apiserver.config.k8s.io/v1", "kind": "TracingConfiguration"}
 

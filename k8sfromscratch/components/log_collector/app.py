@@ -8,6 +8,11 @@ from typing import TYPE_CHECKING, Protocol
 from prometheus_client import CollectorRegistry
 
 from k8sfromscratch.client import Informers, KubeconfigError, client_from_kubeconfig
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.errors import StartError
+from k8sfromscratch.component_base.http.server import serve
+from k8sfromscratch.component_base.telemetry.health import health_handler
+from k8sfromscratch.component_base.tls.contexts import TlsError
 from k8sfromscratch.components.log_collector.files import (
     LogFiles,
     PlainLines,
@@ -19,11 +24,6 @@ from k8sfromscratch.components.log_collector.pod_metadata import PodMetadata
 from k8sfromscratch.components.log_collector.positions import Positions
 from k8sfromscratch.components.log_collector.store import Store
 from k8sfromscratch.core.log_delivery.records import ContainerLines, Record
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.errors import StartError
-from k8sfromscratch.process.health import health_handler
-from k8sfromscratch.process.server import serve
-from k8sfromscratch.process.tls import TlsError
 
 if TYPE_CHECKING:
     from k8sfromscratch.components.log_collector.config import LogCollectorFlags

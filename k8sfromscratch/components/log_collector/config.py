@@ -4,7 +4,7 @@ from typing import Literal
 
 from pydantic import Field
 
-from k8sfromscratch.process.flags import Flags
+from k8sfromscratch.component_base.flags import Flags
 
 
 class LogCollectorFlags(Flags):

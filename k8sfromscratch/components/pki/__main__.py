@@ -15,11 +15,11 @@ from pathlib import Path
 
 from pydantic import ValidationError
 
+from k8sfromscratch.component_base.clock import SystemClock
+from k8sfromscratch.component_base.flags import FlagError
+from k8sfromscratch.component_base.tls.pki import PkiError
 from k8sfromscratch.components.pki.app import ensure
 from k8sfromscratch.components.pki.config import PkiFlags, PkiSpec
-from k8sfromscratch.process.clock import SystemClock
-from k8sfromscratch.process.flags import FlagError
-from k8sfromscratch.process.pki import PkiError
 
 
 def main(argv: Sequence[str]) -> int:

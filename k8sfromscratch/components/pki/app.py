@@ -18,8 +18,8 @@ from pathlib import Path
 
 from cryptography import x509
 
+from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.pki.config import AuthoritySpec, CertificateSpec, KeyPairSpec, PkiSpec, RandomKeySpec
-from k8sfromscratch.process import pki
 
 
 @dataclass(frozen=True, slots=True)

@@ -19,6 +19,11 @@ from k8sfromscratch.api.registry import ENDPOINT_SLICES, NODES, SERVICE_CIDRS, S
 from k8sfromscratch.client import Client, Informers, KubeconfigError, client_from_kubeconfig
 from k8sfromscratch.client.component_metrics import measure_requests, register_component
 from k8sfromscratch.client.kubeconfig import transport_for
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.errors import StartError
+from k8sfromscratch.component_base.http.server import serve
+from k8sfromscratch.component_base.telemetry.health import health_handler
+from k8sfromscratch.component_base.tls.contexts import TlsError
 from k8sfromscratch.components.proxy.config import ProxyFlags
 from k8sfromscratch.components.proxy.load_balancers import LoadBalancers
 from k8sfromscratch.components.proxy.packet_rules import PacketRules
@@ -27,11 +32,6 @@ from k8sfromscratch.core.network.families import get_version, parse_network, rea
 from k8sfromscratch.core.network.node_ports import PRIMARY, select_node_port_addresses
 from k8sfromscratch.linux.command import CommandError
 from k8sfromscratch.linux.interfaces import list_addresses
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.errors import StartError
-from k8sfromscratch.process.health import health_handler
-from k8sfromscratch.process.server import serve
-from k8sfromscratch.process.tls import TlsError
 
 log = logging.getLogger(__name__)
 

@@ -14,14 +14,14 @@ from prometheus_client import CollectorRegistry, Gauge
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.client import Client, EventRecorder
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.messages import Request, Response
+from k8sfromscratch.component_base.http.server import Server, serve
 from k8sfromscratch.components.proxy.speaker import Speaker
 from k8sfromscratch.core.network.load_balancers import HealthCheck, find_announceable, find_health_checks
 from k8sfromscratch.core.network.services import ServicePort
 from k8sfromscratch.linux.command import CommandError
 from k8sfromscratch.linux.interfaces import find_interface
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.http import Request, Response
-from k8sfromscratch.process.server import Server, serve
 
 log = logging.getLogger(__name__)
 

@@ -10,7 +10,7 @@ from prometheus_client import CollectorRegistry, Histogram
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.times import parse_time
-from k8sfromscratch.process.clock import Clock
+from k8sfromscratch.component_base.clock import Clock
 
 _TRIGGER = "endpoints.kubernetes.io/last-change-trigger-time"
 _BUCKETS_S = (0.25, 0.5, *range(1, 60), *range(60, 120, 5), *range(120, 301, 30))

@@ -2,10 +2,10 @@
 
 from collections.abc import Awaitable
 
+from k8sfromscratch.component_base import memory
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.service import run_service
 from k8sfromscratch.components.scheduler.config import SchedulerFlags
-from k8sfromscratch.process import memory
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.service import run_service
 
 
 def run(flags: SchedulerFlags, env: Env) -> Awaitable[None]:

@@ -20,13 +20,13 @@ from k8sfromscratch.client import (
 from k8sfromscratch.client.component_metrics import measure_requests, register_component
 from k8sfromscratch.client.delegated_access import DelegatedAccess, path_guard
 from k8sfromscratch.client.kubeconfig import Connect, transport_for
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.errors import StartError
+from k8sfromscratch.component_base.secure_port import secure_port
+from k8sfromscratch.component_base.tls.contexts import TlsError
 from k8sfromscratch.components.scheduler.loop import Scheduler, SchedulerOptions
 from k8sfromscratch.components.scheduler.metrics import SchedulerMetrics
 from k8sfromscratch.core.scheduling.profile import Profile
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.errors import StartError
-from k8sfromscratch.process.secure_port import secure_port
-from k8sfromscratch.process.tls import TlsError
 
 if TYPE_CHECKING:
     from k8sfromscratch.components.scheduler.config import SchedulerFlags

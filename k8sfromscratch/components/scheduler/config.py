@@ -2,8 +2,8 @@
 
 from pydantic import Field
 
+from k8sfromscratch.component_base.leader_flags import LeaderFlags
 from k8sfromscratch.core.scheduling.profile import DEFAULT_NAME
-from k8sfromscratch.process.leader_flags import LeaderFlags
 
 
 class SchedulerFlags(LeaderFlags):

@@ -3,12 +3,12 @@
 from pathlib import Path
 from typing import Any
 
+from k8sfromscratch.component_base.configuration_file import decode_yaml, read_content
+from k8sfromscratch.component_base.errors import StartError
 from k8sfromscratch.components.scheduler.config import SchedulerFlags
 from k8sfromscratch.components.scheduler.loop import SchedulerOptions
 from k8sfromscratch.core.configuration import ConfigurationError
 from k8sfromscratch.core.scheduling.configuration import KubeSchedulerConfiguration
-from k8sfromscratch.process.configuration_file import decode_yaml, read_content
-from k8sfromscratch.process.errors import StartError
 
 
 def read_file(path: Path) -> KubeSchedulerConfiguration:

@@ -33,6 +33,7 @@ from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.client import Client, EventRecorder, Informer, Informers, object_key
 from k8sfromscratch.client.transport import TransportError
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.scheduler.devices import DeviceBinder, DevicesNotReserved
 from k8sfromscratch.components.scheduler.metrics import SchedulerMetrics
 from k8sfromscratch.components.scheduler.volumes import VolumeBinder, VolumesNotBound
@@ -57,7 +58,6 @@ from k8sfromscratch.core.scheduling.queue import INITIAL_BACKOFF_S, MAX_BACKOFF_
 from k8sfromscratch.core.scheduling.storage import Reservation
 from k8sfromscratch.core.scheduling.topology_spread import find_default_constraints, selector_of
 from k8sfromscratch.core.scheduling.volume_filters import reserve_volumes
-from k8sfromscratch.process.clock import Env
 
 log = logging.getLogger(__name__)
 

@@ -1,6 +1,6 @@
 """Observed state of a pod's sandboxes and containers.
 
-The kubelet reads these values from the runtime (`runtime.interface`), and `plan` and `status` use them. A pod can have
+The kubelet reads these values from the runtime (`node_interfaces.cri.interface`), and `plan` and `status` use them. A pod can have
 several sandboxes, for example after a reboot, and several containers with the same name after restarts. The one with
 the highest `attempt` is the current one.
 """

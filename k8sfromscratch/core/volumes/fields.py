@@ -26,7 +26,7 @@ SIZE_BEFORE_EXPANSION = "volume.alpha.kubernetes.io/pre-resize-capacity"
 NO_PROVISIONER = "kubernetes.io/no-provisioner"
 """The provisioner of classes that only have volumes created by administrators."""
 LOCAL_PROVISIONER = "k8sfromscratch.io/local-path"
-"""The provisioner of local volumes, `components.provisioner`."""
+"""The provisioner of local volumes, `components.local_volumes`."""
 LOCAL_NODE = "k8sfromscratch.io/node"
 """On a volume of this provisioner: the name of the node that has its storage."""
 DEFAULT_CLASS = ("storageclass.kubernetes.io/is-default-class", "storageclass.beta.kubernetes.io/is-default-class")

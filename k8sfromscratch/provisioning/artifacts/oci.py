@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from k8sfromscratch.container.image_archive import Blob
+from k8sfromscratch.native_runtime.image_archive import Blob
 
 GZIP_LEVEL = 1
 """Layers are uploaded and unpacked only once, so speed is more important than size."""

@@ -18,7 +18,7 @@ from pathlib import Path
 
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
-from k8sfromscratch.process import pki
+from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.testing.recorded import corpus
 from k8sfromscratch.testing.recorded.corpus import HttpRequest, Step
 

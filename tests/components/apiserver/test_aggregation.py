@@ -14,15 +14,15 @@ import pytest
 
 from k8sfromscratch.api.errors import ServiceUnavailable
 from k8sfromscratch.api.registry import API_SERVICES
+from k8sfromscratch.component_base.clock import Env, SystemClock
+from k8sfromscratch.component_base.http.messages import Request, Response
+from k8sfromscratch.component_base.http.server import serve
+from k8sfromscratch.component_base.tls import pki
+from k8sfromscratch.component_base.tls.contexts import TlsFiles
 from k8sfromscratch.components.apiserver.aggregation.proxy import Aggregation, identity_headers
 from k8sfromscratch.components.apiserver.aggregation.service_resolver import ServiceResolver
 from k8sfromscratch.components.apiserver.requests.front_proxy import FrontProxy
 from k8sfromscratch.core.authz.types import UserInfo
-from k8sfromscratch.process import pki
-from k8sfromscratch.process.clock import Env, SystemClock
-from k8sfromscratch.process.http import Request, Response
-from k8sfromscratch.process.server import serve
-from k8sfromscratch.process.tls import TlsFiles
 from k8sfromscratch.testing.extension_server import MetricsServer, api_service
 from k8sfromscratch.testing.tls_server import TlsServer, tls_server
 from tests.components.apiserver.conftest import Api, RunWithApi, ServeApi

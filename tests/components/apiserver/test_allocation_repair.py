@@ -5,6 +5,7 @@ from ipaddress import ip_network
 
 import pytest
 
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.services.allocation_loop import AllocationLoop
 from k8sfromscratch.core.mvcc.types import DeleteOp, PutOp
 from k8sfromscratch.core.services.allocation_repair import (
@@ -14,7 +15,6 @@ from k8sfromscratch.core.services.allocation_repair import (
     find_address_problems,
     find_port_problems,
 )
-from k8sfromscratch.process.clock import Env
 from k8sfromscratch.testing.virtual import run_virtual
 from tests.components.apiserver.conftest import Api, RunWithApi, ServeApi
 

@@ -12,13 +12,13 @@ import pytest
 import yaml
 
 from k8sfromscratch.client import Client, DirectTransport
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.messages import Request, Response
+from k8sfromscratch.component_base.http.server import serve
 from k8sfromscratch.components.apiserver.audit.auditor import Auditor, auditor_from_flags
 from k8sfromscratch.components.apiserver.audit.log_file import MB, LogFile, surplus
 from k8sfromscratch.components.apiserver.config import ApiServerFlags
 from k8sfromscratch.core.authz.types import UserInfo
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.http import Request, Response
-from k8sfromscratch.process.server import serve
 from k8sfromscratch.testing.virtual import run_virtual
 from tests.components.apiserver.conftest import Api, ServeApi
 

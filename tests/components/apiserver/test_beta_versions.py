@@ -8,12 +8,12 @@ import pytest
 from k8sfromscratch.api.beta_versions import RESOURCES
 from k8sfromscratch.api.protobuf_encode import encode_envelope
 from k8sfromscratch.client import Client, DirectTransport
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver import app
 from k8sfromscratch.components.apiserver.config import ApiServerFlags
 from k8sfromscratch.components.apiserver.identity.security_flags import from_flags
 from k8sfromscratch.components.apiserver.server import ApiServer, ApiServerOptions
 from k8sfromscratch.core.authz.types import LOOPBACK
-from k8sfromscratch.process.clock import Env
 from k8sfromscratch.storage.local import LocalStorage
 from k8sfromscratch.testing.virtual import run_virtual
 from tests.components.apiserver.conftest import Api

@@ -5,7 +5,7 @@ import base64
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 
-from k8sfromscratch.process import pki
+from k8sfromscratch.component_base.tls import pki
 from tests.components.apiserver.conftest import Api, RunWithApi
 
 PATH = "/apis/certificates.k8s.io/v1/certificatesigningrequests"

@@ -4,9 +4,9 @@ import asyncio
 
 import pytest
 
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.requests.deadlines import Deadlines
 from k8sfromscratch.components.apiserver.requests.terminations import TimeLimitExceeded
-from k8sfromscratch.process.clock import Env
 from k8sfromscratch.testing.virtual import run_virtual
 
 

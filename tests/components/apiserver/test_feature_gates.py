@@ -2,8 +2,8 @@
 
 import pytest
 
+from k8sfromscratch.component_base.flags import FlagError
 from k8sfromscratch.components.apiserver.config import ApiServerFlags
-from k8sfromscratch.process.flags import FlagError
 
 
 def parse(flag: str) -> ApiServerFlags:

@@ -19,13 +19,13 @@ import orjson
 import pytest
 import yaml
 
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.errors import StartError
+from k8sfromscratch.component_base.flags import FlagError
 from k8sfromscratch.components.apiserver.app import run
 from k8sfromscratch.components.apiserver.config import ApiServerFlags
 from k8sfromscratch.components.pki.app import ensure
 from k8sfromscratch.components.pki.config import PkiSpec
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.errors import StartError
-from k8sfromscratch.process.flags import FlagError
 from k8sfromscratch.testing.etcd_process import EtcdProcess
 from k8sfromscratch.testing.ports import free_port
 

@@ -11,7 +11,7 @@ import yaml
 
 from k8sfromscratch.api.registry import RESOURCES
 from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.process import pki
+from k8sfromscratch.component_base.tls import pki
 from tests.components.apiserver.conftest import Api, Events, RunWithApi
 
 Check = Callable[[Api, Resource], Awaitable[None]]

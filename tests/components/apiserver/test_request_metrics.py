@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
+from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.components.apiserver.requests import request_metrics
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo, parse
 from k8sfromscratch.components.apiserver.requests.request_metrics import RequestMetrics, build_kind
-from k8sfromscratch.process.http import Request
 from tests.components.apiserver.conftest import Api
 
 RunWithApi = Callable[[Callable[[Api], Awaitable[None]]], None]

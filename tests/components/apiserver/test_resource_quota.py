@@ -5,8 +5,8 @@ import asyncio
 import pytest
 
 from k8sfromscratch.api import errors
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.store.objects import Store
-from k8sfromscratch.process.clock import Env
 from k8sfromscratch.testing.virtual import run_virtual
 from tests.components.apiserver.conftest import Api, RunWithApi, ServeApi
 

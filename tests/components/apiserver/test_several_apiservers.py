@@ -8,14 +8,14 @@ from typing import Any
 import orjson
 
 from k8sfromscratch.client import Client, DirectTransport
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.messages import Request, Response
+from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.components.apiserver.server import ApiServer
 from k8sfromscratch.components.apiserver.services.allocation import Ranges
 from k8sfromscratch.core.authz.types import LOOPBACK, UserInfo
 from k8sfromscratch.core.mvcc.types import PutOp
-from k8sfromscratch.process import pki
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.http import Request, Response
 from k8sfromscratch.storage.local import LocalStorage
 from k8sfromscratch.testing.virtual import run_virtual
 

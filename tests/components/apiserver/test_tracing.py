@@ -9,16 +9,16 @@ import grpc.aio
 import orjson
 import pytest
 
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.messages import Request, Response
+from k8sfromscratch.component_base.http.server import serve
+from k8sfromscratch.component_base.telemetry.span_exporter import SpanExporter
+from k8sfromscratch.component_base.telemetry.tracing import SpanRecording
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
 from k8sfromscratch.components.apiserver.requests.tracer import RequestTracer
 from k8sfromscratch.core.configuration import ConfigurationError
 from k8sfromscratch.core.tracing.configuration import TracingConfiguration
 from k8sfromscratch.core.tracing.server_timing import parse_server_timing
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.http import Request, Response
-from k8sfromscratch.process.server import serve
-from k8sfromscratch.process.span_exporter import SpanExporter
-from k8sfromscratch.process.tracing import SpanRecording
 from tests.components.apiserver.conftest import Api
 
 RunWithApi = Callable[[Callable[[Api], Awaitable[None]]], None]

@@ -7,7 +7,7 @@ from typing import Any
 import orjson
 import pytest
 
-from k8sfromscratch.process.http import Request, Response
+from k8sfromscratch.component_base.http.messages import Request, Response
 from tests.components.apiserver import test_webhooks
 from tests.components.apiserver.test_webhooks import Setting, patching
 

@@ -13,8 +13,8 @@ from typing import Any
 import orjson
 import pytest
 
-from k8sfromscratch.process.clock import Env, SystemClock
-from k8sfromscratch.process.http import Request, Response
+from k8sfromscratch.component_base.clock import Env, SystemClock
+from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.testing.tls_server import tls_server
 from tests.components.apiserver.conftest import Api, ServeApi
 

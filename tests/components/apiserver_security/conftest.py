@@ -15,6 +15,9 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import RESOURCES
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.direct import DirectTransport
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.messages import Request, Response
+from k8sfromscratch.component_base.tls.pki import make_key
 from k8sfromscratch.components.apiserver.bootstrap import hooks as bootstrap
 from k8sfromscratch.components.apiserver.identity.security import Security, embedded
 from k8sfromscratch.components.apiserver.server import ApiServer, ApiServerOptions
@@ -22,9 +25,6 @@ from k8sfromscratch.core.admission.chain import Chain
 from k8sfromscratch.core.admission.noderestriction import NodeRestriction
 from k8sfromscratch.core.admission.serviceaccount import ServiceAccount
 from k8sfromscratch.core.authz.types import UserInfo
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.http import Request, Response
-from k8sfromscratch.process.pki import make_key
 from k8sfromscratch.storage.local import LocalStorage
 
 SIGNING_KEY = make_key("ec")

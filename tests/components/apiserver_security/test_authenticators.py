@@ -11,13 +11,13 @@ from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding
 
 from k8sfromscratch.api.errors import Unauthorized
+from k8sfromscratch.component_base.http.messages import Request
+from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.identity.authentication import Authenticator
 from k8sfromscratch.components.apiserver.identity.client_certificates import ClientCertificates
 from k8sfromscratch.components.apiserver.identity.shared_secrets import TokenFileError, read_token_file
 from k8sfromscratch.components.apiserver.requests.front_proxy import FrontProxy
 from k8sfromscratch.core.authz.types import UserInfo
-from k8sfromscratch.process import pki
-from k8sfromscratch.process.http import Request
 from k8sfromscratch.testing.views import MemoryView
 
 NOW = datetime(2026, 1, 1, tzinfo=UTC)

@@ -11,16 +11,16 @@ import aiohttp
 import pytest
 
 from k8sfromscratch.api.registry import CONFIG_MAPS
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.errors import StartError
+from k8sfromscratch.component_base.http.server import serve
+from k8sfromscratch.component_base.tls.contexts import TlsFiles, client_context
 from k8sfromscratch.components.apiserver import app
 from k8sfromscratch.components.apiserver.config import ApiServerFlags
 from k8sfromscratch.components.apiserver.identity.security_flags import from_flags
 from k8sfromscratch.components.apiserver.server import ApiServer
 from k8sfromscratch.components.pki.app import ensure
 from k8sfromscratch.components.pki.config import PkiSpec
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.errors import StartError
-from k8sfromscratch.process.server import serve
-from k8sfromscratch.process.tls import TlsFiles, client_context
 from k8sfromscratch.storage.local import LocalStorage
 
 SPEC = {

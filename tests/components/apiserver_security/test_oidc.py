@@ -14,6 +14,10 @@ import pytest
 import yaml
 
 from k8sfromscratch.api.errors import Unauthorized
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.errors import StartError
+from k8sfromscratch.component_base.http.messages import Request, Response
+from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.app import build_options
 from k8sfromscratch.components.apiserver.config import ApiServerFlags
 from k8sfromscratch.components.apiserver.identity import oidc, security, security_flags
@@ -21,10 +25,6 @@ from k8sfromscratch.components.apiserver.identity.authentication import Authenti
 from k8sfromscratch.components.apiserver.identity.token_keys import SigningKey, jwks
 from k8sfromscratch.components.apiserver.server import ApiServer
 from k8sfromscratch.core.authz.types import ANONYMOUS, LOOPBACK, UserInfo
-from k8sfromscratch.process import pki
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.errors import StartError
-from k8sfromscratch.process.http import Request, Response
 from k8sfromscratch.storage.local import LocalStorage
 from k8sfromscratch.testing.tls_server import tls_server
 from k8sfromscratch.testing.views import MemoryView

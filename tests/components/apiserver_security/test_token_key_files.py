@@ -6,12 +6,12 @@ from pathlib import Path
 
 import pytest
 
+from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.identity.token_keys import (
     KeyFileError,
     VerificationKey,
     read_verification_keys,
 )
-from k8sfromscratch.process import pki
 
 
 def test_the_file_can_contain_a_public_key_a_private_key_or_a_certificate(tmp_path: Path) -> None:

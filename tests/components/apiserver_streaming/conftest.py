@@ -17,6 +17,10 @@ import pytest
 
 from k8sfromscratch.api.registry import NODES, PODS, SERVICE_ACCOUNTS
 from k8sfromscratch.client import Client, DirectTransport
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.server import serve
+from k8sfromscratch.component_base.tls import pki
+from k8sfromscratch.component_base.tls.contexts import TlsFiles, client_context
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.components.apiserver.nodes.kubelet import Kubelets
 from k8sfromscratch.components.kubelet.agent import run_kubelet
@@ -26,11 +30,7 @@ from k8sfromscratch.components.pki.app import ensure
 from k8sfromscratch.components.pki.config import PkiSpec
 from k8sfromscratch.core.authz.types import LOOPBACK, UserInfo
 from k8sfromscratch.core.pods.names import ClusterDns
-from k8sfromscratch.process import pki
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.server import serve
-from k8sfromscratch.process.tls import TlsFiles, client_context
-from k8sfromscratch.runtime.cri import CriRuntime
+from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
 from k8sfromscratch.storage.local import LocalStorage
 from k8sfromscratch.testing.private_containerd import PROGRAMS, PrivateContainerd
 from k8sfromscratch.testing.private_runtimes import make_runtime

@@ -18,6 +18,10 @@ from wsproto.frame_protocol import FrameProtocol, Opcode
 
 from k8sfromscratch.api.registry import CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, NODES, PODS, SERVICE_ACCOUNTS, SERVICES
 from k8sfromscratch.client import Client, DirectTransport
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.messages import Request, Response, Upgrade
+from k8sfromscratch.component_base.http.server import Server, serve
+from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.components.apiserver.nodes import proxy as streaming_proxy
 from k8sfromscratch.components.apiserver.nodes.kubelet import Kubelets
@@ -25,10 +29,6 @@ from k8sfromscratch.components.apiserver.store import keys
 from k8sfromscratch.core.authz.types import LOOPBACK, UserInfo
 from k8sfromscratch.core.mvcc.types import PutOp
 from k8sfromscratch.core.network.service_endpoints import is_proxyable
-from k8sfromscratch.process import pki
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.http import Request, Response, Upgrade
-from k8sfromscratch.process.server import Server, serve
 from k8sfromscratch.storage.local import LocalStorage
 
 ANN = UserInfo("ann", ("system:authenticated",))

@@ -12,15 +12,15 @@ import uvloop
 
 from k8sfromscratch.client import TransportError
 from k8sfromscratch.client.https import HttpsTransport
+from k8sfromscratch.component_base.flags import FlagError
+from k8sfromscratch.component_base.http.messages import Request, Response
+from k8sfromscratch.component_base.http.server import Server, serve
+from k8sfromscratch.component_base.tls import pki
+from k8sfromscratch.component_base.tls.contexts import TlsFiles, client_context
 from k8sfromscratch.components.balancer.app import Balancer
 from k8sfromscratch.components.balancer.config import BalancerFlags
 from k8sfromscratch.components.balancer.relay import RelayEnd
 from k8sfromscratch.core.network.backends import Backend, State
-from k8sfromscratch.process import pki
-from k8sfromscratch.process.flags import FlagError
-from k8sfromscratch.process.http import Request, Response
-from k8sfromscratch.process.server import Server, serve
-from k8sfromscratch.process.tls import TlsFiles, client_context
 
 ANSWER_S = 60.0
 """Timeout of checks. Healthy servers must respond in time even on a busy machine."""

@@ -13,6 +13,9 @@ from k8sfromscratch.api.errors import NotFound
 from k8sfromscratch.api.registry import EVENTS, PODS, SERVICE_ACCOUNTS
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client import Client, DirectTransport, Transport
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.messages import Handler, Request, Response
+from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.components.apiserver.nodes.metrics_api import MetricsApi
 from k8sfromscratch.components.controller_manager.app import run_controllers
@@ -21,9 +24,6 @@ from k8sfromscratch.components.kubelet.simulated.kubelet import run_simulated_no
 from k8sfromscratch.components.kubelet.simulated.usage import SimulatedUsage
 from k8sfromscratch.components.scheduler.app import run_scheduler
 from k8sfromscratch.core.authz.types import LOOPBACK, UserInfo
-from k8sfromscratch.process import pki
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.http import Handler, Request, Response
 from k8sfromscratch.storage.local import LocalStorage
 from k8sfromscratch.testing.virtual import run_virtual
 

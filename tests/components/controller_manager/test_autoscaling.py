@@ -14,7 +14,7 @@ from k8sfromscratch.api.registry import (
     HORIZONTAL_POD_AUTOSCALERS,
 )
 from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.process.http import Request, Response
+from k8sfromscratch.component_base.http.messages import Request, Response
 
 FARMS = Resource("example.com", "v1", "Farm", "farms")
 LOAD = "k8sfromscratch.io/simulated-load-cpu"

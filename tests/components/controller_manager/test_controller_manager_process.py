@@ -12,6 +12,12 @@ import yaml
 from k8sfromscratch.api.errors import NotFound
 from k8sfromscratch.api.registry import CONFIG_MAPS, LEASES, NAMESPACES
 from k8sfromscratch.client import Client, DirectTransport
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.errors import StartError
+from k8sfromscratch.component_base.flags import FlagError
+from k8sfromscratch.component_base.http.server import serve
+from k8sfromscratch.component_base.tls import pki
+from k8sfromscratch.component_base.tls.contexts import TlsFiles
 from k8sfromscratch.components.apiserver.bootstrap import hooks as bootstrap
 from k8sfromscratch.components.apiserver.server import ApiServer, ApiServerOptions
 from k8sfromscratch.components.controller_manager.app import read_options, run
@@ -19,12 +25,6 @@ from k8sfromscratch.components.controller_manager.config import ControllerManage
 from k8sfromscratch.components.controller_manager.options import Options
 from k8sfromscratch.components.controller_manager.table import CONTROLLERS, UnknownController, enabled_controllers
 from k8sfromscratch.core.authz.types import LOOPBACK
-from k8sfromscratch.process import pki
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.errors import StartError
-from k8sfromscratch.process.flags import FlagError
-from k8sfromscratch.process.server import serve
-from k8sfromscratch.process.tls import TlsFiles
 from k8sfromscratch.storage.local import LocalStorage
 from k8sfromscratch.testing.ports import free_port
 

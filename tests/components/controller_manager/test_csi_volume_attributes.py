@@ -12,8 +12,8 @@ from k8sfromscratch.api.registry import (
 )
 from k8sfromscratch.components.csi_sidecar.app import run_jobs
 from k8sfromscratch.components.csi_sidecar.context import read_features
-from k8sfromscratch.csi.messages import messages
-from k8sfromscratch.csi.server import Rejected
+from k8sfromscratch.node_interfaces.csi.messages import messages
+from k8sfromscratch.node_interfaces.csi.server import Rejected
 from k8sfromscratch.testing.direct_driver import DirectDriver
 
 NAME = "example.com"

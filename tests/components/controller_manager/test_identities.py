@@ -13,6 +13,11 @@ import yaml
 from k8sfromscratch.api.errors import Forbidden
 from k8sfromscratch.api.registry import CONFIG_MAPS, DEPLOYMENTS, REPLICA_SETS, SERVICE_ACCOUNTS
 from k8sfromscratch.client import Client, DirectTransport, TransportError
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.messages import Request, Response, Upgrade
+from k8sfromscratch.component_base.http.server import serve
+from k8sfromscratch.component_base.tls import pki
+from k8sfromscratch.component_base.tls.contexts import TlsFiles
 from k8sfromscratch.components.apiserver import app
 from k8sfromscratch.components.apiserver.bootstrap.policy_controllers import RULES
 from k8sfromscratch.components.apiserver.config import ApiServerFlags
@@ -26,11 +31,6 @@ from k8sfromscratch.components.controller_manager.table import CONTROLLERS
 from k8sfromscratch.components.pki.app import ensure
 from k8sfromscratch.components.pki.config import PkiSpec
 from k8sfromscratch.core.authz.types import LOOPBACK, UserInfo
-from k8sfromscratch.process import pki
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.http import Request, Response, Upgrade
-from k8sfromscratch.process.server import serve
-from k8sfromscratch.process.tls import TlsFiles
 from k8sfromscratch.storage.local import LocalStorage
 from k8sfromscratch.testing.faulty_transport import FaultyTransport
 from k8sfromscratch.testing.virtual import run_virtual

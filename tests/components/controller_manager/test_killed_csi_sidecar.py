@@ -21,8 +21,8 @@ from k8sfromscratch.api.registry import (
 from k8sfromscratch.components.csi_sidecar.app import run_jobs
 from k8sfromscratch.components.csi_sidecar.context import read_features
 from k8sfromscratch.components.csi_sidecar.snapshot_kinds import CLASSES, CONTENTS, SNAPSHOTS
-from k8sfromscratch.csi.messages import messages
-from k8sfromscratch.csi.server import Locks
+from k8sfromscratch.node_interfaces.csi.messages import messages
+from k8sfromscratch.node_interfaces.csi.server import Locks
 from k8sfromscratch.testing.direct_driver import DirectDriver
 from k8sfromscratch.testing.killer import Killer
 

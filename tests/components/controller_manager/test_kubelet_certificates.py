@@ -9,6 +9,8 @@ from cryptography import x509
 from k8sfromscratch.api.registry import CERTIFICATE_SIGNING_REQUESTS, CLUSTER_ROLE_BINDINGS
 from k8sfromscratch.client.kubeconfig import Access, transport_for
 from k8sfromscratch.client.transport import TransportError
+from k8sfromscratch.component_base.tls import pki
+from k8sfromscratch.component_base.tls.contexts import TlsFiles
 from k8sfromscratch.components.controller_manager.options import Options
 from k8sfromscratch.components.controller_manager.signer import Signer
 from k8sfromscratch.components.kubelet.node.certificates import (
@@ -19,8 +21,6 @@ from k8sfromscratch.components.kubelet.node.certificates import (
     with_stored_certificate,
 )
 from k8sfromscratch.core.authz.types import UserInfo
-from k8sfromscratch.process import pki
-from k8sfromscratch.process.tls import TlsFiles
 
 NODE = UserInfo("system:node:n1", ("system:nodes", "system:authenticated"))
 LIFE = timedelta(hours=1)

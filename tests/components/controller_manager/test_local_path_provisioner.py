@@ -20,8 +20,8 @@ from k8sfromscratch.api.registry import (
     STATEFUL_SETS,
     STORAGE_CLASSES,
 )
-from k8sfromscratch.components.provisioner.backend import Directories, SimulatedDirectories
-from k8sfromscratch.components.provisioner.provisioner import Provisioner
+from k8sfromscratch.components.local_volumes.backend import Directories, SimulatedDirectories
+from k8sfromscratch.components.local_volumes.provisioner import Provisioner
 from k8sfromscratch.core.volumes.fields import LOCAL_PROVISIONER
 from k8sfromscratch.testing.killer import Killer
 

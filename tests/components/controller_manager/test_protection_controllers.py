@@ -22,10 +22,10 @@ from k8sfromscratch.api.registry import (
     RESOURCE_QUOTAS,
     VOLUME_ATTRIBUTES_CLASSES,
 )
+from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.controller_manager.options import Options
 from k8sfromscratch.components.controller_manager.signer import Signer
 from k8sfromscratch.core.authz.types import UserInfo
-from k8sfromscratch.process import pki
 
 
 def test_a_drain_respects_the_disruption_budget(play, make_workload):

@@ -18,12 +18,12 @@ from prometheus_client import CollectorRegistry
 
 from k8sfromscratch.api.registry import CONFIG_MAPS, ENDPOINT_SLICES, EVENTS, SERVICES
 from k8sfromscratch.client import Client, DirectTransport
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.components.dns.app import run_with_client
 from k8sfromscratch.components.dns.config import DnsFlags
 from k8sfromscratch.core.authz.types import LOOPBACK
-from k8sfromscratch.process import pki
-from k8sfromscratch.process.clock import Env
 from k8sfromscratch.storage.local import LocalStorage
 from k8sfromscratch.testing.ports import free_port
 

@@ -9,9 +9,9 @@ from pathlib import Path
 import grpc
 import pytest
 
+from k8sfromscratch.component_base.tls import pki
+from k8sfromscratch.component_base.tls.contexts import TlsFiles
 from k8sfromscratch.core.rpc.etcd_messages import messages as m
-from k8sfromscratch.process import pki
-from k8sfromscratch.process.tls import TlsFiles
 from k8sfromscratch.testing.etcd_cluster import ClusterMember, EtcdCluster, PeerTls, until
 
 

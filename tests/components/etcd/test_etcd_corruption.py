@@ -9,10 +9,10 @@ from typing import Any
 
 import pytest
 
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.etcd.corruption import find_differing_members
 from k8sfromscratch.components.etcd.member import Member
 from k8sfromscratch.core.rpc.etcd_messages import messages as m
-from k8sfromscratch.process.clock import Env
 from k8sfromscratch.storage.database import Database
 from k8sfromscratch.storage.engine import Engine
 from k8sfromscratch.storage.lmdb_backend import LmdbBackend

@@ -4,6 +4,7 @@ from pathlib import Path
 
 import pytest
 
+from k8sfromscratch.component_base.flags import FlagError
 from k8sfromscratch.components.etcd.config import EtcdFlags
 from k8sfromscratch.components.etcd.environment import read_flags
 from k8sfromscratch.components.etcd.initial import (
@@ -14,7 +15,6 @@ from k8sfromscratch.components.etcd.initial import (
     parse_initial_cluster,
     same_members,
 )
-from k8sfromscratch.process.flags import FlagError
 
 CLUSTER = "b=http://127.0.0.1:2,a=http://127.0.0.1:1,b=http://127.0.0.1:3"
 

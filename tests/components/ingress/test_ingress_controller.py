@@ -27,6 +27,8 @@ from k8sfromscratch.api.registry import (
 )
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client import Client, DirectTransport
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.components.ingress.config import IngressFlags
 from k8sfromscratch.components.ingress.controller import IngressController
@@ -35,8 +37,6 @@ from k8sfromscratch.components.ingress.nginx import Nginx
 from k8sfromscratch.core.authz.types import LOOPBACK
 from k8sfromscratch.core.network.gateway.services import name_service, read_ports
 from k8sfromscratch.core.network.ingress.nginx_config import NginxSettings
-from k8sfromscratch.process import pki
-from k8sfromscratch.process.clock import Env
 from k8sfromscratch.storage.local import LocalStorage
 from k8sfromscratch.testing.ports import free_port
 from roles.addons.gateway_api import build_definitions

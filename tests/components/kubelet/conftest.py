@@ -14,6 +14,8 @@ from k8sfromscratch.api.errors import NotFound
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import EVENTS, NODES, PODS, SERVICE_ACCOUNTS
 from k8sfromscratch.client import Client, DirectTransport
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.components.kubelet.agent import run_kubelet
 from k8sfromscratch.components.kubelet.node.node_object import NodeSettings
@@ -22,9 +24,7 @@ from k8sfromscratch.core.authz.types import LOOPBACK, UserInfo
 from k8sfromscratch.core.pods.names import ClusterDns
 from k8sfromscratch.linux import mounts
 from k8sfromscratch.linux.beneath import Directory
-from k8sfromscratch.process import pki
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.runtime.cri import CriRuntime
+from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
 from k8sfromscratch.storage.local import LocalStorage
 from k8sfromscratch.testing.faulty_transport import FaultyTransport
 from k8sfromscratch.testing.private_containerd import PROGRAMS, PrivateContainerd

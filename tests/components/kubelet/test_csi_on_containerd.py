@@ -21,8 +21,8 @@ from k8sfromscratch.api.registry import (
 from k8sfromscratch.components.kubelet.pods import pod_worker
 from k8sfromscratch.components.kubelet.volumes import attachments, csi_drivers, plugin_registration
 from k8sfromscratch.core.volumes.csi import attachment_name
-from k8sfromscratch.csi.messages import messages
-from k8sfromscratch.csi.server import Rejected, serve_driver, serve_registration
+from k8sfromscratch.node_interfaces.csi.messages import messages
+from k8sfromscratch.node_interfaces.csi.server import Rejected, serve_driver, serve_registration
 from k8sfromscratch.testing.csi_driver import DirectoryDriver, registered_driver
 from tests.components.kubelet.conftest import NODE
 from tests.components.kubelet.test_persistent_volumes_on_containerd import (

@@ -11,16 +11,16 @@ import grpc.aio
 import pytest
 from prometheus_client import CollectorRegistry
 
+from k8sfromscratch.component_base.grpc.client import SocketChannel
+from k8sfromscratch.component_base.grpc.server import serve_socket
 from k8sfromscratch.components.kubelet.devices.manager import SOCKET, DeviceManager
 from k8sfromscratch.components.kubelet.measurements import Measurements
 from k8sfromscratch.components.kubelet.node.admission import Admission
 from k8sfromscratch.components.kubelet.node_resources.managers import NodeResources
 from k8sfromscratch.core.pods.admission import NodePolicy
 from k8sfromscratch.core.pods.devices import DeviceCount
-from k8sfromscratch.device_plugins.messages import HEALTHY, VERSION, messages
-from k8sfromscratch.device_plugins.server import serve_plugin
-from k8sfromscratch.process.grpc_server import serve_socket
-from k8sfromscratch.process.grpc_socket import SocketChannel
+from k8sfromscratch.node_interfaces.device_plugins.messages import HEALTHY, VERSION, messages
+from k8sfromscratch.node_interfaces.device_plugins.server import serve_plugin
 from k8sfromscratch.testing.pod_machine import make_pod
 
 TIMEOUT_S = 60

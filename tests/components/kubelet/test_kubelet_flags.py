@@ -1,10 +1,10 @@
 import pytest
 import yaml
 
+from k8sfromscratch.component_base.flags import FlagError
 from k8sfromscratch.components.kubelet.config import KubeletFlags
 from k8sfromscratch.components.kubelet.configuration_file import API_VERSION, KubeletCommandLine
 from k8sfromscratch.components.kubelet.server.configz import kubelet_configuration
-from k8sfromscratch.process.flags import FlagError
 
 NEEDED = ["--kubeconfig=k", "--tls-cert-file=c", "--tls-private-key-file=p", "--client-ca-file=ca"]
 

@@ -15,17 +15,17 @@ from k8sfromscratch.api.errors import NotFound
 from k8sfromscratch.api.quantity import parse_bytes, parse_cpu_m
 from k8sfromscratch.api.registry import CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, NODES, SERVICE_ACCOUNTS
 from k8sfromscratch.api.times import parse_duration_s
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.messages import Request
+from k8sfromscratch.component_base.tls import pki
+from k8sfromscratch.component_base.tls.contexts import TlsFiles, client_context
 from k8sfromscratch.components.apiserver.nodes.kubelet import Kubelets
 from k8sfromscratch.components.apiserver.nodes.metrics_api import MetricsApi
 from k8sfromscratch.components.apiserver.nodes.node_usage import NodeUsage
 from k8sfromscratch.components.kubelet.node.certificates import rotated_client
 from k8sfromscratch.components.kubelet.volumes import volume_stats
 from k8sfromscratch.core.metrics.exposition import parse
-from k8sfromscratch.csi.messages import messages
-from k8sfromscratch.process import pki
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.http import Request
-from k8sfromscratch.process.tls import TlsFiles, client_context
+from k8sfromscratch.node_interfaces.csi.messages import messages
 from k8sfromscratch.testing.csi_driver import DirectoryDriver
 from k8sfromscratch.testing.views import MemoryView
 from tests.components.kubelet.test_csi_on_containerd import apply_claim, create_csi_driver, registered

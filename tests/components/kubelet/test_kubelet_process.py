@@ -12,13 +12,13 @@ import aiohttp
 
 from k8sfromscratch.api.registry import CERTIFICATE_SIGNING_REQUESTS, NODES, PODS, SERVICE_ACCOUNTS
 from k8sfromscratch.client import Client, DirectTransport
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.messages import Request, Response
+from k8sfromscratch.component_base.http.server import serve
+from k8sfromscratch.component_base.tls import pki
+from k8sfromscratch.component_base.tls.contexts import TlsFiles
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.core.authz.types import LOOPBACK, UserInfo
-from k8sfromscratch.process import pki
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.http import Request, Response
-from k8sfromscratch.process.server import serve
-from k8sfromscratch.process.tls import TlsFiles
 from k8sfromscratch.storage.local import LocalStorage
 from k8sfromscratch.testing.ports import free_port
 

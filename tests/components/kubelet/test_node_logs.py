@@ -6,8 +6,8 @@ import os
 import pytest
 
 from k8sfromscratch.api.errors import ApiError
+from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.components.kubelet.server.node_logs import NodeLogs
-from k8sfromscratch.process.http import Request
 
 
 @pytest.fixture

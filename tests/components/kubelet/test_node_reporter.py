@@ -7,6 +7,7 @@ from k8sfromscratch import KUBERNETES_VERSION
 from k8sfromscratch.api.registry import LEASES, NODES
 from k8sfromscratch.api.times import parse_time
 from k8sfromscratch.client import Client, DirectTransport
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.bootstrap import hooks as bootstrap
 from k8sfromscratch.components.apiserver.server import ApiServer, ApiServerOptions
 from k8sfromscratch.components.kubelet.node import machine
@@ -20,8 +21,7 @@ from k8sfromscratch.components.kubelet.node.registration import LEASE_DURATION_S
 from k8sfromscratch.core.authz.types import LOOPBACK
 from k8sfromscratch.core.pods.cgroup_tree import parse_reserved
 from k8sfromscratch.core.pods.thresholds import parse_minimums
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.runtime.interface import Image, RuntimeReadiness, RuntimeUnavailable, RuntimeVersion
+from k8sfromscratch.node_interfaces.cri.interface import Image, RuntimeReadiness, RuntimeUnavailable, RuntimeVersion
 from k8sfromscratch.storage.local import LocalStorage
 from k8sfromscratch.testing.faulty_transport import FaultyTransport
 from k8sfromscratch.testing.virtual import EPOCH, run_virtual

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from k8sfromscratch.components.kubelet.log_files import delete_logs
 from k8sfromscratch.components.kubelet.pressure.pod_storage import measure_storage
-from k8sfromscratch.runtime.container_usage import measure
+from k8sfromscratch.node_interfaces.cri.container_usage import measure
 
 
 class RuntimeWithoutContainers:

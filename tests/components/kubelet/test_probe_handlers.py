@@ -10,7 +10,7 @@ from aiohttp import web
 from k8sfromscratch import KUBERNETES_VERSION
 from k8sfromscratch.components.kubelet.probes.grpc_health import messages
 from k8sfromscratch.components.kubelet.probes.handlers import USER_AGENT, HandlerResult, Handlers, Target
-from k8sfromscratch.runtime.interface import (
+from k8sfromscratch.node_interfaces.cri.interface import (
     ExecResult,
     NotInRuntime,
     RuntimeFailure,

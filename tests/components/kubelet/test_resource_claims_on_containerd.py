@@ -7,8 +7,8 @@ from typing import Any
 
 from k8sfromscratch.api.registry import PODS, RESOURCE_CLAIMS, RESOURCE_SLICES
 from k8sfromscratch.components.kubelet.dra import drivers
-from k8sfromscratch.dra.messages import health_messages
-from k8sfromscratch.dra.server import DriverError, serve_driver
+from k8sfromscratch.node_interfaces.dra.messages import health_messages
+from k8sfromscratch.node_interfaces.dra.server import DriverError, serve_driver
 from tests.components.kubelet.conftest import NODE, Cluster
 from tests.components.kubelet.test_device_plugins_on_containerd import call_pod_resources
 

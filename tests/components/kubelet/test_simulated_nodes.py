@@ -8,12 +8,12 @@ import pytest
 from k8sfromscratch.api.registry import LEASES, NODES, PODS
 from k8sfromscratch.api.times import parse_time
 from k8sfromscratch.client import Client, DirectTransport
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.bootstrap import hooks as bootstrap
 from k8sfromscratch.components.apiserver.server import ApiServer, ApiServerOptions
 from k8sfromscratch.components.kubelet.simulated.kubelet import run_simulated_nodes
 from k8sfromscratch.core.authz.types import LOOPBACK
 from k8sfromscratch.core.simulation.behavior import PREFIX
-from k8sfromscratch.process.clock import Env
 from k8sfromscratch.storage.local import LocalStorage
 from k8sfromscratch.testing.virtual import run_virtual
 

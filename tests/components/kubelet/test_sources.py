@@ -2,9 +2,9 @@
 
 import asyncio
 
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.kubelet.sources.objects import Sources
 from k8sfromscratch.core.pods.environment import Reference
-from k8sfromscratch.process.clock import Env
 
 
 class SlowApiserver:

@@ -2,9 +2,9 @@
 
 import asyncio
 
+from k8sfromscratch.component_base.http.messages import Request, Response, Upgrade
+from k8sfromscratch.component_base.http.server import serve
 from k8sfromscratch.components.kubelet.server.streaming import tunnel
-from k8sfromscratch.process.http import Request, Response, Upgrade
-from k8sfromscratch.process.server import serve
 
 HEAD = (
     b"POST /exec/default/web/app?command=cat HTTP/1.1\r\nHost: node\r\nConnection: Upgrade\r\nUpgrade:"

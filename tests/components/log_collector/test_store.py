@@ -8,12 +8,12 @@ from collections.abc import Callable
 import pytest
 from prometheus_client import CollectorRegistry
 
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.messages import Request, Response
+from k8sfromscratch.component_base.http.server import serve
 from k8sfromscratch.components.log_collector import store
 from k8sfromscratch.components.log_collector.store import Store
 from k8sfromscratch.core.log_delivery.records import Origin, Record
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.http import Request, Response
-from k8sfromscratch.process.server import serve
 from k8sfromscratch.testing.virtual import run_virtual
 
 

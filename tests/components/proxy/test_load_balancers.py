@@ -14,13 +14,13 @@ from prometheus_client import CollectorRegistry
 
 from k8sfromscratch.api.registry import ENDPOINT_SLICES, EVENTS, NODES, SERVICE_CIDRS, SERVICES
 from k8sfromscratch.client import Client, DirectTransport
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.components.proxy.app import Proxy
 from k8sfromscratch.components.proxy.config import ProxyFlags
 from k8sfromscratch.core.authz.types import LOOPBACK, UserInfo
 from k8sfromscratch.core.network.load_balancers import ANNOTATION
-from k8sfromscratch.process import pki
-from k8sfromscratch.process.clock import Env
 from k8sfromscratch.storage.local import LocalStorage
 from k8sfromscratch.testing.pod_networks import Attempt, Place, Servers, built, entered, find_wrong_results, run_in
 

@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
+from k8sfromscratch.component_base.errors import StartError
 from k8sfromscratch.components.scheduler.config import SchedulerFlags
 from k8sfromscratch.components.scheduler.configuration_file import apply_file
-from k8sfromscratch.process.errors import StartError
 
 TEXT = """
 apiVersion: kubescheduler.config.k8s.io/v1

@@ -6,12 +6,12 @@ from contextlib import asynccontextmanager
 
 from k8sfromscratch.api.registry import EVENTS, NODES, POD_DISRUPTION_BUDGETS, PODS, PRIORITY_CLASSES, SERVICE_ACCOUNTS
 from k8sfromscratch.client import Client, DirectTransport
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.components.kubelet.simulated.kubelet import run_simulated_nodes
 from k8sfromscratch.components.scheduler.app import run_scheduler
 from k8sfromscratch.core.authz.types import LOOPBACK
-from k8sfromscratch.process import pki
-from k8sfromscratch.process.clock import Env
 from k8sfromscratch.storage.local import LocalStorage
 from k8sfromscratch.testing.virtual import run_virtual
 

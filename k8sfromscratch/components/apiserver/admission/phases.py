@@ -14,12 +14,12 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
 from k8sfromscratch.api import errors
+from k8sfromscratch.component_base.telemetry.tracing import measure
 from k8sfromscratch.components.apiserver.admission.on_demand import OnDemand
 from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.store.feed import Feed
 from k8sfromscratch.core.admission.chain import Chain
 from k8sfromscratch.core.admission.types import AdmissionRequest, View
-from k8sfromscratch.process.tracing import measure
 
 if TYPE_CHECKING:
     from k8sfromscratch.components.apiserver.admission.mutating_policies import MutatingPolicies

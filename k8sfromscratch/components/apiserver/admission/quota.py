@@ -21,13 +21,13 @@ from k8sfromscratch.api import errors
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.records import mutable_record
 from k8sfromscratch.api.registry import RESOURCE_QUOTAS
+from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.components.apiserver.store.catalog import Catalog
 from k8sfromscratch.components.apiserver.store.feed import Feed
 from k8sfromscratch.components.apiserver.store.objects import Delete, Store, Write
 from k8sfromscratch.core.admission import quota
 from k8sfromscratch.core.admission.amounts import ZERO, Amounts, add, parse, subtract
 from k8sfromscratch.core.admission.types import AdmissionRequest, View
-from k8sfromscratch.process.clock import Clock
 
 
 @dataclass(slots=True, eq=False)

@@ -22,9 +22,9 @@ import orjson
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.urls import urlsplit
+from k8sfromscratch.component_base.tls.contexts import TlsError, client_context
 from k8sfromscratch.components.apiserver.aggregation.service_resolver import ServiceResolver, Unresolved
 from k8sfromscratch.core.network.families import format_host
-from k8sfromscratch.process.tls import TlsError, client_context
 
 if TYPE_CHECKING:
     import aiohttp

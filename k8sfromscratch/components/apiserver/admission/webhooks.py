@@ -16,6 +16,7 @@ from k8sfromscratch.api import errors
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import MUTATING_WEBHOOK_CONFIGURATIONS, VALIDATING_WEBHOOK_CONFIGURATIONS
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.admission.versions import Versions
 from k8sfromscratch.components.apiserver.admission.webhook_client import CallFailed, WebhookClient
 from k8sfromscratch.components.apiserver.requests.request_metrics import record_wait
@@ -34,7 +35,6 @@ from k8sfromscratch.core.admission.webhooks import Reinvocation, Webhook
 from k8sfromscratch.core.cel import CelEvaluationError
 from k8sfromscratch.core.patch.json_patch import apply_json_patch
 from k8sfromscratch.core.patch.values import copy_object
-from k8sfromscratch.process.clock import Env
 
 log = logging.getLogger(__name__)
 

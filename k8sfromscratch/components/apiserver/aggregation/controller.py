@@ -22,14 +22,14 @@ from k8sfromscratch.api.registry import API_SERVICES, CUSTOM_RESOURCE_DEFINITION
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.client import Client
+from k8sfromscratch.component_base.clock import Clock
+from k8sfromscratch.component_base.http.messages import Handler, Request, Response
 from k8sfromscratch.components.apiserver.aggregation.availability_metrics import AvailabilityMetrics
 from k8sfromscratch.components.apiserver.aggregation.proxy import Aggregation, identity_headers
 from k8sfromscratch.components.apiserver.store.catalog import CacheView, Catalog
 from k8sfromscratch.core.aggregation import api_services
 from k8sfromscratch.core.aggregation.api_services import AUTOMANAGED, FOR_CRD, LOCAL, OWN_GROUP, PASSED, Remote
 from k8sfromscratch.core.authz.types import UserInfo
-from k8sfromscratch.process.clock import Clock
-from k8sfromscratch.process.http import Handler, Request, Response
 
 if TYPE_CHECKING:
     from k8sfromscratch.components.apiserver.nodes.fetching import Fetched

@@ -20,14 +20,14 @@ import orjson
 
 from k8sfromscratch.api.errors import InternalError, ServiceUnavailable
 from k8sfromscratch.api.registry import API_SERVICES, RESOURCES
+from k8sfromscratch.component_base.http.messages import Handler, Request, Response, Upgrade
+from k8sfromscratch.component_base.tls.contexts import TlsError, TlsFiles, client_context
 from k8sfromscratch.components.apiserver.aggregation.service_resolver import ServiceResolver, Unresolved
 from k8sfromscratch.components.apiserver.nodes.kubelet import Endpoint, filter_headers
 from k8sfromscratch.components.apiserver.requests.front_proxy import FrontProxy
 from k8sfromscratch.components.apiserver.store.catalog import CacheView
 from k8sfromscratch.core.aggregation.api_services import OWN_SERVICE, Remote, list_remotes
 from k8sfromscratch.core.authz.types import UserInfo
-from k8sfromscratch.process.http import Handler, Request, Response, Upgrade
-from k8sfromscratch.process.tls import TlsError, TlsFiles, client_context
 
 if TYPE_CHECKING:
     from k8sfromscratch.components.apiserver.nodes.fetching import Fetched

@@ -14,6 +14,9 @@ from typing import Any, Protocol
 import orjson
 from prometheus_client import CollectorRegistry, Counter
 
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.configuration_file import decode_yaml, read_content
+from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.components.apiserver.audit.log_file import LogFile
 from k8sfromscratch.components.apiserver.audit.record import Record
 from k8sfromscratch.components.apiserver.audit.webhook import Webhook
@@ -21,9 +24,6 @@ from k8sfromscratch.components.apiserver.config import ApiServerFlags
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
 from k8sfromscratch.core.audit.policy import Policy
 from k8sfromscratch.core.configuration import ConfigurationError
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.configuration_file import decode_yaml, read_content
-from k8sfromscratch.process.http import Request
 
 log = logging.getLogger(__name__)
 

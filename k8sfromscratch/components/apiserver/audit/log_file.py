@@ -15,8 +15,8 @@ import sys
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
-from k8sfromscratch.process.clock import Clock
-from k8sfromscratch.process.errors import Fatal
+from k8sfromscratch.component_base.clock import Clock
+from k8sfromscratch.component_base.errors import Fatal
 
 log = logging.getLogger(__name__)
 

@@ -13,6 +13,8 @@ import orjson
 
 from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.times import format_micro_time
+from k8sfromscratch.component_base.clock import Clock
+from k8sfromscratch.component_base.http.messages import Connection, Request, Response, Upgrade
 from k8sfromscratch.components.apiserver.requests.authorization import build_attributes
 from k8sfromscratch.components.apiserver.requests.inflight import is_long_running
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
@@ -25,8 +27,6 @@ from k8sfromscratch.components.apiserver.requests.negotiation import (
 from k8sfromscratch.core.audit import event as parts
 from k8sfromscratch.core.audit.policy import Outcome, Policy, Stage
 from k8sfromscratch.core.authz.types import Decision, UserInfo
-from k8sfromscratch.process.clock import Clock
-from k8sfromscratch.process.http import Connection, Request, Response, Upgrade
 
 NOBODY = UserInfo("")
 _PATCHES = frozenset(

@@ -15,6 +15,8 @@ from k8sfromscratch.api.conditions import condition_of, conditions_of, with_cond
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import CUSTOM_RESOURCE_DEFINITIONS
 from k8sfromscratch.api.times import format_time
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.components.apiserver.custom.definitions import CustomDefinitions
 from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.requests.info import parse
@@ -27,8 +29,6 @@ from k8sfromscratch.core.authz.types import LOOPBACK
 from k8sfromscratch.core.custom import names
 from k8sfromscratch.core.custom.condition_types import TERMINATING
 from k8sfromscratch.core.verbs.deletion import CUSTOM_CLEANUP, DeleteOptions
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.http import Request
 
 log = logging.getLogger(__name__)
 

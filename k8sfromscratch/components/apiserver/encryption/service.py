@@ -9,14 +9,14 @@ import hashlib
 import logging
 from pathlib import Path
 
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.configuration_file import decode_yaml, read_content
+from k8sfromscratch.component_base.supervision import Supervisor
 from k8sfromscratch.components.apiserver.encryption.kms import KmsProvider
 from k8sfromscratch.components.apiserver.encryption.providers import ValueProvider, local_providers
 from k8sfromscratch.components.apiserver.encryption.storage import EncryptedStorage, Rules
 from k8sfromscratch.core.configuration import ConfigurationError
 from k8sfromscratch.core.encryption.configuration import EncryptionConfiguration, Provider
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.configuration_file import decode_yaml, read_content
-from k8sfromscratch.process.supervision import Supervisor
 from k8sfromscratch.storage.interface import Storage
 
 log = logging.getLogger(__name__)

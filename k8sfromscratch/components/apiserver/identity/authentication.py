@@ -20,6 +20,8 @@ from urllib.parse import unquote
 
 from k8sfromscratch.api.errors import Unauthorized
 from k8sfromscratch.api.records import mutable_record
+from k8sfromscratch.component_base.clock import Clock
+from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.components.apiserver.identity.client_certificates import ClientCertificates, VerifiedCertificate
 from k8sfromscratch.components.apiserver.identity.shared_secrets import authenticate_bootstrap_token
 from k8sfromscratch.components.apiserver.identity.tokens import InvalidToken, TokenVerifier
@@ -27,8 +29,6 @@ from k8sfromscratch.components.apiserver.requests.front_proxy import FrontProxy
 from k8sfromscratch.core.admission.types import View
 from k8sfromscratch.core.authz.types import ANONYMOUS, UserInfo
 from k8sfromscratch.core.streams.websocket_handshake import BEARER_PROTOCOL
-from k8sfromscratch.process.clock import Clock
-from k8sfromscratch.process.http import Request
 
 if TYPE_CHECKING:
     from k8sfromscratch.components.apiserver.identity.oidc import OidcAuthenticator

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from k8sfromscratch.process.histogram import FastHistogram
+from k8sfromscratch.component_base.telemetry.histogram import FastHistogram
 
 if TYPE_CHECKING:
     from prometheus_client.core import Metric

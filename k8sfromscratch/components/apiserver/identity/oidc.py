@@ -19,12 +19,12 @@ import jwt
 import orjson
 
 from k8sfromscratch.api.bounded_cache import BoundedCache
+from k8sfromscratch.component_base.clock import Clock
+from k8sfromscratch.component_base.tls.contexts import client_context
 from k8sfromscratch.components.apiserver.identity.tokens import InvalidToken
 from k8sfromscratch.core.authn.claims import Rejected, user_of
 from k8sfromscratch.core.authn.configuration import JwtAuthenticator
 from k8sfromscratch.core.authz.types import UserInfo
-from k8sfromscratch.process.clock import Clock
-from k8sfromscratch.process.tls import client_context
 
 log = logging.getLogger(__name__)
 
@@ -42,7 +42,7 @@ _ONLY_SIGNATURE: Any = {
     "verify_signature": True,
     **{f"verify_{claim}": False for claim in ("aud", "exp", "iat", "iss", "nbf", "sub", "jti")},
 }
-"""PyJWT checks only the signature. Its other checks use the system's clock instead of `process.clock`."""
+"""PyJWT checks only the signature. Its other checks use the system's clock instead of `component_base.clock`."""
 
 
 class _Issuer:

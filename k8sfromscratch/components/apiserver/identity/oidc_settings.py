@@ -10,15 +10,15 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from k8sfromscratch.component_base.clock import Clock
+from k8sfromscratch.component_base.configuration_file import decode_yaml, read_content
+from k8sfromscratch.component_base.errors import StartError
+from k8sfromscratch.component_base.tls.contexts import TlsError
 from k8sfromscratch.components.apiserver.config import ApiServerFlags
 from k8sfromscratch.components.apiserver.identity.authentication import Authenticator
 from k8sfromscratch.components.apiserver.identity.oidc import ALGORITHMS, OidcAuthenticator
 from k8sfromscratch.core.authn.configuration import AuthenticationConfiguration, JwtAuthenticator
 from k8sfromscratch.core.configuration import ConfigurationError
-from k8sfromscratch.process.clock import Clock
-from k8sfromscratch.process.configuration_file import decode_yaml, read_content
-from k8sfromscratch.process.errors import StartError
-from k8sfromscratch.process.tls import TlsError
 
 if TYPE_CHECKING:
     from k8sfromscratch.components.apiserver.server import ApiServer

@@ -15,6 +15,8 @@ from k8sfromscratch.api import errors
 from k8sfromscratch.api.errors import Cause
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.times import format_time
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.messages import Response
 from k8sfromscratch.components.apiserver.identity.authentication import Authenticator
 from k8sfromscratch.components.apiserver.identity.tokens import InvalidToken
 from k8sfromscratch.components.apiserver.requests import negotiation, responses
@@ -23,8 +25,6 @@ from k8sfromscratch.core.authz.chain import MASTERS_GROUP, Authorizer, Authorize
 from k8sfromscratch.core.authz.node import find_node_name
 from k8sfromscratch.core.authz.types import Attributes, UserInfo
 from k8sfromscratch.core.authz.view import CachedView
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.http import Response
 
 _AUTHORIZATION = "authorization.k8s.io"
 _AUTHENTICATION = "authentication.k8s.io"

@@ -20,6 +20,9 @@ import orjson
 from cryptography import x509
 
 from k8sfromscratch.api.records import mutable_record
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.messages import Request, Response
+from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.identity.authentication import Authenticator
 from k8sfromscratch.components.apiserver.identity.client_certificates import ClientCertificates
 from k8sfromscratch.components.apiserver.identity.reviews import Reviews
@@ -37,9 +40,6 @@ from k8sfromscratch.core.admission.escalation import EscalationCheck
 from k8sfromscratch.core.admission.types import Plugin
 from k8sfromscratch.core.authz.chain import AuthorizerChain
 from k8sfromscratch.core.authz.types import UserInfo
-from k8sfromscratch.process import pki
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.http import Request, Response
 
 if TYPE_CHECKING:
     from k8sfromscratch.components.apiserver.identity.authentication_info import AuthenticationInfo

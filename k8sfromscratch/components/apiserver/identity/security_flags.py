@@ -9,6 +9,10 @@ from typing import TYPE_CHECKING
 
 from cryptography import x509
 
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.errors import StartError
+from k8sfromscratch.component_base.tls import pki
+from k8sfromscratch.component_base.tls.contexts import TlsError
 from k8sfromscratch.components.apiserver.config import ApiServerFlags
 from k8sfromscratch.components.apiserver.identity.authentication import Authenticator
 from k8sfromscratch.components.apiserver.identity.authentication_info import AuthenticationInfo
@@ -25,10 +29,6 @@ from k8sfromscratch.components.apiserver.identity.tokens import TokenIssuer, Tok
 from k8sfromscratch.components.apiserver.requests.front_proxy import FrontProxy
 from k8sfromscratch.core.authz.chain import AuthorizerChain
 from k8sfromscratch.core.configuration import ConfigurationError
-from k8sfromscratch.process import pki
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.errors import StartError
-from k8sfromscratch.process.tls import TlsError
 
 if TYPE_CHECKING:
     from k8sfromscratch.components.apiserver.identity.oidc_settings import AuthenticationFile

@@ -14,14 +14,14 @@ from k8sfromscratch.api.errors import Cause
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import NODES, PODS, SECRETS, SERVICE_ACCOUNTS
 from k8sfromscratch.api.times import format_time
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.messages import Response
 from k8sfromscratch.components.apiserver.admission.phases import Admission, build_options
 from k8sfromscratch.components.apiserver.identity.tokens import TokenIssuer
 from k8sfromscratch.components.apiserver.requests import negotiation, responses
 from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.store.feed import Feed
 from k8sfromscratch.core.admission.types import AdmissionRequest, View
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.http import Response
 
 _AUTHENTICATION = "authentication.k8s.io/v1"
 DEFAULT_S = 3600

@@ -10,6 +10,8 @@ from typing import Any
 import aiohttp
 from yarl import URL
 
+from k8sfromscratch.component_base.http.messages import Response
+from k8sfromscratch.component_base.http.sockets import watch_peer
 from k8sfromscratch.components.apiserver.nodes.kubelet import (
     CONNECT_TIMEOUT_S,
     CONNECTION_HEADERS,
@@ -17,8 +19,6 @@ from k8sfromscratch.components.apiserver.nodes.kubelet import (
     Endpoint,
     build_error,
 )
-from k8sfromscratch.process.http import Response
-from k8sfromscratch.process.sockets import watch_peer
 
 
 async def fetch(

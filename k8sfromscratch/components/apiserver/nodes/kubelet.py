@@ -16,11 +16,11 @@ from k8sfromscratch.api.errors import ApiError, InternalError, ServiceUnavailabl
 from k8sfromscratch.api.nodes import node_addresses
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import NODES
+from k8sfromscratch.component_base.errors import StartError
+from k8sfromscratch.component_base.http.sockets import watch_peer
+from k8sfromscratch.component_base.tls.contexts import TlsError, TlsFiles, client_context
 from k8sfromscratch.core.admission.types import View
 from k8sfromscratch.core.streams.websocket_handshake import BEARER_PROTOCOL
-from k8sfromscratch.process.errors import StartError
-from k8sfromscratch.process.sockets import watch_peer
-from k8sfromscratch.process.tls import TlsError, TlsFiles, client_context
 
 if TYPE_CHECKING:
     from k8sfromscratch.components.apiserver.config import ApiServerFlags

@@ -9,12 +9,12 @@ GET …/pods?watch=true             any                              Each text m
 import base64
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 
+from k8sfromscratch.component_base.http.messages import Connection, Request, Upgrade
 from k8sfromscratch.components.apiserver.nodes.fetching import Fetched
 from k8sfromscratch.components.apiserver.nodes.kubelet import CHUNK_BYTES
 from k8sfromscratch.components.apiserver.nodes.tunnel import report_errors, run_until_first
 from k8sfromscratch.core.streams.websocket import Closed, WebSocketServer
 from k8sfromscratch.core.streams.websocket_handshake import BEARER_PROTOCOL, build_handshake_response
-from k8sfromscratch.process.http import Connection, Request, Upgrade
 
 LOG_PROTOCOLS = ("binary.k8s.io", "base64.binary.k8s.io", "")
 

@@ -15,9 +15,9 @@ from k8sfromscratch.api.errors import MethodNotAllowed, NotFound, not_found
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import NODES, PODS
 from k8sfromscratch.client import Client
+from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.core.metrics import objects
 from k8sfromscratch.core.metrics.usage import ClusterUsage
-from k8sfromscratch.process.http import Request, Response
 
 ReadUsage = Callable[[], Awaitable[ClusterUsage]]
 

@@ -17,10 +17,10 @@ from yarl import URL
 from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.registry import NODES
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.nodes.kubelet import Kubelets
 from k8sfromscratch.core.admission.types import View
 from k8sfromscratch.core.metrics.usage import ClusterUsage, NodeReading, Usage, compute_usages, read_answer
-from k8sfromscratch.process.clock import Env
 
 log = logging.getLogger(__name__)
 

@@ -5,7 +5,7 @@
     WebSocket, port-forward     The messages contain an SPDY connection. It forwards their content (KEP-4006).
 
 If one side closes its connection, the apiserver closes the other one, because TLS has no half-close. SPDY uses FIN
-frames instead. The HTTP server then waits until the client has read everything (`process.upgrade`).
+frames instead. The HTTP server then waits until the client has read everything (`component_base.http.upgrade`).
 """
 
 import asyncio
@@ -17,6 +17,7 @@ from contextlib import asynccontextmanager
 import orjson
 
 from k8sfromscratch.api.errors import ApiError, InternalError
+from k8sfromscratch.component_base.http.messages import Connection, Request, Upgrade
 from k8sfromscratch.components.apiserver.nodes.kubelet import (
     CHUNK_BYTES,
     ERROR_BYTES_MAX,
@@ -28,7 +29,6 @@ from k8sfromscratch.core.streams.remotecommand import SPDY_PROTOCOL, RequestedSt
 from k8sfromscratch.core.streams.spdy import SpdyError
 from k8sfromscratch.core.streams.websocket import Closed, Message, WebSocketServer
 from k8sfromscratch.core.streams.websocket_handshake import build_handshake_response
-from k8sfromscratch.process.http import Connection, Request, Upgrade
 
 log = logging.getLogger(__name__)
 

@@ -3,16 +3,16 @@
     checks = await health.checks("readyz")      {"ping": …, "etcd": …, "poststarthook/NAME": …}
 
 The apiserver removes a post-start hook from `hooks_pending` when the hook has finished, and sets `is_stopping` when it
-shuts down. `process.health` creates the response from the checks.
+shuts down. `component_base.telemetry.health` creates the response from the checks.
 """
 
 import asyncio
 from collections.abc import Callable, Iterable
 
 from k8sfromscratch.api import errors
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.telemetry.health import Check, task_check
 from k8sfromscratch.components.apiserver.store.feed import Feed
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.health import Check, task_check
 
 _STORE_TIMEOUT_S = 2.0
 """The time limit for a read from the store. The value is the default of upstream's --etcd-readycheck-timeout."""

@@ -19,11 +19,11 @@ from k8sfromscratch.api import openapi, openapi_protobuf
 from k8sfromscratch.api.errors import NotAcceptable, NotFound
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.components.apiserver.aggregation.proxy import Aggregation
 from k8sfromscratch.components.apiserver.requests.accept import parse
 from k8sfromscratch.components.apiserver.requests.responses import accepts_gzip
 from k8sfromscratch.components.apiserver.store.catalog import Catalog
-from k8sfromscratch.process.http import Request, Response
 
 _JSON_TYPES = frozenset({"application/json", "*/*", "application/*"})
 _ROOT = "/openapi/v3"

@@ -5,13 +5,13 @@ from typing import TYPE_CHECKING
 
 from k8sfromscratch.api import errors
 from k8sfromscratch.api.version import build_version
+from k8sfromscratch.component_base.http.messages import Request, Response
+from k8sfromscratch.component_base.telemetry import health
 from k8sfromscratch.components.apiserver.published.discovery import Discovery
 from k8sfromscratch.components.apiserver.published.openapi_documents import OpenApiDocuments
 from k8sfromscratch.components.apiserver.requests import responses
 from k8sfromscratch.components.apiserver.store.catalog import Catalog
 from k8sfromscratch.core.authz.types import UserInfo
-from k8sfromscratch.process import health
-from k8sfromscratch.process.http import Request, Response
 
 if TYPE_CHECKING:
     from prometheus_client import CollectorRegistry

@@ -6,6 +6,7 @@ Impersonation belongs to the authentication: all later steps see only the impers
 from typing import Protocol
 
 from k8sfromscratch.api.errors import Unauthorized
+from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.components.apiserver.requests.authorization import build_attributes
 from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.requests.impersonation import find_impersonation
@@ -14,7 +15,6 @@ from k8sfromscratch.components.apiserver.store.catalog import CacheView
 from k8sfromscratch.core.authz.chain import Authorizer
 from k8sfromscratch.core.authz.errors import build_forbidden
 from k8sfromscratch.core.authz.types import Attributes, Decision, UserInfo
-from k8sfromscratch.process.http import Request
 
 _ALLOWED = Decision(True)
 

@@ -1,8 +1,8 @@
 """Converts requests to the attributes that authorizers evaluate."""
 
+from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
 from k8sfromscratch.core.authz.types import Attributes, UserInfo
-from k8sfromscratch.process.http import Request
 
 
 def build_attributes(user: UserInfo, info: RequestInfo, request: Request) -> Attributes:

@@ -7,11 +7,11 @@ from dataclasses import field
 from k8sfromscratch.api.errors import BadRequest, Cause, invalid_options
 from k8sfromscratch.api.records import mutable_record
 from k8sfromscratch.api.schema import FieldValidation
+from k8sfromscratch.component_base.http.messages import Request, Response, Upgrade
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
 from k8sfromscratch.components.apiserver.requests.negotiation import Output
 from k8sfromscratch.components.apiserver.store.catalog import Served
 from k8sfromscratch.core.authz.types import UserInfo
-from k8sfromscratch.process.http import Request, Response, Upgrade
 
 _OPTIONS = {
     "update": "UpdateOptions",

@@ -20,6 +20,8 @@ from k8sfromscratch.api.errors import NotFound
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import FLOW_SCHEMAS, PRIORITY_LEVEL_CONFIGURATIONS
+from k8sfromscratch.component_base.clock import Clock
+from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.components.apiserver.requests.flow_metrics import FlowMetrics, FlowStats
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
 from k8sfromscratch.components.apiserver.requests.request_metrics import record_wait
@@ -31,8 +33,6 @@ from k8sfromscratch.core.flowcontrol.classification import FlowSchema, Subject, 
 from k8sfromscratch.core.flowcontrol.defaults import MANDATORY_LEVELS, MANDATORY_SCHEMAS
 from k8sfromscratch.core.flowcontrol.levels import Level, Levels
 from k8sfromscratch.core.flowcontrol.queues import Ticket
-from k8sfromscratch.process.clock import Clock
-from k8sfromscratch.process.http import Request
 
 WAIT_S = 15.0
 """How long a request can wait in a queue: a quarter of the time limit for requests."""

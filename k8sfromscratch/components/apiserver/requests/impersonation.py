@@ -10,12 +10,12 @@ from collections.abc import Callable
 from urllib.parse import unquote
 
 from k8sfromscratch.api.errors import BadRequest
+from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.components.apiserver.requests.authorization import build_attributes
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
 from k8sfromscratch.core.authz.errors import build_forbidden
 from k8sfromscratch.core.authz.impersonation import Denial, Impersonation, impersonate
 from k8sfromscratch.core.authz.types import Attributes, Decision, UserInfo
-from k8sfromscratch.process.http import Request
 
 _PREFIX = "impersonate-"
 _EXTRA = "impersonate-extra-"

@@ -3,12 +3,12 @@
 These requests take no seats of `flow_control`, because they run for a long time.
 """
 
+from k8sfromscratch.component_base.http.messages import Connection, Upgrade
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
 from k8sfromscratch.components.apiserver.requests.metrics import Metrics
 from k8sfromscratch.components.apiserver.requests.request_metrics import build_kind
 from k8sfromscratch.components.apiserver.requests.terminations import Overloaded
 from k8sfromscratch.core.authz.types import UserInfo
-from k8sfromscratch.process.http import Connection, Upgrade
 
 STREAMS_PER_USER_MAX = 5000
 """The largest number of open watches and streams of a user. An operator in a large cluster needs some hundreds."""

@@ -11,7 +11,7 @@ Source: apiserver/pkg/endpoints/request/requestinfo.go.
 
 from typing import NamedTuple
 
-from k8sfromscratch.process.http import Request
+from k8sfromscratch.component_base.http.messages import Request
 
 _NAMESPACE_SUBRESOURCES = frozenset({"status", "finalize"})
 _VERBS = {"POST": "create", "GET": "get", "HEAD": "get", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}

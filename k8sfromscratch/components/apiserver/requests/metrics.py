@@ -5,6 +5,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 from k8sfromscratch.client.component_metrics import register_component
+from k8sfromscratch.component_base.telemetry.metric_source import MetricSource, register_source
 from k8sfromscratch.components.apiserver.requests.flow_metrics import FlowMetrics
 from k8sfromscratch.components.apiserver.requests.request_metrics import (
     KIND_LABELS,
@@ -12,7 +13,6 @@ from k8sfromscratch.components.apiserver.requests.request_metrics import (
     RequestMetrics,
     build_labels,
 )
-from k8sfromscratch.process.metric_source import MetricSource, register_source
 
 if TYPE_CHECKING:
     from prometheus_client import CollectorRegistry

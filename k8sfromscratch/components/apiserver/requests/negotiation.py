@@ -17,8 +17,8 @@ from k8sfromscratch.api import protobuf_body, protobuf_messages
 from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.api.errors import BadRequest, NotAcceptable, RequestEntityTooLarge, UnsupportedMediaType
 from k8sfromscratch.api.records import record
+from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.components.apiserver.requests.accept import Clause, parse
-from k8sfromscratch.process.http import Request
 
 BODY_BYTES_MAX = 3 * 1024 * 1024
 """The largest body of a request. Upstream has the same limit, although etcd rejects values of more than 1.5 MiB."""

@@ -6,16 +6,16 @@
                                               free seat, and for webhooks. SLO alerts use it.
     apiserver_request_terminations_total      requests that the apiserver has ended to protect itself
 
-`process.metric_source` explains why requests are counted without prometheus_client.
+`component_base.telemetry.metric_source` explains why requests are counted without prometheus_client.
 """
 
 from collections.abc import Callable, Iterator, Mapping
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, TypeVar
 
+from k8sfromscratch.component_base.http.messages import Request
+from k8sfromscratch.component_base.telemetry.histogram import FastHistogram
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
-from k8sfromscratch.process.histogram import FastHistogram
-from k8sfromscratch.process.http import Request
 
 if TYPE_CHECKING:
     from prometheus_client.core import HistogramMetricFamily, Metric

@@ -16,9 +16,9 @@ import orjson
 from k8sfromscratch.api.errors import ApiError, NotAcceptable
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.protobuf_encode import encode
+from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.components.apiserver.requests import negotiation
 from k8sfromscratch.components.apiserver.requests.negotiation import JSON, PROTOBUF, YAML, Output
-from k8sfromscratch.process.http import Request, Response
 
 _GZIP_BYTES_MIN = 128 * 1024
 """The smallest body that is compressed. Upstream has the same limit. Smaller bodies are sent faster uncompressed."""

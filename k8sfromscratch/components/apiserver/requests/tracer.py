@@ -6,10 +6,10 @@ traceparent with the flag `sampled`      the response has the header Server-Timi
 
 from typing import TYPE_CHECKING
 
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.messages import Request, Response
+from k8sfromscratch.component_base.telemetry.tracing import SpanRecording, Tracer
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.http import Request, Response
-from k8sfromscratch.process.tracing import SpanRecording, Tracer
 
 if TYPE_CHECKING:  # few clients trace requests
     from k8sfromscratch.core.tracing.configuration import TracingConfiguration

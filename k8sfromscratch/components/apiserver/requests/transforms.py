@@ -12,11 +12,11 @@ from k8sfromscratch.api import columns
 from k8sfromscratch.api.errors import BadRequest, NotAcceptable
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import PODS
+from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.requests.responses import join_list
 from k8sfromscratch.components.apiserver.store.conversion import convert_to_served
 from k8sfromscratch.components.apiserver.store.entries import Entry
-from k8sfromscratch.process.clock import Clock
 
 _INCLUDE = ("", "None", "Metadata", "Object")
 

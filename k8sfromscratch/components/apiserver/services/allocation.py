@@ -24,6 +24,7 @@ from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import IP_ADDRESSES, SERVICE_CIDRS, SERVICES
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.times import format_time
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.store import field_labels, keys
 from k8sfromscratch.components.apiserver.store.cache import ResourceCache
 from k8sfromscratch.components.apiserver.store.catalog import Catalog
@@ -35,7 +36,6 @@ from k8sfromscratch.core.services import needs as service_needs
 from k8sfromscratch.core.services.allocation_repair import address_labels
 from k8sfromscratch.core.services.needs import Needs
 from k8sfromscratch.core.services.service_cidrs import Address, Network, has_address, list_open_networks
-from k8sfromscratch.process.clock import Env
 
 PORTS_DIRECTORY = "ranges/servicenodeports"
 _RANDOM_TRIES = 20

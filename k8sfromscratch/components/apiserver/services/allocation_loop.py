@@ -12,6 +12,7 @@ from collections.abc import Callable, Mapping
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import IP_ADDRESSES, SERVICE_CIDRS, SERVICES
 from k8sfromscratch.client import Client, EventRecorder
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.services.allocation import Allocations, build_port_key, build_port_record
 from k8sfromscratch.components.apiserver.store.cache import ResourceCache
 from k8sfromscratch.components.apiserver.store.catalog import Catalog
@@ -24,7 +25,6 @@ from k8sfromscratch.core.services.allocation_repair import (
     find_port_problems,
 )
 from k8sfromscratch.core.services.service_cidrs import list_networks
-from k8sfromscratch.process.clock import Env
 from k8sfromscratch.storage.interface import Storage, StorageError
 
 log = logging.getLogger(__name__)

@@ -18,10 +18,10 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import ENDPOINT_SLICES, ENDPOINTS, SERVICES
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client import Client
+from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.components.apiserver.store import keys
 from k8sfromscratch.components.apiserver.store.catalog import CacheView
 from k8sfromscratch.core.mvcc.types import DeleteOp, PutOp, RangeOp, prefix_end
-from k8sfromscratch.process.clock import Clock
 from k8sfromscratch.storage.interface import LeaseNotFound, Storage, StorageError
 
 log = logging.getLogger(__name__)

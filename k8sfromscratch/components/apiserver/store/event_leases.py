@@ -6,7 +6,7 @@ therefore exist for up to a minute longer.
 Source: storage/etcd3/lease_manager.go.
 """
 
-from k8sfromscratch.process.clock import Clock
+from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.storage.interface import Storage
 
 _REUSE_S = 60.0

@@ -20,12 +20,12 @@ from k8sfromscratch.api import errors
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.records import mutable_record, record
 from k8sfromscratch.api.registry import EVENTS
+from k8sfromscratch.component_base.telemetry.tracing import measure
 from k8sfromscratch.components.apiserver.store.catalog import Served
 from k8sfromscratch.components.apiserver.store.entries import Entry, encode, encode_new, insert_revision
 from k8sfromscratch.components.apiserver.store.event_leases import EventLeases
 from k8sfromscratch.components.apiserver.store.feed import Feed
 from k8sfromscratch.core.mvcc.types import Compare, DeleteOp, Op, PutOp, RangeOp, RangeResult, TxnResult
-from k8sfromscratch.process.tracing import measure
 from k8sfromscratch.storage.interface import KeyUnavailable, LeaseNotFound, NoSpace, Storage, Unavailable
 
 _ATTEMPTS_MAX = 50

@@ -10,6 +10,7 @@ from k8sfromscratch.api.errors import ApiError, BadRequest, Forbidden, InternalE
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.api.subresource_kinds import describe_subresource
+from k8sfromscratch.component_base.http.messages import Response, Upgrade
 from k8sfromscratch.components.apiserver.admission.phases import Admission
 from k8sfromscratch.components.apiserver.nodes import target as streaming_target
 from k8sfromscratch.components.apiserver.nodes import tunnel as streaming_tunnel
@@ -26,7 +27,6 @@ from k8sfromscratch.core.authz.chain import Authorizer
 from k8sfromscratch.core.authz.errors import build_forbidden
 from k8sfromscratch.core.streams import remotecommand
 from k8sfromscratch.core.streams.websocket_handshake import select_protocol
-from k8sfromscratch.process.http import Response, Upgrade
 
 
 class Streaming:

@@ -9,12 +9,12 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.schema import field_schema
 from k8sfromscratch.api.times import format_time
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.store.catalog import Catalog
 from k8sfromscratch.components.apiserver.store.objects import Store, Write
 from k8sfromscratch.components.apiserver.verbs.strategies import COUNTS_GENERATION
 from k8sfromscratch.core.patch import managed_fields
 from k8sfromscratch.core.patch.managed_fields import Manager
-from k8sfromscratch.process.clock import Env
 
 
 class DefaultObjects:

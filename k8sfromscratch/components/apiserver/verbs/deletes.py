@@ -9,6 +9,8 @@ from k8sfromscratch.api import errors
 from k8sfromscratch.api.conditions import Condition, with_condition
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import JOBS
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.components.apiserver.admission.phases import Admission, build_options
 from k8sfromscratch.components.apiserver.requests import responses
 from k8sfromscratch.components.apiserver.requests.call import Call
@@ -22,8 +24,6 @@ from k8sfromscratch.components.apiserver.verbs.reads import Reads
 from k8sfromscratch.core.admission.types import AdmissionRequest
 from k8sfromscratch.core.verbs import deletion
 from k8sfromscratch.core.verbs.deletion import DeleteOptions
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.http import Request, Response
 
 COLLECTION_WORKERS = 16
 """The number of objects of a collection that are deleted at the same time. More would delay other writes."""

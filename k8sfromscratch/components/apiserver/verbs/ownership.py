@@ -11,10 +11,10 @@ from k8sfromscratch.api.errors import BadRequest, Cause, invalid_options
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.schema_node import SchemaNode
 from k8sfromscratch.api.times import format_time
+from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.core.patch import last_applied, managed_fields
 from k8sfromscratch.core.patch.managed_fields import Manager, Ownership
-from k8sfromscratch.process.clock import Clock
 
 _APPLY_OPTIONS = "PatchOptions"
 _MANAGER_MAX = 128

@@ -19,6 +19,7 @@ import orjson
 
 from k8sfromscratch.api import errors
 from k8sfromscratch.api.protobuf_encode import encode_envelope, encode_list
+from k8sfromscratch.component_base.http.messages import Response
 from k8sfromscratch.components.apiserver.requests import responses
 from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.requests.negotiation import PROTOBUF
@@ -29,7 +30,6 @@ from k8sfromscratch.components.apiserver.store.conversion import convert_json, e
 from k8sfromscratch.components.apiserver.store.entries import Entry
 from k8sfromscratch.components.apiserver.store.feed import Feed
 from k8sfromscratch.core.mvcc.types import RangeOp, prefix_end
-from k8sfromscratch.process.http import Response
 from k8sfromscratch.storage.interface import Compacted, FutureRevision, Storage, StorageError
 
 _PRESENT = -1

@@ -13,6 +13,8 @@ from k8sfromscratch.api.conditions import conditions_of, without_condition
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import POD_DISRUPTION_BUDGETS, PODS
 from k8sfromscratch.api.times import format_time
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.messages import Response
 from k8sfromscratch.components.apiserver.admission.phases import Admission, build_options
 from k8sfromscratch.components.apiserver.requests import negotiation, responses
 from k8sfromscratch.components.apiserver.requests.call import Call
@@ -31,8 +33,6 @@ from k8sfromscratch.core.custom.scale_paths import ScalePaths
 from k8sfromscratch.core.patch.values import copy_object
 from k8sfromscratch.core.verbs.disruption import Verdict, is_ending, judge_eviction, record_disruption
 from k8sfromscratch.core.verbs.scale import apply_scale, build_scale
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.http import Response
 
 _EVICTION_ATTEMPTS = 5
 """The number of attempts if the pod changes during its eviction."""

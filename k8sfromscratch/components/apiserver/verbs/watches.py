@@ -24,6 +24,7 @@ from k8sfromscratch.api import errors
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.protobuf_encode import encode, encode_envelope, encode_event
 from k8sfromscratch.api.validation.field import not_supported
+from k8sfromscratch.component_base.http.messages import Response
 from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.requests.inflight import Streams
 from k8sfromscratch.components.apiserver.requests.negotiation import JSON, PROTOBUF, check_streamed
@@ -44,7 +45,6 @@ from k8sfromscratch.components.apiserver.store.conversion import convert_json, e
 from k8sfromscratch.components.apiserver.store.entries import Entry
 from k8sfromscratch.components.apiserver.store.feed import Feed
 from k8sfromscratch.components.apiserver.verbs.reads import parse_revision, parse_seconds
-from k8sfromscratch.process.http import Response
 
 _TIMEOUT_S_MIN = 1800
 """Without timeoutSeconds, a watch ends after a random time between this and twice as long.

@@ -15,6 +15,8 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import NAMESPACES, PODS, SERVICE_ACCOUNTS
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.times import format_time
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.messages import Response
 from k8sfromscratch.components.apiserver.admission.phases import Admission, build_options
 from k8sfromscratch.components.apiserver.requests import negotiation
 from k8sfromscratch.components.apiserver.requests.call import Call
@@ -36,8 +38,6 @@ from k8sfromscratch.core.patch.managed_fields import Ownership
 from k8sfromscratch.core.patch.values import copy_object
 from k8sfromscratch.core.verbs import deletion
 from k8sfromscratch.core.verbs.updates import CREATED_BY_UPDATE, VERSION_REQUIRED
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.http import Response
 
 _GENERATE_ATTEMPTS = 8
 _ACCOUNT_ATTEMPTS = 10

@@ -6,11 +6,11 @@ from datetime import datetime
 from k8sfromscratch.api.errors import InternalError
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import CERTIFICATE_SIGNING_REQUESTS, POD_CERTIFICATE_REQUESTS, SUBJECT_ACCESS_REVIEWS
+from k8sfromscratch.component_base.tls.pki import PkiError
 from k8sfromscratch.components.controller_manager.controller import Context, Controller, Trigger, own_key
 from k8sfromscratch.core.reconcile import certificates, objects
 from k8sfromscratch.core.reconcile.certificates import Permission
 from k8sfromscratch.core.reconcile.plan import NOTHING, Plan
-from k8sfromscratch.process.pki import PkiError
 
 _RECHECK_S = 60.0
 """Interval at which a kubelet's request without permission is checked again, since the role may be bound later."""

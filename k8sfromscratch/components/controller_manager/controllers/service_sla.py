@@ -18,6 +18,7 @@ from k8sfromscratch.api.registry import (
     REPLICA_SETS,
 )
 from k8sfromscratch.client import Informer
+from k8sfromscratch.component_base.supervision import Supervisor
 from k8sfromscratch.components.controller_manager.controller import BY_NAMESPACE, Context, Controller
 from k8sfromscratch.components.controller_manager.metric_reader import read_metric
 from k8sfromscratch.core.reconcile import objects
@@ -40,7 +41,6 @@ from k8sfromscratch.core.reconcile.sla.service import (
 )
 from k8sfromscratch.core.reconcile.sla.terms import SERVICE_SLAS, Terms, read_terms
 from k8sfromscratch.core.verbs.scale import format_selector
-from k8sfromscratch.process.supervision import Supervisor
 
 log = logging.getLogger(__name__)
 

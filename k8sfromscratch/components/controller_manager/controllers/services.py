@@ -8,6 +8,7 @@ from k8sfromscratch.api.conditions import condition_of
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import CONFIG_MAPS, ENDPOINT_SLICES, ENDPOINTS, NODES, PODS, SERVICES
 from k8sfromscratch.client import Informer
+from k8sfromscratch.component_base.configuration_file import decode_yaml
 from k8sfromscratch.components.controller_manager.controller import (
     BY_LABEL,
     BY_SERVICE,
@@ -31,7 +32,6 @@ from k8sfromscratch.core.reconcile import (
     zone_hints,
 )
 from k8sfromscratch.core.reconcile.plan import Plan
-from k8sfromscratch.process.configuration_file import decode_yaml
 
 if TYPE_CHECKING:
     from k8sfromscratch.core.network.address_pools import AddressPool

@@ -9,8 +9,8 @@ from pathlib import Path
 
 from k8sfromscratch.core.pods.cdi import apply_cdi_devices
 from k8sfromscratch.core.pods.runtime_config import ContainerDevices
-from k8sfromscratch.runtime.cdi_files import CDI_DIRECTORIES, read_cdi_files
-from k8sfromscratch.runtime.interface import RuntimeVersion
+from k8sfromscratch.node_interfaces.cri.cdi_files import CDI_DIRECTORIES, read_cdi_files
+from k8sfromscratch.node_interfaces.cri.interface import RuntimeVersion
 
 CONTAINERD_MIN = (1, 7)
 

@@ -19,6 +19,7 @@ from grpc import StatusCode
 
 from k8sfromscratch.api.extended_resources import is_extended
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.component_base.grpc.server import Rejected, serve_socket
 from k8sfromscratch.components.kubelet.devices.plugin_client import PluginClient, PluginFailed
 from k8sfromscratch.components.kubelet.measurements import Measurements
 from k8sfromscratch.core.node_resources.hints import Nodes
@@ -33,8 +34,7 @@ from k8sfromscratch.core.pods.devices import (
     requested_devices,
 )
 from k8sfromscratch.core.pods.runtime_config import ContainerDevices, Device, Mount
-from k8sfromscratch.device_plugins.messages import VERSION, messages
-from k8sfromscratch.process.grpc_server import Rejected, serve_socket
+from k8sfromscratch.node_interfaces.device_plugins.messages import VERSION, messages
 
 log = logging.getLogger(__name__)
 

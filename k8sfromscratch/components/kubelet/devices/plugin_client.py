@@ -5,9 +5,9 @@ from typing import Any
 
 import grpc.aio
 
+from k8sfromscratch.component_base.grpc.client import SocketChannel
 from k8sfromscratch.core.pods.devices import Choice, Device
-from k8sfromscratch.device_plugins.messages import HEALTHY, VERSION, messages
-from k8sfromscratch.process.grpc_socket import SocketChannel
+from k8sfromscratch.node_interfaces.device_plugins.messages import HEALTHY, VERSION, messages
 
 CONNECT_TIMEOUT_S = 10.0
 ALLOCATE_TIMEOUT_S = 120.0

@@ -6,6 +6,7 @@ import os
 from collections.abc import Sequence
 from pathlib import Path
 
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.core.pods.credential_providers import (
     InvalidProviderConfig,
     Provider,
@@ -16,7 +17,6 @@ from k8sfromscratch.core.pods.credential_providers import (
     parse_providers,
 )
 from k8sfromscratch.core.pods.registry_credentials import Entry, is_matched_by
-from k8sfromscratch.process.clock import Env
 
 log = logging.getLogger(__name__)
 

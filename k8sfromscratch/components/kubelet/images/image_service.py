@@ -11,9 +11,9 @@ from typing import Any
 import grpc
 import grpc.aio
 
+from k8sfromscratch.component_base.grpc.client import SocketChannel
 from k8sfromscratch.core.rpc.protobuf import load_proto
-from k8sfromscratch.process.grpc_socket import SocketChannel
-from k8sfromscratch.runtime.interface import RuntimeFailure
+from k8sfromscratch.node_interfaces.cri.interface import RuntimeFailure
 
 TIMEOUT_S = 120.0
 PINNED_FILTER = 'labels."io.cri-containerd.pinned"==pinned'

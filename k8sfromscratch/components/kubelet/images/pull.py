@@ -17,6 +17,7 @@ from typing import Literal, NoReturn
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.times import format_duration
 from k8sfromscratch.client import EventRecorder
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.kubelet.images.credentials import FoundCredentials, ImageCredentials
 from k8sfromscratch.components.kubelet.images.records import ImageRecords
 from k8sfromscratch.components.kubelet.measurements import Measurements
@@ -25,8 +26,7 @@ from k8sfromscratch.core.pods import spec
 from k8sfromscratch.core.pods.container_config import ImageUser
 from k8sfromscratch.core.pods.images import parse_image_name, pull_policy
 from k8sfromscratch.core.pods.registry_credentials import InvalidPullSecret, RegistryCredentials
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.runtime.interface import Image, Runtime, RuntimeFailure
+from k8sfromscratch.node_interfaces.cri.interface import Image, Runtime, RuntimeFailure
 
 BACKOFF_S = 10.0
 BACKOFF_MAX_S = 300.0

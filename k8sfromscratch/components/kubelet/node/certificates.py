@@ -23,6 +23,9 @@ from k8sfromscratch.api.registry import CERTIFICATE_SIGNING_REQUESTS
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.kubeconfig import Access
 from k8sfromscratch.client.transport import TransportError
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.tls import pki
+from k8sfromscratch.component_base.tls.contexts import TlsFiles
 from k8sfromscratch.core.backoff import backoff_s
 from k8sfromscratch.core.reconcile.certificates import KUBELET_CLIENT, KUBELET_SERVING, NODE_PREFIX, NODES_GROUP
 from k8sfromscratch.core.reconcile.kubelet_certificates import (
@@ -31,9 +34,6 @@ from k8sfromscratch.core.reconcile.kubelet_certificates import (
     renewal_time,
     signed_certificate,
 )
-from k8sfromscratch.process import pki
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.tls import TlsFiles
 
 log = logging.getLogger(__name__)
 

@@ -15,7 +15,7 @@ from k8sfromscratch.core.pods.devices import DeviceCount
 from k8sfromscratch.core.pods.huge_pages import name_resource
 from k8sfromscratch.core.pods.runtime_features import describe_features
 from k8sfromscratch.core.pods.thresholds import Amount
-from k8sfromscratch.runtime.interface import Image, RuntimeReadiness, RuntimeVersion
+from k8sfromscratch.node_interfaces.cri.interface import Image, RuntimeReadiness, RuntimeVersion
 
 IMAGES_MAX = 50
 """Maximum number of reported images, so that the object stays small. Upstream uses the same value."""

@@ -19,6 +19,7 @@ from k8sfromscratch.api.registry import LEASES, NODES
 from k8sfromscratch.api.times import format_micro_time
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.transport import TransportError
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.kubelet.node import machine
 from k8sfromscratch.components.kubelet.node.node_object import (
     NodeFindings,
@@ -30,8 +31,7 @@ from k8sfromscratch.components.kubelet.node.node_object import (
     has_changed,
 )
 from k8sfromscratch.core.pods.devices import DeviceCount
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.runtime.interface import Runtime, RuntimeFailure, RuntimeVersion
+from k8sfromscratch.node_interfaces.cri.interface import Runtime, RuntimeFailure, RuntimeVersion
 
 log = logging.getLogger(__name__)
 

@@ -11,7 +11,7 @@ from k8sfromscratch.components.kubelet.node_resources.cpu_manager import CpuMana
 from k8sfromscratch.core.node_resources.cpu_lists import format_cpu_list
 from k8sfromscratch.core.pods.runtime_config import Resources
 from k8sfromscratch.core.pods.runtime_state import ContainerState
-from k8sfromscratch.runtime.interface import Runtime, RuntimeFailure
+from k8sfromscratch.node_interfaces.cri.interface import Runtime, RuntimeFailure
 
 log = logging.getLogger(__name__)
 

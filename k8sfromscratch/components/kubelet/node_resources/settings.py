@@ -5,6 +5,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from k8sfromscratch.component_base.errors import StartError
 from k8sfromscratch.components.kubelet.measurements import Measurements
 from k8sfromscratch.components.kubelet.node_resources.cpu_manager import CPU_STATE, CpuManager
 from k8sfromscratch.components.kubelet.node_resources.managers import Alignment
@@ -19,7 +20,6 @@ from k8sfromscratch.core.node_resources.memory_policy import StaticMemoryPolicy,
 from k8sfromscratch.core.node_resources.topology_options import TopologyOptions
 from k8sfromscratch.linux.cpu_topology import read_cpu_topology
 from k8sfromscratch.linux.numa_memory import read_numa_distances, read_numa_memory
-from k8sfromscratch.process.errors import StartError
 
 log = logging.getLogger(__name__)
 

@@ -5,8 +5,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import TypeVar
 
+from k8sfromscratch.component_base.errors import StartError
 from k8sfromscratch.core.node_resources.errors import InvalidState
-from k8sfromscratch.process.errors import StartError
 
 log = logging.getLogger(__name__)
 T = TypeVar("T")

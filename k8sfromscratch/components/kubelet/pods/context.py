@@ -4,6 +4,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from k8sfromscratch.client import Client, EventRecorder, Informer
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.telemetry.tracing import Tracer
 from k8sfromscratch.components.kubelet.dra.claims import DraClaims
 from k8sfromscratch.components.kubelet.images.pull import Images
 from k8sfromscratch.components.kubelet.measurements import Measurements
@@ -16,9 +18,7 @@ from k8sfromscratch.components.kubelet.sources.objects import Sources
 from k8sfromscratch.components.kubelet.volumes.image_volumes import ImageVolumes
 from k8sfromscratch.components.kubelet.volumes.pod_volumes import Volumes
 from k8sfromscratch.core.pods.container_config import NodeFacts
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.tracing import Tracer
-from k8sfromscratch.runtime.interface import Runtime
+from k8sfromscratch.node_interfaces.cri.interface import Runtime
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,7 +5,7 @@ Their pods continue to run, but the nodes renew no leases and report nothing. Th
 
 from collections.abc import Callable
 
-from k8sfromscratch.process.clock import Clock
+from k8sfromscratch.component_base.clock import Clock
 
 NOTICED_AFTER_S, CHECK_EVERY_S = 60, 5
 """The node lifecycle controller checks nodes every 5 s and marks a silent one after 50 s."""

@@ -23,7 +23,7 @@ from k8sfromscratch.components.kubelet.pods.mirror_pods import MirrorPods
 from k8sfromscratch.components.kubelet.pods.pod_worker import PodWorker
 from k8sfromscratch.core.pods import spec
 from k8sfromscratch.core.pods.runtime_state import Container, ContainerState, Ending, PodRuntime
-from k8sfromscratch.runtime.interface import PodIdentity, RuntimeFailure
+from k8sfromscratch.node_interfaces.cri.interface import PodIdentity, RuntimeFailure
 
 log = logging.getLogger(__name__)
 

@@ -44,7 +44,7 @@ from k8sfromscratch.core.pods.runtime_features import (
 )
 from k8sfromscratch.core.pods.runtime_state import Ending, PodRuntime, Sandbox, Waiting
 from k8sfromscratch.linux import cgroups
-from k8sfromscratch.runtime.interface import RuntimeFailure
+from k8sfromscratch.node_interfaces.cri.interface import RuntimeFailure
 
 log = logging.getLogger(__name__)
 

@@ -18,7 +18,7 @@ from k8sfromscratch.core.pods.container_status import find_container_status
 from k8sfromscratch.core.pods.logs import LogFilter, MalformedLog, tail_offset
 from k8sfromscratch.core.pods.runtime_state import Container, ContainerState, PodRuntime, Sandbox
 from k8sfromscratch.core.pods.spec import find_container
-from k8sfromscratch.runtime.interface import NotInRuntime
+from k8sfromscratch.node_interfaces.cri.interface import NotInRuntime
 
 FALLBACK_LINES, FALLBACK_BYTES = 80, 2048
 """Maximum size of the log's end that replaces a missing termination message, if the container requests this."""

@@ -45,7 +45,7 @@ from k8sfromscratch.core.pods.resize import RESIZE_IN_PROGRESS, describe_resize,
 from k8sfromscratch.core.pods.runtime_state import Ending, PodRuntime, Waiting
 from k8sfromscratch.core.pods.status import build_pod_status
 from k8sfromscratch.linux import cgroups
-from k8sfromscratch.runtime.interface import RuntimeFailure
+from k8sfromscratch.node_interfaces.cri.interface import RuntimeFailure
 
 log = logging.getLogger(__name__)
 

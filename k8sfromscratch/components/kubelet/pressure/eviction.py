@@ -18,6 +18,7 @@ from pathlib import Path
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.client import EventRecorder
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.kubelet.node import machine
 from k8sfromscratch.components.kubelet.node.registration import NodeReporter
 from k8sfromscratch.components.kubelet.pods.node_workers import Pods
@@ -32,8 +33,7 @@ from k8sfromscratch.core.pods.storage_limits import STORAGE, PodStorage, find_ex
 from k8sfromscratch.core.pods.thresholds import SIGNALS, Threshold
 from k8sfromscratch.linux.cgroup_usage import GroupReader
 from k8sfromscratch.linux.command import CommandError
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.runtime.interface import Runtime, RuntimeFailure
+from k8sfromscratch.node_interfaces.cri.interface import Runtime, RuntimeFailure
 
 log = logging.getLogger(__name__)
 

@@ -13,7 +13,7 @@ from k8sfromscratch.core.pods import spec
 from k8sfromscratch.core.pods.container_config import log_directory
 from k8sfromscratch.core.pods.storage_limits import PodStorage
 from k8sfromscratch.linux.command import LOW_PRIORITY, run_command
-from k8sfromscratch.runtime.interface import Runtime
+from k8sfromscratch.node_interfaces.cri.interface import Runtime
 
 _DISK_USAGE = (*LOW_PRIORITY, "du", "-sx0")
 TIMEOUT_S = 60.0

@@ -13,7 +13,13 @@ from k8sfromscratch.components.kubelet.probes.grpc_health import check_health
 from k8sfromscratch.components.kubelet.probes.http_get import NoResponse, describe_dial_error, fetch
 from k8sfromscratch.core.network.families import format_host
 from k8sfromscratch.core.pods.probes import port_number
-from k8sfromscratch.runtime.interface import NotInRuntime, Runtime, RuntimeFailure, RuntimeTimeout, RuntimeUnavailable
+from k8sfromscratch.node_interfaces.cri.interface import (
+    NotInRuntime,
+    Runtime,
+    RuntimeFailure,
+    RuntimeTimeout,
+    RuntimeUnavailable,
+)
 
 OUTPUT_BYTES_MAX = 10 * 1024
 USER_AGENT = f"kube-probe/{KUBERNETES_VERSION.removeprefix('v').rpartition('.')[0]}"

@@ -9,10 +9,10 @@ from collections import Counter
 from collections.abc import Callable, Iterable
 from datetime import timedelta
 
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.kubelet.probes.handlers import Handlers, Target
 from k8sfromscratch.core.pods.probes import KINDS, HealthTally, Kind, Probe
 from k8sfromscratch.core.pods.runtime_state import Container, Health
-from k8sfromscratch.process.clock import Env
 
 log = logging.getLogger(__name__)
 

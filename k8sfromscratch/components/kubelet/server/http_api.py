@@ -12,6 +12,9 @@ import orjson
 from prometheus_client import CollectorRegistry
 
 from k8sfromscratch.api.errors import ApiError, BadRequest, InternalError, MethodNotAllowed, NotFound
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.messages import Request, Response, Upgrade
+from k8sfromscratch.component_base.telemetry import health
 from k8sfromscratch.components.kubelet.log_files import open_log, read_log
 from k8sfromscratch.components.kubelet.pods.node_workers import Pods
 from k8sfromscratch.components.kubelet.pods.pod_worker import PodWorker
@@ -25,10 +28,7 @@ from k8sfromscratch.core.metrics.exposition import CONTENT_TYPE
 from k8sfromscratch.core.pods.container_status import waiting_reason
 from k8sfromscratch.core.pods.logs import LogOptions, MalformedLog
 from k8sfromscratch.core.pods.runtime_state import Container, ContainerState
-from k8sfromscratch.process import health
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.http import Request, Response, Upgrade
-from k8sfromscratch.runtime.interface import NotInRuntime, Runtime, RuntimeFailure
+from k8sfromscratch.node_interfaces.cri.interface import NotInRuntime, Runtime, RuntimeFailure
 
 Route = Callable[[Request, list[str]], Awaitable[Response | Upgrade]]
 

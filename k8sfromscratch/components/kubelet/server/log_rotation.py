@@ -7,11 +7,11 @@ import asyncio
 import logging
 from pathlib import Path
 
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.kubelet.log_files import rotate
 from k8sfromscratch.components.kubelet.pods.node_workers import Pods
 from k8sfromscratch.components.kubelet.volumes.pod_volumes import Volumes
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.runtime.interface import Runtime, RuntimeFailure
+from k8sfromscratch.node_interfaces.cri.interface import Runtime, RuntimeFailure
 
 log = logging.getLogger(__name__)
 

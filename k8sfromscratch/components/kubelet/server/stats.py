@@ -13,6 +13,7 @@ from pathlib import Path
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.times import format_time
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.kubelet.images.image_service import ImageService
 from k8sfromscratch.components.kubelet.node import machine
 from k8sfromscratch.components.kubelet.node.machine import Capacity
@@ -25,8 +26,7 @@ from k8sfromscratch.components.kubelet.server.summary import Measurement, Summar
 from k8sfromscratch.components.kubelet.volumes.volume_stats import VolumeStats
 from k8sfromscratch.core.pods.storage_limits import PodStorage
 from k8sfromscratch.linux.command import CommandError
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.runtime.interface import Runtime
+from k8sfromscratch.node_interfaces.cri.interface import Runtime
 
 log = logging.getLogger(__name__)
 

@@ -12,7 +12,7 @@ import contextlib
 import logging
 from urllib.parse import urlsplit
 
-from k8sfromscratch.process.http import Connection, Request, Upgrade
+from k8sfromscratch.component_base.http.messages import Connection, Request, Upgrade
 
 log = logging.getLogger(__name__)
 

@@ -19,7 +19,7 @@ from k8sfromscratch.linux.cgroup_details import DetailsReader, GroupDetails, Pre
 from k8sfromscratch.linux.cgroup_usage import GroupReader, GroupUsage
 from k8sfromscratch.linux.cgroups import find_group
 from k8sfromscratch.linux.interface_usage import Interface, read_interfaces
-from k8sfromscratch.runtime.interface import ContainerUsage
+from k8sfromscratch.node_interfaces.cri.interface import ContainerUsage
 
 NODE, PODS = "node", "pods"
 """The keys of the measurements of the node and of all its pods. The others are uids of pods and ids of containers."""

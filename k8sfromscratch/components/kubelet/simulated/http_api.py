@@ -16,6 +16,8 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.observe import observe
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.messages import Connection, Request, Response, Upgrade
 from k8sfromscratch.components.kubelet.server.request_options import log_options, streams
 from k8sfromscratch.core.pods import spec
 from k8sfromscratch.core.pods.container_status import find_container_status, waiting_reason
@@ -25,8 +27,6 @@ from k8sfromscratch.core.simulation.logs import read_run
 from k8sfromscratch.core.streams.command_server import CommandServer
 from k8sfromscratch.core.streams.remotecommand import ERROR, SPDY_PROTOCOL, STDERR, STDOUT, RequestedStreams
 from k8sfromscratch.core.streams.spdy import SpdyError
-from k8sfromscratch.process.clock import Env
-from k8sfromscratch.process.http import Connection, Request, Response, Upgrade
 
 log = logging.getLogger(__name__)
 

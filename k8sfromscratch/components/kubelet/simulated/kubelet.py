@@ -25,6 +25,7 @@ from k8sfromscratch.api.times import format_micro_time, format_time
 from k8sfromscratch.client import Client, Informer, Informers, KeyWorker
 from k8sfromscratch.client.events import EventRecorder
 from k8sfromscratch.client.transport import TransportError
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.kubelet.pods.disconnected import DisconnectedNodes
 from k8sfromscratch.core.pods import spec
 from k8sfromscratch.core.pods.allocations import Allocations
@@ -35,7 +36,6 @@ from k8sfromscratch.core.pods.status_patch import build_status_patch
 from k8sfromscratch.core.reconcile.objects import controller_of
 from k8sfromscratch.core.simulation.behavior import PREFIX
 from k8sfromscratch.core.simulation.pod import SimulatedPod
-from k8sfromscratch.process.clock import Env
 
 log = logging.getLogger(__name__)
 

@@ -18,12 +18,12 @@ from k8sfromscratch.api.registry import (
     STATEFUL_SETS,
 )
 from k8sfromscratch.client import Client
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.core.metrics.usage import ClusterUsage, Usage
 from k8sfromscratch.core.pods import spec
 from k8sfromscratch.core.pods.container_status import find_container_status
 from k8sfromscratch.core.simulation.behavior import Behavior, InvalidBehavior, behavior_of
 from k8sfromscratch.core.simulation.load import share_load_m
-from k8sfromscratch.process.clock import Env
 
 WINDOW_S = 10.0
 _PART_OF_REQUESTS = 2

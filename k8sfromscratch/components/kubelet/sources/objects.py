@@ -17,11 +17,11 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import CLUSTER_TRUST_BUNDLES, CONFIG_MAPS, SECRETS, SERVICE_ACCOUNTS
 from k8sfromscratch.api.times import parse_optional_time
 from k8sfromscratch.client import Client
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.kubelet.sources.pod_certificates import PodCertificates
 from k8sfromscratch.core.pods.environment import Reference
 from k8sfromscratch.core.pods.volumes import TokenRequest, TrustReference
 from k8sfromscratch.core.selectors.labels import matches
-from k8sfromscratch.process.clock import Env
 
 FRESH_S = 2.0
 """Maximum age of objects for a container that is about to start. All containers of a pod can share one request."""

@@ -23,8 +23,8 @@ from k8sfromscratch.components.kubelet.volumes.csi_layout import CsiLayout, CsiV
 from k8sfromscratch.components.kubelet.volumes.group_ownership import set_group
 from k8sfromscratch.components.kubelet.volumes.mount_failure import MountFailure
 from k8sfromscratch.core.pods.environment import ConfigError
-from k8sfromscratch.csi.driver import Driver, DriverError
 from k8sfromscratch.linux.beneath import Directory
+from k8sfromscratch.node_interfaces.csi.driver import Driver, DriverError
 
 log = logging.getLogger(__name__)
 

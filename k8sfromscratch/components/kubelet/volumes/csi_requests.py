@@ -14,7 +14,7 @@ from k8sfromscratch.components.kubelet.volumes.mount_failure import MountFailure
 from k8sfromscratch.core.pods.environment import ConfigError, Reference, secret_data
 from k8sfromscratch.core.pods.volumes import TOKEN_EXPIRATION_S, TokenRequest
 from k8sfromscratch.core.volumes import csi, fields
-from k8sfromscratch.csi.messages import messages
+from k8sfromscratch.node_interfaces.csi.messages import messages
 
 _RPC = messages.NodeServiceCapability.RPC
 

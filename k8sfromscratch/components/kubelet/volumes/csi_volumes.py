@@ -17,6 +17,7 @@ from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOL
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.client import Client, EventRecorder, Informer
 from k8sfromscratch.client.transport import TransportError
+from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.kubelet.sources.objects import Sources
 from k8sfromscratch.components.kubelet.volumes.attachments import Attachments
 from k8sfromscratch.components.kubelet.volumes.csi_drivers import CsiDrivers
@@ -26,9 +27,8 @@ from k8sfromscratch.components.kubelet.volumes.csi_requests import CsiRequests, 
 from k8sfromscratch.components.kubelet.volumes.mount_failure import MountFailure
 from k8sfromscratch.core.pods.environment import ConfigError
 from k8sfromscratch.core.volumes import expansion
-from k8sfromscratch.csi.driver import DriverError
-from k8sfromscratch.csi.messages import messages
-from k8sfromscratch.process.clock import Env
+from k8sfromscratch.node_interfaces.csi.driver import DriverError
+from k8sfromscratch.node_interfaces.csi.messages import messages
 
 log = logging.getLogger(__name__)
 

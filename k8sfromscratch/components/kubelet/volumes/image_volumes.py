@@ -13,7 +13,7 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.components.kubelet.images.pull import Images
 from k8sfromscratch.linux import mounts
 from k8sfromscratch.linux.beneath import Directory
-from k8sfromscratch.runtime.interface import Runtime
+from k8sfromscratch.node_interfaces.cri.interface import Runtime
 
 
 class ImageVolumes:

@@ -23,9 +23,9 @@ import grpc.aio
 
 from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.client.transport import TransportError
+from k8sfromscratch.component_base.grpc.client import SocketChannel
 from k8sfromscratch.core.backoff import backoff_s
-from k8sfromscratch.process.grpc_socket import SocketChannel
-from k8sfromscratch.process.plugin_registration import messages
+from k8sfromscratch.node_interfaces.plugin_registration import messages
 
 log = logging.getLogger(__name__)
 

@@ -19,9 +19,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from k8sfromscratch.component_base.interrupts import raise_on_signals
 from k8sfromscratch.lab import node_image, seed
 from k8sfromscratch.lab.providers.libvirt.host import Host
-from k8sfromscratch.process.interrupts import raise_on_signals
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 from k8sfromscratch.provisioning.errors import LabError, describe_os_error
 from k8sfromscratch.provisioning.paths import CACHE_DIR

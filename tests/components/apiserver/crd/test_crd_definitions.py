@@ -8,7 +8,7 @@ from typing import Any
 import orjson
 import pytest
 
-from k8sfromscratch.process import pki
+from k8sfromscratch.component_base.tls import pki
 from tests.components.apiserver.conftest import Api, RunWithApi
 
 Run = Callable[..., None]

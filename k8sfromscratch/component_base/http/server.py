@@ -1,0 +1,111 @@
+"""HTTP server for one Handler: listens, reloads its certificate, and closes its connections when it stops.
+
+`connection` parses requests and writes responses.
+"""
+
+import asyncio
+import contextlib
+import logging
+
+from k8sfromscratch.component_base.http.connection import HttpConnection, Shared
+from k8sfromscratch.component_base.http.listening import create_server
+from k8sfromscratch.component_base.http.messages import Handler
+from k8sfromscratch.component_base.tls.contexts import (
+    RELOAD_EVERY_S,
+    CertificateReload,
+    TlsError,
+    TlsFiles,
+    server_context,
+)
+from k8sfromscratch.component_base.tls.protocol import TlsProtocol
+
+log = logging.getLogger(__name__)
+
+BODY_MAX_BYTES = 3 * 1024 * 1024
+"""Upstream's limit for a request's body."""
+FLUSH_S = 1.0
+"""Time for clients to read the last responses when the server stops."""
+
+
+class Server:
+    """A listening server. `serve` creates it."""
+
+    def __init__(
+        self, shared: Shared, listener: asyncio.base_events.Server, renewing: asyncio.Task[None] | None
+    ) -> None:
+        self._shared, self._listener, self._renewing = shared, listener, renewing
+        self.port = int(listener.sockets[0].getsockname()[1])
+
+    @property
+    def connections(self) -> int:
+        """Number of open connections."""
+        return len(self._shared.open)
+
+    async def close(self, grace_s: float = 5.0) -> None:
+        """Accepts no more connections, waits up to `grace_s` for running requests, and then aborts the remaining
+        connections.
+        """
+        self._listener.close()
+        if self._renewing is not None:
+            self._renewing.cancel()
+            await asyncio.wait([self._renewing])
+        shared = self._shared
+        shared.draining = True
+        for connection in list(shared.open):
+            connection.close_idle()
+        if busy := self._tasks(only_busy=True):
+            await asyncio.wait(busy, timeout=grace_s)
+        if shared.open and not self._tasks(only_busy=True):
+            # The last responses are still being sent.
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(min(grace_s, FLUSH_S)):
+                    await shared.empty.wait()
+        left = self._tasks()
+        for connection in list(shared.open):
+            connection.abort()
+        for task in left:
+            task.cancel()
+        if left:
+            await asyncio.wait(left)
+        await self._listener.wait_closed()
+
+    def _tasks(self, *, only_busy: bool = False) -> list[asyncio.Task[None]]:
+        return [
+            connection.task
+            for connection in self._shared.open
+            if connection.task is not None and (connection.is_busy or not only_busy)
+        ]
+
+
+async def serve(
+    handler: Handler,
+    *,
+    host: str,
+    port: int,
+    tls: TlsFiles | None = None,
+    client_ca_file: str = "",
+    body_max_bytes: int = BODY_MAX_BYTES,
+    protocol: TlsProtocol = TlsProtocol(),
+) -> Server:
+    """Starts a server. With port 0, the system chooses a free port. The hosts `0.0.0.0` and `::` stand for all addresses
+    of both IP families. Changed certificate files are reloaded. Raises OSError if the address is not available, and TlsError if the certificate cannot be used.
+    """
+    context = server_context(tls, client_ca_file=client_ca_file, protocol=protocol) if tls is not None else None
+    shared = Shared(handler, body_max_bytes)
+    listener = await create_server(lambda: HttpConnection(shared), host, port, context)
+    renewing = (
+        asyncio.create_task(_renew(CertificateReload(context, tls)), name="certificate")
+        if context is not None and tls is not None
+        else None
+    )
+    return Server(shared, listener, renewing)
+
+
+async def _renew(certificate: CertificateReload) -> None:
+    while True:
+        await asyncio.sleep(RELOAD_EVERY_S)
+        try:
+            if certificate.reload_if_changed():
+                log.info("serving the new certificate of %s", certificate.files.cert_file)
+        except TlsError as error:
+            log.error("keeping the previous certificate: %s", error)

@@ -1,0 +1,147 @@
+"""TLS contexts for servers and clients, and reloading of renewed certificates.
+
+A reload changes the context in place. Open connections keep their session, and new connections use the new certificate.
+CA files are read only once: restart the process after changing them.
+"""
+
+import ssl
+from collections.abc import Mapping
+from pathlib import Path
+
+from k8sfromscratch.api.records import record
+from k8sfromscratch.component_base.errors import TlsError as TlsError
+from k8sfromscratch.component_base.tls.protocol import TlsProtocol, Version
+
+RELOAD_EVERY_S = 10.0
+"""Interval for checking the certificate files. Certificates are renewed long before they expire, so it is not critical.
+"""
+
+_VERSIONS: Mapping[Version, ssl.TLSVersion] = {
+    "VersionTLS12": ssl.TLSVersion.TLSv1_2,
+    "VersionTLS13": ssl.TLSVersion.TLSv1_3,
+}
+
+
+@record
+class TlsFiles:
+    """Paths of a certificate and its private key, in PEM format."""
+
+    cert_file: str
+    key_file: str
+
+
+_ANY_ANCHOR = ssl.VERIFY_X509_PARTIAL_CHAIN
+"""Trusts each certificate of a CA file, also an intermediate CA or the server's own certificate, as Go's programs do.
+OpenSSL otherwise requires the root CA. Webhooks often have their own certificate as `caBundle`.
+"""
+
+
+def server_context(
+    files: TlsFiles,
+    *,
+    client_ca_file: str = "",
+    require_client: bool = False,
+    alpn: tuple[str, ...] = ("http/1.1",),
+    protocol: TlsProtocol = TlsProtocol(),
+) -> ssl.SSLContext:
+    """Creates a server's context. With `client_ca_file`, a client may send a certificate, which must be signed by that
+    CA. With `require_client`, it must send one.
+    """
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.minimum_version = _VERSIONS[protocol.minimum]
+    context.set_ciphers(":".join(protocol.ciphers))
+    _load_chain(context, files)
+    if client_ca_file:
+        context.verify_flags |= _ANY_ANCHOR
+        _load_ca(context, client_ca_file)
+        context.verify_mode = ssl.CERT_REQUIRED if require_client else ssl.CERT_OPTIONAL
+    context.set_alpn_protocols(list(alpn))
+    return context
+
+
+def client_context(
+    *,
+    ca_file: str = "",
+    ca_data: bytes = b"",
+    files: TlsFiles | None = None,
+    insecure: bool = False,
+    check_hostname: bool = True,
+    alpn: tuple[str, ...] = (),
+) -> ssl.SSLContext:
+    """Creates a client's context. It trusts the given CA, or the system's CAs if none is given."""
+    context = ssl.create_default_context() if not (ca_file or ca_data) else ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.minimum_version = ssl.TLSVersion.TLSv1_2
+    context.verify_flags |= _ANY_ANCHOR
+    if ca_file:
+        _load_ca(context, ca_file)
+    if ca_data:
+        try:
+            context.load_verify_locations(cadata=ca_data.decode())
+        except (ssl.SSLError, UnicodeDecodeError) as error:
+            raise TlsError(f"the inline CA certificate cannot be read: {error}") from error
+    if files is not None:
+        _load_chain(context, files)
+    if insecure or not check_hostname:
+        context.check_hostname = False
+    if insecure:
+        context.verify_mode = ssl.CERT_NONE
+    if alpn:
+        context.set_alpn_protocols(list(alpn))
+    return context
+
+
+def load_pair(context: ssl.SSLContext, files: TlsFiles) -> None:
+    """Loads a renewed certificate and its key. If that fails, raises TlsError and the context keeps the previous ones."""
+    # Tested with a new context first: a key that does not match would leave this one with a new certificate and an old
+    # key.
+    _load_chain(ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), files)
+    _load_chain(context, files)
+
+
+def _load_chain(context: ssl.SSLContext, files: TlsFiles) -> None:
+    for path in (files.cert_file, files.key_file):
+        if not Path(path).is_file():
+            raise TlsError(f"the file {path} does not exist")
+    try:
+        context.load_cert_chain(files.cert_file, files.key_file)
+    except (ssl.SSLError, OSError) as error:
+        raise TlsError(f"certificate {files.cert_file} and key {files.key_file} cannot be used: {error}") from error
+
+
+class CertificateReload:
+    """Reloads the certificate of a context after its files change."""
+
+    def __init__(self, context: ssl.SSLContext, files: TlsFiles) -> None:
+        self._context, self.files = context, files
+        self._loaded = _stamp(files)
+
+    def reload_if_changed(self) -> bool:
+        """Loads the files if they have changed. Returns true if they were loaded.
+
+        Raises TlsError if they cannot be used, but only once for each change.
+        """
+        found = _stamp(self.files)
+        if found == self._loaded:
+            return False
+        self._loaded = found
+        load_pair(self._context, self.files)
+        return True
+
+
+def _stamp(files: TlsFiles) -> tuple[tuple[int, int, int] | None, ...]:
+    """Returns values that change when a file is written or replaced. The value of a missing file is None."""
+    stamps: list[tuple[int, int, int] | None] = []
+    for path in (files.cert_file, files.key_file):
+        try:
+            found = Path(path).stat()
+            stamps.append((found.st_mtime_ns, found.st_ino, found.st_size))
+        except OSError:
+            stamps.append(None)
+    return tuple(stamps)
+
+
+def _load_ca(context: ssl.SSLContext, path: str) -> None:
+    try:
+        context.load_verify_locations(cafile=path)
+    except (ssl.SSLError, OSError) as error:
+        raise TlsError(f"CA certificate {path} cannot be read: {error}") from error

@@ -1,0 +1,44 @@
+"""Provisioner for local volumes: directories on the node of the pod that uses them.
+
+`run` is the process of one node. `run_simulated_provisioner` serves the nodes of a simulated cluster.
+"""
+
+import contextlib
+from collections.abc import Collection
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from prometheus_client import CollectorRegistry
+
+from k8sfromscratch.client import Client, client_for_addon
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.server import serve
+from k8sfromscratch.component_base.telemetry.health import health_handler
+from k8sfromscratch.components.local_volumes.backend import Directories, SimulatedDirectories
+from k8sfromscratch.components.local_volumes.provisioner import Provisioner
+from k8sfromscratch.core.volumes.fields import LOCAL_PROVISIONER
+
+if TYPE_CHECKING:
+    from k8sfromscratch.components.local_volumes.config import ProvisionerFlags
+
+USER_AGENT = "local-path-provisioner"
+
+
+async def run_simulated_provisioner(client: Client, env: Env, nodes: Collection[str]) -> None:
+    """Serves the claims of simulated nodes until canceled. Its directories exist only by name."""
+    await Provisioner(client, env, LOCAL_PROVISIONER, SimulatedDirectories(nodes), CollectorRegistry()).run()
+
+
+async def run(flags: "ProvisionerFlags", env: Env) -> None:
+    """Runs the process. Raises StartError."""
+    client = client_for_addon(flags.kubeconfig, user_agent=USER_AGENT)
+    registry = CollectorRegistry()
+    backend = Directories(Path(flags.path), flags.node_name)
+    provisioner = Provisioner(client, env, flags.provisioner_name, backend, registry)
+    checks = {"caches": lambda: None if provisioner.is_ready else "the caches are not filled yet"}
+    async with contextlib.AsyncExitStack() as stack:
+        stack.push_async_callback(client.close)
+        if flags.health_port:
+            server = await serve(health_handler(registry, checks), host=flags.bind_address, port=flags.health_port)
+            stack.push_async_callback(server.close, 1.0)
+        await provisioner.run()

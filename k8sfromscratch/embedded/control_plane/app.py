@@ -1,0 +1,51 @@
+"""Starts the parts of the control plane, and restarts the controller manager and the scheduler after a failure.
+
+If the apiserver or its store fails, the process ends, because the other parts can do nothing without it.
+"""
+
+import asyncio
+import logging
+from collections.abc import Awaitable, Callable
+from functools import partial
+
+from k8sfromscratch.client import Transport
+from k8sfromscratch.client.kubeconfig import Access
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.errors import Fatal
+from k8sfromscratch.components.apiserver.app import running
+from k8sfromscratch.components.controller_manager.app import run as run_controller_manager
+from k8sfromscratch.components.scheduler.app import run as run_scheduler
+from k8sfromscratch.embedded.control_plane.config import CONTROLLER_MANAGER, SCHEDULER, ControlPlaneFlags
+from k8sfromscratch.embedded.control_plane.transport import connect_directly
+
+log = logging.getLogger(__name__)
+
+RESTART_S = 1.0
+"""Time between the failure of a part and its next start, as in the units of the separate services."""
+
+
+async def run(flags: ControlPlaneFlags, env: Env) -> None:
+    """Runs all parts until it is canceled. Raises StartError if the apiserver cannot start."""
+    async with running(flags.apiserver, env) as apiserver:
+        connect: Callable[[Access], Transport] = partial(
+            connect_directly, apiserver.handle, flags.apiserver.client_ca_file
+        )
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(apiserver.tasks.wait(), name="apiserver")
+            manager = partial(run_controller_manager, flags.controller_manager, env, connect)
+            tasks.create_task(keep_running(CONTROLLER_MANAGER, manager), name=CONTROLLER_MANAGER)
+            scheduler = partial(run_scheduler, flags.scheduler, env, connect)
+            tasks.create_task(keep_running(SCHEDULER, scheduler), name=SCHEDULER)
+
+
+async def keep_running(name: str, run_part: Callable[[], Awaitable[None]]) -> None:
+    """Runs a part until it is canceled. Starts it again whenever it ends."""
+    while True:
+        try:
+            await run_part()
+            log.warning("%s has ended and starts again", name)
+        except Fatal as error:
+            log.error("%s has failed and starts again: %s", name, error)
+        except Exception:
+            log.exception("%s has failed and starts again", name)
+        await asyncio.sleep(RESTART_S)

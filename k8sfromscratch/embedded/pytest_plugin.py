@@ -1,0 +1,52 @@
+"""Fixtures for pytest: a complete cluster for the tests of controllers and operators.
+
+    def test_my_operator(kfs_namespace):      # starts the cluster at its first use, once for each pytest process
+        client = kubernetes.client.CoreV1Api()    ...
+
+pytest loads this module by itself. It imports the cluster only when a test uses a fixture. While the cluster runs,
+KUBECONFIG names its kubeconfig, so that clients with default settings reach it and no other cluster.
+"""
+
+from collections.abc import Generator, Iterator
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+if TYPE_CHECKING:
+    from k8sfromscratch.embedded.python_api import BlockingCluster
+
+
+@pytest.fixture(scope="session")
+def kfs_cluster() -> Iterator["BlockingCluster"]:
+    """A running cluster with one simulated node. pytest-xdist's workers have one each."""
+    from k8sfromscratch.embedded.python_api import Cluster
+    from k8sfromscratch.embedded.python_api.default_kubeconfig import default_kubeconfig
+
+    with Cluster() as cluster, default_kubeconfig(cluster.kubeconfig):
+        yield cluster
+
+
+@pytest.fixture
+def kfs_namespace(kfs_cluster: "BlockingCluster") -> Iterator[str]:
+    """The name of a new namespace. It is deleted after the test."""
+    manifest = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"generateName": "test-"}}
+    name: str = kfs_cluster.apply(manifest)[0]["metadata"]["name"]
+    yield name
+    kfs_cluster.delete(f"namespace/{name}")
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(
+    item: pytest.Item, call: pytest.CallInfo[None]
+) -> Generator[None, pytest.TestReport, pytest.TestReport]:
+    """Adds the state of the test's namespace to the report of a failure."""
+    report = yield
+    arguments: dict[str, Any] = getattr(item, "funcargs", {})
+    if report.failed and report.when == "call" and "kfs_namespace" in arguments:
+        cluster, name = arguments["kfs_cluster"], arguments["kfs_namespace"]
+        try:
+            state = cluster.describe(name)
+        except Exception as error:
+            state = f"The state cannot be read: {error}"
+        report.sections.append((f"Kubernetes namespace {name}", state))
+    return report

@@ -1,0 +1,186 @@
+"""The operations on a running cluster that tests need most. Other clients use `kubeconfig`."""
+
+import asyncio
+from collections.abc import Callable
+from contextlib import AbstractContextManager
+from datetime import datetime, timedelta
+from pathlib import Path
+
+from k8sfromscratch.api.conditions import condition_of
+from k8sfromscratch.api.errors import Gone
+from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.registry import CUSTOM_RESOURCE_DEFINITIONS, NODES
+from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.client.resources import Resources
+from k8sfromscratch.core.simulation.faults import Faults
+from k8sfromscratch.embedded.python_api.errors import NotInTime, UnknownResource
+from k8sfromscratch.embedded.python_api.manifests import Manifest, read_manifest
+from k8sfromscratch.embedded.python_api.report import describe_namespace, describe_object
+from k8sfromscratch.embedded.running import Running
+
+FIELD_MANAGER = "kfs"
+CRD_READY_S = 30.0
+
+Condition = str | Callable[[Object], bool]
+
+
+class AsyncCluster:
+    """A running cluster. `async with Cluster()` returns it."""
+
+    def __init__(self, running: Running) -> None:
+        self._running = running
+        self.server: str = running.server
+        """The URL of the apiserver."""
+        self.kubeconfig: Path = running.kubeconfig
+        """The path of a kubeconfig for the administrator."""
+        self._client = running.client
+        self._resources = Resources(running.client, UnknownResource)
+
+    async def apply(self, manifest: Manifest, *, namespace: str = "default") -> list[Object]:
+        """Creates or updates objects by server-side apply. Returns them as the apiserver stored them.
+
+        `manifest` is the path of a file or folder, YAML or JSON text, a dict, or an iterable of dicts. `namespace` is
+        for objects that name none. Objects with `generateName` are always created. After a CustomResourceDefinition,
+        `apply` waits until its resource is served, so that the next object may use it.
+        Raises ApiError, UnknownResource, OSError and ValueError.
+        """
+        return [await self._apply(obj, namespace) for obj in read_manifest(manifest)]
+
+    async def get(self, target: str, *, namespace: str = "default") -> Object:
+        """Returns the object with the name `target`, for example `deployment/web`. Raises NotFound."""
+        resource, name = await self._resolve(target)
+        return await self._client.get(resource, name, _scope(resource, namespace))
+
+    async def list(self, resource: str, *, namespace: str | None = "default", selector: str = "") -> "list[Object]":
+        """Returns the objects of a resource, for example `pods`. `namespace=None` means all namespaces."""
+        found = await self._resources.by_name(resource)
+        items: list[Object] = (await self._client.list(found, namespace, label_selector=selector))["items"]
+        return items
+
+    async def delete(self, target: str, *, namespace: str = "default") -> None:
+        """Starts the deletion of an object and its dependents, like kubectl. Raises NotFound.
+
+        `wait_for(target, "deleted")` waits for its end.
+        """
+        resource, name = await self._resolve(target)
+        await self._client.delete(resource, name, _scope(resource, namespace), propagation_policy="Background")
+
+    async def wait_for(
+        self, target: str, condition: Condition = "exists", *, namespace: str = "default", timeout_s: float = 30.0
+    ) -> Object:
+        """Waits until an object, for example `pod/web-0`, is in a state. Returns the object in that state.
+
+        `condition` is the type of a status condition that must be True (`Ready`, `Available`, `Complete`), such a type
+        with another status (`Ready=False`), `exists`, `deleted`, or a function that receives the object and returns a
+        bool. For `deleted`, returns the object's last state, or an empty dict if it did not exist.
+        Raises NotInTime, whose text shows the object's conditions and events.
+        """
+        resource, name = await self._resolve(target)
+        scope = _scope(resource, namespace)
+        try:
+            async with asyncio.timeout(timeout_s):
+                return await self._watched(resource, name, scope, _predicate(condition))
+        except TimeoutError as error:
+            state = await describe_object(self._client, resource, name, scope)
+            wanted = condition if isinstance(condition, str) else "in the expected state"
+            raise NotInTime(f"{target} is not {wanted} after {timeout_s:g} s\n{state}") from error
+
+    async def describe(self, namespace: str = "default") -> str:
+        """Returns text with the conditions of all objects in a namespace, and its events."""
+        return await describe_namespace(self._client, await self._resources.all(), namespace)
+
+    async def advance(self, *, days: float = 0, hours: float = 0, minutes: float = 0, seconds: float = 0) -> datetime:
+        """Advances the cluster's clock, as if the time had passed. Returns its new time.
+
+        Everything that is due meanwhile happens in its order and is done when `advance` returns: CronJobs run, Jobs and
+        pods reach their time limits, tokens and leases expire. Time limits of connections are not affected. The clocks of
+        your programs are not affected either, so they may see timestamps in the future.
+        """
+        duration = timedelta(days=days, hours=hours, minutes=minutes, seconds=seconds)
+        if duration < timedelta(0):
+            raise ValueError("the clock of a cluster cannot go back")
+        await self._running.advance(duration.total_seconds())
+        return self._running.clock.now()
+
+    async def disconnect_node(self, name: str) -> None:
+        """Disconnects a node from the apiserver. Its pods continue to run, but it reports nothing.
+
+        As in a real cluster, the node is not ready after 50 s, and its pods are evicted 5 minutes later. `advance` skips
+        these waits. Raises NotFound.
+        """
+        await self._client.get(NODES, name)
+        self._running.disconnected.add(name)
+
+    async def reconnect_node(self, name: str) -> None:
+        """Ends `disconnect_node`. The node reports its state immediately."""
+        self._running.disconnected.remove(name)
+
+    def inject(self, faults: Faults) -> AbstractContextManager[None]:
+        """Returns a context manager that injects faults while its block runs.
+
+        The faults affect all clients that use `kubeconfig`. The methods of this class and the cluster's own components
+        are not affected. If the block raises, the report shows the seed and the latest faults.
+        """
+        return self._running.injector.inject(faults)
+
+    async def _apply(self, obj: Object, namespace: str) -> Object:
+        resource = await self._resources.by_kind(str(obj["apiVersion"]), str(obj["kind"]))
+        metadata = dict(obj.get("metadata") or {})
+        if resource.namespaced:
+            metadata.setdefault("namespace", namespace)
+        obj = {**obj, "metadata": metadata}
+        if not metadata.get("name") and metadata.get("generateName"):
+            return await self._client.create(resource, obj)
+        if not metadata.get("name"):
+            raise ValueError(f"an object of the kind {obj['kind']} has no metadata.name")
+        applied = await self._client.apply(resource, obj, field_manager=FIELD_MANAGER, force=True)
+        if resource.group_resource == CUSTOM_RESOURCE_DEFINITIONS.group_resource:
+            return await self.wait_for(
+                f"{resource.group_resource}/{metadata['name']}", "Established", timeout_s=CRD_READY_S
+            )
+        return applied
+
+    async def _resolve(self, target: str) -> tuple[Resource, str]:
+        kind, slash, name = target.partition("/")
+        if not slash or not kind or not name:
+            raise ValueError(f"{target!r} must have the form RESOURCE/NAME, for example deployment/web")
+        return await self._resources.by_name(kind), name
+
+    async def _watched(
+        self, resource: Resource, name: str, namespace: str | None, holds: Callable[[Object | None], bool]
+    ) -> Object:
+        selector = f"metadata.name={name}"
+        last: Object = {}
+        while True:
+            await asyncio.sleep(0)  # if the cluster has ended, watches end at once, and this task must be canceled
+            listed = await self._client.list(resource, namespace, field_selector=selector)
+            present = listed["items"][0] if listed["items"] else None
+            if holds(present):
+                return present or last
+            last = present or last
+            version = listed["metadata"]["resourceVersion"]
+            try:
+                events = self._client.watch(resource, namespace, resource_version=version, field_selector=selector)
+                async for event in events:
+                    if event.type != "BOOKMARK":
+                        last = event.object
+                        if holds(None if event.type == "DELETED" else event.object):
+                            return event.object
+            except Gone:
+                continue
+
+
+def _scope(resource: Resource, namespace: str) -> str | None:
+    return namespace if resource.namespaced else None
+
+
+def _predicate(condition: Condition) -> Callable[[Object | None], bool]:
+    """Returns a function that decides whether an object meets the condition. Its argument is None without an object."""
+    if callable(condition):
+        return lambda obj: obj is not None and condition(obj)
+    if condition == "exists":
+        return lambda obj: obj is not None
+    if condition == "deleted":
+        return lambda obj: obj is None
+    kind, _, status = condition.partition("=")
+    return lambda obj: obj is not None and (condition_of(obj, kind) or {}).get("status") == (status or "True")

@@ -1,0 +1,195 @@
+"""Connects sandboxes to the pod network with the plugins of the Container Network Interface (CNI 0.3 to 1.0).
+
+    CONF_DIR/10-flannel.conflist ──► bridge ──result──► portmap ──result──► CACHE_DIR/results/NETWORK-SANDBOX-eth0
+
+Each plugin is a program that reads its configuration and the result of the previous one from its standard input. The
+cache has the format of upstream's libcni. It contains the configuration for the removal, and flanneld reads the pods'
+addresses from it.
+"""
+
+import asyncio
+import base64
+import json
+import os
+import socket
+from collections.abc import Mapping, Sequence
+from ipaddress import ip_interface
+from pathlib import Path
+from typing import Any
+
+from grpc import StatusCode
+
+from k8sfromscratch.component_base.grpc.server import Rejected
+from k8sfromscratch.linux.command import CommandError, run_command
+from k8sfromscratch.linux.network_namespaces import entered
+from k8sfromscratch.node_interfaces.cri.cri_messages import PROTOCOLS
+
+INTERFACE = "eth0"
+PROTOCOL_NAMES = {number: name.lower() for name, number in PROTOCOLS.items()}
+PLUGIN_TIMEOUT_S = 60.0
+
+Fields = dict[str, Any]
+
+
+class PodNetwork:
+    def __init__(self, conf_dir: Path, bin_dir: Path, cache_dir: Path) -> None:
+        self._conf_dir, self._bin_dir, self._results = conf_dir, bin_dir, cache_dir / "results"
+
+    def find_config(self) -> Fields | None:
+        """Returns the first configuration in the directory, or None if flanneld has not written it yet."""
+        for path in sorted(self._conf_dir.glob("*.conflist")):
+            found: Fields = json.loads(path.read_text())
+            return found
+        return None
+
+    async def connect(self, sandbox_id: str, namespace: str, config: Any) -> None:
+        """Connects a sandbox. `config` is its PodSandboxConfig, and `namespace` the path `/proc/PID/ns/net`.
+
+        Raises Rejected.
+        """
+        arguments = {
+            "IgnoreUnknown": "1",
+            "K8S_POD_NAMESPACE": config.metadata.namespace,
+            "K8S_POD_NAME": config.metadata.name,
+            "K8S_POD_INFRA_CONTAINER_ID": sandbox_id,
+            "K8S_POD_UID": config.metadata.uid,
+        }
+        ports = [
+            {
+                "hostPort": port.host_port,
+                "containerPort": port.container_port,
+                "protocol": PROTOCOL_NAMES[port.protocol],
+                "hostIP": port.host_ip,
+            }
+            for port in config.port_mappings
+            if port.host_port
+        ]
+        await self.add(sandbox_id, namespace, arguments, ports)
+
+    async def add(
+        self, sandbox_id: str, namespace: str, arguments: Mapping[str, str], ports: Sequence[Mapping[str, Any]]
+    ) -> None:
+        """Connects the network namespace (`/proc/PID/ns/net`). Raises Rejected."""
+        config = self.find_config()
+        if config is None:
+            raise Rejected(StatusCode.UNAVAILABLE, "cni plugin not initialized")
+        cached: Fields = {
+            "kind": "cniCacheV1",
+            "containerId": sandbox_id,
+            "config": base64.b64encode(json.dumps(config).encode()).decode(),
+            "ifName": INTERFACE,
+            "networkName": config["name"],
+            "cniArgs": [list(pair) for pair in arguments.items()],
+            "capabilityArgs": {"portMappings": list(ports)},
+        }
+        path = self._results / f"{config['name']}-{sandbox_id}-{INTERFACE}"
+        # Written before the first plugin runs, so that an interrupted change is removed.
+        _write(path, cached)
+        result: Fields | None = None
+        for plugin in config["plugins"]:
+            result = await self._run("ADD", plugin, cached, config, namespace, result)
+        _write(path, {**cached, "result": result})
+
+    async def remove(self, sandbox_id: str, namespace: str) -> None:
+        """Disconnects a sandbox. Does nothing if it is not connected. `namespace` is empty if its process has ended."""
+        for path, cached in self._read(sandbox_id):
+            config = json.loads(base64.b64decode(cached["config"]))
+            for plugin in reversed(config["plugins"]):
+                await self._run("DEL", plugin, cached, config, namespace, cached.get("result"))
+            path.unlink(missing_ok=True)
+
+    def addresses(self, sandbox_id: str) -> list[str]:
+        """Returns the addresses of a sandbox. The list is empty if it is not connected."""
+        return [
+            str(ip_interface(entry["address"]).ip)
+            for _, cached in self._read(sandbox_id)
+            for entry in (cached.get("result") or {}).get("ips") or ()
+        ]
+
+    def _read(self, sandbox_id: str) -> list[tuple[Path, Fields]]:
+        return [(path, json.loads(path.read_text())) for path in self._results.glob(f"*-{sandbox_id}-{INTERFACE}")]
+
+    async def _run(
+        self, command: str, plugin: Fields, cached: Fields, config: Fields, namespace: str, previous: Fields | None
+    ) -> Fields | None:
+        supported = plugin.get("capabilities") or {}
+        stdin = {
+            **{key: value for key, value in plugin.items() if key != "capabilities"},
+            "name": config["name"],
+            "cniVersion": config["cniVersion"],
+            "runtimeConfig": {key: value for key, value in cached["capabilityArgs"].items() if supported.get(key)},
+            **({"prevResult": previous} if previous else {}),
+        }
+        variables = {
+            "CNI_COMMAND": command,
+            "CNI_CONTAINERID": cached["containerId"],
+            "CNI_NETNS": namespace,
+            "CNI_IFNAME": INTERFACE,
+            "CNI_ARGS": ";".join(f"{key}={value}" for key, value in cached["cniArgs"]),
+            "CNI_PATH": str(self._bin_dir),
+            "PATH": f"{os.environ.get('PATH', '')}:/usr/sbin:/sbin",
+        }
+        program = [
+            "env",
+            *(f"{name}={value}" for name, value in variables.items()),
+            str(self._bin_dir / plugin["type"]),
+        ]
+        try:
+            done = await run_command(
+                *program, stdin=json.dumps(stdin).encode(), timeout_s=PLUGIN_TIMEOUT_S, check=False
+            )
+        except CommandError as error:
+            raise Rejected(StatusCode.UNKNOWN, f"plugin {plugin['type']}: {error}") from error
+        if done.code != 0:
+            message = (
+                f"plugin type={plugin['type']!r} failed ({command.lower()}): {_explain(done.stdout or done.stderr)}"
+            )
+            raise Rejected(StatusCode.UNKNOWN, message)
+        return json.loads(done.stdout) if done.stdout else previous
+
+
+def _write(path: Path, content: Fields) -> None:
+    """Replaces the file, so that flanneld never reads a part of it."""
+    path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
+    fresh = path.with_name(f".{path.name}")
+    fresh.write_text(json.dumps(content))
+    fresh.replace(path)
+
+
+def _explain(output: bytes) -> str:
+    """Returns the message of a plugin's error, which is an object with `code`, `msg` and `details`."""
+    try:
+        error = json.loads(output)
+        return ": ".join(filter(None, (error["msg"], error.get("details"))))
+    except (ValueError, TypeError, KeyError):
+        return output.decode(errors="replace").strip()
+
+
+def build_resolv_conf(dns: Any) -> str:
+    """Returns the content of a pod's /etc/resolv.conf. `dns` is a DNSConfig."""
+    lines = [f"nameserver {server}" for server in dns.servers]
+    lines = [f"search {' '.join(dns.searches)}"] * bool(dns.searches) + lines
+    lines += [f"options {' '.join(dns.options)}"] * bool(dns.options)
+    return "".join(f"{line}\n" for line in lines)
+
+
+async def dial(namespace: str, port: int) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+    """Connects to a port on the address 127.0.0.1 or ::1 of a network namespace. Raises OSError."""
+    failure: OSError | None = None
+    for family, address in ((socket.AF_INET, "127.0.0.1"), (socket.AF_INET6, "::1")):
+        made = await asyncio.to_thread(_open_socket, namespace, family)
+        try:
+            await asyncio.get_running_loop().sock_connect(made, (address, port))
+            return await asyncio.open_connection(sock=made)
+        except OSError as error:
+            made.close()
+            failure = failure or error
+    assert failure is not None
+    raise failure
+
+
+def _open_socket(namespace: str, family: socket.AddressFamily) -> socket.socket:
+    with entered(namespace):
+        made = socket.socket(family, socket.SOCK_STREAM)
+    made.setblocking(False)
+    return made
