@@ -47,7 +47,7 @@ def run(arguments: argparse.Namespace) -> int:
 
 def find_storage_error(error: Exception) -> Exception | None:
     """Returns the storage error if the exception contains nothing else, or None."""
-    from k8sfromscratch.storage.frames import WalError
+    from k8sfromscratch.storage.disk.frames import WalError
     from k8sfromscratch.storage.interface import StorageError
 
     return find_error(error, WalError, StorageError)

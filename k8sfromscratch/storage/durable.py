@@ -10,10 +10,10 @@ from k8sfromscratch.core.mvcc import errors
 from k8sfromscratch.core.mvcc.types import Compare, Op, RangeOp, RangeResult, TxnOp, TxnResult, WatchBatch
 from k8sfromscratch.core.rpc import etcd_convert as convert
 from k8sfromscratch.core.rpc.etcd_messages import messages as m
-from k8sfromscratch.storage.engine import Engine
+from k8sfromscratch.storage.engine.engine import Engine
+from k8sfromscratch.storage.engine.state_machine import Kind
 from k8sfromscratch.storage.interface import NoSpace, Unavailable
 from k8sfromscratch.storage.local import translate_error, watch_store
-from k8sfromscratch.storage.state_machine import Kind
 from k8sfromscratch.storage.watchers import WatcherGroup
 
 

@@ -24,10 +24,10 @@ from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.core.mvcc.types import PutOp, RangeOp
 from k8sfromscratch.core.raft.types import ConfChangeSingle, ConfChangeType, ConfChangeV2, Message
 from k8sfromscratch.core.rpc.etcd_messages import messages as m
-from k8sfromscratch.storage.engine import Engine
-from k8sfromscratch.storage.group import Group, MemberInfo
+from k8sfromscratch.storage.engine.engine import Engine
+from k8sfromscratch.storage.engine.group import Group, MemberInfo
+from k8sfromscratch.storage.engine.state_machine import Kind
 from k8sfromscratch.storage.interface import StorageError
-from k8sfromscratch.storage.state_machine import Kind
 
 CLUSTER = 0xC1
 CHUNK_BYTES = 1024 * 1024

@@ -22,8 +22,8 @@ from k8sfromscratch.cli.main import build_parser
 from k8sfromscratch.cli.up import find_storage_error
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.embedded.cluster import Settings, cluster
+from k8sfromscratch.storage.disk.wal import Wal
 from k8sfromscratch.storage.interface import Unavailable
-from k8sfromscratch.storage.wal import Wal
 from k8sfromscratch.testing.kfs_process import kfs_up
 
 

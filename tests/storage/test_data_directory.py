@@ -12,10 +12,10 @@ import pytest
 
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.etcd import restore
-from k8sfromscratch.storage.data_directory import identity
-from k8sfromscratch.storage.engine import Engine
-from k8sfromscratch.storage.frames import WalError
-from k8sfromscratch.storage.group import ALONE, ForeignData, Group
+from k8sfromscratch.storage.disk.frames import WalError
+from k8sfromscratch.storage.engine.data_directory import identity
+from k8sfromscratch.storage.engine.engine import Engine
+from k8sfromscratch.storage.engine.group import ALONE, ForeignData, Group
 from k8sfromscratch.testing.engine_group import EngineGroup, get, info, put
 
 OLD_LOG = bytes.fromhex(

@@ -13,12 +13,13 @@ import pytest
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.core.mvcc.types import Compare, DeleteOp, PutOp, RangeOp
 from k8sfromscratch.core.raft.types import Entry, HardState
-from k8sfromscratch.storage import database, pipeline, proposals, replica, wal
+from k8sfromscratch.storage.disk import wal
+from k8sfromscratch.storage.disk.lmdb_backend import COPY, CopyFailed, LmdbBackend, Meta
+from k8sfromscratch.storage.disk.wal import Wal, WalError
 from k8sfromscratch.storage.durable import DurableStorage
-from k8sfromscratch.storage.engine import QUOTA_BYTES, Engine
+from k8sfromscratch.storage.engine import database, pipeline, proposals, replica
+from k8sfromscratch.storage.engine.engine import QUOTA_BYTES, Engine
 from k8sfromscratch.storage.interface import NoSpace, Unavailable
-from k8sfromscratch.storage.lmdb_backend import COPY, CopyFailed, LmdbBackend, Meta
-from k8sfromscratch.storage.wal import Wal, WalError
 
 FIRST_INDEX = 2
 """The index of the first entry of a single member's term."""

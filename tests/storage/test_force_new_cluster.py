@@ -9,11 +9,11 @@ import pytest
 
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.core.raft.types import ConfChangeType
-from k8sfromscratch.storage import database
-from k8sfromscratch.storage.engine import Engine
-from k8sfromscratch.storage.force_new_cluster import NoMemberData
-from k8sfromscratch.storage.group import Group
-from k8sfromscratch.storage.wal import Wal
+from k8sfromscratch.storage.disk.wal import Wal
+from k8sfromscratch.storage.engine import database
+from k8sfromscratch.storage.engine.engine import Engine
+from k8sfromscratch.storage.engine.force_new_cluster import NoMemberData
+from k8sfromscratch.storage.engine.group import Group
 from k8sfromscratch.testing.engine_group import EngineGroup, eventually, get, info, one_change, put
 
 

@@ -15,13 +15,13 @@ import pytest
 
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.core.rpc.etcd_messages import messages as m
-from k8sfromscratch.storage import wal
-from k8sfromscratch.storage.data_directory import DatabaseFailed, identity
-from k8sfromscratch.storage.engine import Engine
-from k8sfromscratch.storage.group import Group
+from k8sfromscratch.storage.disk import wal
+from k8sfromscratch.storage.disk.lmdb_backend import LmdbBackend
+from k8sfromscratch.storage.engine.data_directory import DatabaseFailed, identity
+from k8sfromscratch.storage.engine.engine import Engine
+from k8sfromscratch.storage.engine.group import Group
+from k8sfromscratch.storage.engine.state_machine import Kind
 from k8sfromscratch.storage.interface import StorageError
-from k8sfromscratch.storage.lmdb_backend import LmdbBackend
-from k8sfromscratch.storage.state_machine import Kind
 from k8sfromscratch.testing.engine_group import get, info, put
 
 GROUP = Group(1, 1, (info(1),), catch_up_entries=3)

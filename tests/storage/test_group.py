@@ -12,9 +12,10 @@ import pytest
 from k8sfromscratch.core.mvcc.errors import LeaseNotFound
 from k8sfromscratch.core.raft.types import ConfChangeType, ConfChangeV2, Message, MessageType
 from k8sfromscratch.core.rpc.etcd_messages import messages as m
-from k8sfromscratch.storage import lessor
-from k8sfromscratch.storage.engine import Engine
-from k8sfromscratch.storage.group import (
+from k8sfromscratch.storage.disk.lmdb_backend import CopyFailed
+from k8sfromscratch.storage.engine import lessor
+from k8sfromscratch.storage.engine.engine import Engine
+from k8sfromscratch.storage.engine.group import (
     BadTransferee,
     LastVoter,
     LeaderChanged,
@@ -26,9 +27,8 @@ from k8sfromscratch.storage.group import (
     PeerUrlExists,
     RequestTimedOut,
 )
+from k8sfromscratch.storage.engine.state_machine import Kind
 from k8sfromscratch.storage.interface import Unavailable
-from k8sfromscratch.storage.lmdb_backend import CopyFailed
-from k8sfromscratch.storage.state_machine import Kind
 from k8sfromscratch.testing.engine_group import EngineGroup, eventually, get, info, one_change, put
 
 ADD, LEARN, REMOVE = ConfChangeType.ADD_NODE, ConfChangeType.ADD_LEARNER_NODE, ConfChangeType.REMOVE_NODE
@@ -171,7 +171,7 @@ def test_reads_of_one_turn_share_one_request(tmp_path: Path) -> None:
 
 
 def test_proposals_and_reads_time_out_without_a_majority(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("k8sfromscratch.storage.group.REQUEST_TIMEOUT_S", 0.1)
+    monkeypatch.setattr("k8sfromscratch.storage.engine.group.REQUEST_TIMEOUT_S", 0.1)
 
     async def scenario() -> None:
         async with EngineGroup(tmp_path, 3) as group:
@@ -389,10 +389,12 @@ def test_crash_during_the_installation_of_a_snapshot_leaves_a_consistent_state(
         async with EngineGroup(tmp_path, 3, catch_up_entries=10) as group:
             follower = await lagging(group)
             member, crashed = follower.node.id, asyncio.Event()
-            target = "database.Database.replaced" if step == "before the file is replaced" else "wal.Wal.restart"
+            target = (
+                "engine.database.Database.replaced" if step == "before the file is replaced" else "disk.wal.Wal.restart"
+            )
 
             def crash(*_: object) -> None:
-                crashed.set() if target.startswith("database") else loop.call_soon_threadsafe(crashed.set)
+                crashed.set() if target.startswith("engine") else loop.call_soon_threadsafe(crashed.set)
                 raise OSError(5, "the power fails")
 
             loop = asyncio.get_running_loop()

@@ -7,10 +7,10 @@ import pytest
 
 from k8sfromscratch.core.mvcc.lease import LeaseTime
 from k8sfromscratch.core.rpc.etcd_messages import messages as m
-from k8sfromscratch.storage import lessor
-from k8sfromscratch.storage.engine import Engine
-from k8sfromscratch.storage.lmdb_backend import LmdbBackend, Meta
-from k8sfromscratch.storage.state_machine import Kind
+from k8sfromscratch.storage.disk.lmdb_backend import LmdbBackend, Meta
+from k8sfromscratch.storage.engine import lessor
+from k8sfromscratch.storage.engine.engine import Engine
+from k8sfromscratch.storage.engine.state_machine import Kind
 from k8sfromscratch.testing.engine_group import EngineGroup, eventually, put
 
 TTL_S, LEFT_S = 3600, 100

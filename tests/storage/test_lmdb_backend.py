@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.core.mvcc.types import KeyValue
-from k8sfromscratch.storage.lmdb_backend import LmdbBackend, Meta
+from k8sfromscratch.storage.disk.lmdb_backend import LmdbBackend, Meta
 
 
 def value(main: int, *, lease: int = 0) -> KeyValue:

@@ -4,8 +4,8 @@ import pytest
 
 from k8sfromscratch.core.raft.log import RaftLog
 from k8sfromscratch.core.raft.types import ConfState, Entry, Snapshot
-from k8sfromscratch.storage import log_retention
-from k8sfromscratch.storage.log_retention import WHILE_SENDING, LogRetention
+from k8sfromscratch.storage.engine import log_retention
+from k8sfromscratch.storage.engine.log_retention import WHILE_SENDING, LogRetention
 
 
 def log_of(count: int, size: int = 1) -> RaftLog:

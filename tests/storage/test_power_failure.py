@@ -20,11 +20,12 @@ import pytest
 
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.core.rpc.etcd_messages import messages as m
-from k8sfromscratch.storage import database, wal
-from k8sfromscratch.storage.engine import Engine
-from k8sfromscratch.storage.group import ALONE, Group
-from k8sfromscratch.storage.lmdb_backend import LmdbBackend
-from k8sfromscratch.storage.state_machine import Kind
+from k8sfromscratch.storage.disk import wal
+from k8sfromscratch.storage.disk.lmdb_backend import LmdbBackend
+from k8sfromscratch.storage.engine import database
+from k8sfromscratch.storage.engine.engine import Engine
+from k8sfromscratch.storage.engine.group import ALONE, Group
+from k8sfromscratch.storage.engine.state_machine import Kind
 from k8sfromscratch.testing.engine_group import EngineGroup, eventually, get, info, put
 
 Tree = dict[str, bytes]

@@ -5,12 +5,12 @@ import random
 from k8sfromscratch.core.raft.node import RawNode, first_start
 from k8sfromscratch.core.raft.state import Config
 from k8sfromscratch.core.raft.types import Message, MessageType, ReadState
-from k8sfromscratch.storage import proposals as proposals_module
-from k8sfromscratch.storage.entries import HEAD_BYTES, read_head
-from k8sfromscratch.storage.group import LeaderChanged, RequestTimedOut
-from k8sfromscratch.storage.proposals import Overloaded, Proposals
-from k8sfromscratch.storage.reads import Reads
-from k8sfromscratch.storage.state_machine import Kind
+from k8sfromscratch.storage.engine import proposals as proposals_module
+from k8sfromscratch.storage.engine.entries import HEAD_BYTES, read_head
+from k8sfromscratch.storage.engine.group import LeaderChanged, RequestTimedOut
+from k8sfromscratch.storage.engine.proposals import Overloaded, Proposals
+from k8sfromscratch.storage.engine.reads import Reads
+from k8sfromscratch.storage.engine.state_machine import Kind
 
 
 def member(voters: int) -> RawNode:

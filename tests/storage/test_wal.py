@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.core.raft.types import Entry, HardState
-from k8sfromscratch.storage import frames, wal
-from k8sfromscratch.storage.wal import Found, Wal, WalError
+from k8sfromscratch.storage.disk import frames, wal
+from k8sfromscratch.storage.disk.wal import Found, Wal, WalError
 
 STATE = HardState(1, 7, 0)
 

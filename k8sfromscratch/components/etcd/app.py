@@ -46,12 +46,12 @@ from k8sfromscratch.components.etcd.queues import QueueServices
 from k8sfromscratch.components.etcd.rpc_metrics import RpcStats
 from k8sfromscratch.components.etcd.services import KvServices
 from k8sfromscratch.components.etcd.watch import WatchHub
-from k8sfromscratch.storage.data_directory import identity
-from k8sfromscratch.storage.engine import QUOTA_BYTES, Engine
-from k8sfromscratch.storage.group import Group, MemberInfo, MemberRemoved
+from k8sfromscratch.storage.disk.wal import WalError
+from k8sfromscratch.storage.engine.data_directory import identity
+from k8sfromscratch.storage.engine.engine import QUOTA_BYTES, Engine
+from k8sfromscratch.storage.engine.group import Group, MemberInfo, MemberRemoved
+from k8sfromscratch.storage.engine.lessor import CHECKPOINT_EVERY_S
 from k8sfromscratch.storage.interface import DiskFailed, StorageError, Unavailable
-from k8sfromscratch.storage.lessor import CHECKPOINT_EVERY_S
-from k8sfromscratch.storage.wal import WalError
 
 log = logging.getLogger(__name__)
 

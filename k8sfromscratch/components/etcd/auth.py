@@ -17,8 +17,8 @@ from k8sfromscratch.core.etcd_auth import Caller, permission_message
 from k8sfromscratch.core.mvcc import auth_errors as errors
 from k8sfromscratch.core.rpc import grpc
 from k8sfromscratch.core.rpc.etcd_messages import messages as m
-from k8sfromscratch.storage.engine import Overloaded
-from k8sfromscratch.storage.state_machine import MESSAGES, Kind
+from k8sfromscratch.storage.engine.engine import Overloaded
+from k8sfromscratch.storage.engine.state_machine import MESSAGES, Kind
 
 PASSWORD_MAX_BYTES = 72
 """bcrypt ignores everything after this length, so a longer password would be as weak as its beginning."""

@@ -30,7 +30,7 @@ from k8sfromscratch.components.etcd.initial import (
 )
 from k8sfromscratch.components.etcd.peer_link import PeerRefused, connect
 from k8sfromscratch.core.rpc.etcd_messages import messages as m
-from k8sfromscratch.storage.group import MemberInfo
+from k8sfromscratch.storage.engine.group import MemberInfo
 from k8sfromscratch.storage.interface import Unavailable
 
 log = logging.getLogger(__name__)

@@ -22,8 +22,8 @@ from k8sfromscratch.components.etcd.peers import Peers
 from k8sfromscratch.core.raft.types import ConfChangeSingle, ConfChangeType, ConfChangeV2
 from k8sfromscratch.core.rpc import grpc
 from k8sfromscratch.core.rpc.etcd_messages import messages as m
-from k8sfromscratch.storage import group
-from k8sfromscratch.storage.group import MemberInfo
+from k8sfromscratch.storage.engine import group
+from k8sfromscratch.storage.engine.group import MemberInfo
 from k8sfromscratch.storage.interface import Unavailable
 
 log = logging.getLogger(__name__)

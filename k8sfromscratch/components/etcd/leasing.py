@@ -25,9 +25,9 @@ from k8sfromscratch.components.etcd.peers import Peers
 from k8sfromscratch.core.mvcc import errors
 from k8sfromscratch.core.rpc import grpc
 from k8sfromscratch.core.rpc.etcd_messages import messages as m
-from k8sfromscratch.storage.group import LeaderChanged, NoLeader, NotLeader, RequestTimedOut
+from k8sfromscratch.storage.engine.group import LeaderChanged, NoLeader, NotLeader, RequestTimedOut
+from k8sfromscratch.storage.engine.state_machine import Kind
 from k8sfromscratch.storage.interface import Unavailable
-from k8sfromscratch.storage.state_machine import Kind
 
 LEASE_TTL_MAX_S = 9_000_000_000
 LOOK_AGAIN_S = 0.02

@@ -14,8 +14,8 @@ from k8sfromscratch.components.etcd.member import VERSION, Member, fail, reply_e
 from k8sfromscratch.core.mvcc.auth_errors import AuthError
 from k8sfromscratch.core.rpc import grpc
 from k8sfromscratch.core.rpc.etcd_messages import messages as m
+from k8sfromscratch.storage.engine.state_machine import ALARM_GET, Kind
 from k8sfromscratch.storage.interface import StorageError
-from k8sfromscratch.storage.state_machine import ALARM_GET, Kind
 
 SNAPSHOT_CHUNK_BYTES = 32 * 1024
 """Upstream's value."""

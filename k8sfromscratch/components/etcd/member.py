@@ -23,12 +23,12 @@ from k8sfromscratch.core.rpc import grpc
 from k8sfromscratch.core.rpc.etcd_messages import messages as m
 from k8sfromscratch.core.rpc.etcd_responses import make_header_writer
 from k8sfromscratch.core.rpc.headers import header
-from k8sfromscratch.storage import group
-from k8sfromscratch.storage.engine import TXN_OPS_MAX, Done, Engine, Overloaded
+from k8sfromscratch.storage.disk.lmdb_backend import Checksum
+from k8sfromscratch.storage.engine import group
+from k8sfromscratch.storage.engine.engine import TXN_OPS_MAX, Done, Engine, Overloaded
+from k8sfromscratch.storage.engine.proposals import create_waiter
+from k8sfromscratch.storage.engine.state_machine import ALARM_ACTIVATE, ALARM_NOSPACE, Kind, on_behalf
 from k8sfromscratch.storage.interface import StorageError
-from k8sfromscratch.storage.lmdb_backend import Checksum
-from k8sfromscratch.storage.proposals import create_waiter
-from k8sfromscratch.storage.state_machine import ALARM_ACTIVATE, ALARM_NOSPACE, Kind, on_behalf
 
 VERSION = "3.5.21"
 """The version of etcd whose behavior we implement. Clients select features by it."""

@@ -4,7 +4,7 @@
     send_snapshot   ─► a separate link in a task           so that heartbeats do not wait behind the data
     members_changed ─► adds, removes and moves peers
 
-`Peers` implements `storage.group.Transport` for the engine (`storage.engine`). A member may be contacted by one that
+`Peers` implements `storage.engine.group.Transport` for the engine (`storage.engine.engine`). A member may be contacted by one that
 its engine does not know yet, because it lags behind a change or has just joined. Requests contain the sender's URLs,
 and this member answers there until the engine knows the members.
 """
@@ -23,7 +23,7 @@ from k8sfromscratch.components.etcd.peer import Peer
 from k8sfromscratch.components.etcd.peer_link import PeerLink, PeerRefused, connect
 from k8sfromscratch.core.raft import raftpb
 from k8sfromscratch.core.raft.types import Message
-from k8sfromscratch.storage.group import MemberInfo, PeerEngine
+from k8sfromscratch.storage.engine.group import MemberInfo, PeerEngine
 from k8sfromscratch.storage.interface import StorageError, Unavailable
 
 log = logging.getLogger(__name__)

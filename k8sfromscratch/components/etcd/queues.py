@@ -37,7 +37,7 @@ from k8sfromscratch.core.mvcc.types import (
 from k8sfromscratch.core.rpc import etcd_requests, grpc
 from k8sfromscratch.core.rpc.etcd_convert import kv_message
 from k8sfromscratch.core.rpc.etcd_messages import messages as m
-from k8sfromscratch.storage.state_machine import Kind
+from k8sfromscratch.storage.engine.state_machine import Kind
 
 SESSION_TTL_S = 60
 """The duration of the lease that a contender without one receives. It expires this long after the call. The value is

@@ -23,11 +23,11 @@ from pydantic import Field, model_validator
 
 from k8sfromscratch.component_base.flags import FlagError, Flags
 from k8sfromscratch.components.etcd.initial import Urls, check_own_part, cluster_id, member_id, parse_initial_cluster
-from k8sfromscratch.storage.engine import QUOTA_BYTES
-from k8sfromscratch.storage.folders import sync_folders
-from k8sfromscratch.storage.group import MemberInfo
-from k8sfromscratch.storage.lmdb_backend import Identity, LmdbBackend
-from k8sfromscratch.storage.snapshot import SnapshotError, read_snapshot
+from k8sfromscratch.storage.disk.folders import sync_folders
+from k8sfromscratch.storage.disk.lmdb_backend import Identity, LmdbBackend
+from k8sfromscratch.storage.engine.engine import QUOTA_BYTES
+from k8sfromscratch.storage.engine.group import MemberInfo
+from k8sfromscratch.storage.engine.snapshot import SnapshotError, read_snapshot
 
 
 class RestoreFlags(Flags):

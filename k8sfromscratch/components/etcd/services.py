@@ -16,7 +16,7 @@ from k8sfromscratch.core.etcd_auth import READ
 from k8sfromscratch.core.rpc import etcd_convert as convert
 from k8sfromscratch.core.rpc import etcd_responses as responses
 from k8sfromscratch.core.rpc.etcd_messages import messages as m
-from k8sfromscratch.storage.state_machine import Kind
+from k8sfromscratch.storage.engine.state_machine import Kind
 
 
 class KvServices:

@@ -1,4 +1,4 @@
-"""A simulated member: Raft's core (`RawNode`), a simulated disk, and the real state machine (`storage.state_machine`)."""
+"""A simulated member: Raft's core (`RawNode`), a simulated disk, and the real state machine (`storage.engine.state_machine`)."""
 
 from collections.abc import Callable, Sequence
 from random import Random
@@ -9,7 +9,7 @@ from k8sfromscratch.core.mvcc.types import Event
 from k8sfromscratch.core.raft.node import RawNode, Ready
 from k8sfromscratch.core.raft.state import Config
 from k8sfromscratch.core.raft.types import Entry, EntryType, Role, Snapshot
-from k8sfromscratch.storage.state_machine import Kind, StateMachine, read
+from k8sfromscratch.storage.engine.state_machine import Kind, StateMachine, read
 from k8sfromscratch.testing.raftsim.checks import Checks
 from k8sfromscratch.testing.raftsim.disk import Disk, Record
 

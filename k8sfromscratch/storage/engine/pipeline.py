@@ -14,19 +14,19 @@ from pathlib import Path
 from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.core.raft.node import RawNode
 from k8sfromscratch.core.raft.types import Entry, Message, ProposalDropped, ReadState, Snapshot
-from k8sfromscratch.storage.applier import Applier
-from k8sfromscratch.storage.commit_mark import CommitMark
-from k8sfromscratch.storage.database import Database
-from k8sfromscratch.storage.group import Group
-from k8sfromscratch.storage.leadership import Leadership
-from k8sfromscratch.storage.lifecycle import Lifecycle
-from k8sfromscratch.storage.lmdb_backend import Identity, Meta
-from k8sfromscratch.storage.log_retention import LogRetention
-from k8sfromscratch.storage.proposals import Proposals
-from k8sfromscratch.storage.reads import Reads
-from k8sfromscratch.storage.replica import Replica
-from k8sfromscratch.storage.snapshot_receiver import SnapshotReceiver
-from k8sfromscratch.storage.wal import Wal
+from k8sfromscratch.storage.disk.commit_mark import CommitMark
+from k8sfromscratch.storage.disk.lmdb_backend import Identity, Meta
+from k8sfromscratch.storage.disk.wal import Wal
+from k8sfromscratch.storage.engine.applier import Applier
+from k8sfromscratch.storage.engine.database import Database
+from k8sfromscratch.storage.engine.group import Group
+from k8sfromscratch.storage.engine.leadership import Leadership
+from k8sfromscratch.storage.engine.lifecycle import Lifecycle
+from k8sfromscratch.storage.engine.log_retention import LogRetention
+from k8sfromscratch.storage.engine.proposals import Proposals
+from k8sfromscratch.storage.engine.reads import Reads
+from k8sfromscratch.storage.engine.replica import Replica
+from k8sfromscratch.storage.engine.snapshot_receiver import SnapshotReceiver
 
 log = logging.getLogger(__name__)
 

@@ -11,10 +11,10 @@ from typing import BinaryIO
 
 from k8sfromscratch.core.raft.node import RawNode
 from k8sfromscratch.core.raft.types import Message, Snapshot
-from k8sfromscratch.storage.database import Database
-from k8sfromscratch.storage.group import MemberRemoved
-from k8sfromscratch.storage.lifecycle import Lifecycle
-from k8sfromscratch.storage.pipeline import Pipeline
+from k8sfromscratch.storage.engine.database import Database
+from k8sfromscratch.storage.engine.group import MemberRemoved
+from k8sfromscratch.storage.engine.lifecycle import Lifecycle
+from k8sfromscratch.storage.engine.pipeline import Pipeline
 
 
 class PeerExchange:

@@ -24,14 +24,14 @@ from k8sfromscratch.core.mvcc.errors import MvccError
 from k8sfromscratch.core.mvcc.store import MvccStore
 from k8sfromscratch.core.raft.node import Start
 from k8sfromscratch.core.raft.types import NONE, ConfState, HardState
-from k8sfromscratch.storage.folders import sync_folders
-from k8sfromscratch.storage.frames import WalError
-from k8sfromscratch.storage.group import ForeignData, Group, MemberInfo
+from k8sfromscratch.storage.disk.folders import sync_folders
+from k8sfromscratch.storage.disk.frames import WalError
+from k8sfromscratch.storage.disk.lmdb_backend import Identity, LmdbBackend, Meta, read_identity
+from k8sfromscratch.storage.disk.wal import Found, Wal
+from k8sfromscratch.storage.engine.group import ForeignData, Group, MemberInfo
+from k8sfromscratch.storage.engine.membership import Membership
+from k8sfromscratch.storage.engine.state_machine import StateMachine, read
 from k8sfromscratch.storage.interface import StorageError
-from k8sfromscratch.storage.lmdb_backend import Identity, LmdbBackend, Meta, read_identity
-from k8sfromscratch.storage.membership import Membership
-from k8sfromscratch.storage.state_machine import StateMachine, read
-from k8sfromscratch.storage.wal import Found, Wal
 
 log = logging.getLogger(__name__)
 

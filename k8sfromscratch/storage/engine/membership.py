@@ -16,7 +16,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
 from k8sfromscratch.core.raft.types import ConfChangeType, ConfChangeV2
-from k8sfromscratch.storage.group import (
+from k8sfromscratch.storage.engine.group import (
     LastVoter,
     MemberExists,
     MemberInfo,

@@ -15,11 +15,11 @@ from k8sfromscratch.core.mvcc.types import Event
 from k8sfromscratch.core.raft import confchange, raftpb
 from k8sfromscratch.core.raft.node import RawNode
 from k8sfromscratch.core.raft.types import ConfChangeRefused, Entry
-from k8sfromscratch.storage.entries import HEAD_BYTES, read_context, read_head
-from k8sfromscratch.storage.group import LastVoter, MembershipRefused
-from k8sfromscratch.storage.lmdb_backend import Meta
-from k8sfromscratch.storage.proposals import Proposals
-from k8sfromscratch.storage.state_machine import Kind, StateMachine, read
+from k8sfromscratch.storage.disk.lmdb_backend import Meta
+from k8sfromscratch.storage.engine.entries import HEAD_BYTES, read_context, read_head
+from k8sfromscratch.storage.engine.group import LastVoter, MembershipRefused
+from k8sfromscratch.storage.engine.proposals import Proposals
+from k8sfromscratch.storage.engine.state_machine import Kind, StateMachine, read
 
 Published = Callable[[int, Sequence[Event]], None]
 

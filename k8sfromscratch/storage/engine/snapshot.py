@@ -8,8 +8,8 @@ key           main revision 8 | "_" | sub 8 [| "t"]        KeyValue; a tombstone
 lease         ID 8                                         Lease
 meta          consistent_index, scheduledCompactRev,       integers of 8 bytes, revisions as in `key`
               finishedCompactRev
-auth, authUsers, authRoles, alarm                          see `core.etcd_auth` and `storage.state_machine`
-members, members_removed                                   see `storage.membership`; a restore replaces them
+auth, authUsers, authRoles, alarm                          see `core.etcd_auth` and `storage.engine.state_machine`
+members, members_removed                                   see `storage.engine.membership`; a restore replaces them
 """
 
 import hashlib
@@ -27,10 +27,10 @@ from k8sfromscratch.core.mvcc.types import KeyValue
 from k8sfromscratch.core.raft.node import first_start
 from k8sfromscratch.core.rpc import etcd_convert as convert
 from k8sfromscratch.core.rpc.etcd_messages import messages as m
-from k8sfromscratch.storage.bbolt import BboltError, Reader, Writer
-from k8sfromscratch.storage.group import MemberInfo
-from k8sfromscratch.storage.lmdb_backend import Frozen, LmdbBackend, Meta
-from k8sfromscratch.storage.membership import MEMBERS, REMOVED, Membership
+from k8sfromscratch.storage.disk.bbolt import BboltError, Reader, Writer
+from k8sfromscratch.storage.disk.lmdb_backend import Frozen, LmdbBackend, Meta
+from k8sfromscratch.storage.engine.group import MemberInfo
+from k8sfromscratch.storage.engine.membership import MEMBERS, REMOVED, Membership
 
 CHUNK_BYTES = 1024 * 1024
 COMMIT_VALUES = 10_000

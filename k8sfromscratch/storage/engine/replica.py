@@ -26,9 +26,9 @@ from typing import Protocol
 from k8sfromscratch.component_base.telemetry.histogram import FastHistogram
 from k8sfromscratch.core.raft.node import RawNode, Ready
 from k8sfromscratch.core.raft.types import Entry, HardState, Message, MessageType, ReadState, Snapshot
-from k8sfromscratch.storage.group import Transport
+from k8sfromscratch.storage.disk.wal import Wal
+from k8sfromscratch.storage.engine.group import Transport
 from k8sfromscratch.storage.interface import DiskFailed, Unavailable
-from k8sfromscratch.storage.wal import Wal
 
 log = logging.getLogger(__name__)
 

@@ -23,9 +23,9 @@ from pathlib import Path
 from typing import NamedTuple
 
 from k8sfromscratch.core.raft.types import Entry, EntryType, HardState
-from k8sfromscratch.storage import frames
-from k8sfromscratch.storage.folders import sync_folders
-from k8sfromscratch.storage.frames import HEADER, RECORD, WalError
+from k8sfromscratch.storage.disk import frames
+from k8sfromscratch.storage.disk.folders import sync_folders
+from k8sfromscratch.storage.disk.frames import HEADER, RECORD, WalError
 
 __all__ = ["Found", "Record", "Wal", "WalError"]
 

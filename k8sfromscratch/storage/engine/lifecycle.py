@@ -5,7 +5,7 @@ It stops after a failed disk, after its removal from the cluster, and when it is
 
 from collections.abc import Callable
 
-from k8sfromscratch.storage.group import Group, MemberRemoved
+from k8sfromscratch.storage.engine.group import Group, MemberRemoved
 from k8sfromscratch.storage.interface import Unavailable
 
 LEAVING_ELECTIONS = 3

@@ -157,7 +157,7 @@ class ClusterEngine(Protocol):
     """The engine's interface for services. `Engine` implements it.
 
     `Engine.open(data_dir, env, quota_bytes=, group=)` raises ForeignData if the directory belongs to another member or
-    cluster. `storage.data_directory.identity(data_dir)` returns the identity in a directory, or None if it is empty or
+    cluster. `storage.engine.data_directory.identity(data_dir)` returns the identity in a directory, or None if it is empty or
     from a version without Raft.
     """
 
@@ -287,7 +287,7 @@ class Group:
     lease_checkpoint_s: float = 0.0
     """The interval for storing the remaining time of leases. With 0, a new leader restarts their time."""
     alone_from_now: bool = False
-    """Continue without the other members, which are permanently lost (`storage.force_new_cluster`)."""
+    """Continue without the other members, which are permanently lost (`storage.engine.force_new_cluster`)."""
 
     @property
     def request_timeout_s(self) -> float:

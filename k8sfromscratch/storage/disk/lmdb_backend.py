@@ -27,7 +27,7 @@ from k8sfromscratch.core.mvcc.lease import LeaseTime
 from k8sfromscratch.core.mvcc.types import KeyValue
 from k8sfromscratch.core.raft.raftpb import decode_conf_state, encode_conf_state
 from k8sfromscratch.core.raft.types import ConfState
-from k8sfromscratch.storage.folders import sync_folders
+from k8sfromscratch.storage.disk.folders import sync_folders
 from k8sfromscratch.storage.interface import StorageError
 
 _REVISION = struct.Struct(">QQ")

@@ -18,10 +18,10 @@ import lmdb
 
 from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.core.raft.types import Message, Snapshot
-from k8sfromscratch.storage.data_directory import load
+from k8sfromscratch.storage.disk.lmdb_backend import Identity, LmdbBackend, Meta
+from k8sfromscratch.storage.engine.data_directory import load
+from k8sfromscratch.storage.engine.state_machine import StateMachine
 from k8sfromscratch.storage.interface import StorageError
-from k8sfromscratch.storage.lmdb_backend import Identity, LmdbBackend, Meta
-from k8sfromscratch.storage.state_machine import StateMachine
 
 
 @dataclass(frozen=True, slots=True)

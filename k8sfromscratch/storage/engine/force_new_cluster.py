@@ -22,13 +22,13 @@ from k8sfromscratch.core.raft import raftpb
 from k8sfromscratch.core.raft.node import RawNode
 from k8sfromscratch.core.raft.state import Config
 from k8sfromscratch.core.raft.types import ConfChangeSingle, ConfChangeType, ConfChangeV2, Entry, EntryType
-from k8sfromscratch.storage.applier import Applier
-from k8sfromscratch.storage.commit_mark import CommitMark, mark_path
-from k8sfromscratch.storage.data_directory import Opened
-from k8sfromscratch.storage.entries import with_context
-from k8sfromscratch.storage.group import Group
+from k8sfromscratch.storage.disk.commit_mark import CommitMark, mark_path
+from k8sfromscratch.storage.engine.applier import Applier
+from k8sfromscratch.storage.engine.data_directory import Opened
+from k8sfromscratch.storage.engine.entries import with_context
+from k8sfromscratch.storage.engine.group import Group
+from k8sfromscratch.storage.engine.proposals import Proposals
 from k8sfromscratch.storage.interface import StorageError
-from k8sfromscratch.storage.proposals import Proposals
 
 log = logging.getLogger(__name__)
 

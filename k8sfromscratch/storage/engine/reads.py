@@ -16,7 +16,7 @@ from random import Random
 
 from k8sfromscratch.core.raft.node import RawNode
 from k8sfromscratch.core.raft.types import ProposalDropped, ReadState
-from k8sfromscratch.storage.group import LeaderChanged, RequestTimedOut
+from k8sfromscratch.storage.engine.group import LeaderChanged, RequestTimedOut
 
 ASKED_MAX = 64
 """The number of unanswered requests. Further reads join the next request. Each one needs a round of heartbeats."""

@@ -6,9 +6,9 @@ from collections.abc import Callable
 from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.core.raft.node import RawNode
 from k8sfromscratch.core.raft.types import Role
-from k8sfromscratch.storage.applier import Applier
-from k8sfromscratch.storage.group import BadTransferee, NotLeader
-from k8sfromscratch.storage.leadership_transfer import transfer_leadership
+from k8sfromscratch.storage.engine.applier import Applier
+from k8sfromscratch.storage.engine.group import BadTransferee, NotLeader
+from k8sfromscratch.storage.engine.leadership_transfer import transfer_leadership
 
 log = logging.getLogger(__name__)
 

@@ -5,7 +5,7 @@ from collections.abc import Callable
 
 from k8sfromscratch.core.raft.node import RawNode
 from k8sfromscratch.core.raft.types import ProposalDropped
-from k8sfromscratch.storage.group import TransferTimedOut
+from k8sfromscratch.storage.engine.group import TransferTimedOut
 
 
 async def transfer_leadership(

@@ -10,7 +10,7 @@ import struct
 
 from k8sfromscratch.core.raft.types import ConfChangeV2
 from k8sfromscratch.core.rpc.etcd_messages import messages as m
-from k8sfromscratch.storage.group import MemberInfo
+from k8sfromscratch.storage.engine.group import MemberInfo
 
 _RECORD = struct.Struct("<BQ")
 _REQUEST = struct.Struct("<Q")

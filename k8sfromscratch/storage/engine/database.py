@@ -22,11 +22,11 @@ from typing import BinaryIO
 import lmdb
 
 from k8sfromscratch.component_base.telemetry.histogram import FastHistogram
-from k8sfromscratch.storage.applier import Applier
+from k8sfromscratch.storage.disk.lmdb_backend import Checksum, CopyFailed, LmdbBackend, Meta
+from k8sfromscratch.storage.engine.applier import Applier
+from k8sfromscratch.storage.engine.lifecycle import Lifecycle
+from k8sfromscratch.storage.engine.snapshot import write_snapshot
 from k8sfromscratch.storage.interface import DiskFailed, Unavailable
-from k8sfromscratch.storage.lifecycle import Lifecycle
-from k8sfromscratch.storage.lmdb_backend import Checksum, CopyFailed, LmdbBackend, Meta
-from k8sfromscratch.storage.snapshot import write_snapshot
 
 log = logging.getLogger(__name__)
 

@@ -20,9 +20,9 @@ from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.core.mvcc.lease import Lease
 from k8sfromscratch.core.mvcc.store import MvccStore
 from k8sfromscratch.core.rpc.etcd_messages import messages as m
-from k8sfromscratch.storage.group import NotLeader
-from k8sfromscratch.storage.proposals import Done, create_waiter
-from k8sfromscratch.storage.state_machine import Kind
+from k8sfromscratch.storage.engine.group import NotLeader
+from k8sfromscratch.storage.engine.proposals import Done, create_waiter
+from k8sfromscratch.storage.engine.state_machine import Kind
 
 EXPIRE_EVERY_S = 0.5
 """The interval for checking expired leases. The value is upstream's."""

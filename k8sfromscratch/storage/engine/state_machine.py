@@ -20,9 +20,9 @@ from k8sfromscratch.core.mvcc.store import MvccStore
 from k8sfromscratch.core.mvcc.types import DeleteOp, Event, PutOp, TxnOp
 from k8sfromscratch.core.rpc import etcd_convert as convert
 from k8sfromscratch.core.rpc.etcd_messages import messages as m
-from k8sfromscratch.storage.entries import decode_member
-from k8sfromscratch.storage.frames import WalError
-from k8sfromscratch.storage.membership import Membership
+from k8sfromscratch.storage.disk.frames import WalError
+from k8sfromscratch.storage.engine.entries import decode_member
+from k8sfromscratch.storage.engine.membership import Membership
 
 ALARM_NONE, ALARM_NOSPACE, ALARM_CORRUPT = 0, 1, 2
 ALARM_GET, ALARM_ACTIVATE, ALARM_DEACTIVATE = 0, 1, 2

@@ -33,22 +33,22 @@ from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.core.raft.node import RawNode, Status
 from k8sfromscratch.core.raft.state import Config
 from k8sfromscratch.core.raft.types import ConfChangeV2, Role
-from k8sfromscratch.storage.applier import Applier, Published
-from k8sfromscratch.storage.commit_mark import CommitMark, mark_path
-from k8sfromscratch.storage.data_directory import Opened, open_data
-from k8sfromscratch.storage.database import Database
-from k8sfromscratch.storage.entries import encode_member
-from k8sfromscratch.storage.force_new_cluster import continue_alone
-from k8sfromscratch.storage.group import ALONE, Group, MemberInfo
+from k8sfromscratch.storage.disk.commit_mark import CommitMark, mark_path
+from k8sfromscratch.storage.engine.applier import Applier, Published
+from k8sfromscratch.storage.engine.data_directory import Opened, open_data
+from k8sfromscratch.storage.engine.database import Database
+from k8sfromscratch.storage.engine.entries import encode_member
+from k8sfromscratch.storage.engine.force_new_cluster import continue_alone
+from k8sfromscratch.storage.engine.group import ALONE, Group, MemberInfo
+from k8sfromscratch.storage.engine.leadership import Leadership
+from k8sfromscratch.storage.engine.lessor import Lessor
+from k8sfromscratch.storage.engine.lifecycle import Lifecycle
+from k8sfromscratch.storage.engine.peer_exchange import PeerExchange
+from k8sfromscratch.storage.engine.pipeline import Parts, Pipeline
+from k8sfromscratch.storage.engine.proposals import Done, Overloaded, Proposals, create_waiter
+from k8sfromscratch.storage.engine.reads import RETRY_S, Reads, Served
+from k8sfromscratch.storage.engine.state_machine import Kind
 from k8sfromscratch.storage.interface import Unavailable
-from k8sfromscratch.storage.leadership import Leadership
-from k8sfromscratch.storage.lessor import Lessor
-from k8sfromscratch.storage.lifecycle import Lifecycle
-from k8sfromscratch.storage.peer_exchange import PeerExchange
-from k8sfromscratch.storage.pipeline import Parts, Pipeline
-from k8sfromscratch.storage.proposals import Done, Overloaded, Proposals, create_waiter
-from k8sfromscratch.storage.reads import RETRY_S, Reads, Served
-from k8sfromscratch.storage.state_machine import Kind
 
 __all__ = ["QUOTA_BYTES", "TXN_OPS_MAX", "Done", "Engine", "Overloaded"]
 
