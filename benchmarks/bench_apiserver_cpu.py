@@ -17,7 +17,7 @@ from typing import Any
 import orjson
 from http_load import pod, pod_name
 
-from k8sfromscratch.api.protobuf_messages import MEDIA_TYPE as PROTOBUF
+from k8sfromscratch.api.encoding.protobuf_messages import MEDIA_TYPE as PROTOBUF
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.component_base.tls import pki

@@ -3,7 +3,7 @@
     python tools/json_fields.py FOLDER > k8sfromscratch/api/json_fields.txt
 
 FOLDER contains the Go sources of the modules api, apimachinery, apiextensions-apiserver and kube-aggregator, e.g.
-usr/share/gocode/src/k8s.io of Debian's packages golang-k8s-*-dev. `api.json_fields` explains the lines.
+usr/share/gocode/src/k8s.io of Debian's packages golang-k8s-*-dev. `api.schema.json_fields` explains the lines.
 
 The list contains the stable types and the types that they refer to.
 
@@ -23,7 +23,7 @@ _FIELD = re.compile(r'^\s+(?:(\w+)\s+)?([\w.\[\]*]+)\s+`[^`]*json:"([^"]*)"')
 _IMPORT = re.compile(r'^(?:import)?\s+(\w+) "k8s\.io/(?:api|apimachinery/pkg/apis)/([\w/]+)"', re.MULTILINE)
 _STABLE = re.compile(r"\w+\.v\d+\.\w+")
 _BETA = frozenset({"resource.v1beta1.DeviceRequest"})
-"""Types of beta versions that differ from all stable types (`api.beta_versions`)."""
+"""Types of beta versions that differ from all stable types (`api.schema.beta_versions`)."""
 _SCALAR_STRUCTS = frozenset({"resource.Quantity", "intstr.IntOrString", "metav1.Time", "metav1.MicroTime", "v1.Time"})
 
 

@@ -3,7 +3,7 @@
     python tools/protobuf_fields.py FOLDER > k8sfromscratch/api/protobuf_fields.txt
 
 FOLDER contains the Go sources of the modules api, apimachinery, apiextensions-apiserver and kube-aggregator, e.g.
-staging/src/k8s.io of Kubernetes' repository. `api.protobuf_messages` explains the lines.
+staging/src/k8s.io of Kubernetes' repository. `api.encoding.protobuf_messages` explains the lines.
 
 The list contains the stable types and the types that they refer to.
 """
@@ -52,7 +52,7 @@ _MESSAGES: Mapping[str, str] = {
     "apiextensions.v1.JSONSchemaPropsOrBool": "JSONSchemaPropsOrBool",
     "apiextensions.v1.JSONSchemaPropsOrStringArray": "JSONSchemaPropsOrStringArray",
 }
-"""Messages that `api.protobuf_body` reads with functions of their own."""
+"""Messages that `api.encoding.protobuf_body` reads with functions of their own."""
 _STRINGS = "Strings"
 
 

@@ -16,7 +16,7 @@ from pathlib import Path
 import orjson
 
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.schema import field_schema
+from k8sfromscratch.api.schema.decode import field_schema
 from k8sfromscratch.testing.recorded import generated, object_generator
 from k8sfromscratch.testing.recorded.generated import Generated, path_of, resource_of, without_volatile
 from k8sfromscratch.testing.recorded.object_generator import Field, ObjectGenerator, fields_below, fields_in

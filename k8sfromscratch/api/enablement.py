@@ -1,7 +1,7 @@
 """Checks `--feature-gates` and `--runtime-config` of the apiserver.
 
 The server has the features that a release has by default, and serves the stable versions of the API. Flags that request
-this state are valid. `--runtime-config` can also turn on the resources of `api.beta_versions`. All other values are
+this state are valid. `--runtime-config` can also turn on the resources of `api.schema.beta_versions`. All other values are
 rejected, because ignoring them would change the result of a test suite.
 """
 
@@ -44,7 +44,8 @@ def check_runtime_config(config: Mapping[str, bool]) -> None:
 
     The keys are group versions (`apps/v1`), their resources (`apps/v1/deployments`), or stages (`api/beta`).
     """
-    from k8sfromscratch.api import beta_versions, registry
+    from k8sfromscratch.api import registry
+    from k8sfromscratch.api.schema import beta_versions
 
     served, optional = _list_keys(registry.RESOURCES) | _STABLE, _list_keys(beta_versions.RESOURCES)
     for key, value in config.items():
@@ -65,7 +66,7 @@ def select_betas(config: Mapping[str, bool]) -> tuple[Resource, ...]:
 
     An entry for a resource has priority over that for its version.
     """
-    from k8sfromscratch.api.beta_versions import RESOURCES
+    from k8sfromscratch.api.schema.beta_versions import RESOURCES
 
     return tuple(
         resource

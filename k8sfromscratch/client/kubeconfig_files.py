@@ -10,7 +10,7 @@ from typing import Any
 
 import yaml
 
-from k8sfromscratch.api import yaml_limits
+from k8sfromscratch.api.encoding import yaml_limits
 from k8sfromscratch.core.configuration import ConfigurationError
 
 PATHS = {

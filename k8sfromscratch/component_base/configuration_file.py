@@ -17,7 +17,7 @@ def decode_yaml(content: bytes) -> object:
     """Parses YAML. Raises ConfigurationError if the content is not valid YAML."""
     import yaml
 
-    from k8sfromscratch.api import yaml_limits
+    from k8sfromscratch.api.encoding import yaml_limits
 
     try:
         return yaml_limits.load(content)

@@ -27,8 +27,8 @@ MODULES = (
     "k8sfromscratch.components.apiserver.admission.policies",
     "k8sfromscratch.components.apiserver.admission.mutating_policies",
     "k8sfromscratch.components.apiserver.custom.conversion",
-    "k8sfromscratch.api.custom_definition",
-    "k8sfromscratch.api.yaml_text",
+    "k8sfromscratch.api.custom_resources.definition",
+    "k8sfromscratch.api.encoding.yaml_text",
     "k8sfromscratch.components.kubelet.simulated.http_api",
     "k8sfromscratch.core.network.address_pools",
     "jwt",  # service account tokens

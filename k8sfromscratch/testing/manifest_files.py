@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
-from k8sfromscratch.api import yaml_body
+from k8sfromscratch.api.encoding import yaml_body
 from k8sfromscratch.api.errors import BadRequest
 from k8sfromscratch.api.objects import Object
 

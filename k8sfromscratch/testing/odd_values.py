@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.schema_node import SchemaNode
+from k8sfromscratch.api.schema.node import SchemaNode
 
 Path = tuple[str | int, ...]
 

@@ -11,12 +11,12 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from k8sfromscratch.api import schema
 from k8sfromscratch.api.columns import find_columns, format_cells
 from k8sfromscratch.api.defaults import set_defaults
 from k8sfromscratch.api.registry import RESOURCES
 from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.api.schema_node import SchemaNode
+from k8sfromscratch.api.schema import decode as schema
+from k8sfromscratch.api.schema.node import SchemaNode
 from k8sfromscratch.api.validation import validate_create, validate_update
 
 NOW = datetime(2026, 1, 2, tzinfo=UTC)

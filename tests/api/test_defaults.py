@@ -7,7 +7,7 @@ import pytest
 import yaml
 
 from k8sfromscratch.api.defaults import DEFAULTS, set_defaults
-from k8sfromscratch.api.schema import check, find_schema
+from k8sfromscratch.api.schema.decode import check, find_schema
 
 CASES: list[dict[str, Any]] = list(yaml.safe_load_all((Path(__file__).parent / "defaults.yaml").read_text()))
 

@@ -6,11 +6,12 @@ from datetime import UTC, datetime
 
 import orjson
 
-from k8sfromscratch.api import protobuf_body, schema
 from k8sfromscratch.api.defaults import set_defaults
-from k8sfromscratch.api.protobuf_encode import encode
+from k8sfromscratch.api.encoding import protobuf_body
+from k8sfromscratch.api.encoding.protobuf_encode import encode
 from k8sfromscratch.api.registry import RESOURCES
-from k8sfromscratch.api.schema_compile import ALTERNATIVE_KEYWORD
+from k8sfromscratch.api.schema import decode as schema
+from k8sfromscratch.api.schema.compile import ALTERNATIVE_KEYWORD
 from k8sfromscratch.api.times import format_micro_time, format_time
 
 OBJECTS_PER_KIND = 20

@@ -2,8 +2,11 @@
 
 import pytest
 
-from k8sfromscratch.api import beta_versions, registry, schema, schema_data
-from k8sfromscratch.api.json_fields import find_kept_fields
+from k8sfromscratch.api import registry
+from k8sfromscratch.api.schema import beta_versions
+from k8sfromscratch.api.schema import data as schema_data
+from k8sfromscratch.api.schema import decode as schema
+from k8sfromscratch.api.schema.json_fields import find_kept_fields
 
 _NOT_IN_OBJECTS = ("io.k8s.apimachinery.pkg.version.",)
 

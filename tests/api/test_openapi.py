@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.api.openapi import build_openapi_v2, build_openapi_v3
+from k8sfromscratch.api.openapi.documents import build_openapi_v2, build_openapi_v3
 from k8sfromscratch.api.registry import RESOURCES
 
 

@@ -7,12 +7,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from k8sfromscratch.api import registry, schema
+from k8sfromscratch.api import registry
+from k8sfromscratch.api.encoding.protobuf_body import decode
+from k8sfromscratch.api.encoding.protobuf_messages import MAGIC
 from k8sfromscratch.api.errors import ApiError, BadRequest
-from k8sfromscratch.api.protobuf_body import decode
-from k8sfromscratch.api.protobuf_messages import MAGIC
 from k8sfromscratch.api.registry import NAMESPACES
-from k8sfromscratch.api.schema_data import load_definition_names
+from k8sfromscratch.api.schema import decode as schema
+from k8sfromscratch.api.schema.data import load_definition_names
 
 
 def varint(value):

@@ -1,6 +1,7 @@
 """Tests that the table of resources matches the schemas, and that resources are found by path and kind."""
 
-from k8sfromscratch.api import registry, schema_data
+from k8sfromscratch.api import registry
+from k8sfromscratch.api.schema import data as schema_data
 
 
 def test_every_resource_has_a_schema_and_a_list() -> None:

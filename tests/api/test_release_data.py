@@ -10,8 +10,10 @@ from typing import Any
 import pytest
 
 import k8sfromscratch.api
-from k8sfromscratch.api import beta_versions, registry, schema_data
-from k8sfromscratch.api.schema import check
+from k8sfromscratch.api import registry
+from k8sfromscratch.api.schema import beta_versions
+from k8sfromscratch.api.schema import data as schema_data
+from k8sfromscratch.api.schema.decode import check
 
 _FOLDER = Path(k8sfromscratch.api.__file__).parent
 _MESSAGES: Mapping[str, list[list[str]]] = {

@@ -8,7 +8,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from k8sfromscratch.api import schema
 from k8sfromscratch.api.errors import BadRequest
 from k8sfromscratch.api.registry import (
     CONFIG_MAPS,
@@ -20,6 +19,7 @@ from k8sfromscratch.api.registry import (
     SECRETS,
 )
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.api.schema import decode as schema
 
 POD = {
     "apiVersion": "v1",
@@ -164,7 +164,7 @@ json_texts = st.recursive(
 
 @given(json_texts)
 def test_duplicate_keys_are_found_in_random_json(text: str) -> None:
-    from k8sfromscratch.api import json_body
+    from k8sfromscratch.api.encoding import json_body
 
     doubled = False
 

@@ -12,10 +12,10 @@ from hypothesis import strategies as st
 
 from k8sfromscratch.api import names
 from k8sfromscratch.api.columns.custom import CustomColumns
-from k8sfromscratch.api.jsonpath import PathError, compile_path, parse_field_names
-from k8sfromscratch.api.structural import StructuralSchema
-from k8sfromscratch.api.structural_formats import has_format
-from k8sfromscratch.api.structural_rules import validate_schema
+from k8sfromscratch.api.custom_resources.formats import has_format
+from k8sfromscratch.api.custom_resources.jsonpath import PathError, compile_path, parse_field_names
+from k8sfromscratch.api.custom_resources.rules import validate_schema
+from k8sfromscratch.api.custom_resources.structural import StructuralSchema
 
 STRING = {"type": "string"}
 

@@ -8,7 +8,7 @@ import pytest
 from k8sfromscratch.api import registry as r
 from k8sfromscratch.api.defaults import set_defaults
 from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.api.schema import check
+from k8sfromscratch.api.schema.decode import check
 from k8sfromscratch.api.validation import validate_create, validate_update
 
 TEMPLATE = {"metadata": {"labels": {"app": "web"}}, "spec": {"containers": [{"name": "a", "image": "b"}]}}

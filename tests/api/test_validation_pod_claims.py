@@ -6,7 +6,7 @@ import pytest
 
 from k8sfromscratch.api.defaults import set_defaults
 from k8sfromscratch.api.registry import PODS
-from k8sfromscratch.api.schema import check
+from k8sfromscratch.api.schema.decode import check
 from k8sfromscratch.api.validation import validate_create
 
 GPU = {"name": "gpu", "resourceClaimName": "shared"}

@@ -7,7 +7,7 @@ import pytest
 
 from k8sfromscratch.api.defaults import set_defaults
 from k8sfromscratch.api.registry import PODS
-from k8sfromscratch.api.schema import check
+from k8sfromscratch.api.schema.decode import check
 from k8sfromscratch.api.validation import validate_create, validate_update
 
 SMALL = {"requests": {"cpu": "100m", "memory": "64Mi"}, "limits": {"cpu": "200m"}}

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.api import yaml_body
+from k8sfromscratch.api.encoding import yaml_body
 from k8sfromscratch.api.errors import BadRequest
 
 

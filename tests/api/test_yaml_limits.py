@@ -5,7 +5,7 @@ from collections.abc import Callable
 import pytest
 import yaml
 
-from k8sfromscratch.api import yaml_body, yaml_limits
+from k8sfromscratch.api.encoding import yaml_body, yaml_limits
 from k8sfromscratch.api.errors import BadRequest
 
 TEXT = "x" * 100_000

@@ -5,8 +5,8 @@ import yaml
 from hypothesis import given
 from hypothesis import strategies as st
 
-from k8sfromscratch.api.yaml_body import parse
-from k8sfromscratch.api.yaml_text import to_yaml
+from k8sfromscratch.api.encoding.yaml_body import parse
+from k8sfromscratch.api.encoding.yaml_text import to_yaml
 
 
 @pytest.mark.parametrize(

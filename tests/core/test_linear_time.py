@@ -14,11 +14,13 @@ from typing import Any
 import orjson
 import pytest
 
-from k8sfromscratch.api import json_body, schema, warnings
+from k8sfromscratch.api import warnings
+from k8sfromscratch.api.custom_resources.jsonpath import compile_path
+from k8sfromscratch.api.custom_resources.values import Checker
+from k8sfromscratch.api.encoding import json_body
 from k8sfromscratch.api.errors import BadRequest
-from k8sfromscratch.api.jsonpath import compile_path
 from k8sfromscratch.api.registry import JOBS, PODS, RESOURCE_QUOTAS, VALIDATING_WEBHOOK_CONFIGURATIONS
-from k8sfromscratch.api.structural_values import Checker
+from k8sfromscratch.api.schema import decode as schema
 from k8sfromscratch.api.validation import validate_create, validate_update
 from k8sfromscratch.core.admission.runtime_class import merge_tolerations
 from k8sfromscratch.core.patch import managed_fields

@@ -15,13 +15,13 @@ from typing import Any
 import orjson
 import pytest
 
-from k8sfromscratch.api import schema
+from k8sfromscratch.api.encoding.protobuf_encode import encode
+from k8sfromscratch.api.encoding.protobuf_messages import MEDIA_TYPE
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.protobuf_encode import encode
-from k8sfromscratch.api.protobuf_messages import MEDIA_TYPE
 from k8sfromscratch.api.registry import RESOURCES
-from k8sfromscratch.api.schema import field_schema
-from k8sfromscratch.api.schema_data import load_disabled_fields
+from k8sfromscratch.api.schema import decode as schema
+from k8sfromscratch.api.schema.data import load_disabled_fields
+from k8sfromscratch.api.schema.decode import field_schema
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.component_base.tls import pki

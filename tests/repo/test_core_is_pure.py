@@ -31,10 +31,10 @@ FORBIDDEN_ATTRIBUTES = {
 }
 
 ALLOWED = {
-    "api/schema_data.py": {"importlib", "pathlib"},
+    "api/schema/data.py": {"importlib", "pathlib"},
     "api/enablement.py": {"pathlib"},
-    "api/protobuf_messages.py": {"pathlib"},
-    "api/json_fields.py": {"pathlib"},
+    "api/encoding/protobuf_messages.py": {"pathlib"},
+    "api/schema/json_fields.py": {"pathlib"},
 }
 """Modules that may read a file: tables in our own wheel, read once."""
 

@@ -8,11 +8,11 @@ import pytest
 
 PACKAGE = Path(__file__).resolve().parents[2] / "k8sfromscratch"
 FIXED_ARGUMENTS = {
-    "api/json_fields.py: find_kept_fields",
-    "api/protobuf_encode.py: _create_message_writer",
-    "api/protobuf_messages.py: get_fields",
-    "api/schema.py: _load_schema",
-    "api/schema.py: find_definition",
+    "api/schema/json_fields.py: find_kept_fields",
+    "api/encoding/protobuf_encode.py: _create_message_writer",
+    "api/encoding/protobuf_messages.py: get_fields",
+    "api/schema/decode.py: _load_schema",
+    "api/schema/decode.py: find_definition",
     "components/apiserver/verbs/strategies.py: _build_initial_status",
     "provisioning/artifacts/build.py: _environment",
     "provisioning/artifacts/build.py: _images",
@@ -40,4 +40,4 @@ def test_caches_without_a_limit_have_fixed_arguments(sources: Mapping[str, str])
 
 def test_all_yaml_has_limits_for_aliases(sources: Mapping[str, str]) -> None:
     pattern = re.compile(r"\byaml\.(\w+_)?(load|compose)(_all)?\b|from yaml import")
-    assert {name for name, text in sources.items() if pattern.search(text)} == {"api/yaml_limits.py"}
+    assert {name for name, text in sources.items() if pattern.search(text)} == {"api/encoding/yaml_limits.py"}

@@ -11,7 +11,7 @@ import orjson
 
 from k8sfromscratch.api.columns import Column
 from k8sfromscratch.api.columns.text import format_time_since
-from k8sfromscratch.api.jsonpath import JsonPath, PathError, compile_path
+from k8sfromscratch.api.custom_resources.jsonpath import JsonPath, PathError, compile_path
 from k8sfromscratch.api.objects import Object
 
 _AGE: Mapping[str, Any] = {

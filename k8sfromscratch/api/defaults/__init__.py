@@ -65,7 +65,7 @@ DEFAULTS: Mapping[tuple[str, str], Callable[[Object], None]] = {
 
 
 def set_defaults(kind: Resource | tuple[str, str], obj: Object) -> None:
-    """Sets the defaults of an object. `kind` is a resource or (apiVersion, kind), as in `api.schema`."""
+    """Sets the defaults of an object. `kind` is a resource or (apiVersion, kind), as in `api.schema.decode`."""
     function = DEFAULTS.get((kind.api_version, kind.kind) if isinstance(kind, Resource) else kind)
     if function is not None:
         function(obj)

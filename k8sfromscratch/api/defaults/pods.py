@@ -10,9 +10,9 @@ from k8sfromscratch.api.bounded_cache import cached
 from k8sfromscratch.api.defaults import volumes
 from k8sfromscratch.api.defaults.fill import get_or_create, iterate_objects, set_if_absent, set_if_empty
 from k8sfromscratch.api.defaults.images import choose_pull_policy
-from k8sfromscratch.api.known_specs import KnownSpecs, encode_spec
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.quantity import Form, canonicalize_quantity, format_quantity, parse_quantity
+from k8sfromscratch.api.schema.known_specs import KnownSpecs, encode_spec
 
 GRACE_PERIOD_S = 30
 

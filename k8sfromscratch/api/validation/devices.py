@@ -8,9 +8,9 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from k8sfromscratch.api import names
 from k8sfromscratch.api.errors import Cause
-from k8sfromscratch.api.extended_resources import is_extended
 from k8sfromscratch.api.identity import subtract
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods.extended_resources import is_extended
 from k8sfromscratch.api.quantity import parse_quantity
 from k8sfromscratch.api.validation.field import (
     check_immutable,

@@ -9,9 +9,9 @@ from typing import Any
 
 from k8sfromscratch.api.errors import Cause
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.qos import compute_qos_class
+from k8sfromscratch.api.pods.qos import compute_qos_class
+from k8sfromscratch.api.pods.static_pods import is_mirror_pod
 from k8sfromscratch.api.quantity import parse_quantity
-from k8sfromscratch.api.static_pods import is_mirror_pod
 from k8sfromscratch.api.validation.field import (
     NO_FIELD,
     duplicate,

@@ -9,8 +9,8 @@ from k8sfromscratch.api import names
 from k8sfromscratch.api.errors import Cause
 from k8sfromscratch.api.identity import subtract
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods.static_pods import MIRROR_ANNOTATION, is_mirror_pod
 from k8sfromscratch.api.result_cache import ResultCache
-from k8sfromscratch.api.static_pods import MIRROR_ANNOTATION, is_mirror_pod
 from k8sfromscratch.api.validation import containers as c
 from k8sfromscratch.api.validation import volumes as v
 from k8sfromscratch.api.validation.field import (

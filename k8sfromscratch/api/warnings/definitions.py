@@ -7,8 +7,8 @@ pkg/registry/customresourcedefinition/strategy.go.
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from k8sfromscratch.api.custom_resources.formats import is_known_format
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.structural_formats import is_known_format
 
 _NUMBER_FORMATS = {"integer": ("int32", "int64"), "number": ("float", "double")}
 _COMBINATIONS = ("allOf", "anyOf", "oneOf")

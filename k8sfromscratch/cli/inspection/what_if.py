@@ -14,7 +14,7 @@ from pathlib import Path
 
 import yaml
 
-from k8sfromscratch.api import yaml_limits
+from k8sfromscratch.api.encoding import yaml_limits
 from k8sfromscratch.api.errors import BadRequest, Forbidden, Invalid
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import NODES, PODS, RESOURCE_CLAIM_TEMPLATES

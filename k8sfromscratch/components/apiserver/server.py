@@ -159,7 +159,7 @@ class ApiServerOptions:
     The caller must close the audit log after the last request, which can end after `ApiServer.stop`.
     """
     betas: Sequence[Resource] = ()
-    """The served resources of `api.beta_versions`."""
+    """The served resources of `api.schema.beta_versions`."""
     event_ttl_s: int = 3600
     compaction_interval_s: float = compaction.INTERVAL_S
     max_requests_inflight: int = 400

@@ -13,7 +13,7 @@ from typing import Any
 
 import yaml
 
-from k8sfromscratch.api import yaml_limits
+from k8sfromscratch.api.encoding import yaml_limits
 from k8sfromscratch.component_base.flags import FlagError
 from k8sfromscratch.components.etcd.config import EtcdFlags
 

@@ -6,8 +6,8 @@ from contextlib import suppress
 
 from prometheus_client import CollectorRegistry
 
+from k8sfromscratch.api.pods.static_pods import correct_source
 from k8sfromscratch.api.registry import CSI_DRIVERS, PODS, RUNTIME_CLASSES, SERVICES
-from k8sfromscratch.api.static_pods import correct_source
 from k8sfromscratch.client import Client, EventRecorder, Informers
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.errors import StartError

@@ -19,6 +19,7 @@ from typing import Any
 
 from k8sfromscratch.api.errors import ApiError, NotFound
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods.reserved_requests import build_reserved_spec
 from k8sfromscratch.api.registry import (
     NAMESPACES,
     NODES,
@@ -28,7 +29,6 @@ from k8sfromscratch.api.registry import (
     SERVICES,
     STATEFUL_SETS,
 )
-from k8sfromscratch.api.reserved_requests import build_reserved_spec
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.client import Client, EventRecorder, Informer, Informers, object_key

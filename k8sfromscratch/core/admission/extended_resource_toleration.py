@@ -5,7 +5,7 @@ This plugin is disabled by default.
 Source: plugin/pkg/admission/extendedresourcetoleration.
 """
 
-from k8sfromscratch.api.extended_resources import is_extended
+from k8sfromscratch.api.pods.extended_resources import is_extended
 from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.core.admission.types import AdmissionRequest, View
 

@@ -19,7 +19,7 @@ from typing import Any, ClassVar
 
 from k8sfromscratch.api import errors
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.schema_node import SchemaNode
+from k8sfromscratch.api.schema.node import SchemaNode
 from k8sfromscratch.core.admission import mutation_types
 from k8sfromscratch.core.admission.policies import Binding, Policy, parse_common_fields, read_bindings
 from k8sfromscratch.core.admission.types import AdmissionRequest

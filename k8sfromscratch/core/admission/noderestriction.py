@@ -14,6 +14,7 @@ from cryptography import x509
 
 from k8sfromscratch.api import errors
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods.static_pods import MIRROR_ANNOTATION, is_mirror_pod
 from k8sfromscratch.api.registry import (
     CSI_DRIVERS,
     NODES,
@@ -22,7 +23,6 @@ from k8sfromscratch.api.registry import (
     PODS,
     SERVICE_ACCOUNTS,
 )
-from k8sfromscratch.api.static_pods import MIRROR_ANNOTATION, is_mirror_pod
 from k8sfromscratch.core.admission.types import AdmissionRequest, View
 from k8sfromscratch.core.authz.node import LEASE_NAMESPACE, NODE_USER_PREFIX, NODES_GROUP
 from k8sfromscratch.core.authz.node_graph import list_pod_references

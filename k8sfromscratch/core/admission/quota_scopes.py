@@ -6,7 +6,7 @@ Source: pkg/quota/v1/evaluator/core (podMatchesScopeFunc, podMatchesSelector).
 from collections.abc import Callable, Iterable, Mapping
 
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.qos import compute_qos_class
+from k8sfromscratch.api.pods.qos import compute_qos_class
 from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PODS
 from k8sfromscratch.api.resource import Resource
 

@@ -11,8 +11,9 @@ Source: pkg/quota/v1/evaluator/core.
 from collections.abc import Collection, Mapping
 from datetime import datetime, timedelta
 
-from k8sfromscratch.api.extended_resources import is_extended
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods.extended_resources import is_extended
+from k8sfromscratch.api.pods.reserved_requests import build_reserved_spec
 from k8sfromscratch.api.registry import (
     CONFIG_MAPS,
     PERSISTENT_VOLUME_CLAIMS,
@@ -22,7 +23,6 @@ from k8sfromscratch.api.registry import (
     SECRETS,
     SERVICES,
 )
-from k8sfromscratch.api.reserved_requests import build_reserved_spec
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.core.admission.amounts import (
     ONE,

@@ -17,8 +17,8 @@ from collections.abc import Callable
 
 from k8sfromscratch.api import errors
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods.static_pods import is_mirror_pod
 from k8sfromscratch.api.registry import PODS, SERVICE_ACCOUNTS
-from k8sfromscratch.api.static_pods import is_mirror_pod
 from k8sfromscratch.core.admission.types import AdmissionRequest, View
 from k8sfromscratch.core.authz.node_graph import list_pod_references
 

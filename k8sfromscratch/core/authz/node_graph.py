@@ -11,9 +11,9 @@ regardless of the number of pods.
 from collections.abc import Iterator
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods.static_pods import is_mirror_pod
 from k8sfromscratch.api.registry import PERSISTENT_VOLUMES, PODS, VOLUME_ATTACHMENTS
 from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.api.static_pods import is_mirror_pod
 from k8sfromscratch.core.authz.view import CachedView
 
 Ref = tuple[str, str, str]

@@ -7,7 +7,7 @@
 from collections.abc import Iterator, Mapping
 from functools import cached_property
 
-from k8sfromscratch.api.schema_node import SchemaNode
+from k8sfromscratch.api.schema.node import SchemaNode
 from k8sfromscratch.core.cel.schema import escape_property
 from k8sfromscratch.core.cel.types import (
     BOOL,

@@ -15,10 +15,10 @@ from typing import Any
 
 import orjson
 
+from k8sfromscratch.api.custom_resources.jsonpath import parse_field_names
+from k8sfromscratch.api.custom_resources.values import are_equal
+from k8sfromscratch.api.encoding.json_body import PATH_CHARS_MAX
 from k8sfromscratch.api.errors import Cause
-from k8sfromscratch.api.json_body import PATH_CHARS_MAX
-from k8sfromscratch.api.jsonpath import parse_field_names
-from k8sfromscratch.api.structural_values import are_equal
 from k8sfromscratch.api.validation.field import NOWHERE, forbidden, invalid, not_supported, required
 from k8sfromscratch.core.cel import (
     BOOL,

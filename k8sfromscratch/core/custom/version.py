@@ -14,15 +14,15 @@ from typing import Any
 
 import orjson
 
-from k8sfromscratch.api import schema
 from k8sfromscratch.api.columns.custom import CustomColumns
 from k8sfromscratch.api.conditions import is_condition_true
+from k8sfromscratch.api.custom_resources.jsonpath import parse_field_names
+from k8sfromscratch.api.custom_resources.structural import StructuralSchema
 from k8sfromscratch.api.errors import Cause
-from k8sfromscratch.api.jsonpath import parse_field_names
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.api.schema_node import SchemaNode
-from k8sfromscratch.api.structural import StructuralSchema
+from k8sfromscratch.api.schema import decode as schema
+from k8sfromscratch.api.schema.node import SchemaNode
 from k8sfromscratch.api.validation.field import NOWHERE
 from k8sfromscratch.api.version_order import rank_version
 from k8sfromscratch.core.custom.condition_types import TERMINATING

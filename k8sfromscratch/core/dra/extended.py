@@ -14,8 +14,8 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from k8sfromscratch.api.extended_resources import is_extended
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods.extended_resources import is_extended
 from k8sfromscratch.api.quantity import parse_quantity
 from k8sfromscratch.api.registry import RESOURCE_CLAIMS
 from k8sfromscratch.core.dra.fields import find_owner

@@ -11,7 +11,7 @@ containers. If the shared processors change, the kubelet must move all running c
 from collections.abc import Mapping, Sequence, Set
 
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.qos import compute_qos_class
+from k8sfromscratch.api.pods.qos import compute_qos_class
 from k8sfromscratch.api.quantity import parse_cpu_m
 from k8sfromscratch.core.node_resources.cpu_lists import CpuSet, format_cpu_list
 from k8sfromscratch.core.node_resources.cpu_options import CpuOptions, take_cpus

@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass, replace
 
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.qos import compute_qos_class
+from k8sfromscratch.api.pods.qos import compute_qos_class
 from k8sfromscratch.api.quantity import format_quantity, parse_bytes
 from k8sfromscratch.core.node_resources.errors import AllocationFailed
 from k8sfromscratch.core.node_resources.hints import Hint, Hints, Nodes, list_sets, sum_requests

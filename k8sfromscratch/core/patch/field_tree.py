@@ -18,7 +18,7 @@ from typing import Any
 
 import orjson
 
-from k8sfromscratch.api.json_body import PATH_CHARS_MAX
+from k8sfromscratch.api.encoding.json_body import PATH_CHARS_MAX
 
 Tree = dict[str, Any]
 

@@ -15,8 +15,8 @@ from typing import Any
 
 import orjson
 
+from k8sfromscratch.api.encoding.json_body import DEPTH_MAX
 from k8sfromscratch.api.errors import BadRequest, Invalid, RequestEntityTooLarge
-from k8sfromscratch.api.json_body import DEPTH_MAX
 from k8sfromscratch.core.patch.values import copy_value, is_equal
 
 OPERATIONS_MAX = 10_000

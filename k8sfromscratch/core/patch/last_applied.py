@@ -15,10 +15,10 @@ Source: apimachinery/pkg/util/managedfields, lastAppliedManager and lastAppliedU
 
 import orjson
 
-from k8sfromscratch.api import json_body
+from k8sfromscratch.api.encoding import json_body
 from k8sfromscratch.api.errors import BadRequest
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.schema_node import SchemaNode
+from k8sfromscratch.api.schema.node import SchemaNode
 from k8sfromscratch.api.validation.metadata import ANNOTATIONS_BYTES_MAX
 from k8sfromscratch.core.patch.field_tree import Tree, difference
 from k8sfromscratch.core.patch.structured_merge import build_field_tree, compare

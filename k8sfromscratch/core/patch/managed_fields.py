@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 
 from k8sfromscratch.api.errors import BadRequest, Conflict
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.schema_node import SchemaNode
+from k8sfromscratch.api.schema.node import SchemaNode
 from k8sfromscratch.core.patch.field_tree import (
     LEAF,
     SELF,

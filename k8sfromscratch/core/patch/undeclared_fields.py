@@ -8,7 +8,7 @@ import re
 from collections.abc import Sequence
 from typing import Any
 
-from k8sfromscratch.api.schema_node import SchemaNode
+from k8sfromscratch.api.schema.node import SchemaNode
 from k8sfromscratch.core.patch.field_tree import format_path, key_element
 
 _STEP = re.compile(r"\[(\d+)\]|\.?([^.\[]+)")

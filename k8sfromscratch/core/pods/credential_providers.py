@@ -23,7 +23,7 @@ from typing import Any
 
 import orjson
 
-from k8sfromscratch.api import yaml_body
+from k8sfromscratch.api.encoding import yaml_body
 from k8sfromscratch.api.errors import BadRequest
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.times import parse_duration_s

@@ -14,8 +14,8 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.qos import compute_qos_class
-from k8sfromscratch.api.static_pods import is_static_pod
+from k8sfromscratch.api.pods.qos import compute_qos_class
+from k8sfromscratch.api.pods.static_pods import is_static_pod
 from k8sfromscratch.core.pods.resources import CRITICAL_PRIORITY
 from k8sfromscratch.core.pods.thresholds import CONDITIONS, SIGNALS, Amount, Threshold
 from k8sfromscratch.core.scheduling.filters import tolerates

@@ -22,7 +22,7 @@ from typing import Any, Literal, TypeAlias
 
 from k8sfromscratch.api.conditions import condition_of
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.qos import compute_qos_class
+from k8sfromscratch.api.pods.qos import compute_qos_class
 from k8sfromscratch.api.quantity import parse_quantity
 from k8sfromscratch.core.pods import spec
 from k8sfromscratch.core.pods.runtime_state import ContainerState, PodRuntime

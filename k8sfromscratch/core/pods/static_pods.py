@@ -10,13 +10,13 @@ import hashlib
 
 import orjson
 
-from k8sfromscratch.api import yaml_body
 from k8sfromscratch.api.defaults import set_defaults
+from k8sfromscratch.api.encoding import yaml_body
 from k8sfromscratch.api.errors import BadRequest
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods.static_pods import HASH_ANNOTATION, MIRROR_ANNOTATION, SOURCE_ANNOTATION
 from k8sfromscratch.api.registry import PODS
-from k8sfromscratch.api.schema import check
-from k8sfromscratch.api.static_pods import HASH_ANNOTATION, MIRROR_ANNOTATION, SOURCE_ANNOTATION
+from k8sfromscratch.api.schema.decode import check
 from k8sfromscratch.api.validation import validate_create
 from k8sfromscratch.core.authz.node_graph import list_pod_references
 

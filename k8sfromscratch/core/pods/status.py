@@ -10,7 +10,7 @@ from typing import Any
 
 from k8sfromscratch.api.conditions import conditions_by_type, conditions_of
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.qos import compute_qos_class
+from k8sfromscratch.api.pods.qos import compute_qos_class
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.core.pods import spec
 from k8sfromscratch.core.pods.container_status import allocated_to, build_container_status, build_ephemeral_status

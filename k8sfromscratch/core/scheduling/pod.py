@@ -12,8 +12,8 @@ from typing import Any, TypeAlias
 import orjson
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods.reserved_requests import build_reserved_spec
 from k8sfromscratch.api.quantity import parse_bytes, parse_cpu_m
-from k8sfromscratch.api.reserved_requests import build_reserved_spec
 from k8sfromscratch.core.dra.claims import find_claim_names, is_template_used
 from k8sfromscratch.core.dra.extended import ResourceUse, read_uses
 from k8sfromscratch.core.scheduling.profile import DEFAULT_PROFILE, Profile

@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 import numpy as np
 import numpy.typing as npt
 
-from k8sfromscratch.api.extended_resources import is_extended
+from k8sfromscratch.api.pods.extended_resources import is_extended
 from k8sfromscratch.core.scheduling import pod_affinity, storage_scores, topology_spread
 from k8sfromscratch.core.scheduling.cluster import Cluster, Mask
 from k8sfromscratch.core.scheduling.domain_counts import Ints

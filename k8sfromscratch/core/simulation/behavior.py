@@ -137,7 +137,7 @@ def _reason(text: str) -> str:
 def _answers(text: str) -> dict[tuple[str, ...], ExecAnswer]:
     import yaml
 
-    from k8sfromscratch.api import yaml_limits
+    from k8sfromscratch.api.encoding import yaml_limits
 
     expected = "is not a YAML mapping of commands to answers"
     try:

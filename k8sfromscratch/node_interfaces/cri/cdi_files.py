@@ -6,7 +6,7 @@ from pathlib import Path
 
 import yaml
 
-from k8sfromscratch.api import yaml_limits
+from k8sfromscratch.api.encoding import yaml_limits
 from k8sfromscratch.api.objects import Object
 
 log = logging.getLogger(__name__)

@@ -18,7 +18,7 @@ from pathlib import Path
 import yaml
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
-from k8sfromscratch.api import yaml_limits
+from k8sfromscratch.api.encoding import yaml_limits
 from k8sfromscratch.provisioning.artifacts.environment import SHIPPED, Environment
 from k8sfromscratch.provisioning.artifacts.oci import (
     ImageConfig,

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any
 
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.schema_node import SchemaNode
+from k8sfromscratch.api.schema.node import SchemaNode
 
 Path = tuple[str | int, ...]
 Field = tuple[str, str]

@@ -3,7 +3,7 @@
 import pytest
 import yaml
 
-from k8sfromscratch.api.protobuf_messages import MEDIA_TYPE as PROTOBUF
+from k8sfromscratch.api.encoding.protobuf_messages import MEDIA_TYPE as PROTOBUF
 from k8sfromscratch.components.apiserver.requests.accept import parse
 from tests.components.apiserver.conftest import Api, RunWithApi
 

@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.api.beta_versions import RESOURCES
-from k8sfromscratch.api.protobuf_encode import encode_envelope
+from k8sfromscratch.api.encoding.protobuf_encode import encode_envelope
+from k8sfromscratch.api.schema.beta_versions import RESOURCES
 from k8sfromscratch.client import Client, DirectTransport
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver import app

@@ -3,8 +3,8 @@
 import re
 
 from k8sfromscratch import KUBERNETES_VERSION
-from k8sfromscratch.api.protobuf_body import decode
-from k8sfromscratch.api.protobuf_messages import MEDIA_TYPE as PROTOBUF
+from k8sfromscratch.api.encoding.protobuf_body import decode
+from k8sfromscratch.api.encoding.protobuf_messages import MEDIA_TYPE as PROTOBUF
 from tests.components.apiserver.conftest import Api, RunWithApi
 
 MERGE = {"content-type": "application/merge-patch+json"}

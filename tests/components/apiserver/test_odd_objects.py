@@ -22,7 +22,7 @@ import yaml
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import RESOURCES
 from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.api.schema import field_schema
+from k8sfromscratch.api.schema.decode import field_schema
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.storage.local import LocalStorage
 from k8sfromscratch.testing.odd_values import MISSING, Change, changes

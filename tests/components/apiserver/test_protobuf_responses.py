@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 import yaml
 
-from k8sfromscratch.api import protobuf_wire as wire
-from k8sfromscratch.api.protobuf_body import decode
-from k8sfromscratch.api.protobuf_encode import encode
-from k8sfromscratch.api.protobuf_messages import MEDIA_TYPE
+from k8sfromscratch.api.encoding import protobuf_wire as wire
+from k8sfromscratch.api.encoding.protobuf_body import decode
+from k8sfromscratch.api.encoding.protobuf_encode import encode
+from k8sfromscratch.api.encoding.protobuf_messages import MEDIA_TYPE
 from k8sfromscratch.api.registry import RESOURCES
 from tests.components.apiserver.conftest import Api, RunWithApi
 

@@ -5,8 +5,8 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.api.errors import Forbidden
+from k8sfromscratch.api.pods.reserved_requests import build_reserved_spec
 from k8sfromscratch.api.registry import PODS
-from k8sfromscratch.api.reserved_requests import build_reserved_spec
 from k8sfromscratch.core.admission.pod_resize import PodResizeValidator
 from k8sfromscratch.core.admission.types import AdmissionRequest
 from k8sfromscratch.core.authz.types import UserInfo

@@ -3,7 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from k8sfromscratch.api.schema_node import SchemaNode
+from k8sfromscratch.api.schema.node import SchemaNode
 from k8sfromscratch.core.patch.field_tree import LEAF, difference, format_path, intersection, is_tree, list_paths, union
 from k8sfromscratch.core.patch.managed_fields import UPDATE_MANAGERS_MAX, Manager, update_owners
 from k8sfromscratch.core.patch.structured_merge import build_field_tree, compare, merge

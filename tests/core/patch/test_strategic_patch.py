@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from k8sfromscratch.api.errors import ApiError, BadRequest
-from k8sfromscratch.api.schema_node import SchemaNode
+from k8sfromscratch.api.schema.node import SchemaNode
 from k8sfromscratch.core.patch.strategic import apply_strategic_patch
 
 _ITEM = {

@@ -2,7 +2,7 @@
 
 import pytest
 
-from k8sfromscratch.api.qos import compute_qos_class
+from k8sfromscratch.api.pods.qos import compute_qos_class
 from k8sfromscratch.core.pods.container_config import (
     ImageUser,
     NodeFacts,

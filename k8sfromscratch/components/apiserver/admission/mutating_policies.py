@@ -9,11 +9,12 @@ and its defaults are set again.
 
 from dataclasses import dataclass, field
 
-from k8sfromscratch.api import errors, schema
+from k8sfromscratch.api import errors
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import MUTATING_ADMISSION_POLICIES, MUTATING_ADMISSION_POLICY_BINDINGS
 from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.api.schema_node import SchemaNode
+from k8sfromscratch.api.schema import decode as schema
+from k8sfromscratch.api.schema.node import SchemaNode
 from k8sfromscratch.components.apiserver.admission.policy_targets import MissingParams, PolicyTargets
 from k8sfromscratch.components.apiserver.store.catalog import Catalog
 from k8sfromscratch.core.admission import mutating_policies, webhooks

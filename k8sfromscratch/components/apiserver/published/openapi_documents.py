@@ -15,8 +15,9 @@ from typing import Any
 
 import orjson
 
-from k8sfromscratch.api import openapi, openapi_protobuf
 from k8sfromscratch.api.errors import NotAcceptable, NotFound
+from k8sfromscratch.api.openapi import documents as openapi
+from k8sfromscratch.api.openapi import protobuf as openapi_protobuf
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.component_base.http.messages import Request, Response

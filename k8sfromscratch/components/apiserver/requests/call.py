@@ -6,7 +6,7 @@ from dataclasses import field
 
 from k8sfromscratch.api.errors import BadRequest, Cause, invalid_options
 from k8sfromscratch.api.records import mutable_record
-from k8sfromscratch.api.schema import FieldValidation
+from k8sfromscratch.api.schema.decode import FieldValidation
 from k8sfromscratch.component_base.http.messages import Request, Response, Upgrade
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
 from k8sfromscratch.components.apiserver.requests.negotiation import Output

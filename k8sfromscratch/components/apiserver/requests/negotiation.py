@@ -13,8 +13,8 @@ from typing import Any, Literal
 
 import orjson
 
-from k8sfromscratch.api import protobuf_body, protobuf_messages
 from k8sfromscratch.api.bounded_cache import BoundedCache
+from k8sfromscratch.api.encoding import protobuf_body, protobuf_messages
 from k8sfromscratch.api.errors import BadRequest, NotAcceptable, RequestEntityTooLarge, UnsupportedMediaType
 from k8sfromscratch.api.records import record
 from k8sfromscratch.component_base.http.messages import Request
@@ -167,7 +167,7 @@ def decode_yaml(body: bytes) -> tuple[Any, list[str]]:
 
     Raises BadRequest, RequestEntityTooLarge.
     """
-    from k8sfromscratch.api import yaml_body
+    from k8sfromscratch.api.encoding import yaml_body
 
     check_size(body)
     return yaml_body.parse(body)

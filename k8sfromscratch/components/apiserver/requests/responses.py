@@ -13,9 +13,9 @@ from contextlib import aclosing
 
 import orjson
 
+from k8sfromscratch.api.encoding.protobuf_encode import encode
 from k8sfromscratch.api.errors import ApiError, NotAcceptable
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.protobuf_encode import encode
 from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.components.apiserver.requests import negotiation
 from k8sfromscratch.components.apiserver.requests.negotiation import JSON, PROTOBUF, YAML, Output
@@ -37,7 +37,7 @@ NOT_CACHED = "no-cache, private"
 def from_json(body: bytes, output: Output, status: int = 200) -> Response:
     """Creates a response from encoded JSON. Converts it to YAML or protobuf if `output` requires that."""
     if output.media_type == YAML:
-        from k8sfromscratch.api.yaml_text import to_yaml
+        from k8sfromscratch.api.encoding.yaml_text import to_yaml
 
         return Response(status, to_yaml(orjson.loads(body)), YAML)
     if output.media_type == PROTOBUF:

@@ -4,7 +4,7 @@ These built-in kinds have several versions (`catalog.STORED_AS`):
 
     Event                      v1 (stored)                     events.k8s.io/v1
     HorizontalPodAutoscaler    autoscaling/v2 (stored)         autoscaling/v1
-    ResourceClaim and others   resource.k8s.io/v1 (stored)     v1beta2, v1beta1 (`api.beta_versions`)
+    ResourceClaim and others   resource.k8s.io/v1 (stored)     v1beta2, v1beta1 (`api.schema.beta_versions`)
 
 The versions of a custom resource differ in the apiVersion, and in the pruning and default values of their schemas. etcd
 can contain objects of an earlier storage version.
@@ -18,11 +18,11 @@ from typing import Any
 
 import orjson
 
-from k8sfromscratch.api import schema
 from k8sfromscratch.api.defaults import set_defaults
+from k8sfromscratch.api.encoding.protobuf_encode import encode_content
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.protobuf_encode import encode_content
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.api.schema import decode as schema
 from k8sfromscratch.components.apiserver.store.catalog import Served
 from k8sfromscratch.components.apiserver.store.entries import Entry
 from k8sfromscratch.core.patch.values import copy_object

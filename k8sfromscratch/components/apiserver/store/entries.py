@@ -13,13 +13,13 @@ from typing import Any
 
 import orjson
 
-from k8sfromscratch.api import schema
+from k8sfromscratch.api.encoding.json_body import DEPTH_MAX
+from k8sfromscratch.api.encoding.protobuf_encode import encode_content
 from k8sfromscratch.api.errors import BadRequest
-from k8sfromscratch.api.json_body import DEPTH_MAX
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.protobuf_encode import encode_content
 from k8sfromscratch.api.registry import CONTROLLER_REVISIONS
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.api.schema import decode as schema
 from k8sfromscratch.core.selectors.field_reader import FieldReader
 
 STORED_DEPTH_MAX = DEPTH_MAX - 14

@@ -7,7 +7,7 @@ that requests would create (tests/components/apiserver/test_default_objects.py).
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.api.schema import field_schema
+from k8sfromscratch.api.schema.decode import field_schema
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.store.catalog import Catalog

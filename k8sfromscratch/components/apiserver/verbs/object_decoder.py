@@ -4,11 +4,13 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any
 
-from k8sfromscratch.api import errors, json_body, schema, warnings
+from k8sfromscratch.api import errors, warnings
 from k8sfromscratch.api.defaults import set_defaults
+from k8sfromscratch.api.encoding import json_body
 from k8sfromscratch.api.identity import subtract
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import CUSTOM_RESOURCE_DEFINITIONS
+from k8sfromscratch.api.schema import decode as schema
 from k8sfromscratch.api.validation import validate_create, validate_update
 from k8sfromscratch.components.apiserver.requests import negotiation
 from k8sfromscratch.components.apiserver.requests.call import Call
@@ -34,7 +36,7 @@ def _check_types(
         return schema.check(
             resource, value, duplicates=duplicates, field_validation=field_validation, complete=complete
         )
-    from k8sfromscratch.api import structural_decode
+    from k8sfromscratch.api.custom_resources import decode as structural_decode
 
     return structural_decode.check(
         resource, value, custom.schema, duplicates=duplicates, field_validation=field_validation
@@ -48,7 +50,7 @@ def _find_definition_faults(call: Call, obj: Object, old: Object | None) -> list
     """
     if call.served.stored != CUSTOM_RESOURCE_DEFINITIONS:
         return []
-    from k8sfromscratch.api.custom_definition import validate_definition, validate_stored_versions
+    from k8sfromscratch.api.custom_resources.definition import validate_definition, validate_stored_versions
     from k8sfromscratch.core.custom.rule_costs import find_cost_faults
     from k8sfromscratch.core.custom.rules import find_definition_faults
 

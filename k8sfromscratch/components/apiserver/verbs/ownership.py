@@ -6,10 +6,10 @@
 import json
 from collections.abc import Sequence
 
-from k8sfromscratch.api import schema
 from k8sfromscratch.api.errors import BadRequest, Cause, invalid_options
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.schema_node import SchemaNode
+from k8sfromscratch.api.schema import decode as schema
+from k8sfromscratch.api.schema.node import SchemaNode
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.components.apiserver.requests.call import Call

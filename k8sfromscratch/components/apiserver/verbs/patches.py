@@ -3,8 +3,9 @@
 from collections.abc import Callable
 from typing import Any
 
-from k8sfromscratch.api import errors, schema
+from k8sfromscratch.api import errors
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.schema import decode as schema
 from k8sfromscratch.components.apiserver.requests import negotiation
 from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.verbs.object_decoder import SCALE

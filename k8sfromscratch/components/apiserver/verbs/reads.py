@@ -18,7 +18,7 @@ from collections.abc import Sequence
 import orjson
 
 from k8sfromscratch.api import errors
-from k8sfromscratch.api.protobuf_encode import encode_envelope, encode_list
+from k8sfromscratch.api.encoding.protobuf_encode import encode_envelope, encode_list
 from k8sfromscratch.component_base.http.messages import Response
 from k8sfromscratch.components.apiserver.requests import responses
 from k8sfromscratch.components.apiserver.requests.call import Call

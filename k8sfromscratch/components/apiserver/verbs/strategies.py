@@ -12,9 +12,9 @@ from functools import cache
 
 from k8sfromscratch.api.identity import subtract
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.qos import compute_qos_class
+from k8sfromscratch.api.pods.qos import compute_qos_class
 from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.api.schema import find_schema
+from k8sfromscratch.api.schema.decode import find_schema
 from k8sfromscratch.core.patch.values import copy_object
 from k8sfromscratch.core.services.needs import keep_allocated
 

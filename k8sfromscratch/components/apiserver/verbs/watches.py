@@ -21,8 +21,8 @@ from collections.abc import AsyncIterator, Iterable, Sequence
 import orjson
 
 from k8sfromscratch.api import errors
+from k8sfromscratch.api.encoding.protobuf_encode import encode, encode_envelope, encode_event
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.protobuf_encode import encode, encode_envelope, encode_event
 from k8sfromscratch.api.validation.field import not_supported
 from k8sfromscratch.component_base.http.messages import Response
 from k8sfromscratch.components.apiserver.requests.call import Call

@@ -3,11 +3,12 @@
 from datetime import datetime
 from typing import TYPE_CHECKING
 
-from k8sfromscratch.api import registry, schema
+from k8sfromscratch.api import registry
 from k8sfromscratch.api.errors import NotFound
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import VALIDATING_ADMISSION_POLICIES
-from k8sfromscratch.api.schema_node import SchemaNode
+from k8sfromscratch.api.schema import decode as schema
+from k8sfromscratch.api.schema.node import SchemaNode
 from k8sfromscratch.client import Client
 from k8sfromscratch.components.controller_manager.controller import Context, Controller, Trigger, own_key
 from k8sfromscratch.components.controller_manager.discovery import get_document

@@ -6,8 +6,8 @@ from typing import Any
 
 from k8sfromscratch.api.errors import MethodNotAllowed, NotFound
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods.reserved_requests import build_reserved_spec
 from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PODS, RESOURCE_QUOTAS, RESOURCES, SERVICES
-from k8sfromscratch.api.reserved_requests import build_reserved_spec
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client import Informer
 from k8sfromscratch.components.controller_manager.controller import (

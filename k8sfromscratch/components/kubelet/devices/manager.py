@@ -17,8 +17,8 @@ from typing import Any
 
 from grpc import StatusCode
 
-from k8sfromscratch.api.extended_resources import is_extended
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods.extended_resources import is_extended
 from k8sfromscratch.component_base.grpc.server import Rejected, serve_socket
 from k8sfromscratch.components.kubelet.devices.plugin_client import PluginClient, PluginFailed
 from k8sfromscratch.components.kubelet.measurements import Measurements

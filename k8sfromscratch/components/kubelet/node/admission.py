@@ -15,7 +15,7 @@ import logging
 from collections.abc import Callable
 
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.static_pods import is_static_pod
+from k8sfromscratch.api.pods.static_pods import is_static_pod
 from k8sfromscratch.client import EventRecorder
 from k8sfromscratch.components.kubelet.node.arrivals import Arrivals
 from k8sfromscratch.components.kubelet.node.node_pods import NodePods

@@ -6,7 +6,7 @@ A mirror pod is not one of them, because it only represents a static pod.
 from collections.abc import Mapping
 
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.static_pods import is_mirror_of, is_mirror_pod
+from k8sfromscratch.api.pods.static_pods import is_mirror_of, is_mirror_pod
 from k8sfromscratch.client import Informer
 from k8sfromscratch.core.pods.spec import pod_key
 

@@ -10,8 +10,8 @@ from collections.abc import Callable
 
 from k8sfromscratch.api.errors import ApiError, NotFound
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods.static_pods import is_mirror_of, is_mirror_pod
 from k8sfromscratch.api.registry import PODS
-from k8sfromscratch.api.static_pods import is_mirror_of, is_mirror_pod
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.components.kubelet.node.node_pods import NodePods

@@ -15,7 +15,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping
 
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.static_pods import MIRROR_ANNOTATION, is_mirror_pod, is_static_pod
+from k8sfromscratch.api.pods.static_pods import MIRROR_ANNOTATION, is_mirror_pod, is_static_pod
 from k8sfromscratch.components.kubelet.node.node_pods import NodePods
 from k8sfromscratch.components.kubelet.pods.context import Context
 from k8sfromscratch.components.kubelet.pods.manifests import Manifests

@@ -11,7 +11,7 @@ from typing import Literal
 
 from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.static_pods import is_static_pod
+from k8sfromscratch.api.pods.static_pods import is_static_pod
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.components.kubelet.devices.cdi import resolve_cdi
 from k8sfromscratch.components.kubelet.devices.plugin_client import PluginFailed

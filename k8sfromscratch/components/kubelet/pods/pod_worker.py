@@ -17,7 +17,7 @@ from datetime import datetime, timedelta
 
 from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.static_pods import is_static_pod
+from k8sfromscratch.api.pods.static_pods import is_static_pod
 from k8sfromscratch.components.kubelet.dra.drivers import ClaimFailed
 from k8sfromscratch.components.kubelet.pods.container_probes import ContainerProbes
 from k8sfromscratch.components.kubelet.pods.context import Context

@@ -7,7 +7,7 @@ from prometheus_client import CollectorRegistry, Gauge
 from prometheus_client.core import GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
-from k8sfromscratch.api.static_pods import is_static_pod
+from k8sfromscratch.api.pods.static_pods import is_static_pod
 from k8sfromscratch.components.kubelet.node.certificates import Rotation
 from k8sfromscratch.components.kubelet.pods.node_workers import Pods
 from k8sfromscratch.components.kubelet.volumes.pod_volumes import Volumes

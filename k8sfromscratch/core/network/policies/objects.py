@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
-from k8sfromscratch.api.static_pods import MIRROR_ANNOTATION
+from k8sfromscratch.api.pods.static_pods import MIRROR_ANNOTATION
 from k8sfromscratch.core.network.families import parse_address, read_addresses
 from k8sfromscratch.core.network.policies.ranges import AddressRange, read_block
 from k8sfromscratch.core.selectors.labels import EVERYTHING, Selector, parse_object

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.api import openapi
+from k8sfromscratch.api.openapi import documents as openapi
 from tests.components.apiserver.conftest import Api
 
 Run = Callable[..., None]

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.api.protobuf_messages import MEDIA_TYPE
+from k8sfromscratch.api.encoding.protobuf_messages import MEDIA_TYPE
 from tests.components.apiserver.conftest import Api
 
 Run = Callable[..., None]

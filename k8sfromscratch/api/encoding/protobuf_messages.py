@@ -23,7 +23,7 @@ from k8sfromscratch.api.records import record
 MEDIA_TYPE = "application/vnd.kubernetes.protobuf"
 MAGIC = b"k8s\0"
 
-_FILE = Path(__file__).parent / "protobuf_fields.txt"
+_FILE = Path(__file__).parents[1] / "protobuf_fields.txt"
 
 
 @record

@@ -5,10 +5,10 @@
     schema.apply_defaults(obj)        adds the default values of the schema
     schema.validate(obj, old)         causes with upstream's messages; does not check values that `old` already had (KEP-4008)
 
-`api.schema` decodes built-in kinds and reports the first error of Go's decoder. For custom resources, upstream's
+`api.schema.decode` decodes built-in kinds and reports the first error of Go's decoder. For custom resources, upstream's
 OpenAPI validator reports all wrong values. They therefore have this second validator.
 
-`structural_rules` validates the schema itself, and `structural_values` the values.
+`rules` validates the schema itself, and `values` the values.
 """
 
 from collections.abc import Mapping
@@ -16,12 +16,12 @@ from copy import deepcopy
 from functools import cached_property
 from typing import Any
 
-from k8sfromscratch.api import structural_embedded
+from k8sfromscratch.api.custom_resources import embedded as structural_embedded
+from k8sfromscratch.api.custom_resources.values import Checker
+from k8sfromscratch.api.encoding.json_body import PATH_CHARS_MAX
 from k8sfromscratch.api.errors import Cause
-from k8sfromscratch.api.json_body import PATH_CHARS_MAX
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.schema_node import SchemaNode
-from k8sfromscratch.api.structural_values import Checker
+from k8sfromscratch.api.schema.node import SchemaNode
 
 META_FIELDS = frozenset({"apiVersion", "kind", "metadata"})
 UNKNOWN_MAX = 100
@@ -31,7 +31,7 @@ _NONE: Mapping[str, Any] = {}
 
 
 class StructuralSchema:
-    """The schema of a custom resource. `raw` is an openAPIV3Schema that `structural_rules` has validated."""
+    """The schema of a custom resource. `raw` is an openAPIV3Schema that `rules` has validated."""
 
     def __init__(self, raw: Mapping[str, Any]) -> None:
         self.raw = raw

@@ -18,11 +18,11 @@ pkg/apis/apiextensions/validation.
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from k8sfromscratch.api.custom_resources.structural import find_unknown_fields
+from k8sfromscratch.api.custom_resources.values import Checker
 from k8sfromscratch.api.errors import Cause
 from k8sfromscratch.api.identity import find_first_positions
 from k8sfromscratch.api.regexes import BadPattern, compile_pattern
-from k8sfromscratch.api.structural import find_unknown_fields
-from k8sfromscratch.api.structural_values import Checker
 from k8sfromscratch.api.validation.field import NOWHERE, duplicate, forbidden, invalid, not_supported, required
 
 DEPTH_MAX = 100

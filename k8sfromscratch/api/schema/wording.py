@@ -9,8 +9,8 @@ contain both.
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from k8sfromscratch.api.schema_compile import SCALAR_ERROR
-from k8sfromscratch.api.schema_node import SchemaNode
+from k8sfromscratch.api.schema.compile import SCALAR_ERROR
+from k8sfromscratch.api.schema.node import SchemaNode
 
 Location = tuple[str | int, ...]
 

@@ -16,7 +16,8 @@ from dataclasses import replace
 from functools import cache
 from typing import Any
 
-from k8sfromscratch.api import registry, schema_data
+from k8sfromscratch.api import registry
+from k8sfromscratch.api.schema import data as schema_data
 
 V1BETA1, V1BETA2 = "resource.k8s.io/v1beta1", "resource.k8s.io/v1beta2"
 _STABLE = tuple(resource for resource in registry.RESOURCES if resource.group == "resource.k8s.io")

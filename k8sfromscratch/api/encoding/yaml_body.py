@@ -22,10 +22,10 @@ from typing import Any
 
 import yaml
 
-from k8sfromscratch.api import json_body
+from k8sfromscratch.api.encoding import json_body
+from k8sfromscratch.api.encoding.json_body import DEPTH_MAX, INTEGER_MAX
+from k8sfromscratch.api.encoding.yaml_limits import Meter
 from k8sfromscratch.api.errors import BadRequest
-from k8sfromscratch.api.json_body import DEPTH_MAX, INTEGER_MAX
-from k8sfromscratch.api.yaml_limits import Meter
 
 _TAG = "tag:yaml.org,2002:"
 _RESOLVED_TAGS = frozenset(f"{_TAG}{name}" for name in ("str", "bool", "int", "float", "null", "timestamp"))

@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping
 from datetime import date
 
 from k8sfromscratch.api.bounded_cache import cached
-from k8sfromscratch.api.json_body import INTEGER_MAX
+from k8sfromscratch.api.encoding.json_body import INTEGER_MAX
 from k8sfromscratch.api.regexes import compile_pattern, replace_surrogates
 
 

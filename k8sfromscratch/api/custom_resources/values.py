@@ -20,11 +20,11 @@ from typing import Any
 
 import orjson
 
+from k8sfromscratch.api.custom_resources.formats import has_format
+from k8sfromscratch.api.custom_resources.numbers import build_number_check, is_whole
+from k8sfromscratch.api.encoding.json_body import PATH_CHARS_MAX
 from k8sfromscratch.api.errors import Cause
-from k8sfromscratch.api.json_body import PATH_CHARS_MAX
 from k8sfromscratch.api.regexes import compile_pattern, replace_surrogates
-from k8sfromscratch.api.structural_formats import has_format
-from k8sfromscratch.api.structural_numbers import build_number_check, is_whole
 from k8sfromscratch.api.validation.field import NOWHERE, duplicate, invalid, not_supported, required, too_long, too_many
 
 Checks = list[Callable[[Any, str], list[Cause]]]

@@ -10,8 +10,8 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 from k8sfromscratch.api import names
+from k8sfromscratch.api.encoding.json_body import PATH_CHARS_MAX
 from k8sfromscratch.api.errors import Cause
-from k8sfromscratch.api.json_body import PATH_CHARS_MAX
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.validation.field import invalid, required

@@ -7,7 +7,7 @@
 The validator of a kind is compiled when it is first needed; this takes a few milliseconds for Pods. Decoded objects
 have quantities and times in canonical form, and no null fields.
 
-`structural_decode` decodes custom resources, `api.defaults` adds default values, and `api.validation` checks the
+`api.custom_resources.decode` decodes custom resources, `api.defaults` adds default values, and `api.validation` checks the
 meaning of fields.
 """
 
@@ -17,15 +17,17 @@ from typing import Any, Literal, NamedTuple
 
 from pydantic_core import SchemaValidator, ValidationError
 
-from k8sfromscratch.api import json_body, registry, schema_data
+from k8sfromscratch.api import registry
+from k8sfromscratch.api.encoding import json_body
 from k8sfromscratch.api.errors import BadRequest
-from k8sfromscratch.api.json_fields import compile_omitter
-from k8sfromscratch.api.known_specs import KnownSpecs, encode_spec
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.api.schema_compile import ALTERNATIVE_KEYWORD, SCHEMA_ALTERNATIVES, compile_validator
-from k8sfromscratch.api.schema_node import SchemaNode
-from k8sfromscratch.api.schema_wording import Location, build_decode_message, format_path, sort_by_position
+from k8sfromscratch.api.schema import data as schema_data
+from k8sfromscratch.api.schema.compile import ALTERNATIVE_KEYWORD, SCHEMA_ALTERNATIVES, compile_validator
+from k8sfromscratch.api.schema.json_fields import compile_omitter
+from k8sfromscratch.api.schema.known_specs import KnownSpecs, encode_spec
+from k8sfromscratch.api.schema.node import SchemaNode
+from k8sfromscratch.api.schema.wording import Location, build_decode_message, format_path, sort_by_position
 
 FieldValidation = Literal["Strict", "Warn", "Ignore"]
 Kind = Resource | tuple[str, str]
@@ -139,7 +141,7 @@ def find_definition_name(api_version: str, kind: str) -> str | None:
     """Returns the name of a definition in a stable version or in one of `beta_versions`."""
     if not api_version.startswith("resource.k8s.io/v1beta"):
         return schema_data.load_definition_names().get((api_version, kind))
-    from k8sfromscratch.api import beta_versions
+    from k8sfromscratch.api.schema import beta_versions
 
     return beta_versions.load_definition_names().get((api_version, kind))
 
@@ -148,7 +150,7 @@ def find_structure(definition: str) -> Mapping[str, Any]:
     """Returns the schema of a definition, also of a beta version. Raises KeyError."""
     if not definition.startswith(schema_data.BETA_TYPES):
         return schema_data.load_structures()[definition]
-    from k8sfromscratch.api import beta_versions
+    from k8sfromscratch.api.schema import beta_versions
 
     return beta_versions.load_structures()[definition]
 
@@ -157,7 +159,7 @@ def find_descriptions(definition: str) -> tuple[str, Mapping[str, str]]:
     """Returns the description of a definition and those of its properties, also of a beta version. Raises KeyError."""
     if not definition.startswith(schema_data.BETA_TYPES):
         return schema_data.load_descriptions()[definition]
-    from k8sfromscratch.api import beta_versions
+    from k8sfromscratch.api.schema import beta_versions
 
     return beta_versions.load_descriptions()[definition]
 

@@ -9,8 +9,8 @@ Source: apiextensions-apiserver's pkg/controller/openapi/builder.
 from collections.abc import Mapping
 from typing import Any
 
-from k8sfromscratch.api import schema_data
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.api.schema import data as schema_data
 
 OBJECT_META = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
 LIST_META = "io.k8s.apimachinery.pkg.apis.meta.v1.ListMeta"

@@ -15,9 +15,10 @@ from typing import Any
 
 from pydantic_core import CoreSchema, PydanticCustomError, SchemaValidator, core_schema
 
-from k8sfromscratch.api import scalars, schema_data
-from k8sfromscratch.api.json_fields import build_zero_value, find_kept_fields
-from k8sfromscratch.api.schema_node import SchemaNode
+from k8sfromscratch.api.schema import data as schema_data
+from k8sfromscratch.api.schema import scalars
+from k8sfromscratch.api.schema.json_fields import build_zero_value, find_kept_fields
+from k8sfromscratch.api.schema.node import SchemaNode
 
 SCALAR_ERROR = "scalar"
 """The type of errors that already contain upstream's message."""

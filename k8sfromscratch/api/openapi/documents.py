@@ -14,9 +14,11 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from k8sfromscratch import KUBERNETES_VERSION
-from k8sfromscratch.api import openapi_custom, registry, schema_data
+from k8sfromscratch.api import registry
+from k8sfromscratch.api.openapi import custom as openapi_custom
 from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.api.schema import find_definition_name, find_descriptions, find_structure
+from k8sfromscratch.api.schema import data as schema_data
+from k8sfromscratch.api.schema.decode import find_definition_name, find_descriptions, find_structure
 
 Document = dict[str, Any]
 CustomResources = Iterable[tuple[Resource, Mapping[str, Any]]]
@@ -93,7 +95,7 @@ def _load_built_in(version: str) -> tuple[Iterable[Resource], Mapping[tuple[str,
     """Returns the built-in resources of stable or of beta versions, and the names of their definitions."""
     if "beta" not in version:
         return registry.RESOURCES, schema_data.load_definition_names()
-    from k8sfromscratch.api import beta_versions
+    from k8sfromscratch.api.schema import beta_versions
 
     return beta_versions.RESOURCES, beta_versions.load_definition_names()
 

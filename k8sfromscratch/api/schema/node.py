@@ -7,7 +7,7 @@ The tree describes built-in kinds (their packed definitions) and custom resource
 creates its children when they are first needed. A schema can therefore contain itself (JSONSchemaProps), and unused
 parts take no time.
 
-`schema_compile` checks objects with the tree, and `core.patch` merges them.
+`compile` checks objects with the tree, and `core.patch` merges them.
 """
 
 from collections.abc import Callable, Mapping

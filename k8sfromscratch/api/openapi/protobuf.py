@@ -9,7 +9,7 @@ from typing import Any
 
 import orjson
 
-from k8sfromscratch.api.protobuf_wire import encode_chunk, encode_integer
+from k8sfromscratch.api.encoding.protobuf_wire import encode_chunk, encode_integer
 
 MEDIA_TYPE = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf"
 """The type that clients accept."""

@@ -17,10 +17,10 @@ from typing import Any
 
 import orjson
 
-from k8sfromscratch.api import protobuf_wire as wire
+from k8sfromscratch.api.encoding import protobuf_wire as wire
+from k8sfromscratch.api.encoding.protobuf_messages import MAGIC, find_message, get_fields
+from k8sfromscratch.api.encoding.protobuf_wire import Malformed
 from k8sfromscratch.api.errors import BadRequest
-from k8sfromscratch.api.protobuf_messages import MAGIC, find_message, get_fields
-from k8sfromscratch.api.protobuf_wire import Malformed
 from k8sfromscratch.api.times import format_micro_time, format_time
 
 # No type of the API and no real schema of a CustomResourceDefinition nests deeper. The limit protects the stack.

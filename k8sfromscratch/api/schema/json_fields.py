@@ -13,7 +13,7 @@ zero, `false`, or an empty string, list or map. `tools/json_fields.py` prints th
 Two things differ from upstream: lists that upstream writes as null are empty, and other fields that it writes as null
 are omitted.
 
-`schema_compile` adds fields while it checks an object. This module omits fields with a serializer of pydantic-core,
+`compile` adds fields while it checks an object. This module omits fields with a serializer of pydantic-core,
 whose option `exclude_defaults` omits default values. Both are compiled code and take a third of the time of the check.
 """
 
@@ -25,10 +25,10 @@ from typing import Any, NamedTuple
 from pydantic_core import CoreSchema, SchemaSerializer, core_schema
 
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.schema_data import find_listed_type
-from k8sfromscratch.api.schema_node import SchemaNode
+from k8sfromscratch.api.schema.data import find_listed_type
+from k8sfromscratch.api.schema.node import SchemaNode
 
-_FILE = Path(__file__).parent / "json_fields.txt"
+_FILE = Path(__file__).parents[1] / "json_fields.txt"
 _ZEROS: Mapping[str, Any] = {"string": "", "integer": 0, "number": 0, "boolean": False, "array": [], "object": {}}
 _NULL_FORMATS = frozenset({"date-time", "byte"})
 """Formats of fields whose zero value is null in JSON."""

@@ -10,7 +10,7 @@ from typing import Any
 
 import yaml
 
-from k8sfromscratch.api.json_body import DEPTH_MAX
+from k8sfromscratch.api.encoding.json_body import DEPTH_MAX
 
 ALIASED_BYTES_MAX = 3 * 1024**2
 """The size of all values that aliases repeat. It equals the largest request, so a client could not send more as JSON."""

@@ -17,7 +17,7 @@ from typing import Any
 import yaml
 
 from k8sfromscratch.api.bounded_cache import cached
-from k8sfromscratch.api.yaml_body import resolve_plain
+from k8sfromscratch.api.encoding.yaml_body import resolve_plain
 
 _NUMBER_OR_TIME = re.compile(
     r"[-+]?[0-9][0-9_]*(:[0-5]?[0-9])+(\.[0-9_]*)?|[0-9]{4}-[0-9]{1,2}-[0-9]{1,2}([Tt ][0-9]{1,2}:.*)?"

@@ -10,12 +10,13 @@ from typing import Any
 
 import orjson
 
-from k8sfromscratch.api import structural_embedded
+from k8sfromscratch.api.custom_resources import embedded as structural_embedded
+from k8sfromscratch.api.custom_resources.structural import StructuralSchema
+from k8sfromscratch.api.encoding.json_body import convert_go_numbers
 from k8sfromscratch.api.errors import BadRequest
-from k8sfromscratch.api.json_body import convert_go_numbers
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.api.schema import (
+from k8sfromscratch.api.schema.decode import (
     OBJECT_META,
     STRICT_ERRORS_MAX,
     FieldValidation,
@@ -23,8 +24,7 @@ from k8sfromscratch.api.schema import (
     check_kind,
     find_definition,
 )
-from k8sfromscratch.api.schema_wording import build_decode_message, format_path
-from k8sfromscratch.api.structural import StructuralSchema
+from k8sfromscratch.api.schema.wording import build_decode_message, format_path
 
 
 def check(

@@ -14,8 +14,8 @@ import orjson
 from k8sfromscratch import KUBERNETES_VERSION
 
 _RELEASE = KUBERNETES_VERSION.rpartition(".")[0]
-_FILE = Path(__file__).parent / "data" / f"schemas-{_RELEASE}.json"
-_DISABLED = Path(__file__).parent / "disabled_fields.txt"
+_FILE = Path(__file__).parents[1] / "data" / f"schemas-{_RELEASE}.json"
+_DISABLED = Path(__file__).parents[1] / "disabled_fields.txt"
 BETA_TYPES = "io.k8s.api.resource.v1beta"
 """The start of the names of definitions in `beta_versions`."""
 

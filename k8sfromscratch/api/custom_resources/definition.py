@@ -13,11 +13,11 @@ from cryptography.x509 import load_pem_x509_certificates
 
 from k8sfromscratch.api import names
 from k8sfromscratch.api.conditions import is_condition_true
+from k8sfromscratch.api.custom_resources.jsonpath import parse_field_names
+from k8sfromscratch.api.custom_resources.rules import validate_schema
 from k8sfromscratch.api.errors import Cause
 from k8sfromscratch.api.identity import find_first_positions, subtract
-from k8sfromscratch.api.jsonpath import parse_field_names
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.structural_rules import validate_schema
 from k8sfromscratch.api.validation.field import (
     check_enum,
     check_immutable,

@@ -1,0 +1,1 @@
+"""CustomResourceDefinitions: checks the `definition` and its `structural` schema, and decodes custom objects."""

@@ -1,0 +1,1 @@
+"""Converts objects from and to JSON, YAML and protobuf."""

@@ -1,0 +1,1 @@
+"""Builds the OpenAPI `documents` that the apiserver publishes, for built-in and custom resources."""

@@ -1,0 +1,1 @@
+"""The schemas of the built-in kinds: `data` loads them, and `decode` checks objects against them."""
