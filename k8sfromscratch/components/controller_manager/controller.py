@@ -18,9 +18,10 @@ from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client import Client, Informer, Informers
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.controller_manager.options import Options
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.dra.claims import list_created_claims, list_devices, uses_claims
 from k8sfromscratch.core.dra.pools import PoolId
-from k8sfromscratch.core.reconcile import job_pods, objects, replica_counts
+from k8sfromscratch.core.reconcile import job_pods, replica_counts
 from k8sfromscratch.core.reconcile.plan import Plan
 from k8sfromscratch.core.selectors.labels import matches
 from k8sfromscratch.core.volumes import fields

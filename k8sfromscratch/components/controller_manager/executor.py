@@ -13,7 +13,7 @@ from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.client import Client, EventRecorder
 from k8sfromscratch.client.transport import TransportError
-from k8sfromscratch.core.reconcile import objects
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.reconcile.plan import (
     Confirm,
     Create,

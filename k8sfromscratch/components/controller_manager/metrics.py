@@ -8,9 +8,9 @@ from prometheus_client.core import GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.dra.claims import POD_CLAIM_ANNOTATION, has_admin_access, has_allocation, label_creation
 from k8sfromscratch.core.dra.extended import ANNOTATION as EXTENDED_ANNOTATION
-from k8sfromscratch.core.reconcile import objects
 
 _SECONDS = tuple(10.0**exponent for exponent in range(-8, 2))
 

@@ -16,7 +16,7 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client import Informer
-from k8sfromscratch.core.reconcile import objects
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.reconcile.plan import Delete, DeleteCollection, Write
 
 FORGOTTEN_AFTER_S = 300.0

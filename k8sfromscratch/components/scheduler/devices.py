@@ -20,10 +20,10 @@ from k8sfromscratch.api.times import format_time
 from k8sfromscratch.client import Client, Informers, object_key, retry_on_conflict
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Clock
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.dra import binding
 from k8sfromscratch.core.dra.claims import FINALIZER, build_consumer, has_allocation, is_reserved_for
 from k8sfromscratch.core.dra.extended import find_pod
-from k8sfromscratch.core.reconcile import objects
 from k8sfromscratch.core.scheduling.cluster import Cluster
 from k8sfromscratch.core.scheduling.device_filters import DeviceReservation
 from k8sfromscratch.core.scheduling.pod import PodInfo

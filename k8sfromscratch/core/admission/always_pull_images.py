@@ -10,7 +10,8 @@ from typing import Any
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import PODS
-from k8sfromscratch.core.admission.types import AdmissionRequest, View
+from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.view import View
 
 _ALWAYS = "Always"
 _CONTAINERS = ("initContainers", "containers", "ephemeralContainers")

@@ -17,10 +17,11 @@ from k8sfromscratch.api import errors
 from k8sfromscratch.api.errors import Cause
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import CERTIFICATE_SIGNING_REQUESTS, CLUSTER_TRUST_BUNDLES, POD_CERTIFICATE_REQUESTS
-from k8sfromscratch.core.admission.types import AdmissionRequest, View
+from k8sfromscratch.core.admission.types import AdmissionRequest
 from k8sfromscratch.core.authz.chain import MASTERS_GROUP
 from k8sfromscratch.core.authz.types import Attributes, Decision, UserInfo
 from k8sfromscratch.core.authz.view import CachedView
+from k8sfromscratch.core.view import View
 
 Authorize = Callable[[Attributes, CachedView], Decision]
 

@@ -51,9 +51,10 @@ from k8sfromscratch.core.admission.runtime_class import RuntimeClass
 from k8sfromscratch.core.admission.serviceaccount import ServiceAccount
 from k8sfromscratch.core.admission.storage_object_in_use import StorageObjectInUseProtection
 from k8sfromscratch.core.admission.taint_nodes import TaintNodesByCondition
-from k8sfromscratch.core.admission.types import AdmissionRequest, Monotonic, Plugin, View
+from k8sfromscratch.core.admission.types import AdmissionRequest, Monotonic, Plugin
 from k8sfromscratch.core.authz.types import Decision
 from k8sfromscratch.core.configuration import ConfigurationError
+from k8sfromscratch.core.view import View
 
 RandomSuffix = Callable[[], str]
 """Returns five random characters."""

@@ -21,12 +21,13 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import RESOURCE_CLAIMS
 from k8sfromscratch.api.validation.field import forbidden
 from k8sfromscratch.core.admission.certificates import Authorize
-from k8sfromscratch.core.admission.types import AdmissionRequest, View
+from k8sfromscratch.core.admission.types import AdmissionRequest
 from k8sfromscratch.core.authz.errors import build_forbidden
 from k8sfromscratch.core.authz.impersonation import NODE_NAME_EXTRA
 from k8sfromscratch.core.authz.service_accounts import split_account_user
 from k8sfromscratch.core.authz.types import Attributes, UserInfo
 from k8sfromscratch.core.authz.view import CachedView
+from k8sfromscratch.core.view import View
 
 _SAME_NODE, _ALL_NODES = "associated-node:", "arbitrary-node:"
 

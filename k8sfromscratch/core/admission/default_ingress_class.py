@@ -4,8 +4,9 @@ Source: plugin/pkg/admission/network/defaultingressclass.
 """
 
 from k8sfromscratch.api.registry import INGRESS_CLASSES, INGRESSES
-from k8sfromscratch.core.admission.newest_default import find_newest_default
-from k8sfromscratch.core.admission.types import AdmissionRequest, View
+from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.newest_default import find_newest_default
+from k8sfromscratch.core.view import View
 
 MARK = "ingressclass.kubernetes.io/is-default-class"
 CLASS_ANNOTATION = "kubernetes.io/ingress.class"

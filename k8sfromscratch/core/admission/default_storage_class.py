@@ -6,8 +6,9 @@ Source: plugin/pkg/admission/storage/storageclass/setdefault.
 """
 
 from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, STORAGE_CLASSES
-from k8sfromscratch.core.admission.newest_default import find_newest_default
-from k8sfromscratch.core.admission.types import AdmissionRequest, View
+from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.newest_default import find_newest_default
+from k8sfromscratch.core.view import View
 from k8sfromscratch.core.volumes.fields import DEFAULT_CLASS, has_class
 
 

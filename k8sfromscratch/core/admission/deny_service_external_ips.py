@@ -6,7 +6,8 @@ Source: plugin/pkg/admission/network/denyserviceexternalips/admission.go.
 """
 
 from k8sfromscratch.api.registry import SERVICES
-from k8sfromscratch.core.admission.types import AdmissionRequest, View
+from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.view import View
 
 
 class DenyServiceExternalIPs:

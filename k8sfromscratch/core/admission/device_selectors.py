@@ -11,7 +11,8 @@ from k8sfromscratch.api.errors import Cause
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import DEVICE_CLASSES, NAMESPACES, RESOURCE_CLAIM_TEMPLATES, RESOURCE_CLAIMS
 from k8sfromscratch.api.validation.field import forbidden, invalid, iterate_items
-from k8sfromscratch.core.admission.types import AdmissionRequest, View
+from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.view import View
 
 ADMIN_LABEL = "resource.kubernetes.io/admin-access"
 _ADMIN_TEXT = f"admin access to devices requires the `{ADMIN_LABEL}: true` label on the containing namespace"

@@ -10,12 +10,13 @@ from typing import Any, cast
 
 from k8sfromscratch.api.errors import forbidden
 from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.core.admission.types import AdmissionRequest, View
+from k8sfromscratch.core.admission.types import AdmissionRequest
 from k8sfromscratch.core.authz.chain import MASTERS_GROUP, AuthorizerChain
 from k8sfromscratch.core.authz.rbac import RBAC_GROUP, RbacAuthorizer, find_role_key
 from k8sfromscratch.core.authz.rules import Rule, find_uncovered
 from k8sfromscratch.core.authz.types import Attributes, UserInfo
 from k8sfromscratch.core.authz.view import CachedView
+from k8sfromscratch.core.view import View
 
 _LISTED_MAX = 20
 """The maximum number of missing rights in an error message."""

@@ -17,8 +17,9 @@ from pydantic import Field
 from k8sfromscratch.api.errors import TooManyRequests
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import EVENTS
-from k8sfromscratch.core.admission.types import AdmissionRequest, Monotonic, View
+from k8sfromscratch.core.admission.types import AdmissionRequest, Monotonic
 from k8sfromscratch.core.configuration_model import ConfigurationModel
+from k8sfromscratch.core.view import View
 
 CACHE_SIZE = 4096
 """The maximum number of buckets if a limit has no cacheSize.

@@ -7,7 +7,8 @@ Source: plugin/pkg/admission/extendedresourcetoleration.
 
 from k8sfromscratch.api.pods.extended_resources import is_extended
 from k8sfromscratch.api.registry import PODS
-from k8sfromscratch.core.admission.types import AdmissionRequest, View
+from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.view import View
 
 
 class ExtendedResourceToleration:

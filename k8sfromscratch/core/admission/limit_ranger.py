@@ -11,8 +11,9 @@ from decimal import ROUND_CEILING, Decimal
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import LIMIT_RANGES, PERSISTENT_VOLUME_CLAIMS, PODS
-from k8sfromscratch.core.admission.amounts import Amount, Amounts, parse, sum_pod_limits, sum_pod_requests
-from k8sfromscratch.core.admission.types import AdmissionRequest, View
+from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.quota.amounts import Amount, Amounts, parse, sum_pod_limits, sum_pod_requests
+from k8sfromscratch.core.view import View
 
 ANNOTATION = "kubernetes.io/limit-ranger"
 _MILLI_VALUE_MAX = Decimal((2**63 - 1) // 1000)

@@ -2,7 +2,8 @@
 
 from k8sfromscratch.api import errors
 from k8sfromscratch.api.registry import NAMESPACES
-from k8sfromscratch.core.admission.types import AdmissionRequest, View
+from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.view import View
 
 PROTECTED = frozenset({"default", "kube-system", "kube-public"})
 

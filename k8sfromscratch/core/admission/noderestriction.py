@@ -23,9 +23,10 @@ from k8sfromscratch.api.registry import (
     PODS,
     SERVICE_ACCOUNTS,
 )
-from k8sfromscratch.core.admission.types import AdmissionRequest, View
+from k8sfromscratch.core.admission.types import AdmissionRequest
 from k8sfromscratch.core.authz.node import LEASE_NAMESPACE, NODE_USER_PREFIX, NODES_GROUP
-from k8sfromscratch.core.authz.node_graph import list_pod_references
+from k8sfromscratch.core.pods.references import list_pod_references
+from k8sfromscratch.core.view import View
 
 _KUBELET_LABELS = frozenset({
     "kubernetes.io/hostname", "kubernetes.io/os", "kubernetes.io/arch", "beta.kubernetes.io/os", "beta.kubernetes.io/arch",

@@ -6,8 +6,9 @@ from k8sfromscratch.api.errors import Forbidden
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.quantity import parse_quantity
 from k8sfromscratch.api.registry import NODES, PODS
-from k8sfromscratch.core.admission.amounts import ZERO, sum_pod_requests
-from k8sfromscratch.core.admission.types import AdmissionRequest, View
+from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.quota.amounts import ZERO, sum_pod_requests
+from k8sfromscratch.core.view import View
 
 OS_LABEL = "kubernetes.io/os"
 

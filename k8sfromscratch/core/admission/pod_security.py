@@ -38,7 +38,8 @@ from k8sfromscratch.core.admission.pod_security_policy import (
     format_findings,
     parse_policy,
 )
-from k8sfromscratch.core.admission.types import AdmissionRequest, View
+from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.view import View
 
 _PODS_CHECKED_MAX = 3000
 """The maximum number of existing pods that are checked if the labels of a namespace change, which limits the time."""

@@ -6,7 +6,8 @@ The scheduler and the kubelet use this number.
 from k8sfromscratch.api import errors
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import PODS, PRIORITY_CLASSES
-from k8sfromscratch.core.admission.types import AdmissionRequest, View
+from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.view import View
 
 _DEFAULT_PRIORITY = 0
 _DEFAULT_PREEMPTION = "PreemptLowerPriority"

@@ -6,7 +6,8 @@ Source: plugin/pkg/admission/storage/persistentvolume/resize.
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.quantity import parse_quantity
 from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, STORAGE_CLASSES
-from k8sfromscratch.core.admission.types import AdmissionRequest, View
+from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.view import View
 from k8sfromscratch.core.volumes.fields import storage_class_of
 
 

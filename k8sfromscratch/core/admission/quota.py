@@ -17,10 +17,10 @@ from datetime import datetime
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PODS, SERVICES
 from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.core.admission.amounts import ZERO, Amounts, add, format_amounts, parse, subtract
-from k8sfromscratch.core.admission.quota_scopes import matches
-from k8sfromscratch.core.admission.quota_usage import find_kind, find_missing, is_limited, measure_usage
 from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.quota.amounts import ZERO, Amounts, add, format_amounts, parse, subtract
+from k8sfromscratch.core.quota.scopes import matches
+from k8sfromscratch.core.quota.usage import find_kind, find_missing, is_limited, measure_usage
 
 _CHANGING = frozenset({(SERVICES, ""), (PERSISTENT_VOLUME_CLAIMS, ""), (PODS, "resize")})
 """The (resource, subresource) whose updates can increase the usage."""
@@ -91,22 +91,6 @@ def charge(request: AdmissionRequest, quota: Object, more: Amounts) -> Object:
     if not requested:
         return quota
     return {**quota, "status": {**status, "used": format_amounts(add(used, requested))}}
-
-
-def recount(quota: Object, objects: Mapping[Resource, Sequence[Object]], now: datetime) -> Object:
-    """Returns the status of a quota after counting all objects of its namespace.
-
-    `objects` contains them by resource.
-    """
-    hard = parse((quota.get("spec") or {}).get("hard"))
-    used: Amounts = dict.fromkeys(hard, ZERO)
-    for resource, resource_objects in objects.items():
-        for obj in resource_objects:
-            if matches(quota, resource, obj):
-                used = add(
-                    used, {name: amount for name, amount in measure_usage(resource, obj, now).items() if name in hard}
-                )
-    return {"hard": format_amounts(hard), "used": format_amounts(used)}
 
 
 def _read_limits(quota: Object) -> Mapping[str, str]:

@@ -11,7 +11,8 @@ from collections.abc import Sequence
 from k8sfromscratch.api.identity import identify
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import PODS, RUNTIME_CLASSES
-from k8sfromscratch.core.admission.types import AdmissionRequest, View
+from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.view import View
 
 _EXISTS = ("Exists", "")
 

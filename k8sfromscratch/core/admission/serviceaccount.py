@@ -19,8 +19,9 @@ from k8sfromscratch.api import errors
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods.static_pods import is_mirror_pod
 from k8sfromscratch.api.registry import PODS, SERVICE_ACCOUNTS
-from k8sfromscratch.core.admission.types import AdmissionRequest, View
-from k8sfromscratch.core.authz.node_graph import list_pod_references
+from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.pods.references import list_pod_references
+from k8sfromscratch.core.view import View
 
 DEFAULT_ACCOUNT = "default"
 MOUNT_PATH = "/var/run/secrets/kubernetes.io/serviceaccount"

@@ -7,10 +7,10 @@ Source: plugin/pkg/admission/storage/storageobjectinuseprotection.
 """
 
 from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, VOLUME_ATTRIBUTES_CLASSES
-from k8sfromscratch.core.admission.types import AdmissionRequest, View
+from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.view import View
+from k8sfromscratch.core.volumes.fields import PV_FINALIZER, PVC_FINALIZER, VAC_FINALIZER
 
-PVC_FINALIZER, PV_FINALIZER = "kubernetes.io/pvc-protection", "kubernetes.io/pv-protection"
-VAC_FINALIZER = "kubernetes.io/vac-protection"
 _FINALIZERS = {
     PERSISTENT_VOLUME_CLAIMS: PVC_FINALIZER,
     PERSISTENT_VOLUMES: PV_FINALIZER,

@@ -6,7 +6,8 @@ Source: plugin/pkg/admission/nodetaint.
 """
 
 from k8sfromscratch.api.registry import NODES
-from k8sfromscratch.core.admission.types import AdmissionRequest, View
+from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.view import View
 
 NOT_READY = {"key": "node.kubernetes.io/not-ready", "effect": "NoSchedule"}
 

@@ -4,7 +4,7 @@ A plugin is a pure function of the request and of a `View` of the cached cluster
 (mutating phase) or raises an ApiError (both phases). `core.admission.chain` defines the order of the plugins.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from dataclasses import field
 from typing import Literal, Protocol
 
@@ -13,17 +13,10 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.records import mutable_record
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.core.authz.types import UserInfo
+from k8sfromscratch.core.view import View
 
 Monotonic = Callable[[], float]
 """Returns a time in seconds that never decreases."""
-
-
-class View(Protocol):
-    """The objects in the apiserver's caches. They are shared and must not be changed."""
-
-    def get(self, resource: Resource, name: str, namespace: str | None = None) -> Object | None: ...
-
-    def list(self, resource: Resource, namespace: str | None = None) -> Sequence[Object]: ...
 
 
 @mutable_record

@@ -13,8 +13,8 @@ from k8sfromscratch.api.conditions import condition_of, conditions_of, is_condit
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import API_SERVICES, ENDPOINT_SLICES, SERVICES
-from k8sfromscratch.core.admission.types import View
 from k8sfromscratch.core.network.service_endpoints import addresses
+from k8sfromscratch.core.view import View
 
 AUTOMANAGED = "kube-aggregator.kubernetes.io/automanaged"
 ON_START, FOR_CRD = "onstart", "true"

@@ -27,7 +27,7 @@ class Delta:
 
 
 class CachedView(Protocol):
-    """A `core.admission.types.View` that also returns changes."""
+    """A `core.view.View` that also returns changes."""
 
     def get(self, resource: Resource, name: str, namespace: str | None = None) -> Object | None: ...
 

@@ -22,6 +22,7 @@ from k8sfromscratch.api.registry import (
     STATEFUL_SETS,
 )
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.explain.deletion import explain_deletion
 from k8sfromscratch.core.explain.machines import explain_node
 from k8sfromscratch.core.explain.pods import explain_pod
@@ -29,7 +30,6 @@ from k8sfromscratch.core.explain.services import explain_service
 from k8sfromscratch.core.explain.storage import explain_claim
 from k8sfromscratch.core.explain.types import Explanation, Snapshot, as_sentence, describe_count
 from k8sfromscratch.core.explain.workloads import explain_autoscaler, explain_cron_job, explain_job, explain_workload
-from k8sfromscratch.core.reconcile import objects
 
 Explainer = Callable[[Object, Snapshot], Explanation]
 

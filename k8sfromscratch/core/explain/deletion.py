@@ -13,10 +13,10 @@ from k8sfromscratch.api.registry import (
 )
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.times import parse_time
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.dra import claims
 from k8sfromscratch.core.explain.machines import explain_lost_node
 from k8sfromscratch.core.explain.types import Explanation, Snapshot, as_sentence
-from k8sfromscratch.core.reconcile import objects
 from k8sfromscratch.core.volumes.fields import claim_names
 
 NAMESPACE_PROBLEMS = (

@@ -6,9 +6,9 @@ import numpy as np
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import RESOURCE_CLAIM_TEMPLATES
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.dra.claims import find_claim_names
 from k8sfromscratch.core.explain.types import Snapshot, as_sentence
-from k8sfromscratch.core.reconcile import objects
 from k8sfromscratch.core.scheduling.algorithm import Refusal
 from k8sfromscratch.core.scheduling.cluster import Cluster
 from k8sfromscratch.core.scheduling.device_filters import (

@@ -4,8 +4,8 @@ from k8sfromscratch.api.conditions import condition_of, conditions_by_type, cond
 from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import NODES, POD_DISRUPTION_BUDGETS, PODS
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.explain.types import Explanation, Snapshot, as_sentence, describe_count
-from k8sfromscratch.core.reconcile import objects
 from k8sfromscratch.core.verbs.disruption import judge_eviction
 
 

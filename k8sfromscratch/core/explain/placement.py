@@ -31,9 +31,9 @@ from k8sfromscratch.api.registry import (
     STORAGE_CLASSES,
     VOLUME_ATTACHMENTS,
 )
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.explain.devices import describe_device_refusal, explain_missing_claim, suggest_for_devices
 from k8sfromscratch.core.explain.types import NodeResult, Snapshot
-from k8sfromscratch.core.reconcile import objects
 from k8sfromscratch.core.scheduling import scores
 from k8sfromscratch.core.scheduling.algorithm import Refusal, diagnose, feasible_rows
 from k8sfromscratch.core.scheduling.cluster import Cluster

@@ -3,12 +3,12 @@
 from k8sfromscratch.api.conditions import condition_of, is_condition_true
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import NODES, PODS
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.explain.containers import explain_containers
 from k8sfromscratch.core.explain.deletion import explain_deletion
 from k8sfromscratch.core.explain.machines import explain_lost_node, explain_refused_eviction
 from k8sfromscratch.core.explain.placement import place_pod
 from k8sfromscratch.core.explain.types import Explanation, NodeResult, Snapshot, as_sentence
-from k8sfromscratch.core.reconcile import objects
 
 START_PROBLEMS = ("FailedMount", "FailedAttachVolume", "FailedMapVolume", "FailedCreatePodSandBox", "NetworkNotReady")
 """Reasons of events for problems before the first container."""

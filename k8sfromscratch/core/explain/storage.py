@@ -8,9 +8,9 @@ from k8sfromscratch.api.registry import (
     PODS,
     STORAGE_CLASSES,
 )
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.explain.deletion import explain_deletion
 from k8sfromscratch.core.explain.types import Explanation, Snapshot, as_sentence
-from k8sfromscratch.core.reconcile import objects
 from k8sfromscratch.core.volumes import fields
 from k8sfromscratch.core.volumes.matching import explain_mismatch, fitting_volumes
 

@@ -7,7 +7,7 @@ from datetime import datetime
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import EVENTS
 from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.core.reconcile import objects
+from k8sfromscratch.core import objects
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,7 +35,7 @@ class Explanation:
 
 @dataclass(frozen=True, slots=True)
 class Snapshot:
-    """The objects of a cluster at one time. Implements `core.admission.types.View`.
+    """The objects of a cluster at one time. Implements `core.view.View`.
 
     `unreadable` maps each resource that the user may not read to the server's error. It has no objects.
     """

@@ -4,10 +4,10 @@ from k8sfromscratch.api.conditions import condition_of, conditions_of, is_condit
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import DAEMON_SETS, DEPLOYMENTS, JOBS, PODS, REPLICA_SETS
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.explain.pods import explain_pod
 from k8sfromscratch.core.explain.rejections import explain_rejection
 from k8sfromscratch.core.explain.types import Explanation, Snapshot, as_sentence, describe_count
-from k8sfromscratch.core.reconcile import objects
 
 
 def explain_workload(resource: Resource, workload: Object, snapshot: Snapshot) -> Explanation:

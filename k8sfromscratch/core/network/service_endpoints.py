@@ -7,8 +7,8 @@ from typing import Any
 from k8sfromscratch.api.names import check_port_number
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import ENDPOINT_SLICES
-from k8sfromscratch.core.admission.types import View
 from k8sfromscratch.core.network.families import parse_address
+from k8sfromscratch.core.view import View
 
 
 def list_slice_ports(endpoint_slice: Mapping[str, Any]) -> list[Object]:

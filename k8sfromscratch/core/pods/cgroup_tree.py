@@ -19,8 +19,8 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods.qos import compute_qos_class
 from k8sfromscratch.api.quantity import parse_bytes, parse_cpu_m
 from k8sfromscratch.core.pods import spec
+from k8sfromscratch.core.pods.requests import pod_requests
 from k8sfromscratch.core.pods.resources import CPU_SHARES_MIN, cpu_shares
-from k8sfromscratch.core.scheduling.pod import pod_requests
 
 ROOT = "/kubepods"
 BURSTABLE, BEST_EFFORT = f"{ROOT}/burstable", f"{ROOT}/besteffort"

@@ -17,9 +17,9 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.quantity import format_quantity
 from k8sfromscratch.core.pods import spec
 from k8sfromscratch.core.pods.pressure import Observation, is_critical
+from k8sfromscratch.core.pods.requests import amount_of, pod_requests
 from k8sfromscratch.core.pods.runtime_state import Ending
 from k8sfromscratch.core.pods.thresholds import SIGNALS, Threshold
-from k8sfromscratch.core.scheduling.pod import amount_of, pod_requests
 
 EVICTED = "Evicted"
 IMMEDIATE_GRACE_S = 1.0

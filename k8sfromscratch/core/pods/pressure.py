@@ -18,7 +18,7 @@ from k8sfromscratch.api.pods.qos import compute_qos_class
 from k8sfromscratch.api.pods.static_pods import is_static_pod
 from k8sfromscratch.core.pods.resources import CRITICAL_PRIORITY
 from k8sfromscratch.core.pods.thresholds import CONDITIONS, SIGNALS, Amount, Threshold
-from k8sfromscratch.core.scheduling.filters import tolerates
+from k8sfromscratch.core.pods.tolerations import tolerates
 
 MEMORY_TAINT = ("node.kubernetes.io/memory-pressure", "", "NoSchedule")
 

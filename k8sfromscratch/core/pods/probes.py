@@ -70,18 +70,6 @@ def health_before_probes(container: Object) -> Health:
     return Health(started, started and not container.get("readinessProbe"))
 
 
-def port_number(container: Object, port: int | str) -> int:
-    """Returns the number of a probe's port, which can be the name of a container port. Raises ValueError."""
-    if isinstance(port, int):
-        return port
-    for entry in container.get("ports") or []:
-        if entry.get("name") == port:
-            return int(entry["containerPort"])
-    if port.isdigit():
-        return int(port)
-    raise ValueError(f"container {container['name']} has no port named {port!r}")
-
-
 @mutable_record
 class ProbeTally:
     """Counts the results of one probe.

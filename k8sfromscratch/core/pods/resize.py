@@ -25,8 +25,8 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods.qos import compute_qos_class
 from k8sfromscratch.api.quantity import parse_quantity
 from k8sfromscratch.core.pods import spec
+from k8sfromscratch.core.pods.requests import amount_of, pod_requests
 from k8sfromscratch.core.pods.runtime_state import ContainerState, PodRuntime
-from k8sfromscratch.core.scheduling.pod import amount_of, pod_requests
 
 RESIZE_PENDING = "PodResizePending"
 RESIZE_IN_PROGRESS = "PodResizeInProgress"

@@ -6,8 +6,8 @@ Sources: the kernel's cgroup documentation, and upstream's kubelet for the const
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods.qos import compute_qos_class
 from k8sfromscratch.api.quantity import parse_bytes, parse_cpu_m
+from k8sfromscratch.core.pods.requests import pod_requests
 from k8sfromscratch.core.pods.runtime_config import Resources
-from k8sfromscratch.core.scheduling.pod import pod_requests
 
 CPU_PERIOD_US = 100_000
 CPU_QUOTA_US_MIN = 1000

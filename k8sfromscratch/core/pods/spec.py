@@ -128,3 +128,15 @@ def is_on_host_network(pod: Object) -> bool:
 
 def pod_key(pod: Object) -> str:
     return f"{pod['metadata']['namespace']}/{pod['metadata']['name']}"
+
+
+def port_number(container: Object, port: int | str) -> int:
+    """Returns the number of a probe's port, which can be the name of a container port. Raises ValueError."""
+    if isinstance(port, int):
+        return port
+    for entry in container.get("ports") or []:
+        if entry.get("name") == port:
+            return int(entry["containerPort"])
+    if port.isdigit():
+        return int(port)
+    raise ValueError(f"container {container['name']} has no port named {port!r}")

@@ -18,7 +18,7 @@ from k8sfromscratch.api.pods.static_pods import HASH_ANNOTATION, MIRROR_ANNOTATI
 from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.api.schema.decode import check
 from k8sfromscratch.api.validation import validate_create
-from k8sfromscratch.core.authz.node_graph import list_pod_references
+from k8sfromscratch.core.pods.references import list_pod_references
 
 CRITICAL_CLASSES = {"system-node-critical": 2_000_001_000, "system-cluster-critical": 2_000_000_000}
 """Priorities of the built-in classes. For other pods, the apiserver reads them from the PriorityClass."""

@@ -22,7 +22,7 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import NODES, VOLUME_ATTACHMENTS
 from k8sfromscratch.api.times import parse_time, seconds_until
-from k8sfromscratch.core.reconcile import objects
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.reconcile.plan import Create, Delete, Emit, Patch, Plan, Step, earliest
 from k8sfromscratch.core.reconcile.taints import OUT_OF_SERVICE, taints_of
 from k8sfromscratch.core.volumes import csi, fields

@@ -23,7 +23,7 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import CERTIFICATE_SIGNING_REQUESTS, POD_CERTIFICATE_REQUESTS
 from k8sfromscratch.api.times import format_time, parse_optional_time
-from k8sfromscratch.core.reconcile import objects
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.reconcile.plan import NOTHING, Delete, Plan, Update
 
 CLIENT, KUBELET_CLIENT = "kubernetes.io/kube-apiserver-client", "kubernetes.io/kube-apiserver-client-kubelet"

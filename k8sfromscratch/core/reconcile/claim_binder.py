@@ -17,8 +17,8 @@ from typing import Any
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES
-from k8sfromscratch.core.admission.newest_default import find_newest_default
-from k8sfromscratch.core.reconcile import objects
+from k8sfromscratch.core import objects
+from k8sfromscratch.core.newest_default import find_newest_default
 from k8sfromscratch.core.reconcile.plan import NOTHING, Emit, Plan, Step, Update
 from k8sfromscratch.core.reconcile.volume_binder import set_phase
 from k8sfromscratch.core.volumes import fields

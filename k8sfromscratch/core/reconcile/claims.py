@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterable
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.core.reconcile import objects
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.reconcile.plan import Confirm, Patch, Step
 from k8sfromscratch.core.selectors.labels import matches
 

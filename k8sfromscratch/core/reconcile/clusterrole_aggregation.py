@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import CLUSTER_ROLES
-from k8sfromscratch.core.reconcile import objects
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.reconcile.plan import NOTHING, Patch, Plan
 from k8sfromscratch.core.selectors.labels import matches
 

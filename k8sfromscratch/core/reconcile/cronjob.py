@@ -16,8 +16,8 @@ from k8sfromscratch.api.conditions import condition_of
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import CRON_JOBS, JOBS
 from k8sfromscratch.api.times import format_time, parse_time, seconds_until
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.patch.values import copy_object
-from k8sfromscratch.core.reconcile import objects
 from k8sfromscratch.core.reconcile.plan import ERROR_TEXT, NOTHING, Create, Delete, Emit, Plan, Step, Update
 
 SCHEDULED_TIMESTAMP = "batch.kubernetes.io/cronjob-scheduled-timestamp"

@@ -5,8 +5,9 @@ from typing import Any
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import DAEMON_SETS
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.patch.values import copy_object
-from k8sfromscratch.core.reconcile import objects, taints
+from k8sfromscratch.core.reconcile import taints
 from k8sfromscratch.core.reconcile.history import REVISION_HASH
 from k8sfromscratch.core.selectors.labels import Requirement
 

@@ -19,8 +19,8 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import DAEMON_SETS, PODS
 from k8sfromscratch.api.times import parse_optional_time, seconds_until
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.reconcile import history as histories
-from k8sfromscratch.core.reconcile import objects
 from k8sfromscratch.core.reconcile.claims import claim
 from k8sfromscratch.core.reconcile.daemon_nodes import build_daemon_pod, node_name_of, should_run
 from k8sfromscratch.core.reconcile.plan import (

@@ -19,10 +19,10 @@ from typing import Any
 from k8sfromscratch.api.conditions import Condition, find_condition
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import DEPLOYMENTS, REPLICA_SETS
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.reconcile import deployment_revisions as revisions
 from k8sfromscratch.core.reconcile import deployment_sizes as sizing
 from k8sfromscratch.core.reconcile import deployment_status as statuses
-from k8sfromscratch.core.reconcile import objects
 from k8sfromscratch.core.reconcile.claims import claim
 from k8sfromscratch.core.reconcile.plan import (
     ERROR_TEXT,

@@ -11,9 +11,9 @@ from typing import Any
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import DEPLOYMENTS, REPLICA_SETS
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.patch.values import copy_object
 from k8sfromscratch.core.reconcile import deployment_sizes as sizing
-from k8sfromscratch.core.reconcile import objects
 from k8sfromscratch.core.reconcile.hashing import compute_hash
 
 REVISION = "deployment.kubernetes.io/revision"

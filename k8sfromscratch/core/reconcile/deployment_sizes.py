@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.records import record
-from k8sfromscratch.core.reconcile import objects
+from k8sfromscratch.core import objects
 
 DESIRED_REPLICAS = "deployment.kubernetes.io/desired-replicas"
 MAX_REPLICAS = "deployment.kubernetes.io/max-replicas"

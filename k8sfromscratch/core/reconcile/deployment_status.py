@@ -12,8 +12,8 @@ from typing import Any
 from k8sfromscratch.api.conditions import Condition, condition_of, find_condition, with_condition, without_condition
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.times import format_time, parse_time, seconds_until
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.reconcile import deployment_sizes as sizing
-from k8sfromscratch.core.reconcile import objects
 
 NO_DEADLINE_S = 2**31 - 1
 """The value of progressDeadlineSeconds that disables the deadline (MaxInt32)."""

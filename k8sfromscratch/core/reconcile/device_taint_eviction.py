@@ -13,10 +13,10 @@ from k8sfromscratch.api.conditions import conditions_of, find_condition, without
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import DEVICE_TAINT_RULES, PODS
 from k8sfromscratch.api.times import format_time, parse_optional_time, seconds_until
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.dra.claims import is_reserved_for, list_created_claims, list_devices
 from k8sfromscratch.core.dra.pools import DeviceId, is_selected
 from k8sfromscratch.core.dra.taints import NO_EXECUTE, Cause, find_end
-from k8sfromscratch.core.reconcile import objects
 from k8sfromscratch.core.reconcile.plan import NOTHING, Delete, Emit, Patch, Plan
 from k8sfromscratch.core.reconcile.taint_eviction import add_disruption_condition
 

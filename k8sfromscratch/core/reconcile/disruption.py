@@ -20,7 +20,7 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import POD_DISRUPTION_BUDGETS
 from k8sfromscratch.api.times import format_time, parse_time, seconds_until
-from k8sfromscratch.core.reconcile import objects
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.reconcile.plan import NOTHING, Emit, Plan, Step, Update, earliest
 
 DELETION_TIMEOUT_S = 120.0

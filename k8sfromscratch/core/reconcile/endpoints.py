@@ -10,7 +10,8 @@ from typing import Any
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import ENDPOINTS
-from k8sfromscratch.core.reconcile import objects, service_backends
+from k8sfromscratch.core import objects
+from k8sfromscratch.core.reconcile import service_backends
 from k8sfromscratch.core.reconcile.plan import NOTHING, Create, Delete, Plan, Update
 
 MANAGED_BY = "endpoints.kubernetes.io/managed-by"

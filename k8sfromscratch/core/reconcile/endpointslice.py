@@ -16,7 +16,8 @@ from typing import Any
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import ENDPOINT_SLICES, SERVICES
-from k8sfromscratch.core.reconcile import objects, service_backends, zone_hints
+from k8sfromscratch.core import objects
+from k8sfromscratch.core.reconcile import service_backends, zone_hints
 from k8sfromscratch.core.reconcile.plan import NOTHING, Create, Delete, Emit, Plan, Step, Update
 
 SERVICE_NAME = "kubernetes.io/service-name"

@@ -13,7 +13,8 @@ from typing import Any
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import ENDPOINT_SLICES, ENDPOINTS
-from k8sfromscratch.core.reconcile import objects, service_backends
+from k8sfromscratch.core import objects
+from k8sfromscratch.core.reconcile import service_backends
 from k8sfromscratch.core.reconcile.endpointslice import MANAGED_BY, SERVICE_NAME
 from k8sfromscratch.core.reconcile.plan import Create, Delete, Plan, Step, Update
 

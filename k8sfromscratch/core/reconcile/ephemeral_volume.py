@@ -6,8 +6,8 @@ that belongs to another owner is never used: the pod then waits until a user has
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PODS
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.patch.values import copy_object
-from k8sfromscratch.core.reconcile import objects
 from k8sfromscratch.core.reconcile.plan import ERROR_TEXT, NOTHING, Create, Emit, Plan, Step
 from k8sfromscratch.core.volumes.fields import ephemeral_claim_name, is_owned_by_pod
 

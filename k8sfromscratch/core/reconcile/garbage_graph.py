@@ -21,7 +21,7 @@ from typing import Any
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.core.reconcile import objects
+from k8sfromscratch.core import objects
 
 FOREGROUND = "foregroundDeletion"
 ORPHAN = "orphan"

@@ -15,8 +15,8 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import CONTROLLER_REVISIONS
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.patch.values import copy_object
-from k8sfromscratch.core.reconcile import objects
 from k8sfromscratch.core.reconcile.claims import claim
 from k8sfromscratch.core.reconcile.hashing import compute_hash
 from k8sfromscratch.core.reconcile.plan import Create, Delete, Patch, Step

@@ -22,8 +22,9 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import JOBS, PODS
 from k8sfromscratch.api.times import format_time, parse_optional_time, seconds_until
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.backoff import backoff_s
-from k8sfromscratch.core.reconcile import job_pods, job_policies, objects
+from k8sfromscratch.core.reconcile import job_pods, job_policies
 from k8sfromscratch.core.reconcile.claims import claim
 from k8sfromscratch.core.reconcile.job_pods import Tally
 from k8sfromscratch.core.reconcile.plan import (

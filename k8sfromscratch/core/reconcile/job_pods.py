@@ -17,7 +17,7 @@ from typing import Any
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import PODS
-from k8sfromscratch.core.reconcile import objects
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.reconcile.plan import Patch, Write
 
 FINALIZER = "batch.kubernetes.io/job-tracking"

@@ -20,8 +20,8 @@ from typing import Any, NamedTuple
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.times import seconds_until
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.backoff import backoff_s
-from k8sfromscratch.core.reconcile import objects
 from k8sfromscratch.core.reconcile.job_pods import completion_index, finished_as, parse_indexes, parse_ranges
 
 FAILURES = "batch.kubernetes.io/job-index-failure-count"

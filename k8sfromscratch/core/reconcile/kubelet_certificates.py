@@ -10,7 +10,7 @@ from datetime import datetime
 from k8sfromscratch.api.conditions import condition_of
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import CERTIFICATE_SIGNING_REQUESTS
-from k8sfromscratch.core.reconcile import objects
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.reconcile.certificates import KUBELET_CLIENT, KUBELET_SERVING
 
 _PURPOSES: Mapping[str, str] = {KUBELET_CLIENT: "client auth", KUBELET_SERVING: "server auth"}

@@ -16,7 +16,7 @@ from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import NAMESPACES
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.times import format_time, parse_time, seconds_until
-from k8sfromscratch.core.reconcile import objects
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.reconcile.plan import NOTHING, Delete, DeleteCollection, Plan, Step, Together, Update
 
 FINALIZER = "kubernetes"

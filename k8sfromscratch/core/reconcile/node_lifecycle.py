@@ -22,7 +22,8 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import NODES, PODS
 from k8sfromscratch.api.times import format_time, parse_optional_time, parse_time, seconds_until
-from k8sfromscratch.core.reconcile import objects, taints
+from k8sfromscratch.core import objects
+from k8sfromscratch.core.reconcile import taints
 from k8sfromscratch.core.reconcile.plan import NOTHING, Emit, Patch, Plan, Step, Together, Update, Write, earliest
 
 

@@ -7,7 +7,7 @@ import math
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import NODES
-from k8sfromscratch.core.reconcile import objects
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.reconcile.plan import NOTHING, Patch, Plan
 
 ANNOTATION = "node.alpha.kubernetes.io/ttl"

@@ -10,7 +10,8 @@ from datetime import datetime
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import PODS
-from k8sfromscratch.core.reconcile import objects, taints
+from k8sfromscratch.core import objects
+from k8sfromscratch.core.reconcile import taints
 from k8sfromscratch.core.reconcile.plan import Delete, Plan, Together, Write
 from k8sfromscratch.core.reconcile.taint_eviction import add_disruption_condition
 

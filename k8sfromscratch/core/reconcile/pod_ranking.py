@@ -24,7 +24,7 @@ from typing import Any
 from k8sfromscratch.api.conditions import condition_of
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.times import parse_time, seconds_until
-from k8sfromscratch.core.reconcile import objects
+from k8sfromscratch.core import objects
 
 POD_DELETION_COST = "controller.kubernetes.io/pod-deletion-cost"
 _PHASE_ORDER = {"Pending": 0, "Unknown": 1, "Running": 2}

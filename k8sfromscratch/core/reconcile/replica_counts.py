@@ -16,7 +16,7 @@ from typing import NamedTuple
 import orjson
 
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.core.reconcile import objects
+from k8sfromscratch.core import objects
 
 CONTROLLERS = ("ReplicaSet", "ReplicationController")
 

@@ -13,7 +13,7 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import PODS, REPLICA_SETS
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.times import format_time
-from k8sfromscratch.core.reconcile import objects
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.reconcile.claims import claim
 from k8sfromscratch.core.reconcile.plan import (
     CREATED_NAME,

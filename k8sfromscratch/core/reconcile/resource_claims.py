@@ -13,6 +13,7 @@ from functools import partial
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import PODS, RESOURCE_CLAIM_TEMPLATES, RESOURCE_CLAIMS
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.dra.claims import (
     FINALIZER,
     POD_CLAIM_ANNOTATION,
@@ -23,7 +24,6 @@ from k8sfromscratch.core.dra.claims import (
     is_reserved_for,
 )
 from k8sfromscratch.core.patch.values import copy_object
-from k8sfromscratch.core.reconcile import objects
 from k8sfromscratch.core.reconcile.plan import ERROR_TEXT, NOTHING, Create, Delete, Emit, Patch, Plan, Step, Update
 
 RETRY_S = 15.0

@@ -10,10 +10,9 @@ from datetime import datetime
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import RESOURCE_QUOTAS
 from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.core.admission.amounts import parse
-from k8sfromscratch.core.admission.quota import recount
-from k8sfromscratch.core.admission.quota_usage import find_kind, is_limited
-from k8sfromscratch.core.reconcile import objects
+from k8sfromscratch.core import objects
+from k8sfromscratch.core.quota.amounts import parse
+from k8sfromscratch.core.quota.usage import find_kind, is_limited, recount
 from k8sfromscratch.core.reconcile.plan import Plan, Update
 
 RESYNC_S = 300.0

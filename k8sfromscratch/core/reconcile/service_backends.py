@@ -5,7 +5,7 @@ from typing import Any
 
 from k8sfromscratch.api.conditions import condition_of
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.core.reconcile import objects
+from k8sfromscratch.core import objects
 
 LAST_CHANGE_TRIGGER = "endpoints.kubernetes.io/last-change-trigger-time"
 HEADLESS = "service.kubernetes.io/headless"

@@ -5,7 +5,7 @@
                Services use addresses that only it contains:    set Ready to False, and wait
                otherwise:                                       remove the finalizer after DELETION_GRACE_S
 
-`core.services.service_cidrs` describes these states for the allocation. Source: pkg/controller/servicecidrs.
+`core.service_cidrs` describes these states for the allocation. Source: pkg/controller/servicecidrs.
 """
 
 import ipaddress
@@ -17,10 +17,9 @@ from k8sfromscratch.api.names import check_ip_address
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import SERVICE_CIDRS
 from k8sfromscratch.api.times import format_time, parse_time
-from k8sfromscratch.core.reconcile import objects
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.reconcile.plan import NOTHING, Emit, Patch, Plan, Update
-from k8sfromscratch.core.services.allocation_repair import MANAGED_BY_LABEL, MANAGER
-from k8sfromscratch.core.services.service_cidrs import READY, Network, has_address, parse_networks
+from k8sfromscratch.core.service_cidrs import MANAGED_BY_LABEL, MANAGER, READY, Network, has_address, parse_networks
 
 FINALIZER = "networking.k8s.io/service-cidr-finalizer"
 DELETION_GRACE_S = 10.0

@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import SERVICES
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.network.load_balancers import ANNOTATION, CLASS, addresses_of
-from k8sfromscratch.core.reconcile import objects
 from k8sfromscratch.core.reconcile.plan import NOTHING, Emit, Patch, Plan
 
 if TYPE_CHECKING:

@@ -5,7 +5,7 @@ Pods verify the apiserver's certificate with the CA bundle in the ConfigMap.
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import CONFIG_MAPS, SERVICE_ACCOUNTS
-from k8sfromscratch.core.reconcile import objects
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.reconcile.plan import NOTHING, Create, Plan, Update
 
 DEFAULT_ACCOUNT = "default"

@@ -9,7 +9,7 @@ from base64 import b64encode
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import SECRETS
-from k8sfromscratch.core.reconcile import objects
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.reconcile.plan import NOTHING, Delete, Plan, Update
 
 SECRET_TYPE = "kubernetes.io/service-account-token"

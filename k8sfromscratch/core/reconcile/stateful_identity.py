@@ -17,8 +17,8 @@ from typing import Any
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PODS, STATEFUL_SETS
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.patch.values import copy_object
-from k8sfromscratch.core.reconcile import objects
 from k8sfromscratch.core.reconcile.history import REVISION_HASH, template_of
 from k8sfromscratch.core.reconcile.plan import Create, Emit, Patch, Step
 

@@ -16,8 +16,8 @@ from typing import Any
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import PODS, STATEFUL_SETS
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.reconcile import history as histories
-from k8sfromscratch.core.reconcile import objects
 from k8sfromscratch.core.reconcile.claims import claim
 from k8sfromscratch.core.reconcile.history import REVISION_HASH, History
 from k8sfromscratch.core.reconcile.plan import ERROR_TEXT, NOTHING, Delete, Emit, Plan, Step, Update, earliest

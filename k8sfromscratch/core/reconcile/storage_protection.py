@@ -16,10 +16,9 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, VOLUME_ATTRIBUTES_CLASSES
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.times import format_time
-from k8sfromscratch.core.admission.storage_object_in_use import PV_FINALIZER, PVC_FINALIZER, VAC_FINALIZER
-from k8sfromscratch.core.reconcile import objects
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.reconcile.plan import NOTHING, Patch, Plan, Update
-from k8sfromscratch.core.volumes.fields import claim_names
+from k8sfromscratch.core.volumes.fields import PV_FINALIZER, PVC_FINALIZER, VAC_FINALIZER, claim_names
 
 UNUSED = "Unused"
 

@@ -20,7 +20,7 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import CUSTOM_RESOURCE_DEFINITIONS, STORAGE_VERSION_MIGRATIONS
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.times import format_time
-from k8sfromscratch.core.reconcile import objects
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.reconcile.plan import Patch, Plan, Step, Together, Update
 
 RUNNING, SUCCEEDED, FAILED = "Running", "Succeeded", "Failed"

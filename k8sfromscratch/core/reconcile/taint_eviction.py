@@ -14,7 +14,8 @@ from k8sfromscratch.api.conditions import with_condition
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.api.times import format_time, parse_optional_time, seconds_until
-from k8sfromscratch.core.reconcile import objects, taints
+from k8sfromscratch.core import objects
+from k8sfromscratch.core.reconcile import taints
 from k8sfromscratch.core.reconcile.plan import NOTHING, Delete, Emit, Patch, Plan, earliest
 
 

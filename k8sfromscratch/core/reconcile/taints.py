@@ -7,7 +7,7 @@ from typing import Any
 from k8sfromscratch.api.conditions import condition_of, conditions_by_type, conditions_of
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.times import format_time
-from k8sfromscratch.core.reconcile import objects
+from k8sfromscratch.core import objects
 
 Taint = dict[str, Any]
 

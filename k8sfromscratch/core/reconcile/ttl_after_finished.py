@@ -6,7 +6,7 @@ from k8sfromscratch.api.conditions import condition_of
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import JOBS
 from k8sfromscratch.api.times import parse_time, seconds_until
-from k8sfromscratch.core.reconcile import objects
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.reconcile.plan import NOTHING, Delete, Plan
 
 

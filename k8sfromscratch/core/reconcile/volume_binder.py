@@ -18,7 +18,7 @@ from typing import Literal
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import PERSISTENT_VOLUMES
 from k8sfromscratch.api.times import parse_optional_time
-from k8sfromscratch.core.reconcile import objects
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.reconcile.plan import NOTHING, Delete, Emit, Plan, Step, Update
 from k8sfromscratch.core.volumes import fields
 from k8sfromscratch.core.volumes.binding import unbind_volume

@@ -17,7 +17,7 @@ from math import ceil
 from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.quantity import parse_milli
-from k8sfromscratch.core.reconcile import objects
+from k8sfromscratch.core import objects
 
 MODE = "service.kubernetes.io/topology-mode"
 FORMER_MODE = "service.kubernetes.io/topology-aware-hints"

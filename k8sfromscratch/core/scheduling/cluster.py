@@ -19,9 +19,10 @@ import numpy.typing as npt
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.core.dra.inventory import Inventory
+from k8sfromscratch.core.pods.requests import AMOUNT_MAX, amount_of
 from k8sfromscratch.core.scheduling.disruption_budgets import Budget
 from k8sfromscratch.core.scheduling.domain_counts import Domains, GroupCounts, Ints, TermCounts, selects, tally
-from k8sfromscratch.core.scheduling.pod import AMOUNT_MAX, AffinityTerm, Group, PodInfo, amount_of
+from k8sfromscratch.core.scheduling.pod import AffinityTerm, Group, PodInfo
 from k8sfromscratch.core.scheduling.storage import Storage
 from k8sfromscratch.core.scheduling.template_cache import TemplateCache
 

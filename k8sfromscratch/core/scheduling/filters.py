@@ -9,27 +9,13 @@ from typing import Any
 
 import numpy as np
 
+from k8sfromscratch.core.pods.tolerations import tolerates
 from k8sfromscratch.core.scheduling.cluster import UNSCHEDULABLE_TAINT, Cluster, Mask
 from k8sfromscratch.core.scheduling.domain_counts import Ints
 from k8sfromscratch.core.scheduling.pod import PodInfo
 from k8sfromscratch.core.scheduling.template_cache import Rows
 
 HARD_EFFECTS = ("NoSchedule", "NoExecute")
-
-
-def tolerates(toleration: Mapping[str, Any], taint: tuple[str, str, str]) -> bool:
-    """Returns whether the toleration matches the taint: an empty key with Exists matches all keys, an empty effect all
-    effects.
-    """
-    key, value, effect = taint
-    if toleration.get("effect") and toleration["effect"] != effect:
-        return False
-    if toleration.get("key") and toleration["key"] != key:
-        return False
-    operator = toleration.get("operator") or "Equal"
-    if operator == "Exists":
-        return True
-    return bool(toleration.get("key")) and operator == "Equal" and (toleration.get("value") or "") == value
 
 
 def untolerated(pod: PodInfo, cluster: Cluster, effects: Sequence[str]) -> list[tuple[tuple[str, str, str], int]]:

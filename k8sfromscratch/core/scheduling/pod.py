@@ -13,23 +13,16 @@ import orjson
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods.reserved_requests import build_reserved_spec
-from k8sfromscratch.api.quantity import parse_bytes, parse_cpu_m
 from k8sfromscratch.core.dra.claims import find_claim_names, is_template_used
 from k8sfromscratch.core.dra.extended import ResourceUse, read_uses
+from k8sfromscratch.core.pods.requests import (
+    pod_requests,
+)
 from k8sfromscratch.core.scheduling.profile import DEFAULT_PROFILE, Profile
 from k8sfromscratch.core.volumes.fields import claim_names
 
 Group: TypeAlias = tuple[str, tuple[tuple[str, str], ...]]
 """Namespace and labels of pods. A selector matches either all pods of a group or no pod."""
-
-NONZERO_CPU_M = 100
-NONZERO_MEMORY = 200 * 1024 * 1024
-"""The amounts that scores use for containers without requests, so that many such pods still spread over nodes. Upstream
-uses the same values.
-"""
-
-AMOUNT_MAX = 2**53
-"""Larger amounts are reduced to this one, so that the sum of a node's pods fits into 64 bits."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -176,56 +169,6 @@ def read_pod(obj: Object, profile: Profile = DEFAULT_PROFILE) -> PodInfo:
         is_deleting=bool(meta.get("deletionTimestamp")),
         profile=profile,
     )
-
-
-def pod_requests(spec: Mapping[str, Any], *, defaults: bool = False) -> dict[str, int]:
-    """Returns the pod's effective requests.
-
-    With `defaults`, containers without cpu or memory requests count with defaults.
-    """
-    total: dict[str, int] = {}
-    for container in spec.get("containers") or ():
-        _add(total, _container_requests(container, defaults))
-    sidecars: dict[str, int] = {}
-    peak: dict[str, int] = {}
-    for container in spec.get("initContainers") or ():
-        requests = _container_requests(container, defaults)
-        if container.get("restartPolicy") == "Always":
-            _add(sidecars, requests)
-            _add(total, requests)
-            step = dict(sidecars)
-        else:
-            step = dict(sidecars)
-            _add(step, requests)
-        _raise_to(peak, step)
-    _raise_to(total, peak)
-    for name, amount in ((spec.get("resources") or {}).get("requests") or {}).items():
-        total[name] = amount_of(name, amount)  # pod-level resources (KEP-2837) replace the sum
-    _add(total, {name: amount_of(name, amount) for name, amount in (spec.get("overhead") or {}).items()})
-    return {name: min(amount, AMOUNT_MAX) for name, amount in total.items()}
-
-
-def amount_of(resource: str, quantity: Any) -> int:
-    return min(parse_cpu_m(str(quantity)) if resource == "cpu" else parse_bytes(str(quantity)), AMOUNT_MAX)
-
-
-def _container_requests(container: Mapping[str, Any], defaults: bool) -> dict[str, int]:
-    requests = (container.get("resources") or {}).get("requests") or {}
-    requests = {name: amount_of(name, quantity) for name, quantity in requests.items()}
-    if defaults:
-        requests.setdefault("cpu", NONZERO_CPU_M)
-        requests.setdefault("memory", NONZERO_MEMORY)
-    return requests
-
-
-def _add(total: dict[str, int], more: Mapping[str, int]) -> None:
-    for name, amount in more.items():
-        total[name] = total.get(name, 0) + amount
-
-
-def _raise_to(total: dict[str, int], floor: Mapping[str, int]) -> None:
-    for name, amount in floor.items():
-        total[name] = max(total.get(name, 0), amount)
 
 
 def _host_ports(spec: Mapping[str, Any]) -> Iterable[tuple[str, str, int]]:

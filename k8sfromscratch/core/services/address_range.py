@@ -12,7 +12,7 @@ pkg/registry/core/service/ipallocator.
 import itertools
 from collections.abc import Callable, Iterator
 
-from k8sfromscratch.core.services.service_cidrs import Address, Network
+from k8sfromscratch.core.service_cidrs import Address, Network
 
 _RANDOM_TRIES = 20
 """The number of random attempts before all addresses are tried in order.

@@ -20,14 +20,8 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.records import record
+from k8sfromscratch.core.service_cidrs import IP_FAMILY_LABEL, MANAGED_BY_LABEL, MANAGER, Network, has_address
 from k8sfromscratch.core.services import needs
-from k8sfromscratch.core.services.service_cidrs import Network, has_address
-
-IP_FAMILY_LABEL, MANAGED_BY_LABEL, MANAGER = (
-    "ipaddress.kubernetes.io/ip-family",
-    "ipaddress.kubernetes.io/managed-by",
-    "ipallocator.k8s.io",
-)
 
 
 @record

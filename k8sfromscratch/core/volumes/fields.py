@@ -33,6 +33,9 @@ DEFAULT_CLASS = ("storageclass.kubernetes.io/is-default-class", "storageclass.be
 
 WAIT_FOR_FIRST_CONSUMER = "WaitForFirstConsumer"
 
+PVC_FINALIZER, PV_FINALIZER = "kubernetes.io/pvc-protection", "kubernetes.io/pv-protection"
+VAC_FINALIZER = "kubernetes.io/vac-protection"
+
 
 def annotations(obj: Object) -> dict[str, str]:
     return obj["metadata"].get("annotations") or {}

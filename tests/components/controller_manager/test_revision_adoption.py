@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from k8sfromscratch.api.registry import CONTROLLER_REVISIONS, DAEMON_SETS, PODS, STATEFUL_SETS
-from k8sfromscratch.core.reconcile import objects
+from k8sfromscratch.core import objects
 
 SETTLE_S = 30
 

@@ -5,10 +5,9 @@ from datetime import UTC, datetime
 import pytest
 
 from k8sfromscratch.api.registry import DEPLOYMENTS, PERSISTENT_VOLUME_CLAIMS, PODS, SECRETS, SERVICES
-from k8sfromscratch.core.admission.amounts import format_amounts
-from k8sfromscratch.core.admission.quota import recount
-from k8sfromscratch.core.admission.quota_scopes import matches
-from k8sfromscratch.core.admission.quota_usage import measure_usage
+from k8sfromscratch.core.quota.amounts import format_amounts
+from k8sfromscratch.core.quota.scopes import matches
+from k8sfromscratch.core.quota.usage import measure_usage, recount
 
 NOW = datetime(2026, 3, 1, tzinfo=UTC)
 

@@ -12,7 +12,7 @@ from k8sfromscratch.core.pods.container_config import (
 )
 from k8sfromscratch.core.pods.environment import ConfigError
 from k8sfromscratch.core.pods.names import ClusterDns
-from k8sfromscratch.core.pods.probes import HealthTally, UnsupportedProbe, port_number
+from k8sfromscratch.core.pods.probes import HealthTally, UnsupportedProbe
 from k8sfromscratch.core.pods.resources import container_resources, pod_limits
 from k8sfromscratch.core.pods.runtime_config import (
     AppArmorProfile,
@@ -23,6 +23,7 @@ from k8sfromscratch.core.pods.runtime_config import (
     SeccompProfile,
 )
 from k8sfromscratch.core.pods.runtime_state import Health
+from k8sfromscratch.core.pods.spec import port_number
 from k8sfromscratch.testing.pod_machine import make_pod
 
 GI = 1 << 30

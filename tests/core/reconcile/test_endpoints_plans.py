@@ -4,7 +4,8 @@ import hypothesis.strategies as st
 import pytest
 from hypothesis import given, settings
 
-from k8sfromscratch.core.reconcile import endpoints, endpointslice, objects
+from k8sfromscratch.core import objects
+from k8sfromscratch.core.reconcile import endpoints, endpointslice
 from k8sfromscratch.core.reconcile.plan import Create, Delete, Update
 
 

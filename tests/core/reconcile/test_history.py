@@ -3,7 +3,8 @@
 import pytest
 
 from k8sfromscratch.api.registry import STATEFUL_SETS
-from k8sfromscratch.core.reconcile import history, objects
+from k8sfromscratch.core import objects
+from k8sfromscratch.core.reconcile import history
 from k8sfromscratch.core.reconcile.plan import Confirm, Create, Patch
 
 

@@ -7,7 +7,8 @@ import hypothesis.strategies as st
 import pytest
 from hypothesis import given, settings
 
-from k8sfromscratch.core.reconcile import job, job_pods, objects
+from k8sfromscratch.core import objects
+from k8sfromscratch.core.reconcile import job, job_pods
 from k8sfromscratch.core.reconcile.plan import Confirm, Create, Delete, Emit, Patch, Together, Update
 
 

@@ -1,7 +1,8 @@
 """Controllers and the kubelet work even if a stored condition has no type or no status."""
 
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.pods.status_patch import build_status_patch
-from k8sfromscratch.core.reconcile import job, node_lifecycle, objects, taints
+from k8sfromscratch.core.reconcile import job, node_lifecycle, taints
 from k8sfromscratch.core.reconcile.node_lifecycle import Health, Monitoring
 from k8sfromscratch.testing.pod_machine import PodMachine, make_pod
 

@@ -6,7 +6,8 @@ import hypothesis.strategies as st
 from hypothesis import given, settings
 
 from k8sfromscratch.client.store import Store
-from k8sfromscratch.core.reconcile import objects, replica_counts, replicaset
+from k8sfromscratch.core import objects
+from k8sfromscratch.core.reconcile import replica_counts, replicaset
 from k8sfromscratch.testing.instructions import count_instructions
 
 

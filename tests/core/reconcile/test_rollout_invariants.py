@@ -11,7 +11,8 @@ import itertools
 import hypothesis.strategies as st
 from hypothesis import given, settings
 
-from k8sfromscratch.core.reconcile import deployment, deployment_sizes, objects, replicaset
+from k8sfromscratch.core import objects
+from k8sfromscratch.core.reconcile import deployment, deployment_sizes, replicaset
 from k8sfromscratch.core.reconcile.plan import Create, Delete, Patch, Plan, Together, Update
 
 

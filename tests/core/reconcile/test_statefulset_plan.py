@@ -6,7 +6,8 @@ import hypothesis.strategies as st
 import pytest
 from hypothesis import given, settings
 
-from k8sfromscratch.core.reconcile import objects, statefulset
+from k8sfromscratch.core import objects
+from k8sfromscratch.core.reconcile import statefulset
 from k8sfromscratch.core.reconcile.plan import Create, Delete, Patch, Together, Update
 
 

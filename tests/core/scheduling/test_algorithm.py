@@ -5,10 +5,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from k8sfromscratch.core.pods.requests import pod_requests
+from k8sfromscratch.core.pods.tolerations import tolerates
 from k8sfromscratch.core.scheduling.algorithm import Placed, Unschedulable, feasible_rows, schedule
 from k8sfromscratch.core.scheduling.cluster import Cluster
-from k8sfromscratch.core.scheduling.filters import tolerates
-from k8sfromscratch.core.scheduling.pod import pod_requests, read_pod
+from k8sfromscratch.core.scheduling.pod import read_pod
 from k8sfromscratch.core.scheduling.preemption import preempt
 from k8sfromscratch.core.scheduling.topology_spread import default_constraints
 

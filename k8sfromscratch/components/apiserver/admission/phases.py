@@ -19,7 +19,8 @@ from k8sfromscratch.components.apiserver.admission.on_demand import OnDemand
 from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.store.feed import Feed
 from k8sfromscratch.core.admission.chain import Chain
-from k8sfromscratch.core.admission.types import AdmissionRequest, View
+from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.view import View
 
 if TYPE_CHECKING:
     from k8sfromscratch.components.apiserver.admission.mutating_policies import MutatingPolicies

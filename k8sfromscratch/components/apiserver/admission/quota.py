@@ -26,8 +26,9 @@ from k8sfromscratch.components.apiserver.store.catalog import Catalog
 from k8sfromscratch.components.apiserver.store.feed import Feed
 from k8sfromscratch.components.apiserver.store.objects import Delete, Store, Write
 from k8sfromscratch.core.admission import quota
-from k8sfromscratch.core.admission.amounts import ZERO, Amounts, add, parse, subtract
-from k8sfromscratch.core.admission.types import AdmissionRequest, View
+from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.quota.amounts import ZERO, Amounts, add, parse, subtract
+from k8sfromscratch.core.view import View
 
 
 @dataclass(slots=True, eq=False)

@@ -13,8 +13,8 @@ from ipaddress import IPv4Network
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import SERVICES
-from k8sfromscratch.core.admission.types import View
 from k8sfromscratch.core.network.service_endpoints import addresses, is_proxyable, is_simulated
+from k8sfromscratch.core.view import View
 
 
 class Unresolved(Exception):

@@ -22,7 +22,7 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import SERVICE_CIDRS
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.client import EventRecorder
-from k8sfromscratch.core.services.service_cidrs import DEFAULT_NAME, READY
+from k8sfromscratch.core.service_cidrs import DEFAULT_NAME, READY
 from k8sfromscratch.storage.interface import StorageError
 
 if TYPE_CHECKING:

@@ -26,10 +26,10 @@ from k8sfromscratch.component_base.tls.contexts import client_context
 from k8sfromscratch.components.apiserver.nodes.fetching import fetch
 from k8sfromscratch.components.apiserver.nodes.kubelet import Endpoint, Kubelets, filter_headers
 from k8sfromscratch.components.apiserver.requests.call import Call
-from k8sfromscratch.core.admission.types import View
 from k8sfromscratch.core.network import service_endpoints
 from k8sfromscratch.core.network.html_links import proxied_url, rewrite_links
 from k8sfromscratch.core.network.service_endpoints import is_proxyable, is_simulated
+from k8sfromscratch.core.view import View
 
 HTML_BYTES_MAX = 4 * 1024 * 1024
 """Rewriting the links of larger pages would delay other requests."""

@@ -32,10 +32,10 @@ from k8sfromscratch.components.apiserver.store.entries import encode
 from k8sfromscratch.components.apiserver.store.objects import AllocationChanges, Delete, Write
 from k8sfromscratch.core.mvcc.types import Compare, DeleteOp, PutOp
 from k8sfromscratch.core.patch.values import copy_object
+from k8sfromscratch.core.service_cidrs import Address, Network, has_address, list_open_networks
 from k8sfromscratch.core.services import needs as service_needs
 from k8sfromscratch.core.services.allocation_repair import address_labels
 from k8sfromscratch.core.services.needs import Needs
-from k8sfromscratch.core.services.service_cidrs import Address, Network, has_address, list_open_networks
 
 PORTS_DIRECTORY = "ranges/servicenodeports"
 _RANDOM_TRIES = 20

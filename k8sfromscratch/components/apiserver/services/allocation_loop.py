@@ -17,6 +17,7 @@ from k8sfromscratch.components.apiserver.services.allocation import Allocations,
 from k8sfromscratch.components.apiserver.store.cache import ResourceCache
 from k8sfromscratch.components.apiserver.store.catalog import Catalog
 from k8sfromscratch.core.mvcc.types import Compare, DeleteOp, Op, PutOp
+from k8sfromscratch.core.service_cidrs import list_networks
 from k8sfromscratch.core.services.allocation_repair import (
     Problem,
     Release,
@@ -24,7 +25,6 @@ from k8sfromscratch.core.services.allocation_repair import (
     find_address_problems,
     find_port_problems,
 )
-from k8sfromscratch.core.services.service_cidrs import list_networks
 from k8sfromscratch.storage.interface import Storage, StorageError
 
 log = logging.getLogger(__name__)

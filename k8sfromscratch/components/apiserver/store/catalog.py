@@ -158,7 +158,7 @@ class Catalog:
 class CacheView:
     """Reads the cached objects for admission plugins and authorizers.
 
-    Implements `core.admission.types.View` and `core.authz.view.CachedView`.
+    Implements `core.view.View` and `core.authz.view.CachedView`.
     """
 
     def __init__(self, catalog: Catalog) -> None:

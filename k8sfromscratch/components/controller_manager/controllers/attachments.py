@@ -21,7 +21,8 @@ from k8sfromscratch.components.controller_manager.controller import (
     Controller,
     Trigger,
 )
-from k8sfromscratch.core.reconcile import attach_detach, objects
+from k8sfromscratch.core import objects
+from k8sfromscratch.core.reconcile import attach_detach
 from k8sfromscratch.core.reconcile.attach_detach import NodeVolumes, WantedVolume
 from k8sfromscratch.core.reconcile.plan import Plan
 from k8sfromscratch.core.volumes import csi, fields

@@ -12,7 +12,7 @@ from k8sfromscratch.client import TransportError
 from k8sfromscratch.components.controller_manager.controller import BY_NAMESPACE, Context, Controller, Trigger
 from k8sfromscratch.components.controller_manager.discovery import find_by_kind
 from k8sfromscratch.components.controller_manager.metric_reader import read_metric
-from k8sfromscratch.core.reconcile import objects
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.reconcile.autoscaling import horizontal
 from k8sfromscratch.core.reconcile.autoscaling.behavior import History
 from k8sfromscratch.core.reconcile.autoscaling.horizontal import Target

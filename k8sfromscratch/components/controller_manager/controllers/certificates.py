@@ -8,7 +8,8 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import CERTIFICATE_SIGNING_REQUESTS, POD_CERTIFICATE_REQUESTS, SUBJECT_ACCESS_REVIEWS
 from k8sfromscratch.component_base.tls.pki import PkiError
 from k8sfromscratch.components.controller_manager.controller import Context, Controller, Trigger, own_key
-from k8sfromscratch.core.reconcile import certificates, objects
+from k8sfromscratch.core import objects
+from k8sfromscratch.core.reconcile import certificates
 from k8sfromscratch.core.reconcile.certificates import Permission
 from k8sfromscratch.core.reconcile.plan import NOTHING, Plan
 

@@ -25,7 +25,8 @@ from k8sfromscratch.components.controller_manager.controller import (
     own_key,
 )
 from k8sfromscratch.components.controller_manager.discovery import find_by_kind
-from k8sfromscratch.core.reconcile import disruption, objects
+from k8sfromscratch.core import objects
+from k8sfromscratch.core.reconcile import disruption
 from k8sfromscratch.core.reconcile.disruption import Scales
 from k8sfromscratch.core.reconcile.plan import Plan
 from k8sfromscratch.core.selectors.labels import matches

@@ -17,7 +17,8 @@ from k8sfromscratch.components.controller_manager.controller import (
     dependent_keys,
     own_key,
 )
-from k8sfromscratch.core.reconcile import cronjob, job, job_pods, objects, ttl_after_finished
+from k8sfromscratch.core import objects
+from k8sfromscratch.core.reconcile import cronjob, job, job_pods, ttl_after_finished
 from k8sfromscratch.core.reconcile.plan import Plan
 
 

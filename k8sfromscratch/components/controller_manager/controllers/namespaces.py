@@ -10,7 +10,8 @@ from k8sfromscratch.api.registry import CONFIG_MAPS, NAMESPACES, SERVICE_ACCOUNT
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.components.controller_manager.controller import Context, Controller, KeysOf, Trigger, own_key
 from k8sfromscratch.components.controller_manager.discovery import discover
-from k8sfromscratch.core.reconcile import namespace, objects, serviceaccount
+from k8sfromscratch.core import objects
+from k8sfromscratch.core.reconcile import namespace, serviceaccount
 from k8sfromscratch.core.reconcile.namespace import Content
 from k8sfromscratch.core.reconcile.plan import Plan
 

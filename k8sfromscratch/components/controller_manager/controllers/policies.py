@@ -12,7 +12,7 @@ from k8sfromscratch.api.schema.node import SchemaNode
 from k8sfromscratch.client import Client
 from k8sfromscratch.components.controller_manager.controller import Context, Controller, Trigger, own_key
 from k8sfromscratch.components.controller_manager.discovery import get_document
-from k8sfromscratch.core.reconcile import objects
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.reconcile.plan import NOTHING, Patch, Plan
 
 if TYPE_CHECKING:

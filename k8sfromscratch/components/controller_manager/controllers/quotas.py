@@ -19,7 +19,8 @@ from k8sfromscratch.components.controller_manager.controller import (
     count_in_namespace,
 )
 from k8sfromscratch.components.controller_manager.discovery import discover
-from k8sfromscratch.core.reconcile import objects, resource_quota
+from k8sfromscratch.core import objects
+from k8sfromscratch.core.reconcile import resource_quota
 from k8sfromscratch.core.reconcile.plan import Plan
 
 _WATCHED = (PODS, SERVICES, PERSISTENT_VOLUME_CLAIMS)

@@ -15,8 +15,9 @@ from k8sfromscratch.components.controller_manager.controller import (
     of_template,
 )
 from k8sfromscratch.components.controller_manager.metrics import ClaimMetrics
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.dra.claims import find_claim_names, is_pod_done, list_created_claims, uses_claims
-from k8sfromscratch.core.reconcile import objects, resource_claims
+from k8sfromscratch.core.reconcile import resource_claims
 from k8sfromscratch.core.reconcile.plan import Plan
 
 DELETED_MAX = 500

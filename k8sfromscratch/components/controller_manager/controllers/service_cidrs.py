@@ -6,7 +6,8 @@ from datetime import datetime
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import IP_ADDRESSES, SERVICE_CIDRS
 from k8sfromscratch.components.controller_manager.controller import Context, Controller, Trigger, own_key
-from k8sfromscratch.core.reconcile import objects, service_cidr
+from k8sfromscratch.core import objects
+from k8sfromscratch.core.reconcile import service_cidr
 from k8sfromscratch.core.reconcile.plan import Plan
 
 

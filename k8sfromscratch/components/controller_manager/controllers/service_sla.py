@@ -21,7 +21,7 @@ from k8sfromscratch.client import Informer
 from k8sfromscratch.component_base.supervision import Supervisor
 from k8sfromscratch.components.controller_manager.controller import BY_NAMESPACE, Context, Controller
 from k8sfromscratch.components.controller_manager.metric_reader import read_metric
-from k8sfromscratch.core.reconcile import objects
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.reconcile.autoscaling.pod_usage import read_requests_m
 from k8sfromscratch.core.reconcile.autoscaling.samples import read_resource_samples
 from k8sfromscratch.core.reconcile.autoscaling.types import MetricUnavailable

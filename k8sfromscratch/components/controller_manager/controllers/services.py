@@ -20,13 +20,13 @@ from k8sfromscratch.components.controller_manager.controller import (
     find_rarest_label,
     own_key,
 )
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.configuration import ConfigurationError
 from k8sfromscratch.core.network.load_balancers import addresses_of
 from k8sfromscratch.core.reconcile import (
     endpoints,
     endpointslice,
     endpointslice_mirroring,
-    objects,
     service_backends,
     service_lb,
     zone_hints,

@@ -16,7 +16,8 @@ from k8sfromscratch.components.controller_manager.controller import (
     Trigger,
     own_key,
 )
-from k8sfromscratch.core.reconcile import claim_binder, ephemeral_volume, objects, volume_binder, volume_expander
+from k8sfromscratch.core import objects
+from k8sfromscratch.core.reconcile import claim_binder, ephemeral_volume, volume_binder, volume_expander
 from k8sfromscratch.core.reconcile.claim_binder import Surroundings
 from k8sfromscratch.core.reconcile.plan import Plan
 from k8sfromscratch.core.volumes import fields

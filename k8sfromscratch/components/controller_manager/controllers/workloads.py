@@ -33,12 +33,12 @@ from k8sfromscratch.components.controller_manager.controller import (
     orphans_of,
     own_key,
 )
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.reconcile import (
     daemonset,
     deployment,
     deployment_revisions,
     deployment_sizes,
-    objects,
     replica_counts,
     replicaset,
     statefulset,

@@ -20,6 +20,7 @@ from k8sfromscratch.api.registry import RESOURCE_CLAIMS
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.components.kubelet.dra.drivers import ClaimFailed, DeviceName, DraDrivers
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.dra import prepared_claims
 from k8sfromscratch.core.dra.claims import (
     find_claim_names,
@@ -31,7 +32,6 @@ from k8sfromscratch.core.dra.claims import (
 from k8sfromscratch.core.dra.extended import find_extended_claim
 from k8sfromscratch.core.dra.prepared_claims import InvalidCheckpoint, PreparedClaim, PreparedDevice
 from k8sfromscratch.core.pods import spec
-from k8sfromscratch.core.reconcile import objects
 
 log = logging.getLogger(__name__)
 

@@ -12,7 +12,7 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.components.kubelet.probes.grpc_health import check_health
 from k8sfromscratch.components.kubelet.probes.http_get import NoResponse, describe_dial_error, fetch
 from k8sfromscratch.core.network.families import format_host
-from k8sfromscratch.core.pods.probes import port_number
+from k8sfromscratch.core.pods.spec import port_number
 from k8sfromscratch.node_interfaces.cri.interface import (
     NotInRuntime,
     Runtime,

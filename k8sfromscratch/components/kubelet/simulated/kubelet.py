@@ -27,13 +27,13 @@ from k8sfromscratch.client.events import EventRecorder
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.kubelet.pods.disconnected import DisconnectedNodes
+from k8sfromscratch.core.objects import controller_of
 from k8sfromscratch.core.pods import spec
 from k8sfromscratch.core.pods.allocations import Allocations
 from k8sfromscratch.core.pods.report import Report
 from k8sfromscratch.core.pods.resize import desired_resources
 from k8sfromscratch.core.pods.status import build_pod_status
 from k8sfromscratch.core.pods.status_patch import build_status_patch
-from k8sfromscratch.core.reconcile.objects import controller_of
 from k8sfromscratch.core.simulation.behavior import PREFIX
 from k8sfromscratch.core.simulation.pod import SimulatedPod
 

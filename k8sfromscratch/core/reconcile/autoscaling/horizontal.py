@@ -18,7 +18,7 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.quantity import parse_quantity
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.core.reconcile import objects
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.reconcile.autoscaling import behavior
 from k8sfromscratch.core.reconcile.autoscaling.behavior import Bounds, History
 from k8sfromscratch.core.reconcile.autoscaling.pod_usage import is_initialized

@@ -23,8 +23,8 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.quantity import parse_milli
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.times import parse_optional_time
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.pods import spec
-from k8sfromscratch.core.reconcile import objects
 from k8sfromscratch.core.reconcile.autoscaling.types import MetricUnavailable, Sample, Settings, Tolerances
 
 Values = Mapping[str, int]

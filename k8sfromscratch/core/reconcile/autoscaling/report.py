@@ -13,7 +13,7 @@ from k8sfromscratch.api.conditions import conditions_of, is_condition_true, with
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import HORIZONTAL_POD_AUTOSCALERS
 from k8sfromscratch.api.times import format_time
-from k8sfromscratch.core.reconcile import objects
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.reconcile.plan import Emit, Step, Update
 
 SCALED_TO_ZERO = "ScaledToZero"

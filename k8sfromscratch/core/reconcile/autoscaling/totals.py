@@ -10,7 +10,7 @@ import math
 from collections.abc import Sequence
 
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.core.reconcile import objects
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.reconcile.autoscaling.types import MetricUnavailable, Tolerances
 
 

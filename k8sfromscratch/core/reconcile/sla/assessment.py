@@ -10,8 +10,8 @@ from k8sfromscratch.api.conditions import condition_of
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.times import format_time, parse_time
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.reconcile import deployment_revisions as revisions
-from k8sfromscratch.core.reconcile import objects
 from k8sfromscratch.core.reconcile.sla import measurements
 from k8sfromscratch.core.reconcile.sla.decision import Release, Situation, Workload, find_boundary
 from k8sfromscratch.core.reconcile.sla.measurements import Count, Result

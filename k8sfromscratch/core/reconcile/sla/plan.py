@@ -5,9 +5,9 @@ import orjson
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import DEPLOYMENTS
 from k8sfromscratch.api.times import format_time
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.patch.values import copy_object
 from k8sfromscratch.core.reconcile import deployment_revisions as revisions
-from k8sfromscratch.core.reconcile import objects
 from k8sfromscratch.core.reconcile.plan import Emit, Patch, Plan, Step, Update
 from k8sfromscratch.core.reconcile.sla.assessment import Assessment
 from k8sfromscratch.core.reconcile.sla.decision import Decision, Nothing, RollBack, Scale

@@ -10,7 +10,7 @@ from k8sfromscratch.api.conditions import Condition, condition_of, with_conditio
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.times import format_duration, format_time
-from k8sfromscratch.core.reconcile import objects
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.reconcile.plan import Emit
 from k8sfromscratch.core.reconcile.sla.assessment import Assessment
 from k8sfromscratch.core.reconcile.sla.decision import format_latency

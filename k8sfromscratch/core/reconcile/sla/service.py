@@ -15,13 +15,13 @@ from k8sfromscratch.api.conditions import condition_of
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.times import parse_time
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.network.service_endpoints import is_proxyable
 from k8sfromscratch.core.pods import spec
-from k8sfromscratch.core.pods.probes import port_number
+from k8sfromscratch.core.pods.requests import pod_requests
+from k8sfromscratch.core.pods.spec import port_number
 from k8sfromscratch.core.reconcile import deployment_revisions as revisions
-from k8sfromscratch.core.reconcile import objects
 from k8sfromscratch.core.reconcile.sla.terms import Prices, Terms
-from k8sfromscratch.core.scheduling.pod import pod_requests
 from k8sfromscratch.core.selectors.labels import matches
 
 READY_S = 5

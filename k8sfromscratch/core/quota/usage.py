@@ -8,7 +8,7 @@
 Source: pkg/quota/v1/evaluator/core.
 """
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from datetime import datetime, timedelta
 
 from k8sfromscratch.api.objects import Object
@@ -24,15 +24,19 @@ from k8sfromscratch.api.registry import (
     SERVICES,
 )
 from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.core.admission.amounts import (
+from k8sfromscratch.core.quota.amounts import (
     ONE,
+    ZERO,
     Amount,
     Amounts,
+    add,
     find_maximum,
+    format_amounts,
     parse,
     sum_pod_limits,
     sum_pod_requests,
 )
+from k8sfromscratch.core.quota.scopes import matches
 from k8sfromscratch.core.volumes.fields import storage_class_of
 
 COUNT = "count/"
@@ -163,3 +167,19 @@ def _measure_claim(claim: Object) -> Amounts:
 
 def _build_amount(value: int) -> Amount:
     return Amount(ONE.value * value)
+
+
+def recount(quota: Object, objects: Mapping[Resource, Sequence[Object]], now: datetime) -> Object:
+    """Returns the status of a quota after counting all objects of its namespace.
+
+    `objects` contains them by resource.
+    """
+    hard = parse((quota.get("spec") or {}).get("hard"))
+    used: Amounts = dict.fromkeys(hard, ZERO)
+    for resource, resource_objects in objects.items():
+        for obj in resource_objects:
+            if matches(quota, resource, obj):
+                used = add(
+                    used, {name: amount for name, amount in measure_usage(resource, obj, now).items() if name in hard}
+                )
+    return {"hard": format_amounts(hard), "used": format_amounts(used)}

@@ -22,6 +22,12 @@ Address = ipaddress.IPv4Address | ipaddress.IPv6Address
 DEFAULT_NAME = "kubernetes"
 READY = "Ready"
 
+IP_FAMILY_LABEL, MANAGED_BY_LABEL, MANAGER = (
+    "ipaddress.kubernetes.io/ip-family",
+    "ipaddress.kubernetes.io/managed-by",
+    "ipallocator.k8s.io",
+)
+
 
 def parse_networks(service_cidr: Object) -> list[Network]:
     """Returns the ranges of a ServiceCIDR.
