@@ -19,9 +19,9 @@ from pathlib import Path
 from measuring import Figures, cpu_s, free_port, medians_of, process, server_python
 
 from k8sfromscratch import Cluster
-from k8sfromscratch.core.network.dns_message import Query, build_query
-from k8sfromscratch.core.network.dns_names import Name
-from k8sfromscratch.core.network.dns_records import IN, A
+from k8sfromscratch.core.dns.message import Query, build_query
+from k8sfromscratch.core.dns.names import Name
+from k8sfromscratch.core.dns.records import IN, A
 
 WINDOW = 32
 WANTED_PER_S = 20_000

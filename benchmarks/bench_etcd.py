@@ -29,8 +29,8 @@ from etcd_load import PACED
 from etcd_peers import Cluster, Peer, running
 from measuring import Figures, Wanted, children_cpu_s, figure, medians_of
 
-from k8sfromscratch.core.rpc.etcd_messages import messages as m
-from k8sfromscratch.core.rpc.grpc import frame_message
+from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.core.protocols.rpc.grpc import frame_message
 
 HERE = Path(__file__).parent
 CONNECTIONS, STREAMS = 8, 32

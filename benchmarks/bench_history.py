@@ -14,7 +14,7 @@ import time
 import urllib.request
 from pathlib import Path
 
-from k8sfromscratch.core.rpc.etcd_messages import messages as m
+from k8sfromscratch.core.etcd.rpc.messages import messages as m
 from k8sfromscratch.testing.etcd_process import EtcdProcess
 
 KEYS = 100

@@ -21,10 +21,10 @@ from typing import Any, cast
 
 import uvloop
 
-from k8sfromscratch.core.rpc import http2
-from k8sfromscratch.core.rpc.etcd_messages import messages as m
-from k8sfromscratch.core.rpc.grpc import frame_message
-from k8sfromscratch.core.rpc.headers import encode_headers
+from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.core.protocols.rpc import http2
+from k8sfromscratch.core.protocols.rpc.grpc import frame_message
+from k8sfromscratch.core.protocols.rpc.headers import encode_headers
 from k8sfromscratch.storage.channel import Channel
 
 WATCHERS, WATCHING_CONNECTIONS = 1000, 20

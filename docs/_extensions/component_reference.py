@@ -58,7 +58,7 @@ def find_metrics(source: str) -> Iterator[Metric]:
         match node:
             case ast.Call(args=[ast.Constant(value=str(name)), ast.Constant(value=str(text)), *_]):
                 function = ast.unparse(node.func).rsplit(".", 1)[-1].removesuffix("MetricFamily")
-                if function in METRIC_TYPES:  # functions of `core.metrics.exposition`
+                if function in METRIC_TYPES:  # functions of `core.telemetry.metrics.exposition`
                     yield Metric(name, function, text)
                 elif function.lower() in METRIC_TYPES:
                     yield _metric(name, function.lower(), text)

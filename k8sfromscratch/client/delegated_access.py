@@ -25,7 +25,7 @@ from k8sfromscratch.client.rest import Client
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Request
-from k8sfromscratch.core.authz.types import ANONYMOUS, UserInfo
+from k8sfromscratch.core.apiserver.authz.types import ANONYMOUS, UserInfo
 
 K = TypeVar("K")
 V = TypeVar("V")

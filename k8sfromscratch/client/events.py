@@ -1,7 +1,7 @@
 """Records Kubernetes events, which `kubectl describe` shows for an object.
 
 Recording never blocks and never raises: events are put into a bounded queue, and a background task sends them to the
-apiserver. If an event is repeated, the count of the existing event is increased instead. `core.event_limits` combines and
+apiserver. If an event is repeated, the count of the existing event is increased instead. `core.telemetry.event_limits` combines and
 drops events if an object has many.
 """
 
@@ -21,7 +21,7 @@ from k8sfromscratch.api.times import format_time
 from k8sfromscratch.client.rest import Client
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.event_limits import COMBINED, EventLimits
+from k8sfromscratch.core.telemetry.event_limits import COMBINED, EventLimits
 
 log = logging.getLogger(__name__)
 

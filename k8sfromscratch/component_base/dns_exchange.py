@@ -5,7 +5,7 @@ Each query gets a new socket. So a forged response must contain the right port, 
 
 import asyncio
 
-from k8sfromscratch.core.network.dns_forwarding import Upstream
+from k8sfromscratch.core.dns.forwarding import Upstream
 
 
 class _ResponseReceiver(asyncio.DatagramProtocol):

@@ -20,9 +20,9 @@ from k8sfromscratch.component_base.tls.contexts import client_context
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.components.apiserver.nodes.kubelet import Kubelets
 from k8sfromscratch.components.kubelet.pods.disconnected import DisconnectedNodes
-from k8sfromscratch.core.authz.types import UserInfo
-from k8sfromscratch.core.metrics.objects import GROUP, VERSIONS
+from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from k8sfromscratch.core.network.families import format_host
+from k8sfromscratch.core.telemetry.metrics.objects import GROUP, VERSIONS
 from k8sfromscratch.embedded.activity import Activity
 from k8sfromscratch.embedded.control_api import ControlApi
 from k8sfromscratch.embedded.injector import FaultInjector

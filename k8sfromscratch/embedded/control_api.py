@@ -19,7 +19,7 @@ import orjson
 from k8sfromscratch.api.errors import BadRequest, MethodNotAllowed, NotFound, Unauthorized
 from k8sfromscratch.api.registry import NODES
 from k8sfromscratch.component_base.http.messages import Handler, Request, Response, Upgrade
-from k8sfromscratch.core.simulation.faults import Faults
+from k8sfromscratch.core.kubelet.simulation.faults import Faults
 from k8sfromscratch.embedded.running import Running
 
 PREFIX = "/k8sfromscratch/"

@@ -30,7 +30,7 @@ MODULES = (
     "k8sfromscratch.api.custom_resources.definition",
     "k8sfromscratch.api.encoding.yaml_text",
     "k8sfromscratch.components.kubelet.simulated.http_api",
-    "k8sfromscratch.core.network.address_pools",
+    "k8sfromscratch.core.network.load_balancers.address_pools",
     "jwt",  # service account tokens
 )
 PACKAGES = ("aiohttp", "google.protobuf", "numpy", "prometheus_client", "pydantic", "re2", "wsproto", "yaml")

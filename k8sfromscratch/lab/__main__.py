@@ -1,6 +1,6 @@
 """Command line of the lab. `make lab` and `make lab-down` call it.
 
-`up` builds the machines' image and the packages for the nodes, then runs `provision`, which does the same as `pyinfra
+`up` builds the machines' image and the packages for the nodes, then runs `deployment`, which does the same as `pyinfra
 inventories/lab.py deploy.py`. It shows one line for each host and phase. The complete output is in `.lab/logs`.
 """
 

@@ -1,11 +1,11 @@
 """Removes connections to stopped endpoints from the kernel's connection table, with the program `conntrack`.
 
-kube-proxy does this after it has changed its rules. `core.network.conntrack` selects the entries.
+kube-proxy does this after it has changed its rules. `core.network.proxy.conntrack` selects the entries.
 """
 
 from collections.abc import Iterable, Mapping
 
-from k8sfromscratch.core.network.conntrack import (
+from k8sfromscratch.core.network.proxy.conntrack import (
     PROTOCOLS,
     Flow,
     delete_command,
@@ -13,7 +13,7 @@ from k8sfromscratch.core.network.conntrack import (
     list_command,
     read_flows,
 )
-from k8sfromscratch.core.network.services import ServicePort
+from k8sfromscratch.core.network.proxy.services import ServicePort
 from k8sfromscratch.linux.command import run_command
 
 

@@ -6,7 +6,7 @@ from typing import Any
 
 from pyroute2.netlink.exceptions import NetlinkError
 
-from k8sfromscratch.core.network.overlay import Changes, Entries
+from k8sfromscratch.core.network.overlay.entries import Changes, Entries
 from k8sfromscratch.linux.host_routes import DeviceError
 from k8sfromscratch.linux.netlink import Netlink
 

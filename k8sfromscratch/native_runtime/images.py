@@ -20,7 +20,7 @@ from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import IO, Any
 
-from k8sfromscratch.core.pods.images import parse_image_name
+from k8sfromscratch.core.kubelet.images.names import parse_image_name
 from k8sfromscratch.linux.beneath import Directory
 from k8sfromscratch.native_runtime.documents import Digest, InvalidDocument, check_defaults, parse_configuration
 from k8sfromscratch.native_runtime.image_archive import ArchivedImage, InvalidArchive, read_images

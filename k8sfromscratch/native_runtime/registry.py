@@ -23,7 +23,7 @@ from http.client import HTTPException
 from typing import IO, Any, NamedTuple
 from urllib.parse import SplitResult, urlencode, urlsplit
 
-from k8sfromscratch.core.pods.images import ImageName, parse_image_name
+from k8sfromscratch.core.kubelet.images.names import ImageName, parse_image_name
 from k8sfromscratch.native_runtime.documents import (
     INDEX_DEPTH_MAX,
     INDEX_TYPES,

@@ -1,13 +1,18 @@
 """Finds the servers from which the images of a registry are downloaded: its mirrors, and then the registry itself.
 
-The settings are those of containerd, in /etc/containerd/certs.d (`core.pods.registry_hosts`).
+The settings are those of containerd, in /etc/containerd/certs.d (`core.kubelet.images.registry_hosts`).
 """
 
 import ssl
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from k8sfromscratch.core.pods.registry_hosts import DEFAULT, InvalidRegistryHosts, RegistryHost, parse_registry_hosts
+from k8sfromscratch.core.kubelet.images.registry_hosts import (
+    DEFAULT,
+    InvalidRegistryHosts,
+    RegistryHost,
+    parse_registry_hosts,
+)
 from k8sfromscratch.native_runtime.images import ImageError
 
 DIRECTORY = Path("/etc/containerd/certs.d")

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from k8sfromscratch.component_base.grpc.server import serve_socket
-from k8sfromscratch.core.rpc.protobuf import load_proto
+from k8sfromscratch.core.protocols.rpc.protobuf import load_proto
 
 messages = load_proto(
     """

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from k8sfromscratch.core.pods.registry_hosts import DEFAULT, InvalidRegistryHosts, parse_registry_hosts
+from k8sfromscratch.core.kubelet.images.registry_hosts import DEFAULT, InvalidRegistryHosts, parse_registry_hosts
 
 HOSTS = "hosts.toml"
 CERTIFICATES = (".crt", ".cert", ".key")

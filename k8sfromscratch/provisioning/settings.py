@@ -5,7 +5,7 @@ from pathlib import Path
 from typing import Literal
 
 from k8sfromscratch.core.configuration_model import ConfigurationModel
-from k8sfromscratch.core.network.address_pools import parse_range
+from k8sfromscratch.core.network.load_balancers.address_pools import parse_range
 
 ControlPlane = Literal["separate", "single"]
 ContainerRuntime = Literal["containerd", "docker"]
@@ -37,7 +37,7 @@ def check_authentication(path: str) -> str:
     if not path:
         return ""
     # Imported here: the expressions' compiler loads slowly, and few clusters have such a file.
-    from k8sfromscratch.core.authn.configuration import AuthenticationConfiguration
+    from k8sfromscratch.core.apiserver.authn.configuration import AuthenticationConfiguration
 
     return _check_file(path, AuthenticationConfiguration)
 
@@ -63,7 +63,7 @@ def check_scheduler(path: str) -> str:
     """
     if not path:
         return ""
-    from k8sfromscratch.core.scheduling.configuration import KubeSchedulerConfiguration
+    from k8sfromscratch.core.scheduler.configuration import KubeSchedulerConfiguration
 
     return _check_file(path, KubeSchedulerConfiguration)
 

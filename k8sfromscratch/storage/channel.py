@@ -1,4 +1,4 @@
-"""A gRPC client channel on asyncio: calls and streams of `core.rpc.grpc` over a socket, with reconnection.
+"""A gRPC client channel on asyncio: calls and streams of `core.protocols.rpc.grpc` over a socket, with reconnection.
 
 One connection carries all calls. When it breaks, all active calls fail with Unavailable. The next call connects to
 the first endpoint that accepts a connection. If none does, the pause before the next attempt doubles up to a limit.
@@ -16,7 +16,7 @@ from typing import NamedTuple, cast
 from urllib.parse import SplitResult, urlsplit
 
 from k8sfromscratch.core.backoff import backoff_s
-from k8sfromscratch.core.rpc import grpc
+from k8sfromscratch.core.protocols.rpc import grpc
 from k8sfromscratch.storage.interface import Unavailable
 
 CONNECT_S = 5.0

@@ -6,10 +6,10 @@ from pathlib import Path
 from typing import Any
 
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.mvcc import errors
-from k8sfromscratch.core.mvcc.types import Compare, Op, RangeOp, RangeResult, TxnOp, TxnResult, WatchBatch
-from k8sfromscratch.core.rpc import etcd_convert as convert
-from k8sfromscratch.core.rpc.etcd_messages import messages as m
+from k8sfromscratch.core.etcd.mvcc import errors
+from k8sfromscratch.core.etcd.mvcc.types import Compare, Op, RangeOp, RangeResult, TxnOp, TxnResult, WatchBatch
+from k8sfromscratch.core.etcd.rpc import convert
+from k8sfromscratch.core.etcd.rpc.messages import messages as m
 from k8sfromscratch.storage.engine.engine import Engine
 from k8sfromscratch.storage.engine.state_machine import Kind
 from k8sfromscratch.storage.interface import NoSpace, Unavailable

@@ -17,7 +17,7 @@ of them.
 from collections.abc import AsyncIterator, Sequence
 from typing import Protocol
 
-from k8sfromscratch.core.mvcc.types import Compare, Op, RangeOp, RangeResult, TxnResult, WatchBatch
+from k8sfromscratch.core.etcd.mvcc.types import Compare, Op, RangeOp, RangeResult, TxnResult, WatchBatch
 
 
 class StorageError(Exception):

@@ -6,9 +6,9 @@ It uses no threads and files, so it also runs on an event loop with virtual time
 from collections.abc import AsyncIterator, Sequence
 
 from k8sfromscratch.component_base.clock import Env, Timer
-from k8sfromscratch.core.mvcc import errors
-from k8sfromscratch.core.mvcc.store import MvccStore
-from k8sfromscratch.core.mvcc.types import Compare, Op, RangeOp, RangeResult, TxnOp, TxnResult, WatchBatch
+from k8sfromscratch.core.etcd.mvcc import errors
+from k8sfromscratch.core.etcd.mvcc.store import MvccStore
+from k8sfromscratch.core.etcd.mvcc.types import Compare, Op, RangeOp, RangeResult, TxnOp, TxnResult, WatchBatch
 from k8sfromscratch.storage.interface import Compacted, FutureRevision, LeaseNotFound, StorageError, Unavailable
 from k8sfromscratch.storage.watchers import Watcher, WatcherGroup
 

@@ -8,10 +8,11 @@ import ssl
 from collections.abc import AsyncIterator, Sequence
 from typing import Any, NoReturn
 
-from k8sfromscratch.core.mvcc.types import Compare, Op, RangeOp, RangeResult, TxnOp, TxnResult, WatchBatch
-from k8sfromscratch.core.rpc import etcd_convert as convert
-from k8sfromscratch.core.rpc import etcd_requests, grpc
-from k8sfromscratch.core.rpc.etcd_messages import messages as m
+from k8sfromscratch.core.etcd.mvcc.types import Compare, Op, RangeOp, RangeResult, TxnOp, TxnResult, WatchBatch
+from k8sfromscratch.core.etcd.rpc import convert
+from k8sfromscratch.core.etcd.rpc import requests as etcd_requests
+from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.core.protocols.rpc import grpc
 from k8sfromscratch.storage.channel import Channel, IncomingStream, RpcError
 from k8sfromscratch.storage.interface import (
     Compacted,

@@ -12,7 +12,7 @@ from collections import deque
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass, field
 
-from k8sfromscratch.core.mvcc.types import Event, WatchBatch
+from k8sfromscratch.core.etcd.mvcc.types import Event, WatchBatch
 from k8sfromscratch.storage.interface import StorageError, Unavailable
 
 QUEUE_MAX = 100_000

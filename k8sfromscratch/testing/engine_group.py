@@ -21,9 +21,9 @@ from types import TracebackType
 from typing import Any
 
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.mvcc.types import PutOp, RangeOp
-from k8sfromscratch.core.raft.types import ConfChangeSingle, ConfChangeType, ConfChangeV2, Message
-from k8sfromscratch.core.rpc.etcd_messages import messages as m
+from k8sfromscratch.core.etcd.mvcc.types import PutOp, RangeOp
+from k8sfromscratch.core.etcd.raft.types import ConfChangeSingle, ConfChangeType, ConfChangeV2, Message
+from k8sfromscratch.core.etcd.rpc.messages import messages as m
 from k8sfromscratch.storage.engine.engine import Engine
 from k8sfromscratch.storage.engine.group import Group, MemberInfo
 from k8sfromscratch.storage.engine.state_machine import Kind

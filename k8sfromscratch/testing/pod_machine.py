@@ -10,7 +10,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.core.pods.actions import (
+from k8sfromscratch.core.kubelet.lifecycle.actions import (
     Action,
     CreateSandbox,
     RemoveContainer,
@@ -20,12 +20,12 @@ from k8sfromscratch.core.pods.actions import (
     StopContainer,
     StopSandbox,
 )
-from k8sfromscratch.core.pods.backoff import CrashBackoff
-from k8sfromscratch.core.pods.plan import Plan, Situation, plan
-from k8sfromscratch.core.pods.report import Report
-from k8sfromscratch.core.pods.runtime_state import Container, ContainerState, Ending, Health, PodRuntime, Sandbox
+from k8sfromscratch.core.kubelet.lifecycle.backoff import CrashBackoff
+from k8sfromscratch.core.kubelet.lifecycle.plan import Plan, Situation, plan
+from k8sfromscratch.core.kubelet.lifecycle.report import Report
+from k8sfromscratch.core.kubelet.lifecycle.status import build_pod_status
+from k8sfromscratch.core.kubelet.runtime_state import Container, ContainerState, Ending, Health, PodRuntime, Sandbox
 from k8sfromscratch.core.pods.spec import find_container, spec_hash
-from k8sfromscratch.core.pods.status import build_pod_status
 
 START = datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC)
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.core.rpc.etcd_messages import messages as m
+from k8sfromscratch.core.etcd.rpc.messages import messages as m
 from k8sfromscratch.testing.etcd_checker.client import Client, Refused, Unknown
 from k8sfromscratch.testing.etcd_checker.history import History, Outcome
 from k8sfromscratch.testing.etcd_checker.replay import Fault

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.core.rpc.etcd_messages import messages as m
+from k8sfromscratch.core.etcd.rpc.messages import messages as m
 from k8sfromscratch.testing.etcd_checker import checks
 from k8sfromscratch.testing.etcd_checker.history import (
     Batch,

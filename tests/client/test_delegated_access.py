@@ -27,7 +27,7 @@ from k8sfromscratch.components.apiserver.identity.security_flags import from_fla
 from k8sfromscratch.components.apiserver.server import ApiServer
 from k8sfromscratch.components.pki.app import ensure
 from k8sfromscratch.components.pki.config import PkiSpec
-from k8sfromscratch.core.authz.types import LOOPBACK, UserInfo
+from k8sfromscratch.core.apiserver.authz.types import LOOPBACK, UserInfo
 from k8sfromscratch.storage.local import LocalStorage
 from k8sfromscratch.testing.ports import free_port
 

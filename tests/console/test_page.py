@@ -14,7 +14,7 @@ from pathlib import Path
 
 from playwright.sync_api import Page, expect
 
-from k8sfromscratch.core.simulation.behavior import PREFIX
+from k8sfromscratch.core.kubelet.simulation.behavior import PREFIX
 from k8sfromscratch.embedded.python_api import BlockingCluster, Faults
 from k8sfromscratch.testing.console_page import Console
 

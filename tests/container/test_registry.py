@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.core.pods.images import parse_image_name
+from k8sfromscratch.core.kubelet.images.names import parse_image_name
 from k8sfromscratch.native_runtime import registry as client
 from k8sfromscratch.native_runtime.images import ARCHITECTURE, ImageError, ImageStore
 from k8sfromscratch.native_runtime.registry import Credentials, pull_image

@@ -5,7 +5,14 @@ from datetime import UTC, datetime
 from hypothesis import given
 from hypothesis import strategies as st
 
-from k8sfromscratch.core.log_lines import NS, Cursor, Line, format_second, parse_container_line, parse_journal_line
+from k8sfromscratch.core.telemetry.log_lines import (
+    NS,
+    Cursor,
+    Line,
+    format_second,
+    parse_container_line,
+    parse_journal_line,
+)
 
 NOW = datetime(2026, 3, 1, tzinfo=UTC)
 MINUTE_NS = int(datetime(2026, 2, 28, 23, 59, tzinfo=UTC).timestamp()) * NS

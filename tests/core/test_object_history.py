@@ -1,6 +1,6 @@
 """Field-level differences between versions of an object, and their authors."""
 
-from k8sfromscratch.core.object_history import compare_versions, find_authors, format_briefly
+from k8sfromscratch.core.explain.object_history import compare_versions, find_authors, format_briefly
 
 
 def test_items_of_lists_are_compared_by_their_names() -> None:

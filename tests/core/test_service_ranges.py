@@ -6,8 +6,8 @@ from ipaddress import ip_address, ip_network
 
 import pytest
 
+from k8sfromscratch.core.apiserver.services.address_range import propose_addresses
 from k8sfromscratch.core.service_cidrs import has_address
-from k8sfromscratch.core.services.address_range import propose_addresses
 
 
 @pytest.mark.parametrize(

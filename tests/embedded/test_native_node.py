@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.core.pods.cgroup_tree import list_possible_groups
+from k8sfromscratch.core.kubelet.containers.cgroup_tree import list_possible_groups
 from k8sfromscratch.embedded.native_node import unmount_left_volumes
 from k8sfromscratch.linux import mounts
 from k8sfromscratch.linux.beneath import Directory

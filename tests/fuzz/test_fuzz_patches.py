@@ -16,7 +16,7 @@ from hypothesis import strategies as st
 from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.embedded import embedded
-from k8sfromscratch.core.authz.types import LOOPBACK
+from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
 from k8sfromscratch.storage.local import LocalStorage
 from k8sfromscratch.testing.virtual import VirtualLoop, virtual_env
 

@@ -22,8 +22,8 @@ from hypothesis import strategies as st
 
 from k8sfromscratch.components.kubelet import log_files
 from k8sfromscratch.components.kubelet.volumes.atomic_writer import write_files
-from k8sfromscratch.core.pods.environment import ConfigError
-from k8sfromscratch.core.pods.volumes import File
+from k8sfromscratch.core.kubelet.containers.environment import ConfigError
+from k8sfromscratch.core.kubelet.volumes import File
 from k8sfromscratch.linux import mounts
 from k8sfromscratch.linux.beneath import Directory
 from k8sfromscratch.testing.pod_machine import make_pod

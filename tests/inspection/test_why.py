@@ -12,7 +12,7 @@ import pytest
 import yaml
 
 from k8sfromscratch.cli.main import main
-from k8sfromscratch.core.simulation.behavior import PREFIX
+from k8sfromscratch.core.kubelet.simulation.behavior import PREFIX
 from k8sfromscratch.embedded.python_api import BlockingCluster
 from tests.inspection.conftest import start_cluster
 

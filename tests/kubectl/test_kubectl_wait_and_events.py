@@ -2,7 +2,7 @@
 
 import json
 
-from k8sfromscratch.core.simulation.behavior import PREFIX
+from k8sfromscratch.core.kubelet.simulation.behavior import PREFIX
 from k8sfromscratch.testing.kubectl import Kubectl
 
 

@@ -2,7 +2,7 @@
 
 import time
 
-from k8sfromscratch.core.reconcile.sla.decision import REQUESTS_MIN
+from k8sfromscratch.core.controllers.sla.decision import REQUESTS_MIN
 from tests.lab.conftest import Namespace
 from tests.lab.workloads import PORT, web
 

@@ -14,8 +14,8 @@ from k8sfromscratch.core.network.nft_table import create_transaction
 from k8sfromscratch.core.network.policies.assignments import locate_pods
 from k8sfromscratch.core.network.policies.objects import read_pod, read_policy
 from k8sfromscratch.core.network.policies.tables import PolicyTables
-from k8sfromscratch.core.network.proxy_rules import ProxySettings, build_rules
-from k8sfromscratch.core.network.services import build_service_ports
+from k8sfromscratch.core.network.proxy.rules import ProxySettings, build_rules
+from k8sfromscratch.core.network.proxy.services import build_service_ports
 from k8sfromscratch.testing.pod_networks import (
     Attempt,
     Place,

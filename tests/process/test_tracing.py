@@ -9,8 +9,8 @@ from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.component_base.telemetry.traced_handler import TracedHandler
 from k8sfromscratch.component_base.telemetry.tracing import Tracer, find_traceparent, measure
-from k8sfromscratch.core.tracing.configuration import TracingConfiguration
-from k8sfromscratch.core.tracing.otlp import Span
+from k8sfromscratch.core.telemetry.tracing.configuration import TracingConfiguration
+from k8sfromscratch.core.telemetry.tracing.otlp import Span
 
 TRACE, SPAN = "0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331"
 

@@ -28,8 +28,8 @@ from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.components.apiserver.server import ApiServer
 from k8sfromscratch.components.apiserver.store import keys
-from k8sfromscratch.core.authz.types import UserInfo
-from k8sfromscratch.core.mvcc.types import DeleteOp
+from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.core.etcd.mvcc.types import DeleteOp
 from k8sfromscratch.storage.local import LocalStorage
 from k8sfromscratch.testing.recorded.deviations import Deviations
 from k8sfromscratch.testing.recorded.generated import (

@@ -14,7 +14,7 @@ from k8sfromscratch.component_base.http import head as http_head
 from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.embedded import embedded
-from k8sfromscratch.core.authz.types import UserInfo
+from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from k8sfromscratch.storage.local import LocalStorage
 from k8sfromscratch.testing.recorded import corpus, page
 from k8sfromscratch.testing.recorded.corpus import HttpRequest, Scenario

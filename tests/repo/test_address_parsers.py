@@ -6,7 +6,6 @@ from pathlib import Path
 NETWORK = Path(__file__).resolve().parents[2] / "k8sfromscratch" / "core" / "network"
 
 
-def test_only_families_and_dns_use_the_parsers_that_accept_zones() -> None:
-    """The address of a name server can have a zone."""
+def test_only_families_uses_the_parsers_that_accept_zones() -> None:
     users = {path.name for path in NETWORK.rglob("*.py") if re.search(r"\bip_(address|network)\b", path.read_text())}
-    assert {name for name in users if not name.startswith("dns_")} == {"families.py"}
+    assert users == {"families.py"}

@@ -5,9 +5,9 @@ from pathlib import Path
 
 import yaml
 
-from k8sfromscratch.core.audit.policy import Policy
-from k8sfromscratch.core.authz.types import Attributes, UserInfo
-from k8sfromscratch.core.encryption.configuration import EncryptionConfiguration
+from k8sfromscratch.core.apiserver.audit.policy import Policy
+from k8sfromscratch.core.apiserver.authz.types import Attributes, UserInfo
+from k8sfromscratch.core.apiserver.encryption.configuration import EncryptionConfiguration
 from roles.lib.files import render
 
 POLICY = Path(__file__).resolve().parents[2] / "templates" / "audit-policy.yaml"

@@ -15,9 +15,9 @@ import pytest
 from k8sfromscratch.components.kubelet.log_files import delete_logs, open_log, read_log, rotate
 from k8sfromscratch.components.kubelet.volumes.atomic_writer import write_files
 from k8sfromscratch.components.kubelet.volumes.pod_volumes import Volumes
-from k8sfromscratch.core.pods.environment import ConfigError
-from k8sfromscratch.core.pods.logs import LogOptions
-from k8sfromscratch.core.pods.volumes import File
+from k8sfromscratch.core.kubelet.containers.environment import ConfigError
+from k8sfromscratch.core.kubelet.logs import LogOptions
+from k8sfromscratch.core.kubelet.volumes import File
 from k8sfromscratch.linux import mounts
 from k8sfromscratch.linux.beneath import Directory
 from k8sfromscratch.testing.pod_machine import make_pod

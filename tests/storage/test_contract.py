@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.mvcc.types import Compare, DeleteOp, PutOp, RangeOp, TxnOp, WatchBatch, prefix_end
+from k8sfromscratch.core.etcd.mvcc.types import Compare, DeleteOp, PutOp, RangeOp, TxnOp, WatchBatch, prefix_end
 from k8sfromscratch.storage.durable import DurableStorage
 from k8sfromscratch.storage.interface import (
     Compacted,

@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.mvcc.types import Compare, DeleteOp, PutOp, RangeOp
-from k8sfromscratch.core.raft.types import Entry, HardState
+from k8sfromscratch.core.etcd.mvcc.types import Compare, DeleteOp, PutOp, RangeOp
+from k8sfromscratch.core.etcd.raft.types import Entry, HardState
 from k8sfromscratch.storage.disk import wal
 from k8sfromscratch.storage.disk.lmdb_backend import COPY, CopyFailed, LmdbBackend, Meta
 from k8sfromscratch.storage.disk.wal import Wal, WalError

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.raft.types import ConfChangeType
+from k8sfromscratch.core.etcd.raft.types import ConfChangeType
 from k8sfromscratch.storage.disk.wal import Wal
 from k8sfromscratch.storage.engine import database
 from k8sfromscratch.storage.engine.engine import Engine

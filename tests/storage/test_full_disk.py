@@ -14,7 +14,7 @@ import lmdb
 import pytest
 
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.rpc.etcd_messages import messages as m
+from k8sfromscratch.core.etcd.rpc.messages import messages as m
 from k8sfromscratch.storage.disk import wal
 from k8sfromscratch.storage.disk.lmdb_backend import LmdbBackend
 from k8sfromscratch.storage.engine.data_directory import DatabaseFailed, identity

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.core.mvcc.errors import LeaseNotFound
-from k8sfromscratch.core.raft.types import ConfChangeType, ConfChangeV2, Message, MessageType
-from k8sfromscratch.core.rpc.etcd_messages import messages as m
+from k8sfromscratch.core.etcd.mvcc.errors import LeaseNotFound
+from k8sfromscratch.core.etcd.raft.types import ConfChangeType, ConfChangeV2, Message, MessageType
+from k8sfromscratch.core.etcd.rpc.messages import messages as m
 from k8sfromscratch.storage.disk.lmdb_backend import CopyFailed
 from k8sfromscratch.storage.engine import lessor
 from k8sfromscratch.storage.engine.engine import Engine

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.core.mvcc.lease import LeaseTime
-from k8sfromscratch.core.rpc.etcd_messages import messages as m
+from k8sfromscratch.core.etcd.mvcc.lease import LeaseTime
+from k8sfromscratch.core.etcd.rpc.messages import messages as m
 from k8sfromscratch.storage.disk.lmdb_backend import LmdbBackend, Meta
 from k8sfromscratch.storage.engine import lessor
 from k8sfromscratch.storage.engine.engine import Engine

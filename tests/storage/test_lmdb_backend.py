@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.core.mvcc.types import KeyValue
+from k8sfromscratch.core.etcd.mvcc.types import KeyValue
 from k8sfromscratch.storage.disk.lmdb_backend import LmdbBackend, Meta
 
 

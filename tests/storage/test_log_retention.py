@@ -2,8 +2,8 @@
 
 import pytest
 
-from k8sfromscratch.core.raft.log import RaftLog
-from k8sfromscratch.core.raft.types import ConfState, Entry, Snapshot
+from k8sfromscratch.core.etcd.raft.log import RaftLog
+from k8sfromscratch.core.etcd.raft.types import ConfState, Entry, Snapshot
 from k8sfromscratch.storage.engine import log_retention
 from k8sfromscratch.storage.engine.log_retention import WHILE_SENDING, LogRetention
 

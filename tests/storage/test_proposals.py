@@ -2,9 +2,9 @@
 
 import random
 
-from k8sfromscratch.core.raft.node import RawNode, first_start
-from k8sfromscratch.core.raft.state import Config
-from k8sfromscratch.core.raft.types import Message, MessageType, ReadState
+from k8sfromscratch.core.etcd.raft.node import RawNode, first_start
+from k8sfromscratch.core.etcd.raft.state import Config
+from k8sfromscratch.core.etcd.raft.types import Message, MessageType, ReadState
 from k8sfromscratch.storage.engine import proposals as proposals_module
 from k8sfromscratch.storage.engine.entries import HEAD_BYTES, read_head
 from k8sfromscratch.storage.engine.group import LeaderChanged, RequestTimedOut

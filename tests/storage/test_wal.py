@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.core.raft.types import Entry, HardState
+from k8sfromscratch.core.etcd.raft.types import Entry, HardState
 from k8sfromscratch.storage.disk import frames, wal
 from k8sfromscratch.storage.disk.wal import Found, Wal, WalError
 

@@ -38,7 +38,17 @@ def machine(built_box, needs, tmp_path_factory) -> Iterator[VirtualMachine]:
 def _pack_code() -> bytes:
     buffer = io.BytesIO()
     with tarfile.open(fileobj=buffer, mode="w") as archive:
-        for name in ("__init__.py", "api/__init__.py", "container", "core/__init__.py", "core/pods", "linux"):
+        for name in (
+            "__init__.py",
+            "api/__init__.py",
+            "api/bounded_cache.py",
+            "cli/__init__.py",
+            "cli/run.py",
+            "core/__init__.py",
+            "core/kubelet",
+            "linux",
+            "native_runtime",
+        ):
             archive.add(ROOT / "k8sfromscratch" / name, f"k8sfromscratch/{name}", filter=_without_caches)
     return buffer.getvalue()
 

@@ -8,7 +8,7 @@ These are a device in a ResourceSlice, and a request in a ResourceClaim or Resou
 DeviceTaintRules.
 
 The schemas are derived from those of v1. There are no protobuf messages. Most servers never need this module, so
-`schema` and others import it in the functions that use it.
+`decode` and others import it in the functions that use it.
 """
 
 from collections.abc import Mapping

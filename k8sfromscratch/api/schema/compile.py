@@ -1,7 +1,7 @@
 """Compiles a `SchemaNode` to a validator of pydantic-core. It checks types, adds defaults and finds unknown fields.
 
 The validator follows Go's decoder for structs: no field is required, integers have a size, times and quantities are
-normalized. `schema` removes nulls before the validation. Validation of custom resources reports all wrong values, so
+normalized. `decode` removes nulls before the validation. Validation of custom resources reports all wrong values, so
 they have a different validator: `structural`.
 
 By default, pydantic-core converts values to the expected type. All schemas in this module are therefore strict.

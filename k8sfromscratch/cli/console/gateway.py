@@ -39,7 +39,7 @@ from k8sfromscratch.client.kubeconfig import Access, transport_for
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.http.messages import Request, Response, Upgrade
 from k8sfromscratch.core.explain.answer import explain
-from k8sfromscratch.core.streams.websocket_handshake import BEARER_PROTOCOL
+from k8sfromscratch.core.protocols.streams.websocket_handshake import BEARER_PROTOCOL
 
 if TYPE_CHECKING:
     from k8sfromscratch.cli.console.openid_sessions import OpenIdSessions

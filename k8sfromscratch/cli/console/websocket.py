@@ -10,8 +10,8 @@ import aiohttp
 from k8sfromscratch.client.https import HttpsTransport, Refused
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.http.messages import Connection, Request
-from k8sfromscratch.core.streams.websocket import Closed, WebSocketServer
-from k8sfromscratch.core.streams.websocket_handshake import build_handshake_response
+from k8sfromscratch.core.protocols.streams.websocket import Closed, WebSocketServer
+from k8sfromscratch.core.protocols.streams.websocket_handshake import build_handshake_response
 
 log = logging.getLogger(__name__)
 

@@ -19,7 +19,7 @@ from k8sfromscratch.api.registry import SECRETS
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.cli.inspection.connection import Connection
 from k8sfromscratch.client import Client
-from k8sfromscratch.core.object_history import compare_versions, find_authors, find_time, format_briefly
+from k8sfromscratch.core.explain.object_history import compare_versions, find_authors, find_time, format_briefly
 
 
 async def run(connection: Connection, arguments: argparse.Namespace) -> int:

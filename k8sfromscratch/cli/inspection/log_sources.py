@@ -18,8 +18,8 @@ from k8sfromscratch.api.times import format_time
 from k8sfromscratch.cli.inspection.errors import InspectionError
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.transport import TransportError
-from k8sfromscratch.core.log_lines import Cursor, Line, parse_container_line, parse_journal_line
-from k8sfromscratch.core.pods.container_status import find_container_status
+from k8sfromscratch.core.kubelet.lifecycle.container_status import find_container_status
+from k8sfromscratch.core.telemetry.log_lines import Cursor, Line, parse_container_line, parse_journal_line
 
 RETRY_S = 1.0
 

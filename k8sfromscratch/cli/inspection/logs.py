@@ -27,10 +27,10 @@ from k8sfromscratch.cli.inspection.log_sources import ContainerLog, Extent, Jour
 from k8sfromscratch.client import Informer
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.log_lines import NS, Line
+from k8sfromscratch.core.kubelet.lifecycle.container_status import find_container_status
 from k8sfromscratch.core.pods import spec
-from k8sfromscratch.core.pods.container_status import find_container_status
 from k8sfromscratch.core.selectors.labels import Selector, parse_object
+from k8sfromscratch.core.telemetry.log_lines import NS, Line
 
 SOURCES_MAX = 200
 """Each source needs a connection. The client has 256."""

@@ -52,11 +52,11 @@ from k8sfromscratch.component_base.http.server import serve
 from k8sfromscratch.component_base.telemetry.span_exporter import SpanExporter
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.component_base.tls.contexts import TlsFiles
-from k8sfromscratch.core.tracing.configuration import build_url
-from k8sfromscratch.core.tracing.otlp import build_export
-from k8sfromscratch.core.tracing.spans import build_spans
-from k8sfromscratch.core.tracing.timeline import Step, Timeline
-from k8sfromscratch.core.tracing.traceparent import TraceParent
+from k8sfromscratch.core.telemetry.tracing.configuration import build_url
+from k8sfromscratch.core.telemetry.tracing.otlp import build_export
+from k8sfromscratch.core.telemetry.tracing.spans import build_spans
+from k8sfromscratch.core.telemetry.tracing.timeline import Step, Timeline
+from k8sfromscratch.core.telemetry.tracing.traceparent import TraceParent
 
 FOLLOWED = (
     DEPLOYMENTS,

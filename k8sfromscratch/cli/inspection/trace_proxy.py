@@ -20,9 +20,9 @@ from multidict import CIMultiDict
 from k8sfromscratch.api.errors import BadRequest, ServiceUnavailable, Unauthorized
 from k8sfromscratch.client.transport import StreamReply, Transport, TransportError
 from k8sfromscratch.component_base.http.messages import Request, Response
-from k8sfromscratch.core.tracing.server_timing import parse_server_timing
-from k8sfromscratch.core.tracing.timeline import Step
-from k8sfromscratch.core.tracing.traceparent import TraceParent
+from k8sfromscratch.core.telemetry.tracing.server_timing import parse_server_timing
+from k8sfromscratch.core.telemetry.tracing.timeline import Step
+from k8sfromscratch.core.telemetry.tracing.traceparent import TraceParent
 
 _CONNECTION = frozenset(
     ("connection", "content-length", "host", "keep-alive", "te", "trailer", "transfer-encoding", "upgrade")

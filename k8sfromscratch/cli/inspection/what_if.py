@@ -23,12 +23,13 @@ from k8sfromscratch.cli.inspection.errors import InspectionError, describe_error
 from k8sfromscratch.cli.inspection.gather import read_snapshot
 from k8sfromscratch.cli.inspection.why import format_nodes
 from k8sfromscratch.core import objects
+from k8sfromscratch.core.controllers.devices import resource_claims
+from k8sfromscratch.core.controllers.plan import Create
+from k8sfromscratch.core.controllers.volumes import ephemeral_volume
 from k8sfromscratch.core.dra.claims import POD_CLAIM_ANNOTATION
 from k8sfromscratch.core.explain.placement import Placement, place_pod
 from k8sfromscratch.core.explain.rejections import explain_rejection
 from k8sfromscratch.core.explain.types import Snapshot, as_sentence
-from k8sfromscratch.core.reconcile import ephemeral_volume, resource_claims
-from k8sfromscratch.core.reconcile.plan import Create
 
 
 async def run(connection: Connection, arguments: argparse.Namespace) -> int:

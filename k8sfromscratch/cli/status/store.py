@@ -14,7 +14,7 @@ from pathlib import Path
 from cryptography import x509
 
 from k8sfromscratch.component_base.tls.contexts import TlsFiles, client_context
-from k8sfromscratch.core.rpc.etcd_messages import messages as m
+from k8sfromscratch.core.etcd.rpc.messages import messages as m
 from k8sfromscratch.storage.channel import Channel, RpcError
 from k8sfromscratch.storage.interface import StorageError
 

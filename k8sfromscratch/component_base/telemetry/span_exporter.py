@@ -11,7 +11,7 @@ from collections.abc import Iterable
 
 import orjson
 
-from k8sfromscratch.core.tracing.otlp import Span, build_export
+from k8sfromscratch.core.telemetry.tracing.otlp import Span, build_export
 
 log = logging.getLogger(__name__)
 

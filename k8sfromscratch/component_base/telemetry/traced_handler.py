@@ -4,7 +4,7 @@ from http import HTTPStatus
 
 from k8sfromscratch.component_base.http.messages import Handler, Request, Response, Upgrade
 from k8sfromscratch.component_base.telemetry.tracing import Tracer, recording
-from k8sfromscratch.core.tracing.otlp import SERVER
+from k8sfromscratch.core.telemetry.tracing.otlp import SERVER
 
 
 class TracedHandler:

@@ -24,9 +24,9 @@ from k8sfromscratch.component_base.clock import Clock, Env
 
 if TYPE_CHECKING:  # few clusters trace requests
     from k8sfromscratch.component_base.telemetry.span_exporter import SpanExporter
-    from k8sfromscratch.core.tracing.configuration import TracingConfiguration
-    from k8sfromscratch.core.tracing.server_timing import ServerStep
-    from k8sfromscratch.core.tracing.traceparent import TraceParent
+    from k8sfromscratch.core.telemetry.tracing.configuration import TracingConfiguration
+    from k8sfromscratch.core.telemetry.tracing.server_timing import ServerStep
+    from k8sfromscratch.core.telemetry.tracing.traceparent import TraceParent
 
 _MILLION = 1_000_000
 
@@ -43,7 +43,7 @@ class Recording:
 
     def add(self, name: str, start_s: float) -> None:
         """Adds a step that ends now."""
-        from k8sfromscratch.core.tracing.server_timing import ServerStep
+        from k8sfromscratch.core.telemetry.tracing.server_timing import ServerStep
 
         self.steps.append(ServerStep(name, start_s, self.elapsed_s() - start_s))
 
@@ -132,7 +132,7 @@ class Tracer:
         """Returns None if the operation is not recorded. `traceparent` is the header of its caller."""
         if traceparent is None and not self._rate:
             return None
-        from k8sfromscratch.core.tracing.traceparent import TraceParent, parse_traceparent
+        from k8sfromscratch.core.telemetry.tracing.traceparent import TraceParent, parse_traceparent
 
         parent = parse_traceparent(traceparent) if traceparent is not None else None
         if parent is not None and parent.is_sampled:
@@ -147,7 +147,7 @@ class Tracer:
         """Exports an operation that ends now, with its steps."""
         if self.exporter is None:
             return
-        from k8sfromscratch.core.tracing.otlp import Span
+        from k8sfromscratch.core.telemetry.tracing.otlp import Span
 
         (trace, own, _), parent, start_ns = ended.own, ended.parent, ended.started_ns
         end_ns = start_ns + int(ended.elapsed_s() * 1e9)
@@ -175,7 +175,7 @@ class Tracer:
         if started is None:
             yield
             return
-        from k8sfromscratch.core.tracing.otlp import INTERNAL
+        from k8sfromscratch.core.telemetry.tracing.otlp import INTERNAL
 
         error = ""
         try:

@@ -43,14 +43,14 @@ from k8sfromscratch.components.apiserver.nodes.kubelet import Kubelets, kubelets
 from k8sfromscratch.components.apiserver.requests.names import generate_suffix
 from k8sfromscratch.components.apiserver.server import ApiServer, ApiServerOptions
 from k8sfromscratch.components.apiserver.services.allocation import Ranges, parse_networks
-from k8sfromscratch.core.admission.chain import (
+from k8sfromscratch.core.apiserver.admission.chain import (
     MUTATING_ADMISSION_POLICY,
     RESOURCE_QUOTA,
     VALIDATING_ADMISSION_POLICY,
     UnknownPlugin,
     build_chain,
 )
-from k8sfromscratch.core.admission.configuration import AdmissionConfiguration
+from k8sfromscratch.core.apiserver.admission.configuration import AdmissionConfiguration
 from k8sfromscratch.core.configuration import ConfigurationError
 from k8sfromscratch.core.network.families import format_host, get_version
 from k8sfromscratch.storage.interface import Storage
@@ -58,7 +58,7 @@ from k8sfromscratch.storage.remote import RemoteStorage
 
 if TYPE_CHECKING:
     from k8sfromscratch.components.apiserver.audit.auditor import MakeAuditor
-    from k8sfromscratch.core.tracing.configuration import TracingConfiguration
+    from k8sfromscratch.core.telemetry.tracing.configuration import TracingConfiguration
 
 log = logging.getLogger(__name__)
 
@@ -212,7 +212,7 @@ def _read_tracing(path: str) -> "TracingConfiguration | None":
     """Reads the TracingConfiguration, if the flag names one. Raises ConfigurationError."""
     if not path:
         return None
-    from k8sfromscratch.core.tracing.configuration import TracingConfiguration
+    from k8sfromscratch.core.telemetry.tracing.configuration import TracingConfiguration
 
     try:
         return TracingConfiguration.parse(decode_yaml(read_content(Path(path))))

@@ -29,12 +29,12 @@ from k8sfromscratch.components.apiserver.requests.names import generate_suffix
 from k8sfromscratch.components.apiserver.server import ApiServer, ApiServerOptions, Hook
 from k8sfromscratch.components.apiserver.services.allocation import Ranges
 from k8sfromscratch.components.apiserver.verbs.connect_routes import build_connect_routes
-from k8sfromscratch.core.admission.chain import (
+from k8sfromscratch.core.apiserver.admission.chain import (
     build_chain,
 )
-from k8sfromscratch.core.authz.types import UserInfo
-from k8sfromscratch.core.metrics.objects import GROUP, VERSIONS
+from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from k8sfromscratch.core.network.families import format_host
+from k8sfromscratch.core.telemetry.metrics.objects import GROUP, VERSIONS
 from k8sfromscratch.storage.interface import Storage
 
 if TYPE_CHECKING:

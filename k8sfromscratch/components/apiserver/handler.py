@@ -32,7 +32,7 @@ from k8sfromscratch.components.apiserver.requests.warning_header import format_w
 from k8sfromscratch.components.apiserver.store.catalog import Catalog, Served
 from k8sfromscratch.components.apiserver.store.feed import Feed
 from k8sfromscratch.components.apiserver.verbs.routes import Routes
-from k8sfromscratch.core.authz.types import UserInfo
+from k8sfromscratch.core.apiserver.authz.types import UserInfo
 
 if TYPE_CHECKING:
     from k8sfromscratch.components.apiserver.audit.auditor import Auditor

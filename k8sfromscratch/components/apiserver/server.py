@@ -72,9 +72,9 @@ from k8sfromscratch.components.apiserver.verbs.routes import Routes, Verbs
 from k8sfromscratch.components.apiserver.verbs.subresources import Subresources
 from k8sfromscratch.components.apiserver.verbs.watches import Watches
 from k8sfromscratch.components.apiserver.verbs.writes import Writes
-from k8sfromscratch.core.admission.chain import Chain
-from k8sfromscratch.core.authz.chain import Authorizer
-from k8sfromscratch.core.authz.types import LOOPBACK
+from k8sfromscratch.core.apiserver.admission.chain import Chain
+from k8sfromscratch.core.apiserver.authz.chain import Authorizer
+from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
 from k8sfromscratch.storage.interface import Storage, StorageError
 
 if TYPE_CHECKING:
@@ -87,7 +87,7 @@ if TYPE_CHECKING:
     from k8sfromscratch.components.apiserver.admission.webhooks import Webhooks
     from k8sfromscratch.components.apiserver.audit.auditor import MakeAuditor
     from k8sfromscratch.components.apiserver.encryption.service import EncryptionService
-    from k8sfromscratch.core.tracing.configuration import TracingConfiguration
+    from k8sfromscratch.core.telemetry.tracing.configuration import TracingConfiguration
 
 log = logging.getLogger(__name__)
 

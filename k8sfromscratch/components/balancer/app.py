@@ -4,7 +4,7 @@
     kube-proxy ─┼─► 127.0.0.1:6444 ── TCP ─┼─► master-2:6443      GET /readyz on each, every two seconds
     flannel ────┘                          └─► master-3:6443
 
-The balancer does not decrypt TLS: client and apiserver check each other's certificates. `core.network.backends`
+The balancer does not decrypt TLS: client and apiserver check each other's certificates. `core.network.apiserver_balancer`
 evaluates the checks and selects the apiserver. This module connects, forwards and runs the checks.
 """
 
@@ -24,7 +24,7 @@ from k8sfromscratch.component_base.telemetry.health import health_handler
 from k8sfromscratch.component_base.tls.contexts import TlsError, client_context
 from k8sfromscratch.components.balancer.config import BalancerFlags
 from k8sfromscratch.components.balancer.relay import RelayEnd, join
-from k8sfromscratch.core.network.backends import (
+from k8sfromscratch.core.network.apiserver_balancer import (
     Backend,
     CheckResult,
     State,

@@ -40,10 +40,10 @@ from k8sfromscratch.components.controller_manager.options import Options, SlaSet
 from k8sfromscratch.components.controller_manager.runner import Runner
 from k8sfromscratch.components.controller_manager.signer import Signer
 from k8sfromscratch.components.controller_manager.table import CONTROLLERS, UnknownController, enabled_controllers
-from k8sfromscratch.core.reconcile.autoscaling.types import Settings as AutoscalingSettings
-from k8sfromscratch.core.reconcile.node_ipam import Pool
-from k8sfromscratch.core.reconcile.node_lifecycle import Monitoring
-from k8sfromscratch.core.reconcile.sla.terms import Prices
+from k8sfromscratch.core.controllers.autoscaling.types import Settings as AutoscalingSettings
+from k8sfromscratch.core.controllers.nodes.node_ipam import Pool
+from k8sfromscratch.core.controllers.nodes.node_lifecycle import Monitoring
+from k8sfromscratch.core.controllers.sla.terms import Prices
 
 if TYPE_CHECKING:
     from k8sfromscratch.components.controller_manager.config import ControllerManagerFlags

@@ -1,6 +1,6 @@
 """Defines what the runner needs to run a controller: its name, its triggers, and a function that plans one key.
 
-The controllers of this package only read caches and pass the objects to a pure function in `core.reconcile`. A *key*
+The controllers of this package only read caches and pass the objects to a pure function in `core.controllers`. A *key*
 names the object to plan: `namespace/name`, a uid, or a fixed word if one plan covers all objects. It does not contain
 the event.
 """
@@ -19,10 +19,11 @@ from k8sfromscratch.client import Client, Informer, Informers
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.controller_manager.options import Options
 from k8sfromscratch.core import objects
+from k8sfromscratch.core.controllers.jobs import job_pods
+from k8sfromscratch.core.controllers.plan import Plan
+from k8sfromscratch.core.controllers.workloads import replica_counts
 from k8sfromscratch.core.dra.claims import list_created_claims, list_devices, uses_claims
 from k8sfromscratch.core.dra.pools import PoolId
-from k8sfromscratch.core.reconcile import job_pods, replica_counts
-from k8sfromscratch.core.reconcile.plan import Plan
 from k8sfromscratch.core.selectors.labels import matches
 from k8sfromscratch.core.volumes import fields
 
@@ -317,7 +318,7 @@ class InNamespace(Mapping[str, Object]):
 
 
 def candidates(informer: Informer, owner: Object) -> list[Object]:
-    """Returns the objects that `core.reconcile.claims` checks: the owner's, and those in its namespace without a
+    """Returns the objects that `core.controllers.adoption` checks: the owner's, and those in its namespace without a
     controller.
     """
     owned = informer.store.by_index(BY_CONTROLLER, objects.uid(owner))

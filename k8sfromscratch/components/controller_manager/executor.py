@@ -14,7 +14,7 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.client import Client, EventRecorder
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.reconcile.plan import (
+from k8sfromscratch.core.controllers.plan import (
     Confirm,
     Create,
     Delete,

@@ -4,9 +4,9 @@ import asyncio
 import time
 
 from k8sfromscratch import __version__
-from k8sfromscratch.core.reconcile.sla.measurements import Result
-from k8sfromscratch.core.reconcile.sla.service import Target
-from k8sfromscratch.core.reconcile.sla.terms import Probe
+from k8sfromscratch.core.controllers.sla.measurements import Result
+from k8sfromscratch.core.controllers.sla.service import Target
+from k8sfromscratch.core.controllers.sla.terms import Probe
 
 USER_AGENT = f"k8sfromscratch-service-sla/{__version__}"
 CHUNK_BYTES = 64 * 1024

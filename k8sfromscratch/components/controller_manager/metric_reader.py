@@ -4,7 +4,7 @@
     Pods, Object                   custom.metrics.k8s.io     e.g. requests per second  an adapter, e.g. Prometheus'
     External                       external.metrics.k8s.io   e.g. the length of queues an adapter, e.g. KEDA's
 
-The apiserver passes the requests to the server that an APIService names. `core.reconcile.autoscaling.samples` reads the
+The apiserver passes the requests to the server that an APIService names. `core.controllers.autoscaling.samples` reads the
 answers.
 """
 
@@ -15,9 +15,9 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.client import Client, TransportError
 from k8sfromscratch.client.transport import Query
 from k8sfromscratch.components.controller_manager.discovery import find_by_kind, get_document
-from k8sfromscratch.core.reconcile.autoscaling.proposals import Answer
-from k8sfromscratch.core.reconcile.autoscaling.types import MetricUnavailable
-from k8sfromscratch.core.verbs.scale import format_selector
+from k8sfromscratch.core.apiserver.verbs.scale import format_selector
+from k8sfromscratch.core.controllers.autoscaling.proposals import Answer
+from k8sfromscratch.core.controllers.autoscaling.types import MetricUnavailable
 
 CUSTOM_VERSIONS = ("v1beta2", "v1beta1")
 """Both have the same fields, except for the name of the metric, which the controller does not need."""

@@ -5,12 +5,12 @@ from dataclasses import dataclass, field
 
 from k8sfromscratch.components.controller_manager.http_probe import probe_pod
 from k8sfromscratch.components.controller_manager.signer import Signer
-from k8sfromscratch.core.reconcile.autoscaling.types import Settings as AutoscalingSettings
-from k8sfromscratch.core.reconcile.node_ipam import Network, Pool
-from k8sfromscratch.core.reconcile.node_lifecycle import Monitoring
-from k8sfromscratch.core.reconcile.sla.measurements import Result
-from k8sfromscratch.core.reconcile.sla.service import Target
-from k8sfromscratch.core.reconcile.sla.terms import Prices, Probe
+from k8sfromscratch.core.controllers.autoscaling.types import Settings as AutoscalingSettings
+from k8sfromscratch.core.controllers.nodes.node_ipam import Network, Pool
+from k8sfromscratch.core.controllers.nodes.node_lifecycle import Monitoring
+from k8sfromscratch.core.controllers.sla.measurements import Result
+from k8sfromscratch.core.controllers.sla.service import Target
+from k8sfromscratch.core.controllers.sla.terms import Prices, Probe
 
 ALL = "*"
 

@@ -27,7 +27,7 @@ from k8sfromscratch.components.controller_manager.controller import Controller, 
 from k8sfromscratch.components.controller_manager.executor import Executor, PlanFailed
 from k8sfromscratch.components.controller_manager.metrics import WorkQueueMetrics
 from k8sfromscratch.components.controller_manager.read_your_writes import ReadYourWrites
-from k8sfromscratch.core.reconcile.plan import Plan
+from k8sfromscratch.core.controllers.plan import Plan
 
 log = logging.getLogger(__name__)
 

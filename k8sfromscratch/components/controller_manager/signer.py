@@ -1,6 +1,6 @@
 """Signs certificates for certificate signing requests with the cluster's CA.
 
-`core.reconcile.certificates` decides which requests to sign. The CA's files are read for each certificate, so that a
+`core.controllers.identity.certificates` decides which requests to sign. The CA's files are read for each certificate, so that a
 renewed CA is used at once. Upstream watches the files instead.
 """
 

@@ -12,7 +12,7 @@ from grpc import StatusCode
 
 from k8sfromscratch.component_base.grpc.server import Rejected
 from k8sfromscratch.components.cri_dockerd.engine import Engine, Stream, read_output
-from k8sfromscratch.core.streams.remotecommand import RequestedStreams
+from k8sfromscratch.core.protocols.streams.remotecommand import RequestedStreams
 from k8sfromscratch.node_interfaces.cri.cri_messages import messages
 from k8sfromscratch.node_interfaces.cri.streaming import collect_output, write_stream
 

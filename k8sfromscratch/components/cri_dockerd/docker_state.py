@@ -15,7 +15,7 @@ from k8sfromscratch.components.cri_dockerd.docker_config import (
     SANDBOX_ID_LABEL,
     TYPE_LABEL,
 )
-from k8sfromscratch.core.pods.images import parse_image_name
+from k8sfromscratch.core.kubelet.images.names import parse_image_name
 from k8sfromscratch.node_interfaces.cri import cri_messages as cri
 
 START_ERROR, START_ERROR_CODE = "StartError", 128

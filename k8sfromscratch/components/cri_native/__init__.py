@@ -1,4 +1,4 @@
-"""CRI server without a container daemon: runs pods with the package `container`.
+"""CRI server without a container daemon: runs pods with the package `native_runtime`.
 
     kubelet, flanneld ──CRI──► cri-native ──► fork server ──fork──► a supervisor for each container ──► its program
                                  │ runs the CNI plugins for each sandbox

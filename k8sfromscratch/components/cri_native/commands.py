@@ -11,7 +11,7 @@ from grpc import StatusCode
 from k8sfromscratch.component_base.grpc.server import Rejected
 from k8sfromscratch.components.cri_native.launcher import Connection, Launcher, attach
 from k8sfromscratch.components.cri_native.records import CONTAINERS, Record, Records
-from k8sfromscratch.core.streams.remotecommand import RequestedStreams
+from k8sfromscratch.core.protocols.streams.remotecommand import RequestedStreams
 from k8sfromscratch.native_runtime.frames import EXITED, RESIZE, STDERR, STDIN, STDOUT
 from k8sfromscratch.native_runtime.specification import read_container
 from k8sfromscratch.native_runtime.tasks import CONFIG

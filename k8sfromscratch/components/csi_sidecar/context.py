@@ -17,9 +17,9 @@ from k8sfromscratch.api.registry import (
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.client import Client, EventRecorder, Informers, KeyWorker
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.pods.environment import secret_data
-from k8sfromscratch.core.scheduling.cluster import Cluster
-from k8sfromscratch.core.scheduling.volume_filters import is_reached
+from k8sfromscratch.core.kubelet.containers.environment import secret_data
+from k8sfromscratch.core.scheduler.cluster import Cluster
+from k8sfromscratch.core.scheduler.volume_filters import is_reached
 from k8sfromscratch.core.volumes import csi
 from k8sfromscratch.core.volumes.csi_provisioning import ParameterError
 from k8sfromscratch.node_interfaces.csi.driver import Driver, DriverError

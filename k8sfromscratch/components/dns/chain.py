@@ -18,15 +18,15 @@ from k8sfromscratch.components.dns.hosts_file import HostsFile
 from k8sfromscratch.components.dns.loop import LoopDetector
 from k8sfromscratch.components.dns.metrics import DnsMetrics
 from k8sfromscratch.components.dns.query_log import ErrorLog
-from k8sfromscratch.core.network.dns_cache import CachedAnswer, ResponseCache, is_cached_zone
-from k8sfromscratch.core.network.dns_hosts import answer_from_hosts
-from k8sfromscratch.core.network.dns_message import NOERROR, REFUSED, SERVFAIL, Answer, Query
-from k8sfromscratch.core.network.dns_names import Name, format_name
-from k8sfromscratch.core.network.dns_records import ANY, CNAME
-from k8sfromscratch.core.network.dns_rewrite import rewrite_answer, rewrite_query
-from k8sfromscratch.core.network.dns_settings import Server
-from k8sfromscratch.core.network.dns_template import answer_from_templates
-from k8sfromscratch.core.network.dns_zone import Zone
+from k8sfromscratch.core.dns.cache import CachedAnswer, ResponseCache, is_cached_zone
+from k8sfromscratch.core.dns.hosts import answer_from_hosts
+from k8sfromscratch.core.dns.message import NOERROR, REFUSED, SERVFAIL, Answer, Query
+from k8sfromscratch.core.dns.names import Name, format_name
+from k8sfromscratch.core.dns.records import ANY, CNAME
+from k8sfromscratch.core.dns.rewrite import rewrite_answer, rewrite_query
+from k8sfromscratch.core.dns.settings import Server
+from k8sfromscratch.core.dns.template import answer_from_templates
+from k8sfromscratch.core.dns.zone import Zone
 
 log = logging.getLogger(__name__)
 

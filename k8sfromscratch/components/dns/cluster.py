@@ -6,7 +6,7 @@ from typing import Any
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import ENDPOINT_SLICES, NAMESPACES, PODS, SERVICES
 from k8sfromscratch.client import Informer, Informers
-from k8sfromscratch.core.network.dns_zone import SERVICE_NAME_LABEL, ClusterObjects
+from k8sfromscratch.core.dns.zone import SERVICE_NAME_LABEL, ClusterObjects
 
 
 class ClusterCaches:

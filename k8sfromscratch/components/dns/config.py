@@ -3,7 +3,7 @@
 from pydantic import Field
 
 from k8sfromscratch.component_base.flags import Flags
-from k8sfromscratch.core.network.dns_default import build_corefile as build_corefile
+from k8sfromscratch.core.dns.default import build_corefile as build_corefile
 
 
 class DnsFlags(Flags):

@@ -11,7 +11,7 @@ from collections.abc import AsyncIterator
 from dataclasses import dataclass, field
 
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.network.dns_forwarding import Upstream
+from k8sfromscratch.core.dns.forwarding import Upstream
 
 IDLE_S = 10.0
 """An open connection is used again within this time. This is CoreDNS's default."""

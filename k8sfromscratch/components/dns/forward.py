@@ -13,9 +13,9 @@ from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.dns_exchange import exchange_by_udp
 from k8sfromscratch.components.dns.exchange import ConnectionPool, build_tls_context
 from k8sfromscratch.components.dns.metrics import DnsMetrics
-from k8sfromscratch.core.network.dns_forwarding import ForwardSettings, Upstream, order_upstreams
-from k8sfromscratch.core.network.dns_message import RCODE_NAMES, Answer, Query, build_query, parse_answer
-from k8sfromscratch.core.network.dns_records import IN, NS
+from k8sfromscratch.core.dns.forwarding import ForwardSettings, Upstream, order_upstreams
+from k8sfromscratch.core.dns.message import RCODE_NAMES, Answer, Query, build_query, parse_answer
+from k8sfromscratch.core.dns.records import IN, NS
 
 log = logging.getLogger(__name__)
 

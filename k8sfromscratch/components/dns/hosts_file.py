@@ -5,7 +5,7 @@ import logging
 from collections.abc import Callable
 
 from k8sfromscratch.components.dns.metrics import DnsMetrics
-from k8sfromscratch.core.network.dns_hosts import HostsSettings, HostsTable, build_table
+from k8sfromscratch.core.dns.hosts import HostsSettings, HostsTable, build_table
 
 log = logging.getLogger(__name__)
 

@@ -8,10 +8,10 @@ from functools import partial
 from typing import Any
 
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.network.dns_message import NOERROR, NXDOMAIN, RCODE_NAMES, Answer, Query
-from k8sfromscratch.core.network.dns_names import find_zone, format_name
-from k8sfromscratch.core.network.dns_records import CLASS_NAMES, TYPE_NAMES
-from k8sfromscratch.core.network.dns_settings import Consolidation, LogRule, Server
+from k8sfromscratch.core.dns.message import NOERROR, NXDOMAIN, RCODE_NAMES, Answer, Query
+from k8sfromscratch.core.dns.names import find_zone, format_name
+from k8sfromscratch.core.dns.records import CLASS_NAMES, TYPE_NAMES
+from k8sfromscratch.core.dns.settings import Consolidation, LogRule, Server
 
 log = logging.getLogger(__name__)
 

@@ -11,8 +11,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 
 from k8sfromscratch.components.dns.metrics import TIME_BUCKETS_S, ResponseTally
-from k8sfromscratch.core.network.dns_message import Answer
-from k8sfromscratch.core.network.dns_records import AAAA, MX, A, Record
+from k8sfromscratch.core.dns.message import Answer
+from k8sfromscratch.core.dns.records import AAAA, MX, A, Record
 
 ENTRIES_MAX = 10_000
 QUERY_SIZE_MAX_BYTES = 512

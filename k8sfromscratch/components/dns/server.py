@@ -28,10 +28,10 @@ from k8sfromscratch.components.dns.listeners import Listener
 from k8sfromscratch.components.dns.loop import LoopDetector
 from k8sfromscratch.components.dns.metrics import DnsMetrics
 from k8sfromscratch.components.dns.router import Router
-from k8sfromscratch.core.network.dns_message import Query
-from k8sfromscratch.core.network.dns_names import Name, format_name
-from k8sfromscratch.core.network.dns_settings import PORT, Address, Configuration, Server
-from k8sfromscratch.core.network.dns_zone import Zone
+from k8sfromscratch.core.dns.message import Query
+from k8sfromscratch.core.dns.names import Name, format_name
+from k8sfromscratch.core.dns.settings import PORT, Address, Configuration, Server
+from k8sfromscratch.core.dns.zone import Zone
 
 log = logging.getLogger(__name__)
 

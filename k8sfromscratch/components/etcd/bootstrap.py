@@ -29,7 +29,7 @@ from k8sfromscratch.components.etcd.initial import (
     same_members,
 )
 from k8sfromscratch.components.etcd.peer_link import PeerRefused, connect
-from k8sfromscratch.core.rpc.etcd_messages import messages as m
+from k8sfromscratch.core.etcd.rpc.messages import messages as m
 from k8sfromscratch.storage.engine.group import MemberInfo
 from k8sfromscratch.storage.interface import Unavailable
 

@@ -1,7 +1,7 @@
 """A client's connection to etcd: gRPC over HTTP/2. The same port also answers HTTP/1 requests for /health, /version
 and /metrics.
 
-data_received ─► core.rpc.grpc ─► events ─► method ─► Call.reply, at once or after the write is durable
+data_received ─► core.protocols.rpc.grpc ─► events ─► method ─► Call.reply, at once or after the write is durable
 
 All responses of one turn of the event loop are written together.
 """
@@ -12,8 +12,8 @@ from collections.abc import Callable, Mapping
 from typing import Protocol, cast
 
 from k8sfromscratch.components.etcd.rpc_metrics import RpcStats
-from k8sfromscratch.core.rpc import grpc, http2
-from k8sfromscratch.core.rpc.headers import Headers
+from k8sfromscratch.core.protocols.rpc import grpc, http2
+from k8sfromscratch.core.protocols.rpc.headers import Headers
 
 log = logging.getLogger(__name__)
 

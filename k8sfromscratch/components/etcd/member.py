@@ -16,13 +16,13 @@ from google.protobuf.message import DecodeError
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.etcd.connection import Call
 from k8sfromscratch.components.etcd.tokens import Tokens
-from k8sfromscratch.core.etcd_auth import Caller
-from k8sfromscratch.core.mvcc import auth_errors, errors
-from k8sfromscratch.core.rpc import etcd_convert as convert
-from k8sfromscratch.core.rpc import grpc
-from k8sfromscratch.core.rpc.etcd_messages import messages as m
-from k8sfromscratch.core.rpc.etcd_responses import make_header_writer
-from k8sfromscratch.core.rpc.headers import header
+from k8sfromscratch.core.etcd.auth import Caller
+from k8sfromscratch.core.etcd.mvcc import auth_errors, errors
+from k8sfromscratch.core.etcd.rpc import convert
+from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.core.etcd.rpc.responses import make_header_writer
+from k8sfromscratch.core.protocols.rpc import grpc
+from k8sfromscratch.core.protocols.rpc.headers import header
 from k8sfromscratch.storage.disk.lmdb_backend import Checksum
 from k8sfromscratch.storage.engine import group
 from k8sfromscratch.storage.engine.engine import TXN_OPS_MAX, Done, Engine, Overloaded

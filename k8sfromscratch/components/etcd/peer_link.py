@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from typing import cast
 from urllib.parse import urlsplit
 
-from k8sfromscratch.core.rpc import grpc
+from k8sfromscratch.core.protocols.rpc import grpc
 from k8sfromscratch.storage.interface import Unavailable
 
 CONNECT_S = 2.0

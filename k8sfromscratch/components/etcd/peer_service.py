@@ -25,11 +25,11 @@ from k8sfromscratch.components.etcd.connection import Call, OpenStream, Unary
 from k8sfromscratch.components.etcd.leasing import Leasing
 from k8sfromscratch.components.etcd.member import Member, fail
 from k8sfromscratch.components.etcd.peers import Peers
-from k8sfromscratch.core.mvcc.errors import MvccError
-from k8sfromscratch.core.raft.types import Message, MessageType, ProposalDropped
-from k8sfromscratch.core.rpc import grpc
-from k8sfromscratch.core.rpc.etcd_messages import messages as m
-from k8sfromscratch.core.rpc.headers import header
+from k8sfromscratch.core.etcd.mvcc.errors import MvccError
+from k8sfromscratch.core.etcd.raft.types import Message, MessageType, ProposalDropped
+from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.core.protocols.rpc import grpc
+from k8sfromscratch.core.protocols.rpc.headers import header
 from k8sfromscratch.storage.interface import StorageError
 
 log = logging.getLogger(__name__)

@@ -21,8 +21,8 @@ from k8sfromscratch.components.etcd.certificates import ClientTls
 from k8sfromscratch.components.etcd.initial import check_url
 from k8sfromscratch.components.etcd.peer import Peer
 from k8sfromscratch.components.etcd.peer_link import PeerLink, PeerRefused, connect
-from k8sfromscratch.core.raft import raftpb
-from k8sfromscratch.core.raft.types import Message
+from k8sfromscratch.core.etcd.raft import raftpb
+from k8sfromscratch.core.etcd.raft.types import Message
 from k8sfromscratch.storage.engine.group import MemberInfo, PeerEngine
 from k8sfromscratch.storage.interface import StorageError, Unavailable
 

@@ -20,9 +20,9 @@ from google.protobuf.message import DecodeError
 from k8sfromscratch.components.etcd.connection import Call, OpenStream
 from k8sfromscratch.components.etcd.leasing import Leasing
 from k8sfromscratch.components.etcd.member import Member, fail
-from k8sfromscratch.core.etcd_auth import READ
-from k8sfromscratch.core.mvcc.errors import MvccError
-from k8sfromscratch.core.mvcc.types import (
+from k8sfromscratch.core.etcd.auth import READ
+from k8sfromscratch.core.etcd.mvcc.errors import MvccError
+from k8sfromscratch.core.etcd.mvcc.types import (
     Compare,
     DeleteOp,
     Event,
@@ -34,9 +34,10 @@ from k8sfromscratch.core.mvcc.types import (
     TxnResult,
     prefix_end,
 )
-from k8sfromscratch.core.rpc import etcd_requests, grpc
-from k8sfromscratch.core.rpc.etcd_convert import kv_message
-from k8sfromscratch.core.rpc.etcd_messages import messages as m
+from k8sfromscratch.core.etcd.rpc import requests as etcd_requests
+from k8sfromscratch.core.etcd.rpc.convert import kv_message
+from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.core.protocols.rpc import grpc
 from k8sfromscratch.storage.engine.state_machine import Kind
 
 SESSION_TTL_S = 60

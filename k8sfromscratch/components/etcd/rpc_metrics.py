@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 from prometheus_client.core import CounterMetricFamily, Metric
 
-from k8sfromscratch.core.rpc import grpc
+from k8sfromscratch.core.protocols.rpc import grpc
 
 _CODES = {
     grpc.OK: "OK",

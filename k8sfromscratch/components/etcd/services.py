@@ -12,10 +12,9 @@ from typing import Any
 from k8sfromscratch.components.etcd.connection import Call, OpenStream, Unary
 from k8sfromscratch.components.etcd.member import Member, fail, reply_errors
 from k8sfromscratch.components.etcd.watch import WatchHub, WatchStream
-from k8sfromscratch.core.etcd_auth import READ
-from k8sfromscratch.core.rpc import etcd_convert as convert
-from k8sfromscratch.core.rpc import etcd_responses as responses
-from k8sfromscratch.core.rpc.etcd_messages import messages as m
+from k8sfromscratch.core.etcd.auth import READ
+from k8sfromscratch.core.etcd.rpc import convert, responses
+from k8sfromscratch.core.etcd.rpc.messages import messages as m
 from k8sfromscratch.storage.engine.state_machine import Kind
 
 

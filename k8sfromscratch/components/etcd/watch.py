@@ -18,13 +18,13 @@ from google.protobuf.message import DecodeError
 
 from k8sfromscratch.components.etcd.connection import Call
 from k8sfromscratch.components.etcd.member import Member
-from k8sfromscratch.core.etcd_auth import READ
-from k8sfromscratch.core.mvcc.auth_errors import AuthError
-from k8sfromscratch.core.mvcc.intervals import Interval, IntervalMap
-from k8sfromscratch.core.mvcc.types import Event
-from k8sfromscratch.core.rpc import grpc
-from k8sfromscratch.core.rpc.etcd_messages import messages as m
-from k8sfromscratch.core.rpc.etcd_responses import event_field, watch_response
+from k8sfromscratch.core.etcd.auth import READ
+from k8sfromscratch.core.etcd.mvcc.auth_errors import AuthError
+from k8sfromscratch.core.etcd.mvcc.intervals import Interval, IntervalMap
+from k8sfromscratch.core.etcd.mvcc.types import Event
+from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.core.etcd.rpc.responses import event_field, watch_response
+from k8sfromscratch.core.protocols.rpc import grpc
 
 FRAGMENT_BYTES = 1_500_000
 """The approximate message size for a watch that requested fragments. The value is etcd's request limit."""

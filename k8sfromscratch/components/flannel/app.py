@@ -34,9 +34,9 @@ from k8sfromscratch.components.flannel.backends import Backend, Place, Unreachab
 from k8sfromscratch.components.flannel.config import FlannelFlags
 from k8sfromscratch.components.flannel.policies import PolicyEnforcer, PolicyMetrics, remove_rules
 from k8sfromscratch.components.flannel.subnet_change import finish_change
-from k8sfromscratch.core.network import overlay
 from k8sfromscratch.core.network.families import select_family
-from k8sfromscratch.core.network.subnet import build_subnet_file
+from k8sfromscratch.core.network.overlay import entries as overlay
+from k8sfromscratch.core.network.overlay.subnet import build_subnet_file
 from k8sfromscratch.linux.command import CommandError, run_command
 from k8sfromscratch.linux.host_routes import HostRoutes
 from k8sfromscratch.linux.vxlan import VxlanDevice

@@ -17,8 +17,8 @@ from typing import Any, Protocol
 from pyroute2.netlink.exceptions import NetlinkError
 
 from k8sfromscratch.components.flannel.config import FlannelFlags
-from k8sfromscratch.core.network import overlay
-from k8sfromscratch.core.network.wireguard import build_commands, build_tunnels, parse_dump
+from k8sfromscratch.core.network.overlay import entries as overlay
+from k8sfromscratch.core.network.overlay.wireguard import build_commands, build_tunnels, parse_dump
 from k8sfromscratch.linux.command import CommandError, run_command
 from k8sfromscratch.linux.host_routes import DeviceError, HostRoutes, Uplink
 from k8sfromscratch.linux.vxlan import VxlanDevice

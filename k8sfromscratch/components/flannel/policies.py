@@ -22,7 +22,7 @@ from k8sfromscratch.api.registry import NAMESPACES, NETWORK_POLICIES, NODES, POD
 from k8sfromscratch.client import Informers
 from k8sfromscratch.client.store import object_key
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.network.overlay import BRIDGE
+from k8sfromscratch.core.network.overlay.entries import BRIDGE
 from k8sfromscratch.core.network.policies.assignments import locate_pods, read_result
 from k8sfromscratch.core.network.policies.objects import (
     Labels,

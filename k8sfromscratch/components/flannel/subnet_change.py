@@ -16,8 +16,8 @@ import logging
 from collections.abc import Mapping
 from pathlib import Path
 
-from k8sfromscratch.core.network.overlay import BRIDGE
-from k8sfromscratch.core.network.subnet import has_changed, is_outside, read_subnet_file
+from k8sfromscratch.core.network.overlay.entries import BRIDGE
+from k8sfromscratch.core.network.overlay.subnet import has_changed, is_outside, read_subnet_file
 from k8sfromscratch.linux.bridge import read_bridge_addresses, remove_bridge
 from k8sfromscratch.node_interfaces.cri.interface import NotInRuntime
 

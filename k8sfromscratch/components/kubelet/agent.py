@@ -61,9 +61,9 @@ from k8sfromscratch.components.kubelet.volumes.persistent_volumes import Persist
 from k8sfromscratch.components.kubelet.volumes.plugin_registration import PluginRegistration
 from k8sfromscratch.components.kubelet.volumes.pod_volumes import Volumes
 from k8sfromscratch.components.kubelet.volumes.volume_stats import VolumeStats
-from k8sfromscratch.core.pods.admission import NodePolicy
-from k8sfromscratch.core.pods.container_config import NodeFacts
-from k8sfromscratch.core.pods.resources import cpu_shares
+from k8sfromscratch.core.kubelet.admission import NodePolicy
+from k8sfromscratch.core.kubelet.containers.container_config import NodeFacts
+from k8sfromscratch.core.kubelet.containers.resources import cpu_shares
 from k8sfromscratch.linux.cgroups import GroupLimits
 from k8sfromscratch.node_interfaces.cri.interface import Runtime, RuntimeFailure, RuntimeVersion
 from k8sfromscratch.node_interfaces.dra.messages import PLUGIN_KIND

@@ -19,7 +19,7 @@ from k8sfromscratch.components.kubelet.node.certificates import (
 )
 from k8sfromscratch.components.kubelet.options import options_from
 from k8sfromscratch.core.configuration import ConfigurationError
-from k8sfromscratch.core.pods.credential_providers import InvalidProviderConfig
+from k8sfromscratch.core.kubelet.images.credential_providers import InvalidProviderConfig
 from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
 
 

@@ -18,7 +18,7 @@ from k8sfromscratch.component_base.configuration_file import decode_yaml, read_c
 from k8sfromscratch.component_base.flags import FlagError
 from k8sfromscratch.components.kubelet.config import KubeletFlags
 from k8sfromscratch.core.configuration import ConfigurationError
-from k8sfromscratch.core.pods.kubelet_configuration import KubeletConfiguration
+from k8sfromscratch.core.kubelet.kubelet_configuration import KubeletConfiguration
 
 API_VERSION, KIND = "kubelet.config.k8s.io/v1beta1", "KubeletConfiguration"
 

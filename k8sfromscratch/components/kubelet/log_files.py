@@ -1,6 +1,6 @@
 """Reads, rotates and deletes the log files of containers.
 
-    LOG_ROOT/NAMESPACE_POD_UID/CONTAINER/ATTEMPT.log     written by the runtime, parsed by `core.pods.logs`
+    LOG_ROOT/NAMESPACE_POD_UID/CONTAINER/ATTEMPT.log     written by the runtime, parsed by `core.kubelet.logs`
 
 A reader that follows a log checks it every FOLLOW_S. After a rotation, it reads the rest of the old file first.
 
@@ -16,7 +16,7 @@ from collections.abc import AsyncIterator, Callable
 from pathlib import Path
 from typing import BinaryIO
 
-from k8sfromscratch.core.pods.logs import LogFilter, LogOptions, tail_offset
+from k8sfromscratch.core.kubelet.logs import LogFilter, LogOptions, tail_offset
 from k8sfromscratch.linux.beneath import Directory
 
 FOLLOW_S = 0.2

@@ -26,14 +26,14 @@ from k8sfromscratch.components.kubelet.pressure.eviction import EvictionSettings
 from k8sfromscratch.components.kubelet.server.configz import kubelet_configuration
 from k8sfromscratch.components.kubelet.server.node_logs import NodeLogs
 from k8sfromscratch.core.configuration import ConfigurationError
-from k8sfromscratch.core.node_resources.memory_policy import parse_reserved_memory
-from k8sfromscratch.core.node_resources.topology_options import parse_topology_options
-from k8sfromscratch.core.pods.credential_providers import Provider
-from k8sfromscratch.core.pods.image_garbage import GarbageLimits
-from k8sfromscratch.core.pods.names import ClusterDns
-from k8sfromscratch.core.pods.shutdown import ShutdownPeriods
-from k8sfromscratch.core.pods.thresholds import parse_minimums
-from k8sfromscratch.core.tracing.configuration import TracingConfiguration
+from k8sfromscratch.core.kubelet.containers.names import ClusterDns
+from k8sfromscratch.core.kubelet.images.credential_providers import Provider
+from k8sfromscratch.core.kubelet.images.garbage import GarbageLimits
+from k8sfromscratch.core.kubelet.node_resources.memory_policy import parse_reserved_memory
+from k8sfromscratch.core.kubelet.node_resources.topology_options import parse_topology_options
+from k8sfromscratch.core.kubelet.pressure.shutdown import ShutdownPeriods
+from k8sfromscratch.core.kubelet.pressure.thresholds import parse_minimums
+from k8sfromscratch.core.telemetry.tracing.configuration import TracingConfiguration
 
 TRACING_TYPE = {"apiVersion": "apiserver.config.k8s.io/v1", "kind": "TracingConfiguration"}
 

@@ -23,7 +23,7 @@ from k8sfromscratch.components.log_collector.journal import Journal
 from k8sfromscratch.components.log_collector.pod_metadata import PodMetadata
 from k8sfromscratch.components.log_collector.positions import Positions
 from k8sfromscratch.components.log_collector.store import Store
-from k8sfromscratch.core.log_delivery.records import ContainerLines, Record
+from k8sfromscratch.core.telemetry.log_delivery.records import ContainerLines, Record
 
 if TYPE_CHECKING:
     from k8sfromscratch.components.log_collector.config import LogCollectorFlags

@@ -21,7 +21,7 @@ from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.components.log_collector.pod_metadata import PodMetadata
 from k8sfromscratch.components.log_collector.positions import Positions
 from k8sfromscratch.components.log_collector.tail import Tail
-from k8sfromscratch.core.log_delivery.records import ContainerLines, Origin, Record
+from k8sfromscratch.core.telemetry.log_delivery.records import ContainerLines, Origin, Record
 from k8sfromscratch.linux.beneath import Directory
 
 log = logging.getLogger(__name__)

@@ -5,7 +5,7 @@ import json
 import logging
 
 from k8sfromscratch.components.log_collector.positions import Positions
-from k8sfromscratch.core.log_delivery.records import Record, parse_journal_entry
+from k8sfromscratch.core.telemetry.log_delivery.records import Record, parse_journal_entry
 
 log = logging.getLogger(__name__)
 

@@ -10,8 +10,8 @@ from prometheus_client import CollectorRegistry, Counter
 from yarl import URL
 
 from k8sfromscratch.core.backoff import backoff_s
-from k8sfromscratch.core.log_delivery.formats import build_loki, build_otlp
-from k8sfromscratch.core.log_delivery.records import Record
+from k8sfromscratch.core.telemetry.log_delivery.formats import build_loki, build_otlp
+from k8sfromscratch.core.telemetry.log_delivery.records import Record
 
 log = logging.getLogger(__name__)
 

@@ -1,6 +1,6 @@
 """kube-proxy: updates this machine's packet rules when Services, EndpointSlices or ServiceCIDRs change.
 
-    Services, EndpointSlices ──► core.network.services ──► core.network.proxy_rules ──► nft transaction with the changes
+    Services, EndpointSlices ──► core.network.proxy.services ──► core.network.proxy.rules ──► nft transaction with the changes
                                                                                     └─► load_balancers
 
 `packet_rules` writes the rules of each IP family. After each update, the proxy removes connections to endpoints that no
@@ -29,7 +29,7 @@ from k8sfromscratch.components.proxy.load_balancers import LoadBalancers
 from k8sfromscratch.components.proxy.packet_rules import PacketRules
 from k8sfromscratch.components.proxy.programming_latency import ProgrammingLatency
 from k8sfromscratch.core.network.families import get_version, parse_network, read_addresses, select_family
-from k8sfromscratch.core.network.node_ports import PRIMARY, select_node_port_addresses
+from k8sfromscratch.core.network.proxy.node_ports import PRIMARY, select_node_port_addresses
 from k8sfromscratch.linux.command import CommandError
 from k8sfromscratch.linux.interfaces import list_addresses
 

@@ -4,7 +4,7 @@ from pydantic import Field, field_validator
 
 from k8sfromscratch.component_base.flags import Duration, Flags
 from k8sfromscratch.core.network.families import check_cluster_cidrs
-from k8sfromscratch.core.network.node_ports import check_node_port_ranges
+from k8sfromscratch.core.network.proxy.node_ports import check_node_port_ranges
 
 
 class ProxyFlags(Flags):

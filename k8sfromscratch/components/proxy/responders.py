@@ -10,8 +10,8 @@ import struct
 from collections.abc import Collection, Iterator
 from typing import Protocol
 
-from k8sfromscratch.core.network import arp, ndp
 from k8sfromscratch.core.network.families import select_family
+from k8sfromscratch.core.network.load_balancers import arp, ndp
 
 PACKETS_PER_STEP_MAX = 1000
 """Under a flood of packets, the speaker still sends its heartbeats."""

@@ -1,6 +1,6 @@
 """Announces load balancer addresses on the node's network: answers questions for their hardware address.
 
-    heartbeats of other nodes (UDP broadcast) ──► core.network.announcer ──► the addresses that this node holds
+    heartbeats of other nodes (UDP broadcast) ──► core.network.load_balancers.announcer ──► the addresses that this node holds
     ARP or NDP question for such an address ──► this node's hardware address ──► kube-proxy's rules ──► endpoint
 
 The speaker has its own thread, because an update of many rules would delay heartbeats, and other nodes would take the
@@ -21,8 +21,8 @@ from collections.abc import Callable, Collection
 from contextlib import closing
 
 from k8sfromscratch.components.proxy.responders import ArpResponder, NdpResponder, Responder, receive
-from k8sfromscratch.core.network.announcer import Announcer, Heartbeat
 from k8sfromscratch.core.network.families import get_version
+from k8sfromscratch.core.network.load_balancers.announcer import Announcer, Heartbeat
 
 log = logging.getLogger(__name__)
 

@@ -3,7 +3,7 @@
 from pydantic import Field
 
 from k8sfromscratch.component_base.leader_flags import LeaderFlags
-from k8sfromscratch.core.scheduling.profile import DEFAULT_NAME
+from k8sfromscratch.core.scheduler.profile import DEFAULT_NAME
 
 
 class SchedulerFlags(LeaderFlags):

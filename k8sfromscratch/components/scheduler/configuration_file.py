@@ -8,7 +8,7 @@ from k8sfromscratch.component_base.errors import StartError
 from k8sfromscratch.components.scheduler.config import SchedulerFlags
 from k8sfromscratch.components.scheduler.loop import SchedulerOptions
 from k8sfromscratch.core.configuration import ConfigurationError
-from k8sfromscratch.core.scheduling.configuration import KubeSchedulerConfiguration
+from k8sfromscratch.core.scheduler.configuration import KubeSchedulerConfiguration
 
 
 def read_file(path: Path) -> KubeSchedulerConfiguration:

@@ -24,9 +24,9 @@ from k8sfromscratch.core import objects
 from k8sfromscratch.core.dra import binding
 from k8sfromscratch.core.dra.claims import FINALIZER, build_consumer, has_allocation, is_reserved_for
 from k8sfromscratch.core.dra.extended import find_pod
-from k8sfromscratch.core.scheduling.cluster import Cluster
-from k8sfromscratch.core.scheduling.device_filters import DeviceReservation
-from k8sfromscratch.core.scheduling.pod import PodInfo
+from k8sfromscratch.core.scheduler.cluster import Cluster
+from k8sfromscratch.core.scheduler.device_filters import DeviceReservation
+from k8sfromscratch.core.scheduler.pod import PodInfo
 
 log = logging.getLogger(__name__)
 

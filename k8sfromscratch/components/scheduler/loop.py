@@ -39,9 +39,9 @@ from k8sfromscratch.components.scheduler.metrics import SchedulerMetrics
 from k8sfromscratch.components.scheduler.volumes import VolumeBinder, VolumesNotBound
 from k8sfromscratch.core.dra.binding import has_conditions
 from k8sfromscratch.core.dra.claims import list_created_claims
-from k8sfromscratch.core.scheduling.algorithm import Placed
-from k8sfromscratch.core.scheduling.cluster import Cluster
-from k8sfromscratch.core.scheduling.device_filters import (
+from k8sfromscratch.core.scheduler.algorithm import Placed
+from k8sfromscratch.core.scheduler.cluster import Cluster
+from k8sfromscratch.core.scheduler.device_filters import (
     PLUGIN,
     DeviceReservation,
     find_idle_claim,
@@ -49,15 +49,15 @@ from k8sfromscratch.core.scheduling.device_filters import (
     needs_devices,
     reserve_devices,
 )
-from k8sfromscratch.core.scheduling.disruption_budgets import read_budget
-from k8sfromscratch.core.scheduling.nominations import Nominations, Refused
-from k8sfromscratch.core.scheduling.pod import Group, PodInfo, SpreadConstraint, read_pod
-from k8sfromscratch.core.scheduling.preemption import NOT_STARTED
-from k8sfromscratch.core.scheduling.profile import DEFAULT_NAME, DEFAULT_PROFILE, Profile
-from k8sfromscratch.core.scheduling.queue import INITIAL_BACKOFF_S, MAX_BACKOFF_S, Change, Queue, Waiting
-from k8sfromscratch.core.scheduling.storage import Reservation
-from k8sfromscratch.core.scheduling.topology_spread import find_default_constraints, selector_of
-from k8sfromscratch.core.scheduling.volume_filters import reserve_volumes
+from k8sfromscratch.core.scheduler.disruption_budgets import read_budget
+from k8sfromscratch.core.scheduler.nominations import Nominations, Refused
+from k8sfromscratch.core.scheduler.pod import Group, PodInfo, SpreadConstraint, read_pod
+from k8sfromscratch.core.scheduler.preemption import NOT_STARTED
+from k8sfromscratch.core.scheduler.profile import DEFAULT_NAME, DEFAULT_PROFILE, Profile
+from k8sfromscratch.core.scheduler.queue import INITIAL_BACKOFF_S, MAX_BACKOFF_S, Change, Queue, Waiting
+from k8sfromscratch.core.scheduler.storage import Reservation
+from k8sfromscratch.core.scheduler.topology_spread import find_default_constraints, selector_of
+from k8sfromscratch.core.scheduler.volume_filters import reserve_volumes
 
 log = logging.getLogger(__name__)
 

@@ -25,10 +25,10 @@ from k8sfromscratch.api.registry import (
 )
 from k8sfromscratch.client import Client, Informers, object_key, retry_on_conflict
 from k8sfromscratch.client.transport import TransportError
-from k8sfromscratch.core.scheduling.cluster import Cluster
-from k8sfromscratch.core.scheduling.pod import PodInfo
-from k8sfromscratch.core.scheduling.storage import Reservation
-from k8sfromscratch.core.scheduling.volume_filters import is_reached
+from k8sfromscratch.core.scheduler.cluster import Cluster
+from k8sfromscratch.core.scheduler.pod import PodInfo
+from k8sfromscratch.core.scheduler.storage import Reservation
+from k8sfromscratch.core.scheduler.volume_filters import is_reached
 from k8sfromscratch.core.volumes import fields
 from k8sfromscratch.core.volumes.binding import bind_volume
 

@@ -9,9 +9,9 @@ from k8sfromscratch.api.registry import RESOURCE_CLAIM_TEMPLATES
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.dra.claims import find_claim_names
 from k8sfromscratch.core.explain.types import Snapshot, as_sentence
-from k8sfromscratch.core.scheduling.algorithm import Refusal
-from k8sfromscratch.core.scheduling.cluster import Cluster
-from k8sfromscratch.core.scheduling.device_filters import (
+from k8sfromscratch.core.scheduler.algorithm import Refusal
+from k8sfromscratch.core.scheduler.cluster import Cluster
+from k8sfromscratch.core.scheduler.device_filters import (
     NOT_ALLOCATED,
     NOT_AVAILABLE,
     explain_claims,
@@ -19,7 +19,7 @@ from k8sfromscratch.core.scheduling.device_filters import (
     find_nodes,
     fits_devices,
 )
-from k8sfromscratch.core.scheduling.pod import PodInfo
+from k8sfromscratch.core.scheduler.pod import PodInfo
 
 CREATION_FAILED = "FailedResourceClaimCreation"
 

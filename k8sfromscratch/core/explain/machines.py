@@ -5,8 +5,8 @@ from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import NODES, POD_DISRUPTION_BUDGETS, PODS
 from k8sfromscratch.core import objects
+from k8sfromscratch.core.apiserver.verbs.disruption import judge_eviction
 from k8sfromscratch.core.explain.types import Explanation, Snapshot, as_sentence, describe_count
-from k8sfromscratch.core.verbs.disruption import judge_eviction
 
 
 def explain_node(node: Object, snapshot: Snapshot) -> Explanation:

@@ -34,14 +34,14 @@ from k8sfromscratch.api.registry import (
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.explain.devices import describe_device_refusal, explain_missing_claim, suggest_for_devices
 from k8sfromscratch.core.explain.types import NodeResult, Snapshot
-from k8sfromscratch.core.scheduling import scores
-from k8sfromscratch.core.scheduling.algorithm import Refusal, diagnose, feasible_rows
-from k8sfromscratch.core.scheduling.cluster import Cluster
-from k8sfromscratch.core.scheduling.device_filters import PLUGIN
-from k8sfromscratch.core.scheduling.filters import node_affinity
-from k8sfromscratch.core.scheduling.pod import PodInfo, read_pod
-from k8sfromscratch.core.scheduling.topology_spread import find_default_constraints
-from k8sfromscratch.core.scheduling.volume_filters import explain_missing_claims
+from k8sfromscratch.core.scheduler import scores
+from k8sfromscratch.core.scheduler.algorithm import Refusal, diagnose, feasible_rows
+from k8sfromscratch.core.scheduler.cluster import Cluster
+from k8sfromscratch.core.scheduler.device_filters import PLUGIN
+from k8sfromscratch.core.scheduler.filters import node_affinity
+from k8sfromscratch.core.scheduler.pod import PodInfo, read_pod
+from k8sfromscratch.core.scheduler.topology_spread import find_default_constraints
+from k8sfromscratch.core.scheduler.volume_filters import explain_missing_claims
 
 LOST_TAINTS = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")
 

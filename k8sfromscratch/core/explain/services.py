@@ -5,12 +5,12 @@ from collections.abc import Sequence
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import ENDPOINT_SLICES, PODS, SERVICES
 from k8sfromscratch.core import objects
+from k8sfromscratch.core.controllers.services import service_backends
 from k8sfromscratch.core.explain.deletion import explain_deletion
 from k8sfromscratch.core.explain.pods import explain_pod
 from k8sfromscratch.core.explain.types import Explanation, Snapshot, describe_count
 from k8sfromscratch.core.network.families import format_host
 from k8sfromscratch.core.network.service_endpoints import addresses
-from k8sfromscratch.core.reconcile import service_backends
 
 
 def explain_service(service: Object, snapshot: Snapshot) -> Explanation:

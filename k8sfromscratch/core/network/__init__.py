@@ -1,3 +1,3 @@
-"""Decisions of the network components: overlay entries (flannel), packet rules (kube-proxy), DNS answers, load
-balancing.
+"""Decisions of the network components: overlay entries (flannel), packet rules (kube-proxy), load balancers,
+NetworkPolicies, Ingresses and Gateways.
 """

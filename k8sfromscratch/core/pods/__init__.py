@@ -1,4 +1,1 @@
-"""Decisions of the kubelet about pods: admission, the next actions, the status, and the configuration of containers.
-
-`components.kubelet` observes the runtime, calls these functions and executes the results.
-"""
+"""Rules about pods that several components share: their containers, requests, tolerations and references."""

@@ -13,7 +13,7 @@ clients. `simulate(scenario)` runs a cluster together with an asynchronous contr
 The names in `__all__` keep working in later releases. All other modules of this package may change.
 """
 
-from k8sfromscratch.core.simulation.faults import Faults
+from k8sfromscratch.core.kubelet.simulation.faults import Faults
 from k8sfromscratch.embedded.python_api.context import Cluster
 from k8sfromscratch.embedded.python_api.errors import ClusterEnded, NotInTime, UnknownResource
 from k8sfromscratch.embedded.python_api.operations import AsyncCluster

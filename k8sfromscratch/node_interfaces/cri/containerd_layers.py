@@ -14,7 +14,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from k8sfromscratch.component_base.grpc.client import SocketChannel
-from k8sfromscratch.core.rpc.protobuf import load_proto
+from k8sfromscratch.core.protocols.rpc.protobuf import load_proto
 
 SNAPSHOTTER = "overlayfs"
 _SERVICE = "/containerd.services.snapshots.v1.Snapshots/"

@@ -5,7 +5,7 @@ defined as int32, which has the same wire format. The constants below are their 
 Interface, package runtime.v1 (compared with the descriptor in containerd 1.6, and newer fields with cri-api 0.36).
 """
 
-from k8sfromscratch.core.rpc.protobuf import load_proto
+from k8sfromscratch.core.protocols.rpc.protobuf import load_proto
 
 PROTOCOLS = {"TCP": 0, "UDP": 1, "SCTP": 2}
 MOUNT_PROPAGATIONS = {"None": 0, "HostToContainer": 1, "Bidirectional": 2}

@@ -3,7 +3,7 @@
     kubelet: Exec, Attach, PortForward (CRI)  ──►  the URL http://127.0.0.1:PORT/TOKEN
     client ══► apiserver ══► kubelet ══► this URL, only once
 
-`core.streams` implements the protocols.
+`core.protocols.streams` implements the protocols.
 """
 
 import asyncio
@@ -17,12 +17,19 @@ import orjson
 from k8sfromscratch.component_base.grpc.server import Rejected
 from k8sfromscratch.component_base.http.messages import Connection, Request, Response, Upgrade
 from k8sfromscratch.component_base.http.server import Server, serve
-from k8sfromscratch.core.streams.command_server import CommandServer
-from k8sfromscratch.core.streams.port_server import PortServer
-from k8sfromscratch.core.streams.remotecommand import PROTOCOLS, RESIZE, SPDY_PROTOCOL, STDERR, STDOUT, RequestedStreams
-from k8sfromscratch.core.streams.spdy import SpdyError
-from k8sfromscratch.core.streams.websocket_command_server import WebSocketCommandServer
-from k8sfromscratch.core.streams.websocket_handshake import build_handshake_response, select_protocol
+from k8sfromscratch.core.protocols.streams.command_server import CommandServer
+from k8sfromscratch.core.protocols.streams.port_server import PortServer
+from k8sfromscratch.core.protocols.streams.remotecommand import (
+    PROTOCOLS,
+    RESIZE,
+    SPDY_PROTOCOL,
+    STDERR,
+    STDOUT,
+    RequestedStreams,
+)
+from k8sfromscratch.core.protocols.streams.spdy import SpdyError
+from k8sfromscratch.core.protocols.streams.websocket_command_server import WebSocketCommandServer
+from k8sfromscratch.core.protocols.streams.websocket_handshake import build_handshake_response, select_protocol
 from k8sfromscratch.node_interfaces.cri.cri_messages import messages
 
 log = logging.getLogger(__name__)

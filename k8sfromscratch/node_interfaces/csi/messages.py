@@ -5,7 +5,7 @@ specification 1.12, without the services GroupController and SnapshotMetadata. `
 have the wire format of the types in google.protobuf.
 """
 
-from k8sfromscratch.core.rpc.protobuf import load_proto
+from k8sfromscratch.core.protocols.rpc.protobuf import load_proto
 
 messages = load_proto(
     """

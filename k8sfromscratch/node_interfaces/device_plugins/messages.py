@@ -3,7 +3,7 @@
 The field numbers define the wire format. Source: k8s.io/kubelet, the packages deviceplugin/v1beta1 and podresources/v1.
 """
 
-from k8sfromscratch.core.rpc.protobuf import load_proto
+from k8sfromscratch.core.protocols.rpc.protobuf import load_proto
 
 VERSION = "v1beta1"
 HEALTHY, UNHEALTHY = "Healthy", "Unhealthy"

@@ -6,7 +6,7 @@ k8s.io/kubelet, the packages dra/v1 and dra-health/v1alpha1.
 
 from collections.abc import Mapping
 
-from k8sfromscratch.core.rpc.protobuf import load_proto
+from k8sfromscratch.core.protocols.rpc.protobuf import load_proto
 
 PLUGIN_KIND = "DRAPlugin"
 """The type with which a driver registers at the kubelet."""

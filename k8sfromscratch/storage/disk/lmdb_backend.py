@@ -22,11 +22,11 @@ from typing import NamedTuple
 
 import lmdb
 
-from k8sfromscratch.core.mvcc.key_index import Revision
-from k8sfromscratch.core.mvcc.lease import LeaseTime
-from k8sfromscratch.core.mvcc.types import KeyValue
-from k8sfromscratch.core.raft.raftpb import decode_conf_state, encode_conf_state
-from k8sfromscratch.core.raft.types import ConfState
+from k8sfromscratch.core.etcd.mvcc.key_index import Revision
+from k8sfromscratch.core.etcd.mvcc.lease import LeaseTime
+from k8sfromscratch.core.etcd.mvcc.types import KeyValue
+from k8sfromscratch.core.etcd.raft.raftpb import decode_conf_state, encode_conf_state
+from k8sfromscratch.core.etcd.raft.types import ConfState
 from k8sfromscratch.storage.disk.folders import sync_folders
 from k8sfromscratch.storage.interface import StorageError
 
@@ -99,7 +99,7 @@ class _Batch:
 
 
 class LmdbBackend:
-    """Implements `core.mvcc.store.Backend`. All methods except `commit` must be called in the event loop's thread."""
+    """Implements `core.etcd.mvcc.store.Backend`. All methods except `commit` must be called in the event loop's thread."""
 
     def __init__(self, folder: Path, quota_bytes: int, *, sync: bool = True) -> None:
         """If `sync` is false, commits are not synced, and a power failure can destroy the file."""

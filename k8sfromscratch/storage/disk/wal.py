@@ -22,7 +22,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import NamedTuple
 
-from k8sfromscratch.core.raft.types import Entry, EntryType, HardState
+from k8sfromscratch.core.etcd.raft.types import Entry, EntryType, HardState
 from k8sfromscratch.storage.disk import frames
 from k8sfromscratch.storage.disk.folders import sync_folders
 from k8sfromscratch.storage.disk.frames import HEADER, RECORD, WalError

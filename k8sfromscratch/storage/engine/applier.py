@@ -10,11 +10,11 @@ decoded.
 from collections.abc import Callable, Sequence
 
 from k8sfromscratch.component_base.clock import Clock
-from k8sfromscratch.core.mvcc.errors import MvccError
-from k8sfromscratch.core.mvcc.types import Event
-from k8sfromscratch.core.raft import confchange, raftpb
-from k8sfromscratch.core.raft.node import RawNode
-from k8sfromscratch.core.raft.types import ConfChangeRefused, Entry
+from k8sfromscratch.core.etcd.mvcc.errors import MvccError
+from k8sfromscratch.core.etcd.mvcc.types import Event
+from k8sfromscratch.core.etcd.raft import confchange, raftpb
+from k8sfromscratch.core.etcd.raft.node import RawNode
+from k8sfromscratch.core.etcd.raft.types import ConfChangeRefused, Entry
 from k8sfromscratch.storage.disk.lmdb_backend import Meta
 from k8sfromscratch.storage.engine.entries import HEAD_BYTES, read_context, read_head
 from k8sfromscratch.storage.engine.group import LastVoter, MembershipRefused

@@ -20,10 +20,10 @@ from pathlib import Path
 
 import lmdb
 
-from k8sfromscratch.core.mvcc.errors import MvccError
-from k8sfromscratch.core.mvcc.store import MvccStore
-from k8sfromscratch.core.raft.node import Start
-from k8sfromscratch.core.raft.types import NONE, ConfState, HardState
+from k8sfromscratch.core.etcd.mvcc.errors import MvccError
+from k8sfromscratch.core.etcd.mvcc.store import MvccStore
+from k8sfromscratch.core.etcd.raft.node import Start
+from k8sfromscratch.core.etcd.raft.types import NONE, ConfState, HardState
 from k8sfromscratch.storage.disk.folders import sync_folders
 from k8sfromscratch.storage.disk.frames import WalError
 from k8sfromscratch.storage.disk.lmdb_backend import Identity, LmdbBackend, Meta, read_identity

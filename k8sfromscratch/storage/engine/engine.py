@@ -30,9 +30,9 @@ from pathlib import Path
 from typing import Any
 
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.raft.node import RawNode, Status
-from k8sfromscratch.core.raft.state import Config
-from k8sfromscratch.core.raft.types import ConfChangeV2, Role
+from k8sfromscratch.core.etcd.raft.node import RawNode, Status
+from k8sfromscratch.core.etcd.raft.state import Config
+from k8sfromscratch.core.etcd.raft.types import ConfChangeV2, Role
 from k8sfromscratch.storage.disk.commit_mark import CommitMark, mark_path
 from k8sfromscratch.storage.engine.applier import Applier, Published
 from k8sfromscratch.storage.engine.data_directory import Opened, open_data

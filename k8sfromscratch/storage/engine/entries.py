@@ -8,8 +8,8 @@ The proposer finds its waiting callback by the request number. It is unique amon
 
 import struct
 
-from k8sfromscratch.core.raft.types import ConfChangeV2
-from k8sfromscratch.core.rpc.etcd_messages import messages as m
+from k8sfromscratch.core.etcd.raft.types import ConfChangeV2
+from k8sfromscratch.core.etcd.rpc.messages import messages as m
 from k8sfromscratch.storage.engine.group import MemberInfo
 
 _RECORD = struct.Struct("<BQ")

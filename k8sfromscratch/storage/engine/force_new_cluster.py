@@ -18,10 +18,10 @@ from collections.abc import Callable
 from contextlib import closing
 
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.raft import raftpb
-from k8sfromscratch.core.raft.node import RawNode
-from k8sfromscratch.core.raft.state import Config
-from k8sfromscratch.core.raft.types import ConfChangeSingle, ConfChangeType, ConfChangeV2, Entry, EntryType
+from k8sfromscratch.core.etcd.raft import raftpb
+from k8sfromscratch.core.etcd.raft.node import RawNode
+from k8sfromscratch.core.etcd.raft.state import Config
+from k8sfromscratch.core.etcd.raft.types import ConfChangeSingle, ConfChangeType, ConfChangeV2, Entry, EntryType
 from k8sfromscratch.storage.disk.commit_mark import CommitMark, mark_path
 from k8sfromscratch.storage.engine.applier import Applier
 from k8sfromscratch.storage.engine.data_directory import Opened

@@ -26,8 +26,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import BinaryIO, Protocol
 
-from k8sfromscratch.core.raft.node import Status
-from k8sfromscratch.core.raft.types import ConfChangeV2, Message
+from k8sfromscratch.core.etcd.raft.node import Status
+from k8sfromscratch.core.etcd.raft.types import ConfChangeV2, Message
 from k8sfromscratch.storage.interface import StorageError, Unavailable
 
 REQUEST_TIMEOUT_S = 5.0

@@ -4,8 +4,8 @@ import logging
 from collections.abc import Callable
 
 from k8sfromscratch.component_base.clock import Clock
-from k8sfromscratch.core.raft.node import RawNode
-from k8sfromscratch.core.raft.types import Role
+from k8sfromscratch.core.etcd.raft.node import RawNode
+from k8sfromscratch.core.etcd.raft.types import Role
 from k8sfromscratch.storage.engine.applier import Applier
 from k8sfromscratch.storage.engine.group import BadTransferee, NotLeader
 from k8sfromscratch.storage.engine.leadership_transfer import transfer_leadership

@@ -3,8 +3,8 @@
 import asyncio
 from collections.abc import Callable
 
-from k8sfromscratch.core.raft.node import RawNode
-from k8sfromscratch.core.raft.types import ProposalDropped
+from k8sfromscratch.core.etcd.raft.node import RawNode
+from k8sfromscratch.core.etcd.raft.types import ProposalDropped
 from k8sfromscratch.storage.engine.group import TransferTimedOut
 
 

@@ -17,9 +17,9 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from k8sfromscratch.component_base.clock import Clock
-from k8sfromscratch.core.mvcc.lease import Lease
-from k8sfromscratch.core.mvcc.store import MvccStore
-from k8sfromscratch.core.rpc.etcd_messages import messages as m
+from k8sfromscratch.core.etcd.mvcc.lease import Lease
+from k8sfromscratch.core.etcd.mvcc.store import MvccStore
+from k8sfromscratch.core.etcd.rpc.messages import messages as m
 from k8sfromscratch.storage.engine.group import NotLeader
 from k8sfromscratch.storage.engine.proposals import Done, create_waiter
 from k8sfromscratch.storage.engine.state_machine import Kind

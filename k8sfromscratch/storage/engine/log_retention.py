@@ -6,7 +6,7 @@ offset                         filed
 invariant: no entry after `filed` is removed
 """
 
-from k8sfromscratch.core.raft.log import RaftLog
+from k8sfromscratch.core.etcd.raft.log import RaftLog
 
 BYTES_MAX = 64 * 1024 * 1024
 """The size limit of the entries, regardless of their number."""

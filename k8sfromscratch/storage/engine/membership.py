@@ -15,7 +15,7 @@ import json
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
-from k8sfromscratch.core.raft.types import ConfChangeType, ConfChangeV2
+from k8sfromscratch.core.etcd.raft.types import ConfChangeType, ConfChangeV2
 from k8sfromscratch.storage.engine.group import (
     LastVoter,
     MemberExists,

@@ -9,8 +9,8 @@ from dataclasses import replace
 from pathlib import Path
 from typing import BinaryIO
 
-from k8sfromscratch.core.raft.node import RawNode
-from k8sfromscratch.core.raft.types import Message, Snapshot
+from k8sfromscratch.core.etcd.raft.node import RawNode
+from k8sfromscratch.core.etcd.raft.types import Message, Snapshot
 from k8sfromscratch.storage.engine.database import Database
 from k8sfromscratch.storage.engine.group import MemberRemoved
 from k8sfromscratch.storage.engine.lifecycle import Lifecycle

@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from k8sfromscratch.component_base.clock import Clock
-from k8sfromscratch.core.raft.node import RawNode
-from k8sfromscratch.core.raft.types import Entry, Message, ProposalDropped, ReadState, Snapshot
+from k8sfromscratch.core.etcd.raft.node import RawNode
+from k8sfromscratch.core.etcd.raft.types import Entry, Message, ProposalDropped, ReadState, Snapshot
 from k8sfromscratch.storage.disk.commit_mark import CommitMark
 from k8sfromscratch.storage.disk.lmdb_backend import Identity, Meta
 from k8sfromscratch.storage.disk.wal import Wal

@@ -17,8 +17,8 @@ from dataclasses import dataclass
 from random import Random
 from typing import Any
 
-from k8sfromscratch.core.raft.node import RawNode
-from k8sfromscratch.core.raft.types import ConfChangeRefused, ConfChangeV2, ProposalDropped, Role
+from k8sfromscratch.core.etcd.raft.node import RawNode
+from k8sfromscratch.core.etcd.raft.types import ConfChangeRefused, ConfChangeV2, ProposalDropped, Role
 from k8sfromscratch.storage.engine.entries import encode_head, with_context
 from k8sfromscratch.storage.engine.group import LastVoter, LeaderChanged, MemberInfo, RequestTimedOut
 from k8sfromscratch.storage.interface import Unavailable

@@ -14,8 +14,8 @@ from dataclasses import dataclass
 from heapq import heappop, heappush
 from random import Random
 
-from k8sfromscratch.core.raft.node import RawNode
-from k8sfromscratch.core.raft.types import ProposalDropped, ReadState
+from k8sfromscratch.core.etcd.raft.node import RawNode
+from k8sfromscratch.core.etcd.raft.types import ProposalDropped, ReadState
 from k8sfromscratch.storage.engine.group import LeaderChanged, RequestTimedOut
 
 ASKED_MAX = 64

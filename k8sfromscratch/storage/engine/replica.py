@@ -6,7 +6,7 @@
                             └───► apply committed entries in the meantime: they are already on this disk
 
 Only one Ready is processed at a time, and input that arrives in the meantime becomes the next one. The order is that
-of `core.raft.node`: nothing is confirmed before it is synced, and nothing is applied that this member could lose. A
+of `core.etcd.raft.node`: nothing is confirmed before it is synced, and nothing is applied that this member could lose. A
 new commit index alone needs no sync. It is written with the next frame.
 
 A single member syncs a single entry directly in the event loop if its disk was fast the last time. Using the thread
@@ -24,8 +24,8 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Protocol
 
 from k8sfromscratch.component_base.telemetry.histogram import FastHistogram
-from k8sfromscratch.core.raft.node import RawNode, Ready
-from k8sfromscratch.core.raft.types import Entry, HardState, Message, MessageType, ReadState, Snapshot
+from k8sfromscratch.core.etcd.raft.node import RawNode, Ready
+from k8sfromscratch.core.etcd.raft.types import Entry, HardState, Message, MessageType, ReadState, Snapshot
 from k8sfromscratch.storage.disk.wal import Wal
 from k8sfromscratch.storage.engine.group import Transport
 from k8sfromscratch.storage.interface import DiskFailed, Unavailable

@@ -8,7 +8,7 @@ key           main revision 8 | "_" | sub 8 [| "t"]        KeyValue; a tombstone
 lease         ID 8                                         Lease
 meta          consistent_index, scheduledCompactRev,       integers of 8 bytes, revisions as in `key`
               finishedCompactRev
-auth, authUsers, authRoles, alarm                          see `core.etcd_auth` and `storage.engine.state_machine`
+auth, authUsers, authRoles, alarm                          see `core.etcd.auth` and `storage.engine.state_machine`
 members, members_removed                                   see `storage.engine.membership`; a restore replaces them
 """
 
@@ -20,13 +20,13 @@ from typing import BinaryIO
 
 from google.protobuf.message import DecodeError
 
-from k8sfromscratch.core.mvcc.key_index import Revision
-from k8sfromscratch.core.mvcc.lease import LeaseTime
-from k8sfromscratch.core.mvcc.store import MvccStore
-from k8sfromscratch.core.mvcc.types import KeyValue
-from k8sfromscratch.core.raft.node import first_start
-from k8sfromscratch.core.rpc import etcd_convert as convert
-from k8sfromscratch.core.rpc.etcd_messages import messages as m
+from k8sfromscratch.core.etcd.mvcc.key_index import Revision
+from k8sfromscratch.core.etcd.mvcc.lease import LeaseTime
+from k8sfromscratch.core.etcd.mvcc.store import MvccStore
+from k8sfromscratch.core.etcd.mvcc.types import KeyValue
+from k8sfromscratch.core.etcd.raft.node import first_start
+from k8sfromscratch.core.etcd.rpc import convert
+from k8sfromscratch.core.etcd.rpc.messages import messages as m
 from k8sfromscratch.storage.disk.bbolt import BboltError, Reader, Writer
 from k8sfromscratch.storage.disk.lmdb_backend import Frozen, LmdbBackend, Meta
 from k8sfromscratch.storage.engine.group import MemberInfo

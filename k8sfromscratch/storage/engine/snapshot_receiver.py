@@ -17,7 +17,7 @@ from typing import Protocol
 import lmdb
 
 from k8sfromscratch.component_base.clock import Clock
-from k8sfromscratch.core.raft.types import Message, Snapshot
+from k8sfromscratch.core.etcd.raft.types import Message, Snapshot
 from k8sfromscratch.storage.disk.lmdb_backend import Identity, LmdbBackend, Meta
 from k8sfromscratch.storage.engine.data_directory import load
 from k8sfromscratch.storage.engine.state_machine import StateMachine

@@ -14,12 +14,12 @@ from collections.abc import Callable, Iterable, Mapping
 from enum import IntEnum
 from typing import Any, NamedTuple
 
-from k8sfromscratch.core.etcd_auth import READ, WRITE, AuthStore, Caller, Permission
-from k8sfromscratch.core.mvcc.auth_errors import AuthFailed, AuthNotEnabled
-from k8sfromscratch.core.mvcc.store import MvccStore
-from k8sfromscratch.core.mvcc.types import DeleteOp, Event, PutOp, TxnOp
-from k8sfromscratch.core.rpc import etcd_convert as convert
-from k8sfromscratch.core.rpc.etcd_messages import messages as m
+from k8sfromscratch.core.etcd.auth import READ, WRITE, AuthStore, Caller, Permission
+from k8sfromscratch.core.etcd.mvcc.auth_errors import AuthFailed, AuthNotEnabled
+from k8sfromscratch.core.etcd.mvcc.store import MvccStore
+from k8sfromscratch.core.etcd.mvcc.types import DeleteOp, Event, PutOp, TxnOp
+from k8sfromscratch.core.etcd.rpc import convert
+from k8sfromscratch.core.etcd.rpc.messages import messages as m
 from k8sfromscratch.storage.disk.frames import WalError
 from k8sfromscratch.storage.engine.entries import decode_member
 from k8sfromscratch.storage.engine.membership import Membership

@@ -10,7 +10,7 @@ from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import SECRETS, SERVICE_ACCOUNTS
 from k8sfromscratch.client import Client, TransportError
-from k8sfromscratch.core.reconcile.serviceaccount_token import ACCOUNT_NAME, SECRET_TYPE
+from k8sfromscratch.core.controllers.identity.serviceaccount_token import ACCOUNT_NAME, SECRET_TYPE
 
 LOOK_S = 0.5
 

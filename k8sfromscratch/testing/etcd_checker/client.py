@@ -5,8 +5,8 @@ import time
 from collections.abc import AsyncGenerator
 from typing import Any
 
-from k8sfromscratch.core.rpc import grpc
-from k8sfromscratch.core.rpc.etcd_messages import messages as m
+from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.core.protocols.rpc import grpc
 from k8sfromscratch.storage.channel import Channel, RpcError
 from k8sfromscratch.storage.interface import Unavailable
 from k8sfromscratch.testing.etcd_checker import sandbox

@@ -6,7 +6,7 @@ import sys
 import time
 from pathlib import Path
 
-from k8sfromscratch.core.rpc.etcd_messages import messages as m
+from k8sfromscratch.core.etcd.rpc.messages import messages as m
 from k8sfromscratch.testing.etcd_checker import sandbox
 from k8sfromscratch.testing.etcd_checker.client import CLIENT_PORT, PEER_PORT, Client, Refused, Unknown
 from k8sfromscratch.testing.etcd_checker.replay import Fault

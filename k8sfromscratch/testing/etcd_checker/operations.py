@@ -21,7 +21,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from k8sfromscratch.core.rpc.etcd_messages import messages as m
+from k8sfromscratch.core.etcd.rpc.messages import messages as m
 from k8sfromscratch.testing.etcd_checker.history import Operation, Outcome
 from k8sfromscratch.testing.etcd_checker.replay import DELETE, Fault, Replay, View, in_range, require, run_branch
 

@@ -14,7 +14,7 @@ from pathlib import Path
 from random import Random
 from typing import Any
 
-from k8sfromscratch.core.rpc.etcd_messages import messages as m
+from k8sfromscratch.core.etcd.rpc.messages import messages as m
 from k8sfromscratch.testing.etcd_checker import checks
 from k8sfromscratch.testing.etcd_checker.client import Client, Refused, Unknown
 from k8sfromscratch.testing.etcd_checker.cluster import MEMBERS, POLL_S, Cluster

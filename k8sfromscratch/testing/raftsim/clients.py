@@ -3,10 +3,10 @@
 from collections.abc import Callable
 from random import Random
 
-from k8sfromscratch.core.mvcc.errors import MvccError
-from k8sfromscratch.core.mvcc.types import Event, RangeOp
-from k8sfromscratch.core.raft.types import ProposalDropped
-from k8sfromscratch.core.rpc.etcd_messages import messages as m
+from k8sfromscratch.core.etcd.mvcc.errors import MvccError
+from k8sfromscratch.core.etcd.mvcc.types import Event, RangeOp
+from k8sfromscratch.core.etcd.raft.types import ProposalDropped
+from k8sfromscratch.core.etcd.rpc.messages import messages as m
 from k8sfromscratch.storage.engine.state_machine import Kind
 from k8sfromscratch.testing.linearizability import Operation
 from k8sfromscratch.testing.raftsim.member import Member

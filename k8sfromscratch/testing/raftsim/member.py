@@ -3,12 +3,12 @@
 from collections.abc import Callable, Sequence
 from random import Random
 
-from k8sfromscratch.core.mvcc.errors import MvccError
-from k8sfromscratch.core.mvcc.store import MvccStore
-from k8sfromscratch.core.mvcc.types import Event
-from k8sfromscratch.core.raft.node import RawNode, Ready
-from k8sfromscratch.core.raft.state import Config
-from k8sfromscratch.core.raft.types import Entry, EntryType, Role, Snapshot
+from k8sfromscratch.core.etcd.mvcc.errors import MvccError
+from k8sfromscratch.core.etcd.mvcc.store import MvccStore
+from k8sfromscratch.core.etcd.mvcc.types import Event
+from k8sfromscratch.core.etcd.raft.node import RawNode, Ready
+from k8sfromscratch.core.etcd.raft.state import Config
+from k8sfromscratch.core.etcd.raft.types import Entry, EntryType, Role, Snapshot
 from k8sfromscratch.storage.engine.state_machine import Kind, StateMachine, read
 from k8sfromscratch.testing.raftsim.checks import Checks
 from k8sfromscratch.testing.raftsim.disk import Disk, Record

@@ -22,7 +22,7 @@ from k8sfromscratch.component_base.tls.contexts import TlsFiles
 from k8sfromscratch.components.apiserver.aggregation.proxy import Aggregation, identity_headers
 from k8sfromscratch.components.apiserver.aggregation.service_resolver import ServiceResolver
 from k8sfromscratch.components.apiserver.requests.front_proxy import FrontProxy
-from k8sfromscratch.core.authz.types import UserInfo
+from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from k8sfromscratch.testing.extension_server import MetricsServer, api_service
 from k8sfromscratch.testing.tls_server import TlsServer, tls_server
 from tests.components.apiserver.conftest import Api, RunWithApi, ServeApi

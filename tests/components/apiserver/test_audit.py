@@ -18,7 +18,7 @@ from k8sfromscratch.component_base.http.server import serve
 from k8sfromscratch.components.apiserver.audit.auditor import Auditor, auditor_from_flags
 from k8sfromscratch.components.apiserver.audit.log_file import MB, LogFile, surplus
 from k8sfromscratch.components.apiserver.config import ApiServerFlags
-from k8sfromscratch.core.authz.types import UserInfo
+from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from k8sfromscratch.testing.virtual import run_virtual
 from tests.components.apiserver.conftest import Api, ServeApi
 

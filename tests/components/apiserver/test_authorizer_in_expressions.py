@@ -2,7 +2,7 @@
 
 import pytest
 
-from k8sfromscratch.core.authz.types import UserInfo
+from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from tests.components.apiserver.conftest import Api, RunWithApi
 
 ANN = UserInfo("ann", ("system:authenticated",))

@@ -12,7 +12,7 @@ import yaml
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.encryption.kms import KmsProvider
 from k8sfromscratch.components.apiserver.encryption.service import EncryptionService
-from k8sfromscratch.core.mvcc.types import PutOp, RangeOp
+from k8sfromscratch.core.etcd.mvcc.types import PutOp, RangeOp
 from k8sfromscratch.storage.interface import KeyUnavailable
 from k8sfromscratch.storage.local import LocalStorage
 from k8sfromscratch.testing.kms_plugin import KmsPluginForTests, serving_kms

@@ -6,7 +6,7 @@ import re
 import pytest
 
 from k8sfromscratch.components.apiserver.requests import flow_control, inflight
-from k8sfromscratch.core.authz.types import UserInfo
+from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from tests.components.apiserver.conftest import Api, RunWithApi
 
 NOISY, QUIET = UserInfo("noisy", ("system:authenticated",)), UserInfo("quiet", ("system:authenticated",))

@@ -11,7 +11,7 @@ from k8sfromscratch.api.errors import ServiceUnavailable
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.store import feed as feed_module
 from k8sfromscratch.components.apiserver.store.feed import Feed
-from k8sfromscratch.core.mvcc.types import PutOp, RangeOp, RangeResult
+from k8sfromscratch.core.etcd.mvcc.types import PutOp, RangeOp, RangeResult
 from k8sfromscratch.storage.interface import Compacted, Unavailable
 from k8sfromscratch.storage.local import LocalStorage
 from k8sfromscratch.testing.virtual import run_virtual

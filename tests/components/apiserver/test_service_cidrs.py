@@ -8,7 +8,7 @@ import pytest
 from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.services.allocation import Ranges
-from k8sfromscratch.core.mvcc.types import DeleteOp, prefix_end
+from k8sfromscratch.core.etcd.mvcc.types import DeleteOp, prefix_end
 from k8sfromscratch.storage.local import LocalStorage
 from k8sfromscratch.testing.virtual import run_virtual
 from tests.components.apiserver.conftest import Api, ServeApi

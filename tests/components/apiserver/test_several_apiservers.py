@@ -14,8 +14,8 @@ from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.components.apiserver.server import ApiServer
 from k8sfromscratch.components.apiserver.services.allocation import Ranges
-from k8sfromscratch.core.authz.types import LOOPBACK, UserInfo
-from k8sfromscratch.core.mvcc.types import PutOp
+from k8sfromscratch.core.apiserver.authz.types import LOOPBACK, UserInfo
+from k8sfromscratch.core.etcd.mvcc.types import PutOp
 from k8sfromscratch.storage.local import LocalStorage
 from k8sfromscratch.testing.virtual import run_virtual
 

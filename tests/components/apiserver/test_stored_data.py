@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.mvcc.types import DeleteOp, PutOp
+from k8sfromscratch.core.etcd.mvcc.types import DeleteOp, PutOp
 from k8sfromscratch.storage.interface import Unavailable
 from k8sfromscratch.storage.local import LocalStorage
 from k8sfromscratch.testing.virtual import run_virtual

@@ -17,8 +17,8 @@ from k8sfromscratch.component_base.telemetry.tracing import SpanRecording
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
 from k8sfromscratch.components.apiserver.requests.tracer import RequestTracer
 from k8sfromscratch.core.configuration import ConfigurationError
-from k8sfromscratch.core.tracing.configuration import TracingConfiguration
-from k8sfromscratch.core.tracing.server_timing import parse_server_timing
+from k8sfromscratch.core.telemetry.tracing.configuration import TracingConfiguration
+from k8sfromscratch.core.telemetry.tracing.server_timing import parse_server_timing
 from tests.components.apiserver.conftest import Api
 
 RunWithApi = Callable[[Callable[[Api], Awaitable[None]]], None]

@@ -21,10 +21,10 @@ from k8sfromscratch.component_base.tls.pki import make_key
 from k8sfromscratch.components.apiserver.bootstrap import hooks as bootstrap
 from k8sfromscratch.components.apiserver.identity.security import Security, embedded
 from k8sfromscratch.components.apiserver.server import ApiServer, ApiServerOptions
-from k8sfromscratch.core.admission.chain import Chain
-from k8sfromscratch.core.admission.noderestriction import NodeRestriction
-from k8sfromscratch.core.admission.serviceaccount import ServiceAccount
-from k8sfromscratch.core.authz.types import UserInfo
+from k8sfromscratch.core.apiserver.admission.chain import Chain
+from k8sfromscratch.core.apiserver.admission.plugins.noderestriction import NodeRestriction
+from k8sfromscratch.core.apiserver.admission.plugins.serviceaccount import ServiceAccount
+from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from k8sfromscratch.storage.local import LocalStorage
 
 SIGNING_KEY = make_key("ec")

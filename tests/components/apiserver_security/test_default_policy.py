@@ -19,10 +19,10 @@ from k8sfromscratch.components.apiserver.bootstrap.policy import (
 )
 from k8sfromscratch.components.apiserver.bootstrap.policy_cluster import PEOPLE
 from k8sfromscratch.components.apiserver.bootstrap.rbac import POLICY, ensure, reconcile
-from k8sfromscratch.core.authz.chain import AuthorizerChain
-from k8sfromscratch.core.authz.types import Attributes, UserInfo
-from k8sfromscratch.core.reconcile.clusterrole_aggregation import plan
-from k8sfromscratch.core.reconcile.plan import Patch
+from k8sfromscratch.core.apiserver.authz.chain import AuthorizerChain
+from k8sfromscratch.core.apiserver.authz.types import Attributes, UserInfo
+from k8sfromscratch.core.controllers.identity.clusterrole_aggregation import plan
+from k8sfromscratch.core.controllers.plan import Patch
 from k8sfromscratch.testing.views import MemoryView
 
 Running = Callable[[], AbstractAsyncContextManager[Any]]

@@ -28,8 +28,8 @@ from k8sfromscratch.components.kubelet.node.node_object import NodeSettings
 from k8sfromscratch.components.kubelet.options import KubeletOptions
 from k8sfromscratch.components.pki.app import ensure
 from k8sfromscratch.components.pki.config import PkiSpec
-from k8sfromscratch.core.authz.types import LOOPBACK, UserInfo
-from k8sfromscratch.core.pods.names import ClusterDns
+from k8sfromscratch.core.apiserver.authz.types import LOOPBACK, UserInfo
+from k8sfromscratch.core.kubelet.containers.names import ClusterDns
 from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
 from k8sfromscratch.storage.local import LocalStorage
 from k8sfromscratch.testing.private_containerd import PROGRAMS, PrivateContainerd

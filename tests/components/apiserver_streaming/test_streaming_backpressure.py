@@ -15,8 +15,8 @@ from k8sfromscratch.component_base.http.messages import Request, Response, Upgra
 from k8sfromscratch.component_base.http.server import serve
 from k8sfromscratch.components.apiserver.nodes.kubelet import Endpoint
 from k8sfromscratch.components.apiserver.nodes.tunnel import forward_command
-from k8sfromscratch.core.streams.remotecommand import ERROR, STDIN, STDOUT, RequestedStreams
-from k8sfromscratch.core.streams.spdy import Data, Opened, SpdyConnection
+from k8sfromscratch.core.protocols.streams.remotecommand import ERROR, STDIN, STDOUT, RequestedStreams
+from k8sfromscratch.core.protocols.streams.spdy import Data, Opened, SpdyConnection
 
 OUTPUT = bytes(range(256)) * 32 * 1024
 """More data than all buffers together can hold."""

@@ -26,8 +26,8 @@ from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.components.apiserver.nodes import proxy as streaming_proxy
 from k8sfromscratch.components.apiserver.nodes.kubelet import Kubelets
 from k8sfromscratch.components.apiserver.store import keys
-from k8sfromscratch.core.authz.types import LOOPBACK, UserInfo
-from k8sfromscratch.core.mvcc.types import PutOp
+from k8sfromscratch.core.apiserver.authz.types import LOOPBACK, UserInfo
+from k8sfromscratch.core.etcd.mvcc.types import PutOp
 from k8sfromscratch.core.network.service_endpoints import is_proxyable
 from k8sfromscratch.storage.local import LocalStorage
 

@@ -20,7 +20,7 @@ from k8sfromscratch.component_base.tls.contexts import TlsFiles, client_context
 from k8sfromscratch.components.balancer.app import Balancer
 from k8sfromscratch.components.balancer.config import BalancerFlags
 from k8sfromscratch.components.balancer.relay import RelayEnd
-from k8sfromscratch.core.network.backends import Backend, State
+from k8sfromscratch.core.network.apiserver_balancer import Backend, State
 
 ANSWER_S = 60.0
 """Timeout of checks. Healthy servers must respond in time even on a busy machine."""

@@ -21,7 +21,7 @@ from k8sfromscratch.api.registry import (
     SERVICES,
 )
 from k8sfromscratch.components.controller_manager.options import Options
-from k8sfromscratch.core.reconcile.node_ipam import Pool
+from k8sfromscratch.core.controllers.nodes.node_ipam import Pool
 
 PORTS = [{"name": "http", "port": 80, "targetPort": 8080}]
 

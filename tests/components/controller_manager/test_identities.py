@@ -30,7 +30,7 @@ from k8sfromscratch.components.controller_manager.identities import NAMESPACE, O
 from k8sfromscratch.components.controller_manager.table import CONTROLLERS
 from k8sfromscratch.components.pki.app import ensure
 from k8sfromscratch.components.pki.config import PkiSpec
-from k8sfromscratch.core.authz.types import LOOPBACK, UserInfo
+from k8sfromscratch.core.apiserver.authz.types import LOOPBACK, UserInfo
 from k8sfromscratch.storage.local import LocalStorage
 from k8sfromscratch.testing.faulty_transport import FaultyTransport
 from k8sfromscratch.testing.virtual import run_virtual

@@ -4,7 +4,7 @@ import pytest
 
 from k8sfromscratch.api.conditions import condition_of
 from k8sfromscratch.api.registry import JOBS
-from k8sfromscratch.core.simulation.behavior import PREFIX
+from k8sfromscratch.core.kubelet.simulation.behavior import PREFIX
 
 
 def job_spec(restart_policy, behavior, **spec):

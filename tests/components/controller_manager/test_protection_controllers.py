@@ -25,7 +25,7 @@ from k8sfromscratch.api.registry import (
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.controller_manager.options import Options
 from k8sfromscratch.components.controller_manager.signer import Signer
-from k8sfromscratch.core.authz.types import UserInfo
+from k8sfromscratch.core.apiserver.authz.types import UserInfo
 
 
 def test_a_drain_respects_the_disruption_budget(play, make_workload):

@@ -18,8 +18,8 @@ from k8sfromscratch.api.registry import (
 )
 from k8sfromscratch.components.scheduler.app import run_scheduler
 from k8sfromscratch.components.scheduler.loop import SchedulerOptions
-from k8sfromscratch.core.authz.types import UserInfo
-from k8sfromscratch.core.scheduling.profile import Profile
+from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.core.scheduler.profile import Profile
 
 CLAIM = {"devices": {"requests": [{"name": "gpu", "exactly": {"deviceClassName": "gpu.example.com"}}]}}
 FINALIZER = "resource.kubernetes.io/delete-protection"

@@ -10,8 +10,8 @@ from k8sfromscratch.client import Client, DirectTransport, EventRecorder
 from k8sfromscratch.components.controller_manager.controller import Controller
 from k8sfromscratch.components.controller_manager.metrics import WorkQueueMetrics
 from k8sfromscratch.components.controller_manager.runner import Runner
-from k8sfromscratch.core.authz.types import LOOPBACK
-from k8sfromscratch.core.reconcile.plan import Plan
+from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
+from k8sfromscratch.core.controllers.plan import Plan
 from k8sfromscratch.testing.virtual import run_virtual
 
 PLANS_MAX = 1000

@@ -18,7 +18,7 @@ from k8sfromscratch.api.registry import (
 )
 from k8sfromscratch.components.controller_manager.options import Options, SlaSettings
 from k8sfromscratch.components.kubelet.simulated.http_answers import answer_probe
-from k8sfromscratch.core.reconcile.sla.terms import SERVICE_SLAS
+from k8sfromscratch.core.controllers.sla.terms import SERVICE_SLAS
 from tests.components.controller_manager.test_autoscaling import LOAD, serve_metrics
 
 MANIFEST = Path(__file__).parents[3] / "templates/manifests/service-sla.yaml"

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.components.cri_dockerd.container_logs import copy_log, open_target
-from k8sfromscratch.core.pods.logs import LogFilter
+from k8sfromscratch.core.kubelet.logs import LogFilter
 
 
 def write(path: Path, *texts: str) -> None:

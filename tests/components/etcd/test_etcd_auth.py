@@ -14,11 +14,11 @@ from hypothesis import strategies as st
 
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.etcd.tokens import TOKENS_MAX, Tokens
-from k8sfromscratch.core.etcd_auth import READ, WRITE, AuthStore, Caller, Permission
-from k8sfromscratch.core.mvcc.auth_errors import InvalidAuthToken, OldRevision, PermissionDenied
-from k8sfromscratch.core.mvcc.intervals import Interval, covers, merge_intervals
-from k8sfromscratch.core.mvcc.types import PutOp, RangeOp, TxnOp
-from k8sfromscratch.core.rpc.etcd_messages import messages as m
+from k8sfromscratch.core.etcd.auth import READ, WRITE, AuthStore, Caller, Permission
+from k8sfromscratch.core.etcd.mvcc.auth_errors import InvalidAuthToken, OldRevision, PermissionDenied
+from k8sfromscratch.core.etcd.mvcc.intervals import Interval, covers, merge_intervals
+from k8sfromscratch.core.etcd.mvcc.types import PutOp, RangeOp, TxnOp
+from k8sfromscratch.core.etcd.rpc.messages import messages as m
 from k8sfromscratch.testing.etcd_process import WITHIN_S, EtcdProcess
 from k8sfromscratch.testing.virtual import run_virtual
 

@@ -17,7 +17,7 @@ from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.component_base.tls.contexts import TlsFiles, client_context
 from k8sfromscratch.components.etcd.certificates import create_client_context, create_server_context
 from k8sfromscratch.components.etcd.peer_link import connect
-from k8sfromscratch.core.mvcc.types import PutOp, RangeOp
+from k8sfromscratch.core.etcd.mvcc.types import PutOp, RangeOp
 from k8sfromscratch.storage.remote import RemoteStorage
 from k8sfromscratch.testing.ports import free_port
 

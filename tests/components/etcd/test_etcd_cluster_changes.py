@@ -11,7 +11,7 @@ import pytest
 
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.component_base.tls.contexts import TlsFiles
-from k8sfromscratch.core.rpc.etcd_messages import messages as m
+from k8sfromscratch.core.etcd.rpc.messages import messages as m
 from k8sfromscratch.testing.etcd_cluster import ClusterMember, EtcdCluster, PeerTls, until
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from k8sfromscratch.components.etcd import connection as connection_module
 from k8sfromscratch.components.etcd.connection import Call, ClientConnection
-from k8sfromscratch.core.rpc import grpc, http2
+from k8sfromscratch.core.protocols.rpc import grpc, http2
 
 
 class Wire(asyncio.Transport):

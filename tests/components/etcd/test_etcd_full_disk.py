@@ -8,7 +8,7 @@ from pathlib import Path
 import grpc
 import pytest
 
-from k8sfromscratch.core.rpc.etcd_messages import messages as m
+from k8sfromscratch.core.etcd.rpc.messages import messages as m
 from k8sfromscratch.testing.etcd_process import EtcdProcess
 from k8sfromscratch.testing.ports import free_port
 

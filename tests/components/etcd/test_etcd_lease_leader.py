@@ -7,7 +7,7 @@ from pathlib import Path
 import grpc
 import pytest
 
-from k8sfromscratch.core.rpc.etcd_messages import messages as m
+from k8sfromscratch.core.etcd.rpc.messages import messages as m
 from k8sfromscratch.testing.etcd_cluster import EtcdCluster, until
 
 PATIENT = ("--heartbeat-interval=100", "--election-timeout=3000")

@@ -7,10 +7,18 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from k8sfromscratch.components.etcd import peer_messages as wire
-from k8sfromscratch.core.raft import raftpb
-from k8sfromscratch.core.raft.node import RawNode, first_start
-from k8sfromscratch.core.raft.state import Config
-from k8sfromscratch.core.raft.types import ConfState, Entry, EntryType, Message, MessageType, ProposalDropped, Snapshot
+from k8sfromscratch.core.etcd.raft import raftpb
+from k8sfromscratch.core.etcd.raft.node import RawNode, first_start
+from k8sfromscratch.core.etcd.raft.state import Config
+from k8sfromscratch.core.etcd.raft.types import (
+    ConfState,
+    Entry,
+    EntryType,
+    Message,
+    MessageType,
+    ProposalDropped,
+    Snapshot,
+)
 
 OWN, OTHER = 1, 2
 

@@ -12,8 +12,8 @@ from pathlib import Path
 import grpc
 import pytest
 
-from k8sfromscratch.core.raft.types import Entry, EntryType, HardState
-from k8sfromscratch.core.rpc.etcd_messages import messages as m
+from k8sfromscratch.core.etcd.raft.types import Entry, EntryType, HardState
+from k8sfromscratch.core.etcd.rpc.messages import messages as m
 from k8sfromscratch.storage.disk.wal import Wal
 from k8sfromscratch.testing.etcd_process import WITHIN_S
 from k8sfromscratch.testing.etcd_process import EtcdProcess as Etcd

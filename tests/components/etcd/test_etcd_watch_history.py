@@ -8,10 +8,10 @@ import pytest
 
 from k8sfromscratch.components.etcd import watch as watch_module
 from k8sfromscratch.components.etcd.watch import WatchHub, WatchStream
-from k8sfromscratch.core.etcd_auth import AuthStore
-from k8sfromscratch.core.mvcc.store import MvccStore
-from k8sfromscratch.core.mvcc.types import PutOp, TxnOp
-from k8sfromscratch.core.rpc.etcd_messages import messages as m
+from k8sfromscratch.core.etcd.auth import AuthStore
+from k8sfromscratch.core.etcd.mvcc.store import MvccStore
+from k8sfromscratch.core.etcd.mvcc.types import PutOp, TxnOp
+from k8sfromscratch.core.etcd.rpc.messages import messages as m
 
 
 class Reader:

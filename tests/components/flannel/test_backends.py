@@ -9,14 +9,14 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.core.network.wireguard import Tunnel, build_commands, parse_dump
+from k8sfromscratch.core.network.overlay.wireguard import Tunnel, build_commands, parse_dump
 
 NODES = ("kfs-test-node-1", "kfs-test-node-2")
 PROGRAM = """
 import asyncio, json, subprocess, sys
 from k8sfromscratch.components.flannel.backends import Place, build_backend
 from k8sfromscratch.components.flannel.config import FlannelFlags
-from k8sfromscratch.core.network.overlay import Peer, family_of
+from k8sfromscratch.core.network.overlay.entries import Peer, family_of
 from k8sfromscratch.linux.host_routes import HostRoutes
 from k8sfromscratch.linux.vxlan import VxlanDevice
 

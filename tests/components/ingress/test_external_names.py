@@ -5,10 +5,10 @@ from typing import Any
 
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.ingress.external_names import ExternalNames
-from k8sfromscratch.core.network.dns_forwarding import Upstream
-from k8sfromscratch.core.network.dns_message import NXDOMAIN, SERVFAIL, Answer, build_answer, parse_query
-from k8sfromscratch.core.network.dns_names import format_name
-from k8sfromscratch.core.network.dns_records import CNAME, A, Record
+from k8sfromscratch.core.dns.forwarding import Upstream
+from k8sfromscratch.core.dns.message import NXDOMAIN, SERVFAIL, Answer, build_answer, parse_query
+from k8sfromscratch.core.dns.names import format_name
+from k8sfromscratch.core.dns.records import CNAME, A, Record
 
 
 class DnsServer(asyncio.DatagramProtocol):

@@ -20,8 +20,8 @@ from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.components.kubelet.agent import run_kubelet
 from k8sfromscratch.components.kubelet.node.node_object import NodeSettings
 from k8sfromscratch.components.kubelet.options import KubeletOptions
-from k8sfromscratch.core.authz.types import LOOPBACK, UserInfo
-from k8sfromscratch.core.pods.names import ClusterDns
+from k8sfromscratch.core.apiserver.authz.types import LOOPBACK, UserInfo
+from k8sfromscratch.core.kubelet.containers.names import ClusterDns
 from k8sfromscratch.linux import mounts
 from k8sfromscratch.linux.beneath import Directory
 from k8sfromscratch.node_interfaces.cri.cri import CriRuntime

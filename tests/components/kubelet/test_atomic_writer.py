@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.components.kubelet.volumes import atomic_writer
-from k8sfromscratch.core.pods.volumes import File
+from k8sfromscratch.core.kubelet.volumes import File
 from k8sfromscratch.linux.beneath import Directory
 
 

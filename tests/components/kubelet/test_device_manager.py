@@ -17,8 +17,8 @@ from k8sfromscratch.components.kubelet.devices.manager import SOCKET, DeviceMana
 from k8sfromscratch.components.kubelet.measurements import Measurements
 from k8sfromscratch.components.kubelet.node.admission import Admission
 from k8sfromscratch.components.kubelet.node_resources.managers import NodeResources
-from k8sfromscratch.core.pods.admission import NodePolicy
-from k8sfromscratch.core.pods.devices import DeviceCount
+from k8sfromscratch.core.kubelet.admission import NodePolicy
+from k8sfromscratch.core.kubelet.devices.allocations import DeviceCount
 from k8sfromscratch.node_interfaces.device_plugins.messages import HEALTHY, VERSION, messages
 from k8sfromscratch.node_interfaces.device_plugins.server import serve_plugin
 from k8sfromscratch.testing.pod_machine import make_pod

@@ -4,8 +4,8 @@ from dataclasses import replace
 
 from k8sfromscratch.api.registry import EVENTS, NODES
 from k8sfromscratch.components.kubelet.pressure.eviction import EvictionSettings
-from k8sfromscratch.core.pods.image_garbage import GarbageLimits
-from k8sfromscratch.core.pods.thresholds import build_thresholds
+from k8sfromscratch.core.kubelet.images.garbage import GarbageLimits
+from k8sfromscratch.core.kubelet.pressure.thresholds import build_thresholds
 from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, make_layer, write_archive
 from k8sfromscratch.testing.private_containerd import BUSYBOX
 from tests.components.kubelet.conftest import FOREVER

@@ -24,7 +24,7 @@ from k8sfromscratch.components.apiserver.nodes.metrics_api import MetricsApi
 from k8sfromscratch.components.apiserver.nodes.node_usage import NodeUsage
 from k8sfromscratch.components.kubelet.node.certificates import rotated_client
 from k8sfromscratch.components.kubelet.volumes import volume_stats
-from k8sfromscratch.core.metrics.exposition import parse
+from k8sfromscratch.core.telemetry.metrics.exposition import parse
 from k8sfromscratch.node_interfaces.csi.messages import messages
 from k8sfromscratch.testing.csi_driver import DirectoryDriver
 from k8sfromscratch.testing.views import MemoryView

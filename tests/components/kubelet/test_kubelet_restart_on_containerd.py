@@ -6,7 +6,7 @@ import os
 from k8sfromscratch.client import Informer
 from k8sfromscratch.components.kubelet.node.pod_groups import locate_pod_group
 from k8sfromscratch.components.kubelet.pods.node_workers import RELIST_S
-from k8sfromscratch.core.pods import container_config
+from k8sfromscratch.core.kubelet.containers import container_config
 from k8sfromscratch.linux.cgroup_usage import GroupReader
 
 

@@ -4,7 +4,7 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.components.kubelet.log_files import read_log, rotate
-from k8sfromscratch.core.pods.logs import LogOptions
+from k8sfromscratch.core.kubelet.logs import LogOptions
 
 
 def record(text: str, second: int = 0) -> bytes:

@@ -18,9 +18,9 @@ from k8sfromscratch.components.kubelet.node.node_object import (
     build_status_patch,
 )
 from k8sfromscratch.components.kubelet.node.registration import LEASE_DURATION_S, LEASE_RENEWAL_S, NodeReporter
-from k8sfromscratch.core.authz.types import LOOPBACK
-from k8sfromscratch.core.pods.cgroup_tree import parse_reserved
-from k8sfromscratch.core.pods.thresholds import parse_minimums
+from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
+from k8sfromscratch.core.kubelet.containers.cgroup_tree import parse_reserved
+from k8sfromscratch.core.kubelet.pressure.thresholds import parse_minimums
 from k8sfromscratch.node_interfaces.cri.interface import Image, RuntimeReadiness, RuntimeUnavailable, RuntimeVersion
 from k8sfromscratch.storage.local import LocalStorage
 from k8sfromscratch.testing.faulty_transport import FaultyTransport

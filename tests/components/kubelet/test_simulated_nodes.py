@@ -12,8 +12,8 @@ from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.bootstrap import hooks as bootstrap
 from k8sfromscratch.components.apiserver.server import ApiServer, ApiServerOptions
 from k8sfromscratch.components.kubelet.simulated.kubelet import run_simulated_nodes
-from k8sfromscratch.core.authz.types import LOOPBACK
-from k8sfromscratch.core.simulation.behavior import PREFIX
+from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
+from k8sfromscratch.core.kubelet.simulation.behavior import PREFIX
 from k8sfromscratch.storage.local import LocalStorage
 from k8sfromscratch.testing.virtual import run_virtual
 

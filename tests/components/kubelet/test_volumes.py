@@ -10,7 +10,7 @@ import pytest
 
 from k8sfromscratch.components.kubelet.volumes.nfs_volumes import NfsVolumes
 from k8sfromscratch.components.kubelet.volumes.pod_volumes import Volumes
-from k8sfromscratch.core.pods.environment import ConfigError
+from k8sfromscratch.core.kubelet.containers.environment import ConfigError
 from k8sfromscratch.linux import mounts
 from k8sfromscratch.linux.beneath import Directory
 from k8sfromscratch.testing.pod_machine import make_pod

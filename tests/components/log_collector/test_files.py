@@ -11,8 +11,8 @@ from k8sfromscratch.component_base.clock import SystemClock
 from k8sfromscratch.components.log_collector.files import LogFiles, PlainLines, find_host_paths, find_pod_files
 from k8sfromscratch.components.log_collector.pod_metadata import PodMetadata
 from k8sfromscratch.components.log_collector.positions import Positions
-from k8sfromscratch.core.log_delivery.formats import build_loki, build_otlp
-from k8sfromscratch.core.log_delivery.records import Origin, Record, parse_journal_entry
+from k8sfromscratch.core.telemetry.log_delivery.formats import build_loki, build_otlp
+from k8sfromscratch.core.telemetry.log_delivery.records import Origin, Record, parse_journal_entry
 
 ORIGIN = Origin("pods", "n1", "default", "web-0", "uid-1", "nginx", "stdout", "web")
 POD: dict[str, Any] = {

@@ -13,7 +13,7 @@ from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.component_base.http.server import serve
 from k8sfromscratch.components.log_collector import store
 from k8sfromscratch.components.log_collector.store import Store
-from k8sfromscratch.core.log_delivery.records import Origin, Record
+from k8sfromscratch.core.telemetry.log_delivery.records import Origin, Record
 from k8sfromscratch.testing.virtual import run_virtual
 
 

@@ -11,9 +11,9 @@ import pytest
 
 from k8sfromscratch.core.network.families import get_version
 from k8sfromscratch.core.network.nft_table import create_transaction
-from k8sfromscratch.core.network.overlay import build_masquerade_rules
-from k8sfromscratch.core.network.proxy_rules import RULES_MAX, ProxySettings, build_rules
-from k8sfromscratch.core.network.services import build_service_ports
+from k8sfromscratch.core.network.overlay.entries import build_masquerade_rules
+from k8sfromscratch.core.network.proxy.rules import RULES_MAX, ProxySettings, build_rules
+from k8sfromscratch.core.network.proxy.services import build_service_ports
 from k8sfromscratch.testing.pod_networks import (
     PATIENCE_S,
     Attempt,

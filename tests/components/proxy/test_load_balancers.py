@@ -19,8 +19,8 @@ from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.components.proxy.app import Proxy
 from k8sfromscratch.components.proxy.config import ProxyFlags
-from k8sfromscratch.core.authz.types import LOOPBACK, UserInfo
-from k8sfromscratch.core.network.load_balancers import ANNOTATION
+from k8sfromscratch.core.apiserver.authz.types import LOOPBACK, UserInfo
+from k8sfromscratch.core.network.load_balancers.addresses import ANNOTATION
 from k8sfromscratch.storage.local import LocalStorage
 from k8sfromscratch.testing.pod_networks import Attempt, Place, Servers, built, entered, find_wrong_results, run_in
 

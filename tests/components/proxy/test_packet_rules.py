@@ -14,7 +14,7 @@ from k8sfromscratch.client.store import Store, object_key
 from k8sfromscratch.components.proxy import packet_rules
 from k8sfromscratch.components.proxy.config import ProxyFlags
 from k8sfromscratch.components.proxy.packet_rules import PacketRules
-from k8sfromscratch.core.network.services import build_service_ports
+from k8sfromscratch.core.network.proxy.services import build_service_ports
 from k8sfromscratch.linux.command import CommandError
 from k8sfromscratch.testing.nft_listing import normalize_listing
 from k8sfromscratch.testing.pod_networks import built, entered, run_in

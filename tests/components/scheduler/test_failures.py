@@ -7,9 +7,9 @@ import pytest
 from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.client import Client
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.scheduling import nominations
-from k8sfromscratch.core.scheduling.algorithm import schedule
-from k8sfromscratch.core.scheduling.queue import MAX_UNSCHEDULABLE_S
+from k8sfromscratch.core.scheduler import nominations
+from k8sfromscratch.core.scheduler.algorithm import schedule
+from k8sfromscratch.core.scheduler.queue import MAX_UNSCHEDULABLE_S
 from k8sfromscratch.testing.virtual import run_virtual
 from tests.components.scheduler.test_preemption import a_pod, full_cluster, running
 

@@ -4,12 +4,19 @@ import pytest
 
 from k8sfromscratch.api.errors import Forbidden, NotFound
 from k8sfromscratch.api.registry import CONFIG_MAPS, NAMESPACES, PODS, PRIORITY_CLASSES, RESOURCES
-from k8sfromscratch.core.admission.chain import KINDS, OFF_BY_DEFAULT, PLUGINS, Chain, UnknownPlugin, build_chain
-from k8sfromscratch.core.admission.default_toleration_seconds import DefaultTolerationSeconds
-from k8sfromscratch.core.admission.namespace_lifecycle import NamespaceLifecycle
-from k8sfromscratch.core.admission.priority import Priority
-from k8sfromscratch.core.admission.types import AdmissionRequest
-from k8sfromscratch.core.authz.types import UserInfo
+from k8sfromscratch.core.apiserver.admission.chain import (
+    KINDS,
+    OFF_BY_DEFAULT,
+    PLUGINS,
+    Chain,
+    UnknownPlugin,
+    build_chain,
+)
+from k8sfromscratch.core.apiserver.admission.plugins.default_toleration_seconds import DefaultTolerationSeconds
+from k8sfromscratch.core.apiserver.admission.plugins.namespace_lifecycle import NamespaceLifecycle
+from k8sfromscratch.core.apiserver.admission.plugins.priority import Priority
+from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
+from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from k8sfromscratch.testing.views import MemoryView
 
 USER = UserInfo("someone")

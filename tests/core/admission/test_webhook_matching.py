@@ -13,9 +13,9 @@ from k8sfromscratch.api.registry import (
     PODS,
     VALIDATING_WEBHOOK_CONFIGURATIONS,
 )
-from k8sfromscratch.core.admission.types import AdmissionRequest
-from k8sfromscratch.core.admission.webhooks import Reinvocation, Webhook, find_version, is_sent, read
-from k8sfromscratch.core.authz.types import UserInfo
+from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
+from k8sfromscratch.core.apiserver.admission.webhooks.matching import Reinvocation, Webhook, find_version, is_sent, read
+from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from k8sfromscratch.testing.views import MemoryView
 
 ANY = {"operations": ["*"], "apiGroups": ["*"], "apiVersions": ["*"], "resources": ["*/*"], "scope": "*"}

@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.core.audit.policy import Policy
-from k8sfromscratch.core.authz.types import Attributes, UserInfo
+from k8sfromscratch.core.apiserver.audit.policy import Policy
+from k8sfromscratch.core.apiserver.authz.types import Attributes, UserInfo
 from k8sfromscratch.core.configuration import ConfigurationError
 
 ANN = UserInfo("ann", ("devs", "system:authenticated"))

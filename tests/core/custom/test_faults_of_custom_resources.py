@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.api.registry import CONFIG_MAPS
-from k8sfromscratch.core.custom.version import CustomVersion
+from k8sfromscratch.core.apiserver.custom.version import CustomVersion
 
 PROPERTIES = {
     "count": {"type": "integer", "maximum": 10},

@@ -9,7 +9,14 @@ from collections.abc import Callable
 import pytest
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-from k8sfromscratch.core.encryption.ciphers import AesCbc, AesGcm, Cipher, DecryptionError, SecretBox, SeededGcm
+from k8sfromscratch.core.apiserver.encryption.ciphers import (
+    AesCbc,
+    AesGcm,
+    Cipher,
+    DecryptionError,
+    SecretBox,
+    SeededGcm,
+)
 
 KEY = bytes(range(32))
 ETCD_KEY = b"/registry/secrets/default/a"

@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
+from k8sfromscratch.core.apiserver.encryption.configuration import EncryptionConfiguration, find
 from k8sfromscratch.core.configuration import ConfigurationError
-from k8sfromscratch.core.encryption.configuration import EncryptionConfiguration, find
 
 SECRET = base64.b64encode(bytes(32)).decode()
 IDENTITY = {"identity": {}}

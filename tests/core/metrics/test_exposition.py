@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from k8sfromscratch.core.metrics.exposition import Sample, counter, gauge, parse, render
+from k8sfromscratch.core.telemetry.metrics.exposition import Sample, counter, gauge, parse, render
 
 AT = datetime(2026, 1, 1, 12, 0, 0, 250_000, UTC)
 FAMILIES = [

@@ -4,8 +4,8 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from k8sfromscratch.core.metrics.objects import build_node_metrics, build_pod_metrics
-from k8sfromscratch.core.metrics.usage import Reading, compute_usage, compute_usages, read_answer
+from k8sfromscratch.core.telemetry.metrics.objects import build_node_metrics, build_pod_metrics
+from k8sfromscratch.core.telemetry.metrics.usage import Reading, compute_usage, compute_usages, read_answer
 
 NOW = datetime(2026, 1, 1, 12, tzinfo=UTC)
 NODE = {"metadata": {"name": "n1", "labels": {"zone": "a"}, "uid": "u"}}

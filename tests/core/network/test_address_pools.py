@@ -3,7 +3,7 @@
 import pytest
 
 from k8sfromscratch.core.configuration import ConfigurationError
-from k8sfromscratch.core.network.address_pools import AddressPools, Assignment, Refused, assign_addresses
+from k8sfromscratch.core.network.load_balancers.address_pools import AddressPools, Assignment, Refused, assign_addresses
 
 POOLS = AddressPools.read(
     {

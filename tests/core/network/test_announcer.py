@@ -4,7 +4,13 @@ import random
 
 import pytest
 
-from k8sfromscratch.core.network.announcer import DELAY_MAX_S, HEARTBEAT_S, SILENCE_S, Announcer, Heartbeat
+from k8sfromscratch.core.network.load_balancers.announcer import (
+    DELAY_MAX_S,
+    HEARTBEAT_S,
+    SILENCE_S,
+    Announcer,
+    Heartbeat,
+)
 
 ADDRESSES = [f"192.0.2.{number}" for number in range(1, 41)]
 AGREED_S = SILENCE_S + DELAY_MAX_S + HEARTBEAT_S

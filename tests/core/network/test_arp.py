@@ -1,6 +1,12 @@
 """ARP packets, compared with tcpdump's reading in tests/linux/test_speaker.py."""
 
-from k8sfromscratch.core.network.arp import BROADCAST, ArpRequest, build_announcements, build_reply, parse_request
+from k8sfromscratch.core.network.load_balancers.arp import (
+    BROADCAST,
+    ArpRequest,
+    build_announcements,
+    build_reply,
+    parse_request,
+)
 
 CLIENT, NODE = bytes.fromhex("020000000001"), bytes.fromhex("020000000002")
 REQUEST = bytes.fromhex(

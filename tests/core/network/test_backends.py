@@ -2,7 +2,7 @@
 
 import pytest
 
-from k8sfromscratch.core.network.backends import (
+from k8sfromscratch.core.network.apiserver_balancer import (
     FAILED_CHECKS_MAX,
     Backend,
     CheckResult,

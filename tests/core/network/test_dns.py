@@ -16,10 +16,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from k8sfromscratch.core.network import dns_message as ours
-from k8sfromscratch.core.network.dns_names import parse_zones
-from k8sfromscratch.core.network.dns_records import A, FormatError, Record
-from k8sfromscratch.core.network.dns_zone import ClusterObjects, Zone, ZoneSettings
+from k8sfromscratch.core.dns import message as ours
+from k8sfromscratch.core.dns.names import parse_zones
+from k8sfromscratch.core.dns.records import A, FormatError, Record
+from k8sfromscratch.core.dns.zone import ClusterObjects, Zone, ZoneSettings
 from k8sfromscratch.core.selectors.labels import parse as parse_selector
 
 SERVICES = {

@@ -5,14 +5,14 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.core.network.dns_cache import CacheSettings, ResponseCache
-from k8sfromscratch.core.network.dns_hosts import answer_from_hosts, build_table
-from k8sfromscratch.core.network.dns_message import NXDOMAIN, SERVFAIL, Answer, Query
-from k8sfromscratch.core.network.dns_names import format_name, parse_name
-from k8sfromscratch.core.network.dns_records import CNAME, IN, PTR, SOA, A, Record
-from k8sfromscratch.core.network.dns_rewrite import rewrite_answer, rewrite_query
-from k8sfromscratch.core.network.dns_settings import Server, read_configuration
-from k8sfromscratch.core.network.dns_template import answer_from_templates
+from k8sfromscratch.core.dns.cache import CacheSettings, ResponseCache
+from k8sfromscratch.core.dns.hosts import answer_from_hosts, build_table
+from k8sfromscratch.core.dns.message import NXDOMAIN, SERVFAIL, Answer, Query
+from k8sfromscratch.core.dns.names import format_name, parse_name
+from k8sfromscratch.core.dns.records import CNAME, IN, PTR, SOA, A, Record
+from k8sfromscratch.core.dns.rewrite import rewrite_answer, rewrite_query
+from k8sfromscratch.core.dns.settings import Server, read_configuration
+from k8sfromscratch.core.dns.template import answer_from_templates
 
 
 def server(text: str) -> Server:

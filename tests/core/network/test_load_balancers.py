@@ -2,14 +2,14 @@
 
 import pytest
 
-from k8sfromscratch.core.network.load_balancers import (
+from k8sfromscratch.core.network.load_balancers.addresses import (
     ANNOTATION,
     EXCLUDED,
     HealthCheck,
     find_announceable,
     find_health_checks,
 )
-from k8sfromscratch.core.network.services import build_service_ports
+from k8sfromscratch.core.network.proxy.services import build_service_ports
 
 NODE = {"metadata": {"name": "a"}}
 

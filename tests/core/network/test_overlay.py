@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from k8sfromscratch.core.network import overlay
+from k8sfromscratch.core.network.overlay import entries as overlay
 
 
 def node(name: str, subnet: str | None, mac: str = "aa:bb:cc:00:00:01", ip: str = "192.0.2.1", vni: int = 1) -> dict:

@@ -6,8 +6,8 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.core.network.nft_table import Table, create_transaction, update_transaction
-from k8sfromscratch.core.network.proxy_rules import ProxySettings, build_rules
-from k8sfromscratch.core.network.services import build_service_ports
+from k8sfromscratch.core.network.proxy.rules import ProxySettings, build_rules
+from k8sfromscratch.core.network.proxy.services import build_service_ports
 from k8sfromscratch.testing.nft_listing import normalize_listing
 
 SETTINGS = ProxySettings("10.244.0.0/16", ("192.0.2.10",))

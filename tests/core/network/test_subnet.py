@@ -2,7 +2,13 @@
 
 import pytest
 
-from k8sfromscratch.core.network.subnet import build_subnet_file, gateway, has_changed, is_outside, read_subnet_file
+from k8sfromscratch.core.network.overlay.subnet import (
+    build_subnet_file,
+    gateway,
+    has_changed,
+    is_outside,
+    read_subnet_file,
+)
 
 CLUSTER, SUBNET = "10.244.0.0/16", "10.244.3.0/24"
 CLUSTER_IPV6, SUBNET_IPV6 = "fd00:10:244::/56", "fd00:10:244:3::/64"

@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from k8sfromscratch.core.pods.device_checkpoint import InvalidCheckpoint, decode_checkpoint, encode_checkpoint
-from k8sfromscratch.core.pods.devices import Device, DeviceCount, DevicesUnavailable, DeviceTable, Owner
+from k8sfromscratch.core.kubelet.devices.allocations import Device, DeviceCount, DevicesUnavailable, DeviceTable, Owner
+from k8sfromscratch.core.kubelet.devices.checkpoint import InvalidCheckpoint, decode_checkpoint, encode_checkpoint
 
 GPU = "example.com/gpu"
 APP = Owner("uid-1", "app", GPU)

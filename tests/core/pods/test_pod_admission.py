@@ -2,11 +2,11 @@
 
 import pytest
 
-from k8sfromscratch.core.pods.admission import NodePolicy, find_rejection
-from k8sfromscratch.core.pods.report import Report
-from k8sfromscratch.core.pods.runtime_state import Ending
-from k8sfromscratch.core.pods.status import build_pod_status
-from k8sfromscratch.core.pods.sysctls import check_pattern, to_dotted
+from k8sfromscratch.core.kubelet.admission import NodePolicy, find_rejection
+from k8sfromscratch.core.kubelet.containers.sysctls import check_pattern, to_dotted
+from k8sfromscratch.core.kubelet.lifecycle.report import Report
+from k8sfromscratch.core.kubelet.lifecycle.status import build_pod_status
+from k8sfromscratch.core.kubelet.runtime_state import Ending
 from k8sfromscratch.testing.pod_machine import START, make_pod
 
 ALLOCATABLE = {"cpu": "2", "memory": "1Gi", "ephemeral-storage": "1Gi", "pods": "2", "example.com/gpu": "1"}

@@ -3,18 +3,17 @@
 import pytest
 
 from k8sfromscratch.api.pods.qos import compute_qos_class
-from k8sfromscratch.core.pods.container_config import (
+from k8sfromscratch.core.kubelet.containers.container_config import (
     ImageUser,
     NodeFacts,
     build_container_config,
     build_sandbox_config,
     place_resources,
 )
-from k8sfromscratch.core.pods.environment import ConfigError
-from k8sfromscratch.core.pods.names import ClusterDns
-from k8sfromscratch.core.pods.probes import HealthTally, UnsupportedProbe
-from k8sfromscratch.core.pods.resources import container_resources, pod_limits
-from k8sfromscratch.core.pods.runtime_config import (
+from k8sfromscratch.core.kubelet.containers.environment import ConfigError
+from k8sfromscratch.core.kubelet.containers.names import ClusterDns
+from k8sfromscratch.core.kubelet.containers.resources import container_resources, pod_limits
+from k8sfromscratch.core.kubelet.containers.runtime_config import (
     AppArmorProfile,
     Dns,
     Namespaces,
@@ -22,7 +21,8 @@ from k8sfromscratch.core.pods.runtime_config import (
     PortMapping,
     SeccompProfile,
 )
-from k8sfromscratch.core.pods.runtime_state import Health
+from k8sfromscratch.core.kubelet.lifecycle.probes import HealthTally, UnsupportedProbe
+from k8sfromscratch.core.kubelet.runtime_state import Health
 from k8sfromscratch.core.pods.spec import port_number
 from k8sfromscratch.testing.pod_machine import make_pod
 

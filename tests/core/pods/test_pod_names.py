@@ -1,8 +1,14 @@
 import pytest
 
-from k8sfromscratch.core.pods.images import parse_image_name, pull_policy
-from k8sfromscratch.core.pods.names import ClusterDns, build_hosts_file, build_pod_dns, host_name, parse_resolv_conf
-from k8sfromscratch.core.pods.runtime_config import Dns
+from k8sfromscratch.core.kubelet.containers.names import (
+    ClusterDns,
+    build_hosts_file,
+    build_pod_dns,
+    host_name,
+    parse_resolv_conf,
+)
+from k8sfromscratch.core.kubelet.containers.runtime_config import Dns
+from k8sfromscratch.core.kubelet.images.names import parse_image_name, pull_policy
 from k8sfromscratch.testing.pod_machine import make_pod
 
 DIGEST = "sha256:" + "a" * 64

@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from k8sfromscratch.core.pods.actions import StopContainer
-from k8sfromscratch.core.pods.runtime_state import Health
+from k8sfromscratch.core.kubelet.lifecycle.actions import StopContainer
+from k8sfromscratch.core.kubelet.runtime_state import Health
 from k8sfromscratch.testing.pod_machine import START, PodMachine, make_pod
 
 

@@ -1,7 +1,7 @@
-from k8sfromscratch.core.pods.report import Report
-from k8sfromscratch.core.pods.runtime_state import Ending, Health, Waiting
-from k8sfromscratch.core.pods.status import build_pod_status
-from k8sfromscratch.core.pods.status_patch import build_status_patch
+from k8sfromscratch.core.kubelet.lifecycle.report import Report
+from k8sfromscratch.core.kubelet.lifecycle.status import build_pod_status
+from k8sfromscratch.core.kubelet.lifecycle.status_patch import build_status_patch
+from k8sfromscratch.core.kubelet.runtime_state import Ending, Health, Waiting
 from k8sfromscratch.testing.pod_machine import START, PodMachine, make_pod
 
 

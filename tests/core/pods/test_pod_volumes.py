@@ -2,8 +2,8 @@ import base64
 
 import pytest
 
-from k8sfromscratch.core.pods.environment import ConfigError, Reference
-from k8sfromscratch.core.pods.volumes import (
+from k8sfromscratch.core.kubelet.containers.environment import ConfigError, Reference
+from k8sfromscratch.core.kubelet.volumes import (
     File,
     TokenRequest,
     VolumeSources,

@@ -4,13 +4,19 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from k8sfromscratch.core.pods.admission import NodePolicy, find_rejection
-from k8sfromscratch.core.pods.eviction import PodUsage, build_eviction, rank_pods
-from k8sfromscratch.core.pods.image_garbage import GarbageLimits, ImageGarbage, describe_failure
-from k8sfromscratch.core.pods.pressure import Observation, Pressure, list_unresolved
-from k8sfromscratch.core.pods.runtime_state import Ending
-from k8sfromscratch.core.pods.storage_limits import PodStorage, find_excess, has_storage_limits
-from k8sfromscratch.core.pods.thresholds import DEFAULT_HARD, Amount, Threshold, build_thresholds, parse_minimums
+from k8sfromscratch.core.kubelet.admission import NodePolicy, find_rejection
+from k8sfromscratch.core.kubelet.images.garbage import GarbageLimits, ImageGarbage, describe_failure
+from k8sfromscratch.core.kubelet.pressure.eviction import PodUsage, build_eviction, rank_pods
+from k8sfromscratch.core.kubelet.pressure.signals import Observation, Pressure, list_unresolved
+from k8sfromscratch.core.kubelet.pressure.storage_limits import PodStorage, find_excess, has_storage_limits
+from k8sfromscratch.core.kubelet.pressure.thresholds import (
+    DEFAULT_HARD,
+    Amount,
+    Threshold,
+    build_thresholds,
+    parse_minimums,
+)
+from k8sfromscratch.core.kubelet.runtime_state import Ending
 from k8sfromscratch.testing.pod_machine import PodMachine, make_pod
 
 START = datetime(2026, 1, 1, tzinfo=UTC)

@@ -5,7 +5,11 @@ from base64 import b64encode
 
 import pytest
 
-from k8sfromscratch.core.pods.registry_credentials import InvalidPullSecret, RegistryCredentials, find_credentials
+from k8sfromscratch.core.kubelet.images.registry_credentials import (
+    InvalidPullSecret,
+    RegistryCredentials,
+    find_credentials,
+)
 
 
 def encoded(text: str) -> str:

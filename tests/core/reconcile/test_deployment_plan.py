@@ -4,8 +4,8 @@ import copy
 
 import pytest
 
-from k8sfromscratch.core.reconcile import deployment, deployment_revisions, deployment_sizes
-from k8sfromscratch.core.reconcile.plan import Create, Delete, Patch, Plan, Together, Update
+from k8sfromscratch.core.controllers.plan import Create, Delete, Patch, Plan, Together, Update
+from k8sfromscratch.core.controllers.workloads import deployment, deployment_revisions, deployment_sizes
 
 SURGE_1 = {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}}
 

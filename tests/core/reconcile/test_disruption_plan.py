@@ -2,9 +2,9 @@
 
 import pytest
 
-from k8sfromscratch.core.reconcile import disruption
-from k8sfromscratch.core.reconcile.disruption import Scales
-from k8sfromscratch.core.reconcile.plan import Emit, Update
+from k8sfromscratch.core.controllers.plan import Emit, Update
+from k8sfromscratch.core.controllers.workloads import disruption
+from k8sfromscratch.core.controllers.workloads.disruption import Scales
 
 
 def budget(make, status=None, **spec):

@@ -5,8 +5,8 @@ import pytest
 from hypothesis import given, settings
 
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.reconcile import endpoints, endpointslice
-from k8sfromscratch.core.reconcile.plan import Create, Delete, Update
+from k8sfromscratch.core.controllers.plan import Create, Delete, Update
+from k8sfromscratch.core.controllers.services import endpoints, endpointslice
 
 
 def backend(make, name, ip, *, ready=True, node="n1", containers=None, spec=None, **meta):

@@ -5,10 +5,10 @@ import pytest
 from hypothesis import given, settings
 
 from k8sfromscratch.api.registry import PODS
-from k8sfromscratch.core.reconcile import garbage_collector
-from k8sfromscratch.core.reconcile.garbage_collector import OwnerState
-from k8sfromscratch.core.reconcile.garbage_graph import FOREGROUND, ORPHAN, Graph, Node, identity_of
-from k8sfromscratch.core.reconcile.plan import Delete, Patch, Together
+from k8sfromscratch.core.controllers import garbage_collector
+from k8sfromscratch.core.controllers.garbage_collector import OwnerState
+from k8sfromscratch.core.controllers.garbage_graph import FOREGROUND, ORPHAN, Graph, Node, identity_of
+from k8sfromscratch.core.controllers.plan import Delete, Patch, Together
 
 
 def node(uid, owners=(), *, finalizers=(), deleting=False, blocking=True, version="1"):

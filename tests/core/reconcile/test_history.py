@@ -4,8 +4,8 @@ import pytest
 
 from k8sfromscratch.api.registry import STATEFUL_SETS
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.reconcile import history
-from k8sfromscratch.core.reconcile.plan import Confirm, Create, Patch
+from k8sfromscratch.core.controllers.plan import Confirm, Create, Patch
+from k8sfromscratch.core.controllers.workloads import history
 
 
 def stateful_set(make, image="i:1", collisions=0):

@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given, settings
 
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.reconcile import job, job_pods
-from k8sfromscratch.core.reconcile.plan import Confirm, Create, Delete, Emit, Patch, Together, Update
+from k8sfromscratch.core.controllers.jobs import job, job_pods
+from k8sfromscratch.core.controllers.plan import Confirm, Create, Delete, Emit, Patch, Together, Update
 
 
 def a_job(make, *, parallelism=1, completions=1, status=None, **spec):

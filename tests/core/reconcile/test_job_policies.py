@@ -3,7 +3,7 @@
 import pytest
 
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.reconcile import job_pods, job_policies
+from k8sfromscratch.core.controllers.jobs import job_pods, job_policies
 from tests.core.reconcile.test_job_plan import World, a_job
 
 FAILURES = "batch.kubernetes.io/job-index-failure-count"

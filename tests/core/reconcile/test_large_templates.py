@@ -7,8 +7,9 @@ import tracemalloc
 
 import pytest
 
-from k8sfromscratch.core.reconcile import daemonset, job, replicaset, statefulset
-from k8sfromscratch.core.reconcile.plan import Create, Together
+from k8sfromscratch.core.controllers.jobs import job
+from k8sfromscratch.core.controllers.plan import Create, Together
+from k8sfromscratch.core.controllers.workloads import daemonset, replicaset, statefulset
 
 REPLICAS = 200
 NAMES = [f"name-{number}" for number in range(3000)]

@@ -4,9 +4,9 @@ from ipaddress import ip_network
 
 import pytest
 
-from k8sfromscratch.core.reconcile import node_ipam, node_lifecycle, pod_gc, taint_eviction, taints
-from k8sfromscratch.core.reconcile.node_lifecycle import Monitoring, ZoneState
-from k8sfromscratch.core.reconcile.plan import Delete, Emit, Patch, Together, Update
+from k8sfromscratch.core.controllers.nodes import node_ipam, node_lifecycle, pod_gc, taint_eviction, taints
+from k8sfromscratch.core.controllers.nodes.node_lifecycle import Monitoring, ZoneState
+from k8sfromscratch.core.controllers.plan import Delete, Emit, Patch, Together, Update
 
 OPTIONS = Monitoring()
 

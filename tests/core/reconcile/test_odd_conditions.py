@@ -1,9 +1,10 @@
 """Controllers and the kubelet work even if a stored condition has no type or no status."""
 
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.pods.status_patch import build_status_patch
-from k8sfromscratch.core.reconcile import job, node_lifecycle, taints
-from k8sfromscratch.core.reconcile.node_lifecycle import Health, Monitoring
+from k8sfromscratch.core.controllers.jobs import job
+from k8sfromscratch.core.controllers.nodes import node_lifecycle, taints
+from k8sfromscratch.core.controllers.nodes.node_lifecycle import Health, Monitoring
+from k8sfromscratch.core.kubelet.lifecycle.status_patch import build_status_patch
 from k8sfromscratch.testing.pod_machine import PodMachine, make_pod
 
 ODD = [{}, {"status": "True"}, {"type": "Ready"}]

@@ -5,9 +5,9 @@ import copy
 import pytest
 
 from k8sfromscratch.api.registry import PODS
-from k8sfromscratch.core.reconcile import replicaset
-from k8sfromscratch.core.reconcile.plan import Confirm, Create, Delete, Patch, Plan, Together, Update
-from k8sfromscratch.core.reconcile.pod_ranking import select_pods_to_delete
+from k8sfromscratch.core.controllers.plan import Confirm, Create, Delete, Patch, Plan, Together, Update
+from k8sfromscratch.core.controllers.workloads import replicaset
+from k8sfromscratch.core.controllers.workloads.pod_ranking import select_pods_to_delete
 
 
 def writes(plan: Plan) -> list:

@@ -12,8 +12,8 @@ import hypothesis.strategies as st
 from hypothesis import given, settings
 
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.reconcile import deployment, deployment_sizes, replicaset
-from k8sfromscratch.core.reconcile.plan import Create, Delete, Patch, Plan, Together, Update
+from k8sfromscratch.core.controllers.plan import Create, Delete, Patch, Plan, Together, Update
+from k8sfromscratch.core.controllers.workloads import deployment, deployment_sizes, replicaset
 
 
 class World:

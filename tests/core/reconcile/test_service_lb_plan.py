@@ -2,10 +2,10 @@
 
 import pytest
 
-from k8sfromscratch.core.network.address_pools import AddressPools
-from k8sfromscratch.core.network.load_balancers import ANNOTATION
-from k8sfromscratch.core.reconcile import service_lb
-from k8sfromscratch.core.reconcile.plan import Emit, Patch
+from k8sfromscratch.core.controllers.plan import Emit, Patch
+from k8sfromscratch.core.controllers.services import service_lb
+from k8sfromscratch.core.network.load_balancers.address_pools import AddressPools
+from k8sfromscratch.core.network.load_balancers.addresses import ANNOTATION
 
 POOLS = AddressPools.read({"address-pools": [{"name": "default", "addresses": ["192.0.2.10-192.0.2.11"]}]})
 

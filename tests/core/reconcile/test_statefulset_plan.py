@@ -7,8 +7,8 @@ import pytest
 from hypothesis import given, settings
 
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.reconcile import statefulset
-from k8sfromscratch.core.reconcile.plan import Create, Delete, Patch, Together, Update
+from k8sfromscratch.core.controllers.plan import Create, Delete, Patch, Together, Update
+from k8sfromscratch.core.controllers.workloads import statefulset
 
 
 def stateful_set(make, replicas=3, *, image="i:1", **spec):

@@ -6,9 +6,9 @@ import hypothesis.strategies as st
 import pytest
 from hypothesis import given, settings
 
-from k8sfromscratch.core.reconcile import claim_binder, volume_binder
-from k8sfromscratch.core.reconcile.claim_binder import Surroundings
-from k8sfromscratch.core.reconcile.plan import Emit, Update
+from k8sfromscratch.core.controllers.plan import Emit, Update
+from k8sfromscratch.core.controllers.volumes import claim_binder, volume_binder
+from k8sfromscratch.core.controllers.volumes.claim_binder import Surroundings
 from k8sfromscratch.core.volumes import fields
 
 NOW = "2026-03-01T12:00:00Z"

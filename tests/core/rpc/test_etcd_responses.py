@@ -6,11 +6,10 @@ from typing import Any
 from hypothesis import given
 from hypothesis import strategies as st
 
-from k8sfromscratch.core.mvcc.types import DeleteResult, Event, KeyValue, PutResult, RangeResult, TxnResult
-from k8sfromscratch.core.rpc import etcd_convert as convert
-from k8sfromscratch.core.rpc import etcd_responses as responses
-from k8sfromscratch.core.rpc.etcd_messages import messages as m
-from k8sfromscratch.core.rpc.wire import varint
+from k8sfromscratch.core.etcd.mvcc.types import DeleteResult, Event, KeyValue, PutResult, RangeResult, TxnResult
+from k8sfromscratch.core.etcd.rpc import convert, responses
+from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.core.protocols.rpc.wire import varint
 
 NUMBERS = st.integers(1, 2**62)
 LEASES = st.just(0) | st.integers(-(2**63), 2**63 - 1)

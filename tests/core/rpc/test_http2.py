@@ -7,9 +7,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from k8sfromscratch.core.rpc import grpc, http2
-from k8sfromscratch.core.rpc.headers import encode_headers, header
-from k8sfromscratch.core.rpc.http2 import PREFACE, Http2Connection, frame
+from k8sfromscratch.core.protocols.rpc import grpc, http2
+from k8sfromscratch.core.protocols.rpc.headers import encode_headers, header
+from k8sfromscratch.core.protocols.rpc.http2 import PREFACE, Http2Connection, frame
 
 REQUEST = encode_headers(
     [(":method", "POST"), (":path", "/s/M"), (":scheme", "http"), ("content-type", "application/grpc")]

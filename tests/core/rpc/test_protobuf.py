@@ -2,8 +2,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from k8sfromscratch.core.rpc.etcd_messages import messages as etcd
-from k8sfromscratch.core.rpc.protobuf import ProtoError, load_proto
+from k8sfromscratch.core.etcd.rpc.messages import messages as etcd
+from k8sfromscratch.core.protocols.rpc.protobuf import ProtoError, load_proto
 
 MESSAGES = load_proto(
     """

@@ -7,11 +7,11 @@ from hypothesis import strategies as st
 
 from k8sfromscratch.core.pods.requests import pod_requests
 from k8sfromscratch.core.pods.tolerations import tolerates
-from k8sfromscratch.core.scheduling.algorithm import Placed, Unschedulable, feasible_rows, schedule
-from k8sfromscratch.core.scheduling.cluster import Cluster
-from k8sfromscratch.core.scheduling.pod import read_pod
-from k8sfromscratch.core.scheduling.preemption import preempt
-from k8sfromscratch.core.scheduling.topology_spread import default_constraints
+from k8sfromscratch.core.scheduler.algorithm import Placed, Unschedulable, feasible_rows, schedule
+from k8sfromscratch.core.scheduler.cluster import Cluster
+from k8sfromscratch.core.scheduler.pod import read_pod
+from k8sfromscratch.core.scheduler.preemption import preempt
+from k8sfromscratch.core.scheduler.topology_spread import default_constraints
 
 
 def node(

@@ -4,11 +4,11 @@ from functools import partial
 
 import pytest
 
-from k8sfromscratch.core.scheduling.algorithm import Placed
-from k8sfromscratch.core.scheduling.cluster import Cluster
-from k8sfromscratch.core.scheduling.nominations import Nominations, Refused
-from k8sfromscratch.core.scheduling.queue import Queue
-from k8sfromscratch.core.scheduling.topology_spread import default_constraints
+from k8sfromscratch.core.scheduler.algorithm import Placed
+from k8sfromscratch.core.scheduler.cluster import Cluster
+from k8sfromscratch.core.scheduler.nominations import Nominations, Refused
+from k8sfromscratch.core.scheduler.queue import Queue
+from k8sfromscratch.core.scheduler.topology_spread import default_constraints
 from k8sfromscratch.testing.instructions import count_instructions
 from tests.core.scheduling.conftest import Objects
 

@@ -4,10 +4,10 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.core.scheduling.algorithm import Placed, Unschedulable, schedule
-from k8sfromscratch.core.scheduling.cluster import Cluster
-from k8sfromscratch.core.scheduling.device_filters import find_idle_claim, is_waiting_for_controller, reserve_devices
-from k8sfromscratch.core.scheduling.pod import PodInfo, read_pod
+from k8sfromscratch.core.scheduler.algorithm import Placed, Unschedulable, schedule
+from k8sfromscratch.core.scheduler.cluster import Cluster
+from k8sfromscratch.core.scheduler.device_filters import find_idle_claim, is_waiting_for_controller, reserve_devices
+from k8sfromscratch.core.scheduler.pod import PodInfo, read_pod
 
 DRIVER = "gpu.example.com"
 

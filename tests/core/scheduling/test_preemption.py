@@ -2,11 +2,11 @@
 
 from collections.abc import Mapping
 
-from k8sfromscratch.core.scheduling.algorithm import Unschedulable, schedule
-from k8sfromscratch.core.scheduling.cluster import Cluster
-from k8sfromscratch.core.scheduling.disruption_budgets import read_budget
-from k8sfromscratch.core.scheduling.pod import PodInfo
-from k8sfromscratch.core.scheduling.preemption import NOT_STARTED, Eviction, preempt
+from k8sfromscratch.core.scheduler.algorithm import Unschedulable, schedule
+from k8sfromscratch.core.scheduler.cluster import Cluster
+from k8sfromscratch.core.scheduler.disruption_budgets import read_budget
+from k8sfromscratch.core.scheduler.pod import PodInfo
+from k8sfromscratch.core.scheduler.preemption import NOT_STARTED, Eviction, preempt
 from tests.core.scheduling.conftest import Objects
 
 

@@ -6,14 +6,14 @@ import pytest
 import yaml
 
 from k8sfromscratch.core.configuration import ConfigurationError
-from k8sfromscratch.core.scheduling.algorithm import Placed, schedule
-from k8sfromscratch.core.scheduling.cluster import Cluster
-from k8sfromscratch.core.scheduling.configuration import KubeSchedulerConfiguration
-from k8sfromscratch.core.scheduling.pod import PodInfo, read_pod
-from k8sfromscratch.core.scheduling.preemption import preempt
-from k8sfromscratch.core.scheduling.profile import DEFAULT_PROFILE, Profile
-from k8sfromscratch.core.scheduling.scores import balanced_allocation, fit_score
-from k8sfromscratch.core.scheduling.topology_spread import find_default_constraints
+from k8sfromscratch.core.scheduler.algorithm import Placed, schedule
+from k8sfromscratch.core.scheduler.cluster import Cluster
+from k8sfromscratch.core.scheduler.configuration import KubeSchedulerConfiguration
+from k8sfromscratch.core.scheduler.pod import PodInfo, read_pod
+from k8sfromscratch.core.scheduler.preemption import preempt
+from k8sfromscratch.core.scheduler.profile import DEFAULT_PROFILE, Profile
+from k8sfromscratch.core.scheduler.scores import balanced_allocation, fit_score
+from k8sfromscratch.core.scheduler.topology_spread import find_default_constraints
 
 HEAD = {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration"}
 BOTH = slice(0, 2)

@@ -7,10 +7,10 @@ import hypothesis.strategies as st
 import pytest
 from hypothesis import given, settings
 
-from k8sfromscratch.core.scheduling import ranking, scores
-from k8sfromscratch.core.scheduling.algorithm import Placed, compare_all_nodes, node_rows, schedule
-from k8sfromscratch.core.scheduling.cluster import Cluster
-from k8sfromscratch.core.scheduling.topology_spread import default_constraints
+from k8sfromscratch.core.scheduler import ranking, scores
+from k8sfromscratch.core.scheduler.algorithm import Placed, compare_all_nodes, node_rows, schedule
+from k8sfromscratch.core.scheduler.cluster import Cluster
+from k8sfromscratch.core.scheduler.topology_spread import default_constraints
 from tests.core.scheduling.conftest import Objects
 
 ZONE, HOSTNAME = "topology.kubernetes.io/zone", "kubernetes.io/hostname"

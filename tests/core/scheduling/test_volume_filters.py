@@ -6,11 +6,11 @@ import hypothesis.strategies as st
 import pytest
 from hypothesis import given, settings
 
-from k8sfromscratch.core.scheduling import storage_scores
-from k8sfromscratch.core.scheduling.algorithm import Placed, schedule
-from k8sfromscratch.core.scheduling.preemption import preempt
-from k8sfromscratch.core.scheduling.profile import Profile
-from k8sfromscratch.core.scheduling.volume_filters import reserve_volumes
+from k8sfromscratch.core.scheduler import storage_scores
+from k8sfromscratch.core.scheduler.algorithm import Placed, schedule
+from k8sfromscratch.core.scheduler.preemption import preempt
+from k8sfromscratch.core.scheduler.profile import Profile
+from k8sfromscratch.core.scheduler.volume_filters import reserve_volumes
 from tests.core.scheduling.conftest import Objects
 
 NODES = ("a", "b", "c")

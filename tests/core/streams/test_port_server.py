@@ -2,10 +2,10 @@
 
 import orjson
 
-from k8sfromscratch.core.streams.command_server import CommandServer
-from k8sfromscratch.core.streams.port_server import PortEvent, PortServer
-from k8sfromscratch.core.streams.remotecommand import RESIZE, STDIN, RequestedStreams
-from k8sfromscratch.core.streams.spdy import Data, Reset, SpdyConnection
+from k8sfromscratch.core.protocols.streams.command_server import CommandServer
+from k8sfromscratch.core.protocols.streams.port_server import PortEvent, PortServer
+from k8sfromscratch.core.protocols.streams.remotecommand import RESIZE, STDIN, RequestedStreams
+from k8sfromscratch.core.protocols.streams.spdy import Data, Reset, SpdyConnection
 
 
 def test_each_pair_of_streams_is_a_connection() -> None:

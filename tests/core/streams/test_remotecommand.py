@@ -5,7 +5,7 @@ import base64
 import pytest
 from wsproto.frame_protocol import FrameProtocol, Opcode
 
-from k8sfromscratch.core.streams.remotecommand import (
+from k8sfromscratch.core.protocols.streams.remotecommand import (
     CLOSE,
     ERROR,
     RESIZE,
@@ -15,7 +15,7 @@ from k8sfromscratch.core.streams.remotecommand import (
     RequestedStreams,
     Translator,
 )
-from k8sfromscratch.core.streams.spdy import Data, Opened, Reset, SpdyConnection, SpdyError
+from k8sfromscratch.core.protocols.streams.spdy import Data, Opened, Reset, SpdyConnection, SpdyError
 
 STATUS = b'{"status":"Success"}'
 

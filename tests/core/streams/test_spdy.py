@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from k8sfromscratch.core.streams.spdy import (
+from k8sfromscratch.core.protocols.streams.spdy import (
     DATA_BYTES_MAX,
     DICTIONARY,
     HEADERS_BYTES_MAX,

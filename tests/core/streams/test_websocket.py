@@ -3,8 +3,8 @@
 import pytest
 from wsproto.frame_protocol import CloseReason, FrameProtocol, Opcode
 
-from k8sfromscratch.core.streams.websocket import MESSAGE_BYTES_MAX, Closed, Message, WebSocketServer
-from k8sfromscratch.core.streams.websocket_handshake import build_handshake_response, select_protocol
+from k8sfromscratch.core.protocols.streams.websocket import MESSAGE_BYTES_MAX, Closed, Message, WebSocketServer
+from k8sfromscratch.core.protocols.streams.websocket_handshake import build_handshake_response, select_protocol
 
 
 def client() -> FrameProtocol:

@@ -4,11 +4,11 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.core.tracing.otlp import build_export
-from k8sfromscratch.core.tracing.server_timing import ServerStep, format_server_timing, parse_server_timing
-from k8sfromscratch.core.tracing.spans import build_spans
-from k8sfromscratch.core.tracing.timeline import Step, Timeline
-from k8sfromscratch.core.tracing.traceparent import TraceParent, parse_traceparent
+from k8sfromscratch.core.telemetry.tracing.otlp import build_export
+from k8sfromscratch.core.telemetry.tracing.server_timing import ServerStep, format_server_timing, parse_server_timing
+from k8sfromscratch.core.telemetry.tracing.spans import build_spans
+from k8sfromscratch.core.telemetry.tracing.timeline import Step, Timeline
+from k8sfromscratch.core.telemetry.tracing.traceparent import TraceParent, parse_traceparent
 
 TRACE, SPAN = "0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331"
 

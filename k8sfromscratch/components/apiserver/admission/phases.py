@@ -1,4 +1,4 @@
-"""Admission: runs the plugins of `core.admission`, the policies and the webhooks in their order.
+"""Admission: runs the plugins of `core.apiserver.admission`, the policies and the webhooks in their order.
 
     mutate     plugins ──► mutating policies ──► mutating webhooks
     validate   plugins ──► policies ──► validating webhooks ──► `last`
@@ -18,8 +18,8 @@ from k8sfromscratch.component_base.telemetry.tracing import measure
 from k8sfromscratch.components.apiserver.admission.on_demand import OnDemand
 from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.store.feed import Feed
-from k8sfromscratch.core.admission.chain import Chain
-from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.apiserver.admission.chain import Chain
+from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
 from k8sfromscratch.core.view import View
 
 if TYPE_CHECKING:
@@ -56,7 +56,7 @@ class Admission:
 
     @property
     def names(self) -> tuple[str, ...]:
-        """The names of the plugins of `core.admission`."""
+        """The names of the plugins of `core.apiserver.admission`."""
         return self._chain.names
 
     async def mutate(self, request: AdmissionRequest) -> None:

@@ -1,14 +1,16 @@
 """Applies ValidatingAdmissionPolicies: evaluates the policies that match a request, and rejects it or adds warnings.
 
-`core.admission.policies` evaluates the expressions, and `core.admission.policy_report` applies the results.
+`core.apiserver.admission.policies.validating` evaluates the expressions, and `core.apiserver.admission.policies.report` applies the results.
 """
 
 from k8sfromscratch.api.registry import VALIDATING_ADMISSION_POLICIES, VALIDATING_ADMISSION_POLICY_BINDINGS
 from k8sfromscratch.components.apiserver.admission.policy_targets import MissingParams, PolicyTargets
-from k8sfromscratch.core.admission import policies, policy_checks, webhooks
-from k8sfromscratch.core.admission.policies import Binding, ValidatingPolicy, Verdict
-from k8sfromscratch.core.admission.policy_report import PolicyReport
-from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.apiserver.admission.policies import checks as policy_checks
+from k8sfromscratch.core.apiserver.admission.policies import validating as policies
+from k8sfromscratch.core.apiserver.admission.policies.report import PolicyReport
+from k8sfromscratch.core.apiserver.admission.policies.validating import Binding, ValidatingPolicy, Verdict
+from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
+from k8sfromscratch.core.apiserver.admission.webhooks import matching as webhooks
 
 
 class AdmissionPolicies:

@@ -11,9 +11,9 @@ from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.components.apiserver.admission.versions import Versions
 from k8sfromscratch.components.apiserver.store.catalog import CacheView, Catalog, Served
 from k8sfromscratch.components.apiserver.store.conversion import convert_version
-from k8sfromscratch.core.admission import webhooks
-from k8sfromscratch.core.admission.policies import Binding, Constraints, Policy
-from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.apiserver.admission.policies.validating import Binding, Constraints, Policy
+from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
+from k8sfromscratch.core.apiserver.admission.webhooks import matching as webhooks
 from k8sfromscratch.core.selectors.labels import matches
 
 

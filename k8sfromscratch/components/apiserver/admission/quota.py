@@ -25,8 +25,8 @@ from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.components.apiserver.store.catalog import Catalog
 from k8sfromscratch.components.apiserver.store.feed import Feed
 from k8sfromscratch.components.apiserver.store.objects import Delete, Store, Write
-from k8sfromscratch.core.admission import quota
-from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.apiserver.admission.plugins import quota
+from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
 from k8sfromscratch.core.quota.amounts import ZERO, Amounts, add, parse, subtract
 from k8sfromscratch.core.view import View
 

@@ -3,7 +3,7 @@
     mutate     w1 ─► w2 ─► … ─► (if the object has changed: the plugins again) ─► webhooks with reinvocationPolicy IfNeeded
     validate   w1, w2, … at the same time. The client receives the first denial in their order.
 
-`core.admission.webhooks` selects the webhooks, `core.admission.webhook_review` builds the reviews, and `webhook_client`
+`core.apiserver.admission.webhooks.matching` selects the webhooks, `core.apiserver.admission.webhooks.review` builds the reviews, and `webhook_client`
 sends them.
 """
 
@@ -21,17 +21,17 @@ from k8sfromscratch.components.apiserver.admission.versions import Versions
 from k8sfromscratch.components.apiserver.admission.webhook_client import CallFailed, WebhookClient
 from k8sfromscratch.components.apiserver.requests.request_metrics import record_wait
 from k8sfromscratch.components.apiserver.store.catalog import CacheView
-from k8sfromscratch.core.admission import webhook_conditions as conditions
-from k8sfromscratch.core.admission import webhooks
-from k8sfromscratch.core.admission.types import AdmissionRequest
-from k8sfromscratch.core.admission.webhook_review import (
+from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
+from k8sfromscratch.core.apiserver.admission.webhooks import conditions
+from k8sfromscratch.core.apiserver.admission.webhooks import matching as webhooks
+from k8sfromscratch.core.apiserver.admission.webhooks.matching import Reinvocation, Webhook
+from k8sfromscratch.core.apiserver.admission.webhooks.review import (
     InvalidResponse,
     Verdict,
     build_dry_run_error,
     build_review,
     read_verdict,
 )
-from k8sfromscratch.core.admission.webhooks import Reinvocation, Webhook
 from k8sfromscratch.core.cel import CelEvaluationError
 from k8sfromscratch.core.patch.json_patch import apply_json_patch
 from k8sfromscratch.core.patch.values import copy_object

@@ -27,9 +27,16 @@ from k8sfromscratch.component_base.http.messages import Handler, Request, Respon
 from k8sfromscratch.components.apiserver.aggregation.availability_metrics import AvailabilityMetrics
 from k8sfromscratch.components.apiserver.aggregation.proxy import Aggregation, identity_headers
 from k8sfromscratch.components.apiserver.store.catalog import CacheView, Catalog
-from k8sfromscratch.core.aggregation import api_services
-from k8sfromscratch.core.aggregation.api_services import AUTOMANAGED, FOR_CRD, LOCAL, OWN_GROUP, PASSED, Remote
-from k8sfromscratch.core.authz.types import UserInfo
+from k8sfromscratch.core.apiserver.aggregation import api_services
+from k8sfromscratch.core.apiserver.aggregation.api_services import (
+    AUTOMANAGED,
+    FOR_CRD,
+    LOCAL,
+    OWN_GROUP,
+    PASSED,
+    Remote,
+)
+from k8sfromscratch.core.apiserver.authz.types import UserInfo
 
 if TYPE_CHECKING:
     from k8sfromscratch.components.apiserver.nodes.fetching import Fetched

@@ -26,8 +26,8 @@ from k8sfromscratch.components.apiserver.aggregation.service_resolver import Ser
 from k8sfromscratch.components.apiserver.nodes.kubelet import Endpoint, filter_headers
 from k8sfromscratch.components.apiserver.requests.front_proxy import FrontProxy
 from k8sfromscratch.components.apiserver.store.catalog import CacheView
-from k8sfromscratch.core.aggregation.api_services import OWN_SERVICE, Remote, list_remotes
-from k8sfromscratch.core.authz.types import UserInfo
+from k8sfromscratch.core.apiserver.aggregation.api_services import OWN_SERVICE, Remote, list_remotes
+from k8sfromscratch.core.apiserver.authz.types import UserInfo
 
 if TYPE_CHECKING:
     from k8sfromscratch.components.apiserver.nodes.fetching import Fetched

@@ -22,7 +22,7 @@ from k8sfromscratch.components.apiserver.audit.record import Record
 from k8sfromscratch.components.apiserver.audit.webhook import Webhook
 from k8sfromscratch.components.apiserver.config import ApiServerFlags
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
-from k8sfromscratch.core.audit.policy import Policy
+from k8sfromscratch.core.apiserver.audit.policy import Policy
 from k8sfromscratch.core.configuration import ConfigurationError
 
 log = logging.getLogger(__name__)

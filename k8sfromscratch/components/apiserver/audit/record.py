@@ -24,9 +24,9 @@ from k8sfromscratch.components.apiserver.requests.negotiation import (
     decode_yaml,
     read_media_type,
 )
-from k8sfromscratch.core.audit import event as parts
-from k8sfromscratch.core.audit.policy import Outcome, Policy, Stage
-from k8sfromscratch.core.authz.types import Decision, UserInfo
+from k8sfromscratch.core.apiserver.audit import event as parts
+from k8sfromscratch.core.apiserver.audit.policy import Outcome, Policy, Stage
+from k8sfromscratch.core.apiserver.authz.types import Decision, UserInfo
 
 NOBODY = UserInfo("")
 _PATCHES = frozenset(

@@ -1,6 +1,6 @@
 """Writes the conditions of CustomResourceDefinitions, and deletes the objects of deleted definitions.
 
-    new definition        sets the conditions NamesAccepted and Established (`core.custom.names`)
+    new definition        sets the conditions NamesAccepted and Established (`core.apiserver.custom.names`)
     deleted definition    sets the condition Terminating, deletes all objects, then removes the finalizer
 
 Each apiserver runs this controller. They do not conflict, because each writes a status only if it differs.
@@ -25,10 +25,10 @@ from k8sfromscratch.components.apiserver.store.catalog import Catalog, Served
 from k8sfromscratch.components.apiserver.store.entries import Entry
 from k8sfromscratch.components.apiserver.store.feed import Feed
 from k8sfromscratch.components.apiserver.store.objects import Delete, Outcome, Store, Write
-from k8sfromscratch.core.authz.types import LOOPBACK
-from k8sfromscratch.core.custom import names
-from k8sfromscratch.core.custom.condition_types import TERMINATING
-from k8sfromscratch.core.verbs.deletion import CUSTOM_CLEANUP, DeleteOptions
+from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
+from k8sfromscratch.core.apiserver.custom import names
+from k8sfromscratch.core.apiserver.custom.condition_types import TERMINATING
+from k8sfromscratch.core.apiserver.verbs.deletion import CUSTOM_CLEANUP, DeleteOptions
 
 log = logging.getLogger(__name__)
 

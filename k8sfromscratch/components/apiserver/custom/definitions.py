@@ -26,11 +26,11 @@ from k8sfromscratch.components.apiserver.store import keys
 from k8sfromscratch.components.apiserver.store.cache import ResourceCache
 from k8sfromscratch.components.apiserver.store.catalog import Catalog, Served
 from k8sfromscratch.components.apiserver.store.feed import Feed
-from k8sfromscratch.core.custom.condition_types import ESTABLISHED, TERMINATING
+from k8sfromscratch.core.apiserver.custom.condition_types import ESTABLISHED, TERMINATING
 
 if TYPE_CHECKING:
     from k8sfromscratch.components.apiserver.custom.conversion import WebhookConversion
-    from k8sfromscratch.core.custom.version import CustomVersion
+    from k8sfromscratch.core.apiserver.custom.version import CustomVersion
 
 log = logging.getLogger(__name__)
 
@@ -99,7 +99,11 @@ class CustomDefinitions:
         if before is not None and (before.spec, before.status) == (spec, status):
             return
         from k8sfromscratch.components.apiserver.custom.conversion import WebhookConversion
-        from k8sfromscratch.core.custom.version import build_field_reader, is_converted_by_webhook, parse_versions
+        from k8sfromscratch.core.apiserver.custom.version import (
+            build_field_reader,
+            is_converted_by_webhook,
+            parse_versions,
+        )
 
         versions, stored = parse_versions(definition)
         served = [version for version in versions if version.is_served]

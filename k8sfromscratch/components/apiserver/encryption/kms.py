@@ -19,9 +19,9 @@ from typing import Any
 
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.encryption.providers import ENCRYPTED
-from k8sfromscratch.core.encryption.ciphers import SEED_BYTES, Cipher, DecryptionError
-from k8sfromscratch.core.encryption.configuration import Kms
-from k8sfromscratch.core.encryption.envelope import WrappedKey, find_status_problem, messages, pack, unpack
+from k8sfromscratch.core.apiserver.encryption.ciphers import SEED_BYTES, Cipher, DecryptionError
+from k8sfromscratch.core.apiserver.encryption.configuration import Kms
+from k8sfromscratch.core.apiserver.encryption.envelope import WrappedKey, find_status_problem, messages, pack, unpack
 from k8sfromscratch.storage.channel import Channel, RpcError
 from k8sfromscratch.storage.interface import KeyUnavailable, Unavailable
 

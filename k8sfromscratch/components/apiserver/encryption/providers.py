@@ -7,8 +7,15 @@ other values                  `Identity`: not encrypted
 
 from typing import Protocol
 
-from k8sfromscratch.core.encryption.ciphers import AesCbc, AesGcm, Cipher, DecryptionError, RandomBytes, SecretBox
-from k8sfromscratch.core.encryption.configuration import Keys, Provider
+from k8sfromscratch.core.apiserver.encryption.ciphers import (
+    AesCbc,
+    AesGcm,
+    Cipher,
+    DecryptionError,
+    RandomBytes,
+    SecretBox,
+)
+from k8sfromscratch.core.apiserver.encryption.configuration import Keys, Provider
 
 ENCRYPTED = b"k8s:enc:"
 """The prefix of all encrypted values. JSON and upstream's protobuf values never start with it."""

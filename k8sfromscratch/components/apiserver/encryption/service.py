@@ -15,8 +15,8 @@ from k8sfromscratch.component_base.supervision import Supervisor
 from k8sfromscratch.components.apiserver.encryption.kms import KmsProvider
 from k8sfromscratch.components.apiserver.encryption.providers import ValueProvider, local_providers
 from k8sfromscratch.components.apiserver.encryption.storage import EncryptedStorage, Rules
+from k8sfromscratch.core.apiserver.encryption.configuration import EncryptionConfiguration, Provider
 from k8sfromscratch.core.configuration import ConfigurationError
-from k8sfromscratch.core.encryption.configuration import EncryptionConfiguration, Provider
 from k8sfromscratch.storage.interface import Storage
 
 log = logging.getLogger(__name__)

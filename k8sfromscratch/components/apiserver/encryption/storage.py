@@ -15,9 +15,9 @@ from typing import Any
 
 from k8sfromscratch.components.apiserver.encryption.directories import BUILT_IN, resource_of
 from k8sfromscratch.components.apiserver.encryption.providers import ENCRYPTED, ValueProvider
-from k8sfromscratch.core.encryption.ciphers import DecryptionError
-from k8sfromscratch.core.encryption.configuration import find
-from k8sfromscratch.core.mvcc.types import (
+from k8sfromscratch.core.apiserver.encryption.ciphers import DecryptionError
+from k8sfromscratch.core.apiserver.encryption.configuration import find
+from k8sfromscratch.core.etcd.mvcc.types import (
     Compare,
     DeleteResult,
     Event,

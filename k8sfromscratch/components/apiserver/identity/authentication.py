@@ -26,8 +26,8 @@ from k8sfromscratch.components.apiserver.identity.client_certificates import Cli
 from k8sfromscratch.components.apiserver.identity.shared_secrets import authenticate_bootstrap_token
 from k8sfromscratch.components.apiserver.identity.tokens import InvalidToken, TokenVerifier
 from k8sfromscratch.components.apiserver.requests.front_proxy import FrontProxy
-from k8sfromscratch.core.authz.types import ANONYMOUS, UserInfo
-from k8sfromscratch.core.streams.websocket_handshake import BEARER_PROTOCOL
+from k8sfromscratch.core.apiserver.authz.types import ANONYMOUS, UserInfo
+from k8sfromscratch.core.protocols.streams.websocket_handshake import BEARER_PROTOCOL
 from k8sfromscratch.core.view import View
 
 if TYPE_CHECKING:

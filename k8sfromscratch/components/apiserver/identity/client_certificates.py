@@ -15,7 +15,7 @@ from cryptography.x509.oid import NameOID
 
 from k8sfromscratch.api.records import record
 from k8sfromscratch.components.apiserver.identity.certificate_metrics import CertificateExpirations
-from k8sfromscratch.core.authz.types import UserInfo
+from k8sfromscratch.core.apiserver.authz.types import UserInfo
 
 CERTIFICATES_KEPT = 4096
 

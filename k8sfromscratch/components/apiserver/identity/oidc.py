@@ -1,6 +1,6 @@
 """Verifies ID tokens of OpenID Connect issuers with the keys that the issuers publish.
 
-    token ─issuer─► discovery document ─► JWKS ─► signature, time, audience ─► `core.authn.claims` ─► user
+    token ─issuer─► discovery document ─► JWKS ─► signature, time, audience ─► `core.apiserver.authn.claims` ─► user
 
 The apiserver reads the keys when the first token arrives. It reads them again if no known key matches a signature,
 because the issuer may have changed its keys.
@@ -22,9 +22,9 @@ from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.component_base.tls.contexts import client_context
 from k8sfromscratch.components.apiserver.identity.tokens import InvalidToken
-from k8sfromscratch.core.authn.claims import Rejected, user_of
-from k8sfromscratch.core.authn.configuration import JwtAuthenticator
-from k8sfromscratch.core.authz.types import UserInfo
+from k8sfromscratch.core.apiserver.authn.claims import Rejected, user_of
+from k8sfromscratch.core.apiserver.authn.configuration import JwtAuthenticator
+from k8sfromscratch.core.apiserver.authz.types import UserInfo
 
 log = logging.getLogger(__name__)
 

@@ -17,7 +17,7 @@ from k8sfromscratch.component_base.tls.contexts import TlsError
 from k8sfromscratch.components.apiserver.config import ApiServerFlags
 from k8sfromscratch.components.apiserver.identity.authentication import Authenticator
 from k8sfromscratch.components.apiserver.identity.oidc import ALGORITHMS, OidcAuthenticator
-from k8sfromscratch.core.authn.configuration import AuthenticationConfiguration, JwtAuthenticator
+from k8sfromscratch.core.apiserver.authn.configuration import AuthenticationConfiguration, JwtAuthenticator
 from k8sfromscratch.core.configuration import ConfigurationError
 
 if TYPE_CHECKING:

@@ -21,10 +21,10 @@ from k8sfromscratch.components.apiserver.identity.authentication import Authenti
 from k8sfromscratch.components.apiserver.identity.tokens import InvalidToken
 from k8sfromscratch.components.apiserver.requests import negotiation, responses
 from k8sfromscratch.components.apiserver.requests.call import Call, Route, Verb
-from k8sfromscratch.core.authz.chain import MASTERS_GROUP, Authorizer, AuthorizerChain
-from k8sfromscratch.core.authz.node import find_node_name
-from k8sfromscratch.core.authz.types import Attributes, UserInfo
-from k8sfromscratch.core.authz.view import CachedView
+from k8sfromscratch.core.apiserver.authz.chain import MASTERS_GROUP, Authorizer, AuthorizerChain
+from k8sfromscratch.core.apiserver.authz.node import find_node_name
+from k8sfromscratch.core.apiserver.authz.types import Attributes, UserInfo
+from k8sfromscratch.core.apiserver.authz.view import CachedView
 
 _AUTHORIZATION = "authorization.k8s.io"
 _AUTHENTICATION = "authentication.k8s.io"

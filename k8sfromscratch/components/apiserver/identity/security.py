@@ -33,13 +33,13 @@ from k8sfromscratch.components.apiserver.identity.token_keys import (
 from k8sfromscratch.components.apiserver.identity.token_request import TokenRequests
 from k8sfromscratch.components.apiserver.identity.tokens import TokenIssuer, TokenVerifier, openid_configuration
 from k8sfromscratch.components.apiserver.requests.call import Route, Verb
-from k8sfromscratch.core.admission.certificates import CertificateRequester
-from k8sfromscratch.core.admission.claim_status import ClaimStatusRights
-from k8sfromscratch.core.admission.device_selectors import DeviceSelectors
-from k8sfromscratch.core.admission.escalation import EscalationCheck
-from k8sfromscratch.core.admission.types import Plugin
-from k8sfromscratch.core.authz.chain import AuthorizerChain
-from k8sfromscratch.core.authz.types import UserInfo
+from k8sfromscratch.core.apiserver.admission.plugins.certificates import CertificateRequester
+from k8sfromscratch.core.apiserver.admission.plugins.claim_status import ClaimStatusRights
+from k8sfromscratch.core.apiserver.admission.plugins.device_selectors import DeviceSelectors
+from k8sfromscratch.core.apiserver.admission.plugins.escalation import EscalationCheck
+from k8sfromscratch.core.apiserver.admission.types import Plugin
+from k8sfromscratch.core.apiserver.authz.chain import AuthorizerChain
+from k8sfromscratch.core.apiserver.authz.types import UserInfo
 
 if TYPE_CHECKING:
     from k8sfromscratch.components.apiserver.identity.authentication_info import AuthenticationInfo

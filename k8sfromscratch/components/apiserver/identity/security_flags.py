@@ -27,7 +27,7 @@ from k8sfromscratch.components.apiserver.identity.token_keys import (
 )
 from k8sfromscratch.components.apiserver.identity.tokens import TokenIssuer, TokenVerifier
 from k8sfromscratch.components.apiserver.requests.front_proxy import FrontProxy
-from k8sfromscratch.core.authz.chain import AuthorizerChain
+from k8sfromscratch.core.apiserver.authz.chain import AuthorizerChain
 from k8sfromscratch.core.configuration import ConfigurationError
 
 if TYPE_CHECKING:

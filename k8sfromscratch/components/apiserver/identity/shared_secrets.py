@@ -24,7 +24,7 @@ from typing import Any
 from k8sfromscratch.api.registry import SECRETS
 from k8sfromscratch.api.times import parse_time
 from k8sfromscratch.components.apiserver.identity.tokens import InvalidToken
-from k8sfromscratch.core.authz.types import UserInfo
+from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from k8sfromscratch.core.view import View
 
 BOOTSTRAP_TYPE = "bootstrap.kubernetes.io/token"

@@ -21,7 +21,7 @@ from k8sfromscratch.components.apiserver.identity.tokens import TokenIssuer
 from k8sfromscratch.components.apiserver.requests import negotiation, responses
 from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.store.feed import Feed
-from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
 from k8sfromscratch.core.view import View
 
 _AUTHENTICATION = "authentication.k8s.io/v1"

@@ -29,8 +29,8 @@ from k8sfromscratch.api.registry import NODES, PODS, SECRETS, SERVICE_ACCOUNTS
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.times import parse_time
 from k8sfromscratch.components.apiserver.identity.token_keys import SigningKey, VerificationKey
-from k8sfromscratch.core.authz.service_accounts import build_account_groups
-from k8sfromscratch.core.authz.types import UserInfo
+from k8sfromscratch.core.apiserver.authz.service_accounts import build_account_groups
+from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from k8sfromscratch.core.view import View
 
 RECHECK_S = 10.0

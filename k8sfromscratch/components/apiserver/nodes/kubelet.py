@@ -19,7 +19,7 @@ from k8sfromscratch.api.registry import NODES
 from k8sfromscratch.component_base.errors import StartError
 from k8sfromscratch.component_base.http.sockets import watch_peer
 from k8sfromscratch.component_base.tls.contexts import TlsError, TlsFiles, client_context
-from k8sfromscratch.core.streams.websocket_handshake import BEARER_PROTOCOL
+from k8sfromscratch.core.protocols.streams.websocket_handshake import BEARER_PROTOCOL
 from k8sfromscratch.core.view import View
 
 if TYPE_CHECKING:

@@ -13,8 +13,8 @@ from k8sfromscratch.component_base.http.messages import Connection, Request, Upg
 from k8sfromscratch.components.apiserver.nodes.fetching import Fetched
 from k8sfromscratch.components.apiserver.nodes.kubelet import CHUNK_BYTES
 from k8sfromscratch.components.apiserver.nodes.tunnel import report_errors, run_until_first
-from k8sfromscratch.core.streams.websocket import Closed, WebSocketServer
-from k8sfromscratch.core.streams.websocket_handshake import BEARER_PROTOCOL, build_handshake_response
+from k8sfromscratch.core.protocols.streams.websocket import Closed, WebSocketServer
+from k8sfromscratch.core.protocols.streams.websocket_handshake import BEARER_PROTOCOL, build_handshake_response
 
 LOG_PROTOCOLS = ("binary.k8s.io", "base64.binary.k8s.io", "")
 

@@ -16,8 +16,8 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import NODES, PODS
 from k8sfromscratch.client import Client
 from k8sfromscratch.component_base.http.messages import Request, Response
-from k8sfromscratch.core.metrics import objects
-from k8sfromscratch.core.metrics.usage import ClusterUsage
+from k8sfromscratch.core.telemetry.metrics import objects
+from k8sfromscratch.core.telemetry.metrics.usage import ClusterUsage
 
 ReadUsage = Callable[[], Awaitable[ClusterUsage]]
 

@@ -19,7 +19,7 @@ from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.registry import NODES
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.nodes.kubelet import Kubelets
-from k8sfromscratch.core.metrics.usage import ClusterUsage, NodeReading, Usage, compute_usages, read_answer
+from k8sfromscratch.core.telemetry.metrics.usage import ClusterUsage, NodeReading, Usage, compute_usages, read_answer
 from k8sfromscratch.core.view import View
 
 log = logging.getLogger(__name__)

@@ -4,7 +4,7 @@
     pods/https:web:8443/proxy/        the address of the pod. The default is the first port of a container.
     services/web:http/proxy/          a ready endpoint of the service. The port is a name or a number.
 
-The proxy adds its own path to absolute links and redirects (`core.network.html_links`), so that a browser stays with
+The proxy adds its own path to absolute links and redirects (`core.apiserver.verbs.html_links`), so that a browser stays with
 the same pod or service.
 
 It rejects connections that need an upgrade. Clients use exec, attach and port-forward instead.
@@ -26,8 +26,8 @@ from k8sfromscratch.component_base.tls.contexts import client_context
 from k8sfromscratch.components.apiserver.nodes.fetching import fetch
 from k8sfromscratch.components.apiserver.nodes.kubelet import Endpoint, Kubelets, filter_headers
 from k8sfromscratch.components.apiserver.requests.call import Call
+from k8sfromscratch.core.apiserver.verbs.html_links import proxied_url, rewrite_links
 from k8sfromscratch.core.network import service_endpoints
-from k8sfromscratch.core.network.html_links import proxied_url, rewrite_links
 from k8sfromscratch.core.network.service_endpoints import is_proxyable, is_simulated
 from k8sfromscratch.core.view import View
 

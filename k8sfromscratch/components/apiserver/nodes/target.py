@@ -13,7 +13,7 @@ from urllib.parse import quote, urlencode
 from k8sfromscratch.api.errors import BadRequest, Cause, invalid
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.component_base.http.messages import Request
-from k8sfromscratch.core.streams.remotecommand import RequestedStreams
+from k8sfromscratch.core.protocols.streams.remotecommand import RequestedStreams
 
 _LOG_FLAGS = ("follow", "previous", "timestamps")
 _LOG_NUMBERS: Mapping[str, int] = {"tailLines": 0, "limitBytes": 1, "sinceSeconds": 1}

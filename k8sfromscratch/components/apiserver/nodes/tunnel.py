@@ -1,7 +1,7 @@
 """Connects a client to a kubelet for exec, attach and port-forward. There are three ways, depending on the client:
 
     SPDY client                 The apiserver forwards the request with the kubelet's path, then all bytes.
-    WebSocket, exec/attach      It converts the messages to SPDY streams (`core.streams.remotecommand`).
+    WebSocket, exec/attach      It converts the messages to SPDY streams (`core.protocols.streams.remotecommand`).
     WebSocket, port-forward     The messages contain an SPDY connection. It forwards their content (KEP-4006).
 
 If one side closes its connection, the apiserver closes the other one, because TLS has no half-close. SPDY uses FIN
@@ -25,10 +25,10 @@ from k8sfromscratch.components.apiserver.nodes.kubelet import (
     dial,
     filter_headers,
 )
-from k8sfromscratch.core.streams.remotecommand import SPDY_PROTOCOL, RequestedStreams, Translator
-from k8sfromscratch.core.streams.spdy import SpdyError
-from k8sfromscratch.core.streams.websocket import Closed, Message, WebSocketServer
-from k8sfromscratch.core.streams.websocket_handshake import build_handshake_response
+from k8sfromscratch.core.protocols.streams.remotecommand import SPDY_PROTOCOL, RequestedStreams, Translator
+from k8sfromscratch.core.protocols.streams.spdy import SpdyError
+from k8sfromscratch.core.protocols.streams.websocket import Closed, Message, WebSocketServer
+from k8sfromscratch.core.protocols.streams.websocket_handshake import build_handshake_response
 
 log = logging.getLogger(__name__)
 

@@ -28,7 +28,7 @@ from k8sfromscratch.components.apiserver.requests import negotiation, responses
 from k8sfromscratch.components.apiserver.requests.accept import parse
 from k8sfromscratch.components.apiserver.requests.negotiation import Output
 from k8sfromscratch.components.apiserver.store.catalog import Catalog, Served
-from k8sfromscratch.core.aggregation import api_services
+from k8sfromscratch.core.apiserver.aggregation import api_services
 
 _GROUP_LIST = "APIGroupDiscoveryList"
 _AGGREGATED = f"g=apidiscovery.k8s.io;v=v2;as={_GROUP_LIST}"

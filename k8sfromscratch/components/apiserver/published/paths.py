@@ -11,7 +11,7 @@ from k8sfromscratch.components.apiserver.published.discovery import Discovery
 from k8sfromscratch.components.apiserver.published.openapi_documents import OpenApiDocuments
 from k8sfromscratch.components.apiserver.requests import responses
 from k8sfromscratch.components.apiserver.store.catalog import Catalog
-from k8sfromscratch.core.authz.types import UserInfo
+from k8sfromscratch.core.apiserver.authz.types import UserInfo
 
 if TYPE_CHECKING:
     from prometheus_client import CollectorRegistry

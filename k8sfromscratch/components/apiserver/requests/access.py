@@ -12,9 +12,9 @@ from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.requests.impersonation import find_impersonation
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
 from k8sfromscratch.components.apiserver.store.catalog import CacheView
-from k8sfromscratch.core.authz.chain import Authorizer
-from k8sfromscratch.core.authz.errors import build_forbidden
-from k8sfromscratch.core.authz.types import Attributes, Decision, UserInfo
+from k8sfromscratch.core.apiserver.authz.chain import Authorizer
+from k8sfromscratch.core.apiserver.authz.errors import build_forbidden
+from k8sfromscratch.core.apiserver.authz.types import Attributes, Decision, UserInfo
 
 _ALLOWED = Decision(True)
 

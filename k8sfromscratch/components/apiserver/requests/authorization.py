@@ -2,7 +2,7 @@
 
 from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
-from k8sfromscratch.core.authz.types import Attributes, UserInfo
+from k8sfromscratch.core.apiserver.authz.types import Attributes, UserInfo
 
 
 def build_attributes(user: UserInfo, info: RequestInfo, request: Request) -> Attributes:

@@ -11,7 +11,7 @@ from k8sfromscratch.component_base.http.messages import Request, Response, Upgra
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
 from k8sfromscratch.components.apiserver.requests.negotiation import Output
 from k8sfromscratch.components.apiserver.store.catalog import Served
-from k8sfromscratch.core.authz.types import UserInfo
+from k8sfromscratch.core.apiserver.authz.types import UserInfo
 
 _OPTIONS = {
     "update": "UpdateOptions",

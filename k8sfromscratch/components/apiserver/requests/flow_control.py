@@ -7,7 +7,7 @@
 A seat is the right to run a request. Each priority level has a number of seats. Watches and streams are classified, but
 take no seats, because they run for a long time.
 
-`core.flowcontrol` makes the decisions. This module reads the configuration objects, lets requests wait and updates the
+`core.apiserver.flowcontrol` makes the decisions. This module reads the configuration objects, lets requests wait and updates the
 metrics. Source: KEP-1040.
 """
 
@@ -28,11 +28,11 @@ from k8sfromscratch.components.apiserver.requests.request_metrics import record_
 from k8sfromscratch.components.apiserver.requests.terminations import Overloaded
 from k8sfromscratch.components.apiserver.store.catalog import Catalog
 from k8sfromscratch.components.apiserver.store.entries import Entry
-from k8sfromscratch.core.authz.types import UserInfo
-from k8sfromscratch.core.flowcontrol.classification import FlowSchema, Subject, flow_schemas
-from k8sfromscratch.core.flowcontrol.defaults import MANDATORY_LEVELS, MANDATORY_SCHEMAS
-from k8sfromscratch.core.flowcontrol.levels import Level, Levels
-from k8sfromscratch.core.flowcontrol.queues import Ticket
+from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.core.apiserver.flowcontrol.classification import FlowSchema, Subject, flow_schemas
+from k8sfromscratch.core.apiserver.flowcontrol.defaults import MANDATORY_LEVELS, MANDATORY_SCHEMAS
+from k8sfromscratch.core.apiserver.flowcontrol.levels import Level, Levels
+from k8sfromscratch.core.apiserver.flowcontrol.queues import Ticket
 
 WAIT_S = 15.0
 """How long a request can wait in a queue: a quarter of the time limit for requests."""

@@ -12,7 +12,7 @@ from k8sfromscratch.component_base.telemetry.tracing import SpanRecording, Trace
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
 
 if TYPE_CHECKING:  # few clients trace requests
-    from k8sfromscratch.core.tracing.configuration import TracingConfiguration
+    from k8sfromscratch.core.telemetry.tracing.configuration import TracingConfiguration
 
 
 class RequestTracer(Tracer):
@@ -25,8 +25,8 @@ class RequestTracer(Tracer):
 
     def end(self, recording: SpanRecording, info: RequestInfo, response: Response) -> None:
         """Adds the steps to the response, and exports them."""
-        from k8sfromscratch.core.tracing.otlp import SERVER
-        from k8sfromscratch.core.tracing.server_timing import format_server_timing
+        from k8sfromscratch.core.telemetry.tracing.otlp import SERVER
+        from k8sfromscratch.core.telemetry.tracing.server_timing import format_server_timing
 
         if recording.parent is not None:
             response.headers["Server-Timing"] = format_server_timing(recording.steps)

@@ -9,7 +9,7 @@ objects that users have deleted or changed.
 The addresses come from the ranges of all ServiceCIDRs that are ready. `bootstrap.service_cidr` creates the first one from
 --service-cluster-ip-range.
 
-`core.services.needs` defines what a Service needs, and what it keeps after a change.
+`core.apiserver.services.needs` defines what a Service needs, and what it keeps after a change.
 """
 
 import ipaddress
@@ -30,12 +30,12 @@ from k8sfromscratch.components.apiserver.store.cache import ResourceCache
 from k8sfromscratch.components.apiserver.store.catalog import Catalog
 from k8sfromscratch.components.apiserver.store.entries import encode
 from k8sfromscratch.components.apiserver.store.objects import AllocationChanges, Delete, Write
-from k8sfromscratch.core.mvcc.types import Compare, DeleteOp, PutOp
+from k8sfromscratch.core.apiserver.services import needs as service_needs
+from k8sfromscratch.core.apiserver.services.allocation_repair import address_labels
+from k8sfromscratch.core.apiserver.services.needs import Needs
+from k8sfromscratch.core.etcd.mvcc.types import Compare, DeleteOp, PutOp
 from k8sfromscratch.core.patch.values import copy_object
 from k8sfromscratch.core.service_cidrs import Address, Network, has_address, list_open_networks
-from k8sfromscratch.core.services import needs as service_needs
-from k8sfromscratch.core.services.allocation_repair import address_labels
-from k8sfromscratch.core.services.needs import Needs
 
 PORTS_DIRECTORY = "ranges/servicenodeports"
 _RANDOM_TRIES = 20
@@ -152,7 +152,7 @@ class Allocations:
 
     def _find_free_address(self, family: str) -> str:
         """Selects an address of any range, or raises InternalError if all are full."""
-        from k8sfromscratch.core.services.address_range import propose_addresses
+        from k8sfromscratch.core.apiserver.services.address_range import propose_addresses
 
         networks = self._list_open_networks(family)
         self._env.rng.shuffle(networks)

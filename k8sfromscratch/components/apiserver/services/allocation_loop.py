@@ -16,15 +16,15 @@ from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.services.allocation import Allocations, build_port_key, build_port_record
 from k8sfromscratch.components.apiserver.store.cache import ResourceCache
 from k8sfromscratch.components.apiserver.store.catalog import Catalog
-from k8sfromscratch.core.mvcc.types import Compare, DeleteOp, Op, PutOp
-from k8sfromscratch.core.service_cidrs import list_networks
-from k8sfromscratch.core.services.allocation_repair import (
+from k8sfromscratch.core.apiserver.services.allocation_repair import (
     Problem,
     Release,
     Take,
     find_address_problems,
     find_port_problems,
 )
+from k8sfromscratch.core.etcd.mvcc.types import Compare, DeleteOp, Op, PutOp
+from k8sfromscratch.core.service_cidrs import list_networks
 from k8sfromscratch.storage.interface import Storage, StorageError
 
 log = logging.getLogger(__name__)

@@ -20,10 +20,10 @@ from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.components.apiserver.store import field_labels, keys
 from k8sfromscratch.components.apiserver.store.cache import Cursor, ResourceCache, WindowPassed
 from k8sfromscratch.components.apiserver.store.entries import Entry, upgrade_stored
-from k8sfromscratch.core.authz.view import Delta
+from k8sfromscratch.core.apiserver.authz.view import Delta
 
 if TYPE_CHECKING:
-    from k8sfromscratch.core.custom.version import CustomVersion
+    from k8sfromscratch.core.apiserver.custom.version import CustomVersion
 
 
 class Conversion(Protocol):
@@ -158,7 +158,7 @@ class Catalog:
 class CacheView:
     """Reads the cached objects for admission plugins and authorizers.
 
-    Implements `core.view.View` and `core.authz.view.CachedView`.
+    Implements `core.view.View` and `core.apiserver.authz.view.CachedView`.
     """
 
     def __init__(self, catalog: Catalog) -> None:

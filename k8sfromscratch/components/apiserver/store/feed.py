@@ -32,7 +32,7 @@ from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.supervision import Supervisor
 from k8sfromscratch.components.apiserver.store import keys
 from k8sfromscratch.components.apiserver.store.cache import ResourceCache
-from k8sfromscratch.core.mvcc.types import Event, RangeOp, WatchBatch, prefix_end
+from k8sfromscratch.core.etcd.mvcc.types import Event, RangeOp, WatchBatch, prefix_end
 from k8sfromscratch.storage.interface import Compacted, Storage, StorageError
 
 log = logging.getLogger(__name__)

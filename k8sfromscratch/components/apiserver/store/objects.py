@@ -25,7 +25,7 @@ from k8sfromscratch.components.apiserver.store.catalog import Served
 from k8sfromscratch.components.apiserver.store.entries import Entry, encode, encode_new, insert_revision
 from k8sfromscratch.components.apiserver.store.event_leases import EventLeases
 from k8sfromscratch.components.apiserver.store.feed import Feed
-from k8sfromscratch.core.mvcc.types import Compare, DeleteOp, Op, PutOp, RangeOp, RangeResult, TxnResult
+from k8sfromscratch.core.etcd.mvcc.types import Compare, DeleteOp, Op, PutOp, RangeOp, RangeResult, TxnResult
 from k8sfromscratch.storage.interface import KeyUnavailable, LeaseNotFound, NoSpace, Storage, Unavailable
 
 _ATTEMPTS_MAX = 50

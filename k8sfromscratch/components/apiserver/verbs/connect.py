@@ -22,11 +22,11 @@ from k8sfromscratch.components.apiserver.requests.authorization import build_att
 from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.store.catalog import CacheView
 from k8sfromscratch.components.apiserver.store.feed import Feed
-from k8sfromscratch.core.admission.types import AdmissionRequest
-from k8sfromscratch.core.authz.chain import Authorizer
-from k8sfromscratch.core.authz.errors import build_forbidden
-from k8sfromscratch.core.streams import remotecommand
-from k8sfromscratch.core.streams.websocket_handshake import select_protocol
+from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
+from k8sfromscratch.core.apiserver.authz.chain import Authorizer
+from k8sfromscratch.core.apiserver.authz.errors import build_forbidden
+from k8sfromscratch.core.protocols.streams import remotecommand
+from k8sfromscratch.core.protocols.streams.websocket_handshake import select_protocol
 
 
 class Streaming:

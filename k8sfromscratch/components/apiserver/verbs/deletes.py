@@ -21,9 +21,9 @@ from k8sfromscratch.components.apiserver.store.entries import Entry
 from k8sfromscratch.components.apiserver.store.feed import Feed
 from k8sfromscratch.components.apiserver.store.objects import Delete, Outcome, Store, Write
 from k8sfromscratch.components.apiserver.verbs.reads import Reads
-from k8sfromscratch.core.admission.types import AdmissionRequest
-from k8sfromscratch.core.verbs import deletion
-from k8sfromscratch.core.verbs.deletion import DeleteOptions
+from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
+from k8sfromscratch.core.apiserver.verbs import deletion
+from k8sfromscratch.core.apiserver.verbs.deletion import DeleteOptions
 
 COLLECTION_WORKERS = 16
 """The number of objects of a collection that are deleted at the same time. More would delay other writes."""

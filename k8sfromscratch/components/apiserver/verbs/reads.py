@@ -29,7 +29,7 @@ from k8sfromscratch.components.apiserver.store.cache import ResourceCache
 from k8sfromscratch.components.apiserver.store.conversion import convert_json, encode_protobuf
 from k8sfromscratch.components.apiserver.store.entries import Entry
 from k8sfromscratch.components.apiserver.store.feed import Feed
-from k8sfromscratch.core.mvcc.types import RangeOp, prefix_end
+from k8sfromscratch.core.etcd.mvcc.types import RangeOp, prefix_end
 from k8sfromscratch.storage.interface import Compacted, FutureRevision, Storage, StorageError
 
 _PRESENT = -1

@@ -1,7 +1,7 @@
 """Sets the fields that the apiserver controls, such as the initial status and the generation.
 
 Also restores fields that a request cannot change. Three small tables define the behavior of most kinds. A few kinds
-(pods, namespaces, …) have their own functions in `_ON_CREATE` and `_ON_UPDATE`. `core.services.needs` defines which
+(pods, namespaces, …) have their own functions in `_ON_CREATE` and `_ON_UPDATE`. `core.apiserver.services.needs` defines which
 allocations a Service keeps.
 
 Source: the strategy.go of each kind in pkg/registry.
@@ -15,8 +15,8 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods.qos import compute_qos_class
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.schema.decode import find_schema
+from k8sfromscratch.core.apiserver.services.needs import keep_allocated
 from k8sfromscratch.core.patch.values import copy_object
-from k8sfromscratch.core.services.needs import keep_allocated
 
 COUNTS_GENERATION = frozenset(
     {

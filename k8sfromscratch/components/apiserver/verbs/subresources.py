@@ -28,11 +28,11 @@ from k8sfromscratch.components.apiserver.verbs.deletes import Deletes, parse_bod
 from k8sfromscratch.components.apiserver.verbs.object_decoder import SCALE, ObjectDecoder
 from k8sfromscratch.components.apiserver.verbs.ownership import check_options
 from k8sfromscratch.components.apiserver.verbs.writes import Writes
-from k8sfromscratch.core.admission.types import AdmissionRequest
-from k8sfromscratch.core.custom.scale_paths import ScalePaths
+from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
+from k8sfromscratch.core.apiserver.custom.scale_paths import ScalePaths
+from k8sfromscratch.core.apiserver.verbs.disruption import Verdict, is_ending, judge_eviction, record_disruption
+from k8sfromscratch.core.apiserver.verbs.scale import apply_scale, build_scale
 from k8sfromscratch.core.patch.values import copy_object
-from k8sfromscratch.core.verbs.disruption import Verdict, is_ending, judge_eviction, record_disruption
-from k8sfromscratch.core.verbs.scale import apply_scale, build_scale
 
 _EVICTION_ATTEMPTS = 5
 """The number of attempts if the pod changes during its eviction."""

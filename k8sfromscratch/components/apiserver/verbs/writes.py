@@ -32,12 +32,12 @@ from k8sfromscratch.components.apiserver.verbs.object_decoder import ObjectDecod
 from k8sfromscratch.components.apiserver.verbs.ownership import Owners, check_applied, check_manager, check_options
 from k8sfromscratch.components.apiserver.verbs.patches import APPLY_PATCH, build_patcher
 from k8sfromscratch.components.apiserver.verbs.reads import Reads
-from k8sfromscratch.core.admission.serviceaccount import DEFAULT_ACCOUNT, ServiceAccount
-from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.apiserver.admission.plugins.serviceaccount import DEFAULT_ACCOUNT, ServiceAccount
+from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
+from k8sfromscratch.core.apiserver.verbs import deletion
+from k8sfromscratch.core.apiserver.verbs.updates import CREATED_BY_UPDATE, VERSION_REQUIRED
 from k8sfromscratch.core.patch.managed_fields import Ownership
 from k8sfromscratch.core.patch.values import copy_object
-from k8sfromscratch.core.verbs import deletion
-from k8sfromscratch.core.verbs.updates import CREATED_BY_UPDATE, VERSION_REQUIRED
 
 _GENERATE_ATTEMPTS = 8
 _ACCOUNT_ATTEMPTS = 10

@@ -1,4 +1,4 @@
-"""The attach/detach controller. `core.reconcile.attach_detach` describes its decisions."""
+"""The attach/detach controller. `core.controllers.volumes.attach_detach` describes its decisions."""
 
 from collections.abc import Iterable
 from datetime import datetime
@@ -22,9 +22,9 @@ from k8sfromscratch.components.controller_manager.controller import (
     Trigger,
 )
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.reconcile import attach_detach
-from k8sfromscratch.core.reconcile.attach_detach import NodeVolumes, WantedVolume
-from k8sfromscratch.core.reconcile.plan import Plan
+from k8sfromscratch.core.controllers.plan import Plan
+from k8sfromscratch.core.controllers.volumes import attach_detach
+from k8sfromscratch.core.controllers.volumes.attach_detach import NodeVolumes, WantedVolume
 from k8sfromscratch.core.volumes import csi, fields
 
 

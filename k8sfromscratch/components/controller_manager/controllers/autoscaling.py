@@ -13,10 +13,10 @@ from k8sfromscratch.components.controller_manager.controller import BY_NAMESPACE
 from k8sfromscratch.components.controller_manager.discovery import find_by_kind
 from k8sfromscratch.components.controller_manager.metric_reader import read_metric
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.reconcile.autoscaling import horizontal
-from k8sfromscratch.core.reconcile.autoscaling.behavior import History
-from k8sfromscratch.core.reconcile.autoscaling.horizontal import Target
-from k8sfromscratch.core.reconcile.plan import NOTHING, Plan, Step
+from k8sfromscratch.core.controllers.autoscaling import horizontal
+from k8sfromscratch.core.controllers.autoscaling.behavior import History
+from k8sfromscratch.core.controllers.autoscaling.horizontal import Target
+from k8sfromscratch.core.controllers.plan import NOTHING, Plan, Step
 
 
 def horizontal_pod_autoscaler_controller(context: Context) -> Controller:

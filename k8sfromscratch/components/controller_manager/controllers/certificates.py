@@ -9,9 +9,9 @@ from k8sfromscratch.api.registry import CERTIFICATE_SIGNING_REQUESTS, POD_CERTIF
 from k8sfromscratch.component_base.tls.pki import PkiError
 from k8sfromscratch.components.controller_manager.controller import Context, Controller, Trigger, own_key
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.reconcile import certificates
-from k8sfromscratch.core.reconcile.certificates import Permission
-from k8sfromscratch.core.reconcile.plan import NOTHING, Plan
+from k8sfromscratch.core.controllers.identity import certificates
+from k8sfromscratch.core.controllers.identity.certificates import Permission
+from k8sfromscratch.core.controllers.plan import NOTHING, Plan
 
 _RECHECK_S = 60.0
 """Interval at which a kubelet's request without permission is checked again, since the role may be bound later."""

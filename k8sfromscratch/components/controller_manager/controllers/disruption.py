@@ -26,9 +26,9 @@ from k8sfromscratch.components.controller_manager.controller import (
 )
 from k8sfromscratch.components.controller_manager.discovery import find_by_kind
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.reconcile import disruption
-from k8sfromscratch.core.reconcile.disruption import Scales
-from k8sfromscratch.core.reconcile.plan import Plan
+from k8sfromscratch.core.controllers.plan import Plan
+from k8sfromscratch.core.controllers.workloads import disruption
+from k8sfromscratch.core.controllers.workloads.disruption import Scales
 from k8sfromscratch.core.selectors.labels import matches
 
 # Kinds with `spec.replicas`.

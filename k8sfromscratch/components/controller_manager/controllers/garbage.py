@@ -22,10 +22,10 @@ from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client import Informer, TransportError
 from k8sfromscratch.components.controller_manager.controller import Context, Controller
 from k8sfromscratch.components.controller_manager.discovery import discover
-from k8sfromscratch.core.reconcile import garbage_collector
-from k8sfromscratch.core.reconcile.garbage_collector import OwnerState
-from k8sfromscratch.core.reconcile.garbage_graph import Graph, Node, group_kind_of, identity_of, node_of
-from k8sfromscratch.core.reconcile.plan import Plan
+from k8sfromscratch.core.controllers import garbage_collector
+from k8sfromscratch.core.controllers.garbage_collector import OwnerState
+from k8sfromscratch.core.controllers.garbage_graph import Graph, Node, group_kind_of, identity_of, node_of
+from k8sfromscratch.core.controllers.plan import Plan
 
 log = logging.getLogger(__name__)
 

@@ -18,8 +18,8 @@ from k8sfromscratch.components.controller_manager.controller import (
     own_key,
 )
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.reconcile import cronjob, job, job_pods, ttl_after_finished
-from k8sfromscratch.core.reconcile.plan import Plan
+from k8sfromscratch.core.controllers.jobs import cronjob, job, job_pods, ttl_after_finished
+from k8sfromscratch.core.controllers.plan import Plan
 
 
 def ttl_after_finished_controller(context: Context) -> Controller:

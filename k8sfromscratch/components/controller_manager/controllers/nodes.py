@@ -9,8 +9,8 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import LEASES, NODES, PODS
 from k8sfromscratch.components.controller_manager.controller import BY_NODE, Context, Controller, Trigger, own_key
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.reconcile import node_ipam, node_lifecycle, node_ttl, pod_gc, taint_eviction, taints
-from k8sfromscratch.core.reconcile.plan import Emit, Plan
+from k8sfromscratch.core.controllers.nodes import node_ipam, node_lifecycle, node_ttl, pod_gc, taint_eviction, taints
+from k8sfromscratch.core.controllers.plan import Emit, Plan
 
 LEASE_NAMESPACE = "kube-node-lease"
 EVERYTHING = "all"

@@ -20,8 +20,8 @@ from k8sfromscratch.components.controller_manager.controller import (
 )
 from k8sfromscratch.components.controller_manager.discovery import discover
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.reconcile import resource_quota
-from k8sfromscratch.core.reconcile.plan import Plan
+from k8sfromscratch.core.controllers import resource_quota
+from k8sfromscratch.core.controllers.plan import Plan
 
 _WATCHED = (PODS, SERVICES, PERSISTENT_VOLUME_CLAIMS)
 _BUILT_IN = {resource.group_resource: resource for resource in RESOURCES}

@@ -7,8 +7,8 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import CLUSTER_ROLES
 from k8sfromscratch.components.controller_manager.controller import Context, Controller, Trigger
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.reconcile import clusterrole_aggregation
-from k8sfromscratch.core.reconcile.plan import Plan
+from k8sfromscratch.core.controllers.identity import clusterrole_aggregation
+from k8sfromscratch.core.controllers.plan import Plan
 
 
 def clusterrole_aggregation_controller(context: Context) -> Controller:

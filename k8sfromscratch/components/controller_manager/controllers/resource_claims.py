@@ -16,9 +16,9 @@ from k8sfromscratch.components.controller_manager.controller import (
 )
 from k8sfromscratch.components.controller_manager.metrics import ClaimMetrics
 from k8sfromscratch.core import objects
+from k8sfromscratch.core.controllers.devices import resource_claims
+from k8sfromscratch.core.controllers.plan import Plan
 from k8sfromscratch.core.dra.claims import find_claim_names, is_pod_done, list_created_claims, uses_claims
-from k8sfromscratch.core.reconcile import resource_claims
-from k8sfromscratch.core.reconcile.plan import Plan
 
 DELETED_MAX = 500
 """Maximum number of deleted pods that the controller remembers. For other missing pods, it asks the apiserver."""

@@ -7,8 +7,8 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import IP_ADDRESSES, SERVICE_CIDRS
 from k8sfromscratch.components.controller_manager.controller import Context, Controller, Trigger, own_key
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.reconcile import service_cidr
-from k8sfromscratch.core.reconcile.plan import Plan
+from k8sfromscratch.core.controllers.plan import Plan
+from k8sfromscratch.core.controllers.services import service_cidr
 
 
 def service_cidr_controller(context: Context) -> Controller:

@@ -22,15 +22,16 @@ from k8sfromscratch.component_base.supervision import Supervisor
 from k8sfromscratch.components.controller_manager.controller import BY_NAMESPACE, Context, Controller
 from k8sfromscratch.components.controller_manager.metric_reader import read_metric
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.reconcile.autoscaling.pod_usage import read_requests_m
-from k8sfromscratch.core.reconcile.autoscaling.samples import read_resource_samples
-from k8sfromscratch.core.reconcile.autoscaling.types import MetricUnavailable
-from k8sfromscratch.core.reconcile.plan import NOTHING, Plan
-from k8sfromscratch.core.reconcile.sla.assessment import Assessment, assess, with_cpu
-from k8sfromscratch.core.reconcile.sla.decision import Decision, Nothing, Scale, decide
-from k8sfromscratch.core.reconcile.sla.measurements import Result
-from k8sfromscratch.core.reconcile.sla.plan import build_plan
-from k8sfromscratch.core.reconcile.sla.service import (
+from k8sfromscratch.core.apiserver.verbs.scale import format_selector
+from k8sfromscratch.core.controllers.autoscaling.pod_usage import read_requests_m
+from k8sfromscratch.core.controllers.autoscaling.samples import read_resource_samples
+from k8sfromscratch.core.controllers.autoscaling.types import MetricUnavailable
+from k8sfromscratch.core.controllers.plan import NOTHING, Plan
+from k8sfromscratch.core.controllers.sla.assessment import Assessment, assess, with_cpu
+from k8sfromscratch.core.controllers.sla.decision import Decision, Nothing, Scale, decide
+from k8sfromscratch.core.controllers.sla.measurements import Result
+from k8sfromscratch.core.controllers.sla.plan import build_plan
+from k8sfromscratch.core.controllers.sla.service import (
     PortUnknown,
     Target,
     explain_missing_targets,
@@ -39,8 +40,7 @@ from k8sfromscratch.core.reconcile.sla.service import (
     is_serving,
     list_targets,
 )
-from k8sfromscratch.core.reconcile.sla.terms import SERVICE_SLAS, Terms, read_terms
-from k8sfromscratch.core.verbs.scale import format_selector
+from k8sfromscratch.core.controllers.sla.terms import SERVICE_SLAS, Terms, read_terms
 
 log = logging.getLogger(__name__)
 

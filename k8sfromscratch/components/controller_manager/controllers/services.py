@@ -22,8 +22,8 @@ from k8sfromscratch.components.controller_manager.controller import (
 )
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.configuration import ConfigurationError
-from k8sfromscratch.core.network.load_balancers import addresses_of
-from k8sfromscratch.core.reconcile import (
+from k8sfromscratch.core.controllers.plan import Plan
+from k8sfromscratch.core.controllers.services import (
     endpoints,
     endpointslice,
     endpointslice_mirroring,
@@ -31,10 +31,10 @@ from k8sfromscratch.core.reconcile import (
     service_lb,
     zone_hints,
 )
-from k8sfromscratch.core.reconcile.plan import Plan
+from k8sfromscratch.core.network.load_balancers.addresses import addresses_of
 
 if TYPE_CHECKING:
-    from k8sfromscratch.core.network.address_pools import AddressPool
+    from k8sfromscratch.core.network.load_balancers.address_pools import AddressPool
 
 POOLS = ("kube-system", "load-balancer-pools", "config")
 """Namespace, name and key of the ConfigMap with the address pools."""
@@ -116,7 +116,7 @@ def service_lb_controller(context: Context) -> Controller:
     configuration = context.informers.get(CONFIG_MAPS, namespace=namespace, field_selector=f"metadata.name={name}")
 
     async def plan(key: str, now: datetime) -> Plan:
-        from k8sfromscratch.core.network.address_pools import AddressPools
+        from k8sfromscratch.core.network.load_balancers.address_pools import AddressPools
 
         pools: Sequence[AddressPool] = ()
         problem = ""

@@ -17,9 +17,9 @@ from k8sfromscratch.components.controller_manager.controller import (
     own_key,
 )
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.reconcile import claim_binder, ephemeral_volume, volume_binder, volume_expander
-from k8sfromscratch.core.reconcile.claim_binder import Surroundings
-from k8sfromscratch.core.reconcile.plan import Plan
+from k8sfromscratch.core.controllers.plan import Plan
+from k8sfromscratch.core.controllers.volumes import claim_binder, ephemeral_volume, volume_binder, volume_expander
+from k8sfromscratch.core.controllers.volumes.claim_binder import Surroundings
 from k8sfromscratch.core.volumes import fields
 
 

@@ -14,8 +14,8 @@ from k8sfromscratch.components.controller_manager.controller import (
     own_key,
 )
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.reconcile import storage_protection
-from k8sfromscratch.core.reconcile.plan import Plan
+from k8sfromscratch.core.controllers.plan import Plan
+from k8sfromscratch.core.controllers.volumes import storage_protection
 from k8sfromscratch.core.volumes.fields import claim_names
 
 

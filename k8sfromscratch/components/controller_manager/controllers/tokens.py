@@ -8,8 +8,8 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import SECRETS, SERVICE_ACCOUNTS
 from k8sfromscratch.components.controller_manager.controller import Context, Controller, Trigger, own_key
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.reconcile import serviceaccount_token
-from k8sfromscratch.core.reconcile.plan import Plan
+from k8sfromscratch.core.controllers.identity import serviceaccount_token
+from k8sfromscratch.core.controllers.plan import Plan
 
 
 def serviceaccount_token_controller(context: Context) -> Controller:

@@ -34,7 +34,9 @@ from k8sfromscratch.components.controller_manager.controller import (
     own_key,
 )
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.reconcile import (
+from k8sfromscratch.core.controllers.nodes import taints
+from k8sfromscratch.core.controllers.plan import Plan
+from k8sfromscratch.core.controllers.workloads import (
     daemonset,
     deployment,
     deployment_revisions,
@@ -42,9 +44,7 @@ from k8sfromscratch.core.reconcile import (
     replica_counts,
     replicaset,
     statefulset,
-    taints,
 )
-from k8sfromscratch.core.reconcile.plan import Plan
 from k8sfromscratch.core.selectors.labels import matches
 
 

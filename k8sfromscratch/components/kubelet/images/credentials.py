@@ -15,8 +15,8 @@ from k8sfromscratch.client import EventRecorder
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.components.kubelet.images.credential_plugins import CredentialPlugins
 from k8sfromscratch.components.kubelet.sources.objects import Sources
-from k8sfromscratch.core.pods.environment import Reference
-from k8sfromscratch.core.pods.registry_credentials import (
+from k8sfromscratch.core.kubelet.containers.environment import Reference
+from k8sfromscratch.core.kubelet.images.registry_credentials import (
     RegistryCredentials,
     find_credentials,
     read_docker_config,

@@ -12,7 +12,7 @@ import grpc
 import grpc.aio
 
 from k8sfromscratch.component_base.grpc.client import SocketChannel
-from k8sfromscratch.core.rpc.protobuf import load_proto
+from k8sfromscratch.core.protocols.rpc.protobuf import load_proto
 from k8sfromscratch.node_interfaces.cri.interface import RuntimeFailure
 
 TIMEOUT_S = 120.0

@@ -5,7 +5,7 @@ failed pull, the next attempt follows after 10 s. This delay doubles with each f
 container waits with the reason ImagePullBackOff. The number of concurrent pulls is limited.
 
 `credentials` finds the credentials for private registries. If several match the image, all are tried. A pod that
-needs no pull must be allowed to use the image (`core.pods.image_access`). Events and messages are upstream's.
+needs no pull must be allowed to use the image (`core.kubelet.images.access`). Events and messages are upstream's.
 """
 
 import asyncio
@@ -22,10 +22,10 @@ from k8sfromscratch.components.kubelet.images.credentials import FoundCredential
 from k8sfromscratch.components.kubelet.images.records import ImageRecords
 from k8sfromscratch.components.kubelet.measurements import Measurements
 from k8sfromscratch.core.backoff import backoff_s
+from k8sfromscratch.core.kubelet.containers.container_config import ImageUser
+from k8sfromscratch.core.kubelet.images.names import parse_image_name, pull_policy
+from k8sfromscratch.core.kubelet.images.registry_credentials import InvalidPullSecret, RegistryCredentials
 from k8sfromscratch.core.pods import spec
-from k8sfromscratch.core.pods.container_config import ImageUser
-from k8sfromscratch.core.pods.images import parse_image_name, pull_policy
-from k8sfromscratch.core.pods.registry_credentials import InvalidPullSecret, RegistryCredentials
 from k8sfromscratch.node_interfaces.cri.interface import Image, Runtime, RuntimeFailure
 
 BACKOFF_S = 10.0

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import orjson
 
-from k8sfromscratch.core.pods.image_access import ImageAccess
+from k8sfromscratch.core.kubelet.images.access import ImageAccess
 
 log = logging.getLogger(__name__)
 

@@ -1,6 +1,6 @@
 """Pod admission: accepts or rejects the pods that are bound to this node, and allocates resources to accepted ones.
 
-`core.pods.admission` decides about new pods, `core.pods.resize` about accepted ones whose resources a user has changed.
+`core.kubelet.admission` decides about new pods, `core.kubelet.lifecycle.resize` about accepted ones whose resources a user has changed.
 This module provides the node and the pods that use its resources:
 
     accepted    pods that have a sandbox or a start time, or that this kubelet accepted
@@ -21,12 +21,12 @@ from k8sfromscratch.components.kubelet.node.arrivals import Arrivals
 from k8sfromscratch.components.kubelet.node.node_pods import NodePods
 from k8sfromscratch.components.kubelet.node.registration import NodeReporter
 from k8sfromscratch.components.kubelet.node_resources.managers import NodeResources
-from k8sfromscratch.core.node_resources.errors import AllocationFailed
+from k8sfromscratch.core.kubelet.admission import NodePolicy, find_rejection
+from k8sfromscratch.core.kubelet.lifecycle.allocations import Allocations
+from k8sfromscratch.core.kubelet.lifecycle.resize import PendingResize
+from k8sfromscratch.core.kubelet.node_resources.errors import AllocationFailed
+from k8sfromscratch.core.kubelet.runtime_state import Ending
 from k8sfromscratch.core.pods import spec
-from k8sfromscratch.core.pods.admission import NodePolicy, find_rejection
-from k8sfromscratch.core.pods.allocations import Allocations
-from k8sfromscratch.core.pods.resize import PendingResize
-from k8sfromscratch.core.pods.runtime_state import Ending
 
 log = logging.getLogger(__name__)
 

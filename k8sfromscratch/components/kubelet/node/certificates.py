@@ -27,8 +27,13 @@ from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.component_base.tls.contexts import TlsFiles
 from k8sfromscratch.core.backoff import backoff_s
-from k8sfromscratch.core.reconcile.certificates import KUBELET_CLIENT, KUBELET_SERVING, NODE_PREFIX, NODES_GROUP
-from k8sfromscratch.core.reconcile.kubelet_certificates import (
+from k8sfromscratch.core.controllers.identity.certificates import (
+    KUBELET_CLIENT,
+    KUBELET_SERVING,
+    NODE_PREFIX,
+    NODES_GROUP,
+)
+from k8sfromscratch.core.controllers.identity.kubelet_certificates import (
     RequestRefused,
     build_signing_request,
     renewal_time,

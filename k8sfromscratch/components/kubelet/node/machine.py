@@ -11,8 +11,8 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
 
-from k8sfromscratch.core.pods.names import parse_resolv_conf
-from k8sfromscratch.core.pods.runtime_config import Dns
+from k8sfromscratch.core.kubelet.containers.names import parse_resolv_conf
+from k8sfromscratch.core.kubelet.containers.runtime_config import Dns
 from k8sfromscratch.linux.cgroup_usage import GroupReader, GroupUsage
 from k8sfromscratch.linux.cgroups import read_memory_limit
 from k8sfromscratch.linux.cpu_topology import read_usable_cpus

@@ -30,7 +30,7 @@ from k8sfromscratch.components.kubelet.node.node_object import (
     default_labels,
     has_changed,
 )
-from k8sfromscratch.core.pods.devices import DeviceCount
+from k8sfromscratch.core.kubelet.devices.allocations import DeviceCount
 from k8sfromscratch.node_interfaces.cri.interface import Runtime, RuntimeFailure, RuntimeVersion
 
 log = logging.getLogger(__name__)

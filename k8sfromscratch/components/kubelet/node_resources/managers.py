@@ -19,13 +19,13 @@ from k8sfromscratch.components.kubelet.devices.plugin_client import PluginFailed
 from k8sfromscratch.components.kubelet.measurements import Measurements
 from k8sfromscratch.components.kubelet.node_resources.cpu_manager import CpuManager
 from k8sfromscratch.components.kubelet.node_resources.memory_manager import MemoryManager
-from k8sfromscratch.core.node_resources.cpu_lists import format_cpu_list
-from k8sfromscratch.core.node_resources.device_hints import list_device_hints
-from k8sfromscratch.core.node_resources.errors import AllocationFailed, TopologyAffinityError
-from k8sfromscratch.core.node_resources.hints import SINGLE, Distances, Hint, Nodes, merge_hints
+from k8sfromscratch.core.kubelet.containers.runtime_config import Placement
+from k8sfromscratch.core.kubelet.devices.allocations import DevicesUnavailable
+from k8sfromscratch.core.kubelet.node_resources.cpu_lists import format_cpu_list
+from k8sfromscratch.core.kubelet.node_resources.device_hints import list_device_hints
+from k8sfromscratch.core.kubelet.node_resources.errors import AllocationFailed, TopologyAffinityError
+from k8sfromscratch.core.kubelet.node_resources.hints import SINGLE, Distances, Hint, Nodes, merge_hints
 from k8sfromscratch.core.pods import spec
-from k8sfromscratch.core.pods.devices import DevicesUnavailable
-from k8sfromscratch.core.pods.runtime_config import Placement
 
 log = logging.getLogger(__name__)
 

@@ -17,7 +17,7 @@ from k8sfromscratch.components.kubelet.probes.handlers import Handlers
 from k8sfromscratch.components.kubelet.sources.objects import Sources
 from k8sfromscratch.components.kubelet.volumes.image_volumes import ImageVolumes
 from k8sfromscratch.components.kubelet.volumes.pod_volumes import Volumes
-from k8sfromscratch.core.pods.container_config import NodeFacts
+from k8sfromscratch.core.kubelet.containers.container_config import NodeFacts
 from k8sfromscratch.node_interfaces.cri.interface import Runtime
 
 

@@ -21,8 +21,8 @@ from k8sfromscratch.components.kubelet.pods.context import Context
 from k8sfromscratch.components.kubelet.pods.manifests import Manifests
 from k8sfromscratch.components.kubelet.pods.mirror_pods import MirrorPods
 from k8sfromscratch.components.kubelet.pods.pod_worker import PodWorker
+from k8sfromscratch.core.kubelet.runtime_state import Container, ContainerState, Ending, PodRuntime
 from k8sfromscratch.core.pods import spec
-from k8sfromscratch.core.pods.runtime_state import Container, ContainerState, Ending, PodRuntime
 from k8sfromscratch.node_interfaces.cri.interface import PodIdentity, RuntimeFailure
 
 log = logging.getLogger(__name__)

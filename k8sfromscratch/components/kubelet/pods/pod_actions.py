@@ -1,7 +1,7 @@
 """Executes the actions of a pod's plan: creates, starts, stops and removes its sandbox and containers.
 
-Each method executes one action, emits events, and raises `StepFailed` after a failure. `core.pods.plan` decides about
-the actions and their order, and `core.pods.container_config` builds the configurations.
+Each method executes one action, emits events, and raises `StepFailed` after a failure. `core.kubelet.lifecycle.plan` decides about
+the actions and their order, and `core.kubelet.containers.container_config` builds the configurations.
 """
 
 import logging
@@ -24,25 +24,30 @@ from k8sfromscratch.components.kubelet.pods.env_files import read_env_files
 from k8sfromscratch.components.kubelet.pods.user_ids import reserve_user_ids
 from k8sfromscratch.components.kubelet.probes.handlers import HandlerResult, Target
 from k8sfromscratch.components.kubelet.volumes.mount_failure import NODE_FULL, MountFailure
-from k8sfromscratch.core.pods import environment, spec
-from k8sfromscratch.core.pods.actions import ResizeContainer, StartContainer, StopContainer
-from k8sfromscratch.core.pods.cgroup_tree import is_slice
-from k8sfromscratch.core.pods.container_config import build_container_config, build_sandbox_config, place_resources
-from k8sfromscratch.core.pods.devices import DevicesUnavailable
-from k8sfromscratch.core.pods.environment import ConfigError
-from k8sfromscratch.core.pods.names import build_hosts_file
-from k8sfromscratch.core.pods.plan import GRACE_MIN_S
-from k8sfromscratch.core.pods.probes import UnsupportedProbe, read_probes
-from k8sfromscratch.core.pods.resize import describe_resize
-from k8sfromscratch.core.pods.resources import container_resources, pod_limits
-from k8sfromscratch.core.pods.runtime_config import ContainerConfig, SandboxConfig
-from k8sfromscratch.core.pods.runtime_features import (
+from k8sfromscratch.core.kubelet.containers import environment
+from k8sfromscratch.core.kubelet.containers.cgroup_tree import is_slice
+from k8sfromscratch.core.kubelet.containers.container_config import (
+    build_container_config,
+    build_sandbox_config,
+    place_resources,
+)
+from k8sfromscratch.core.kubelet.containers.environment import ConfigError
+from k8sfromscratch.core.kubelet.containers.names import build_hosts_file
+from k8sfromscratch.core.kubelet.containers.resources import container_resources, pod_limits
+from k8sfromscratch.core.kubelet.containers.runtime_config import ContainerConfig, SandboxConfig
+from k8sfromscratch.core.kubelet.containers.runtime_features import (
     HandlerFeatures,
     make_recursive,
     require_user_namespaces,
     wants_recursive_read_only,
 )
-from k8sfromscratch.core.pods.runtime_state import Ending, PodRuntime, Sandbox, Waiting
+from k8sfromscratch.core.kubelet.devices.allocations import DevicesUnavailable
+from k8sfromscratch.core.kubelet.lifecycle.actions import ResizeContainer, StartContainer, StopContainer
+from k8sfromscratch.core.kubelet.lifecycle.plan import GRACE_MIN_S
+from k8sfromscratch.core.kubelet.lifecycle.probes import UnsupportedProbe, read_probes
+from k8sfromscratch.core.kubelet.lifecycle.resize import describe_resize
+from k8sfromscratch.core.kubelet.runtime_state import Ending, PodRuntime, Sandbox, Waiting
+from k8sfromscratch.core.pods import spec
 from k8sfromscratch.linux import cgroups
 from k8sfromscratch.node_interfaces.cri.interface import RuntimeFailure
 

@@ -13,8 +13,8 @@ from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.components.kubelet.pods.context import Context
 from k8sfromscratch.core.backoff import backoff_s
+from k8sfromscratch.core.kubelet.lifecycle.status_patch import build_status_patch
 from k8sfromscratch.core.pods import spec
-from k8sfromscratch.core.pods.status_patch import build_status_patch
 
 log = logging.getLogger(__name__)
 

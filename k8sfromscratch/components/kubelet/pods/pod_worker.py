@@ -4,7 +4,7 @@
     PLEG ─► poke() ──┼─► wake ─► _sync() ─────┼─► PodActions: create, start, remove; canceled if the pod must end
     probes, timers ──┘   observe, then plan   └─► PodActions: stop; in separate tasks, since a grace period can be long
 
-`core.pods.plan` decides about the actions. The worker stores only what it cannot observe: restart delays, failed steps
+`core.kubelet.lifecycle.plan` decides about the actions. The worker stores only what it cannot observe: restart delays, failed steps
 and their next attempts, and containers that are being stopped. So after an unexpected exception, `pods` can replace it
 by a new worker.
 """
@@ -26,8 +26,8 @@ from k8sfromscratch.components.kubelet.pods.pod_observer import PodObserver
 from k8sfromscratch.components.kubelet.pods.pod_reporter import PodReporter
 from k8sfromscratch.components.kubelet.sources.objects import FRESH_S, REFRESH_S
 from k8sfromscratch.core.backoff import backoff_s
-from k8sfromscratch.core.pods import spec
-from k8sfromscratch.core.pods.actions import (
+from k8sfromscratch.core.kubelet.containers.container_config import log_directory
+from k8sfromscratch.core.kubelet.lifecycle.actions import (
     Action,
     CreateSandbox,
     RemoveContainer,
@@ -37,13 +37,18 @@ from k8sfromscratch.core.pods.actions import (
     StopContainer,
     StopSandbox,
 )
-from k8sfromscratch.core.pods.backoff import CrashBackoff
-from k8sfromscratch.core.pods.container_config import log_directory
-from k8sfromscratch.core.pods.plan import Plan, Situation, must_end, plan
-from k8sfromscratch.core.pods.report import Report
-from k8sfromscratch.core.pods.resize import RESIZE_IN_PROGRESS, describe_resize, desired_resources, is_resizing
-from k8sfromscratch.core.pods.runtime_state import Ending, PodRuntime, Waiting
-from k8sfromscratch.core.pods.status import build_pod_status
+from k8sfromscratch.core.kubelet.lifecycle.backoff import CrashBackoff
+from k8sfromscratch.core.kubelet.lifecycle.plan import Plan, Situation, must_end, plan
+from k8sfromscratch.core.kubelet.lifecycle.report import Report
+from k8sfromscratch.core.kubelet.lifecycle.resize import (
+    RESIZE_IN_PROGRESS,
+    describe_resize,
+    desired_resources,
+    is_resizing,
+)
+from k8sfromscratch.core.kubelet.lifecycle.status import build_pod_status
+from k8sfromscratch.core.kubelet.runtime_state import Ending, PodRuntime, Waiting
+from k8sfromscratch.core.pods import spec
 from k8sfromscratch.linux import cgroups
 from k8sfromscratch.node_interfaces.cri.interface import RuntimeFailure
 

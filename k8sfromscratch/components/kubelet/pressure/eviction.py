@@ -1,12 +1,12 @@
 """Eviction manager: checks the node's resources every 10 s, and evicts pods if one is scarce.
 
-    machine, disks ─► core.pods.pressure ─► conditions ─► NodeReporter (taints), Admission (new pods)
+    machine, disks ─► core.kubelet.pressure.signals ─► conditions ─► NodeReporter (taints), Admission (new pods)
                                          ─► thresholds that are met
                                               │ disk: delete dead containers and unused images, then measure again
                                               ▼
-    usage of pods ──► core.pods.eviction ─► the one pod to evict, then wait until it has ended
+    usage of pods ──► core.kubelet.pressure.eviction ─► the one pod to evict, then wait until it has ended
 
-Pods that exceed their own storage limits are evicted in any case (`core.pods.storage_limits`).
+Pods that exceed their own storage limits are evicted in any case (`core.kubelet.pressure.storage_limits`).
 """
 
 import asyncio
@@ -25,12 +25,12 @@ from k8sfromscratch.components.kubelet.pods.node_workers import Pods
 from k8sfromscratch.components.kubelet.pods.pod_usage import MeasuredPod, read_pods
 from k8sfromscratch.components.kubelet.pressure.image_collector import ImageCollector
 from k8sfromscratch.components.kubelet.pressure.pod_storage import measure_storage
+from k8sfromscratch.core.kubelet.pressure.eviction import PodUsage, build_eviction, rank_pods
+from k8sfromscratch.core.kubelet.pressure.signals import Observation, Pressure, list_unresolved
+from k8sfromscratch.core.kubelet.pressure.storage_limits import STORAGE, PodStorage, find_excess, has_storage_limits
+from k8sfromscratch.core.kubelet.pressure.thresholds import SIGNALS, Threshold
+from k8sfromscratch.core.kubelet.runtime_state import Ending
 from k8sfromscratch.core.pods import spec
-from k8sfromscratch.core.pods.eviction import PodUsage, build_eviction, rank_pods
-from k8sfromscratch.core.pods.pressure import Observation, Pressure, list_unresolved
-from k8sfromscratch.core.pods.runtime_state import Ending
-from k8sfromscratch.core.pods.storage_limits import STORAGE, PodStorage, find_excess, has_storage_limits
-from k8sfromscratch.core.pods.thresholds import SIGNALS, Threshold
 from k8sfromscratch.linux.cgroup_usage import GroupReader
 from k8sfromscratch.linux.command import CommandError
 from k8sfromscratch.node_interfaces.cri.interface import Runtime, RuntimeFailure

@@ -24,10 +24,10 @@ from k8sfromscratch.components.kubelet.server.request_options import log_options
 from k8sfromscratch.components.kubelet.server.resource_metrics import render_probe_metrics
 from k8sfromscratch.components.kubelet.server.stats import Stats
 from k8sfromscratch.components.kubelet.server.streaming import tunnel
-from k8sfromscratch.core.metrics.exposition import CONTENT_TYPE
-from k8sfromscratch.core.pods.container_status import waiting_reason
-from k8sfromscratch.core.pods.logs import LogOptions, MalformedLog
-from k8sfromscratch.core.pods.runtime_state import Container, ContainerState
+from k8sfromscratch.core.kubelet.lifecycle.container_status import waiting_reason
+from k8sfromscratch.core.kubelet.logs import LogOptions, MalformedLog
+from k8sfromscratch.core.kubelet.runtime_state import Container, ContainerState
+from k8sfromscratch.core.telemetry.metrics.exposition import CONTENT_TYPE
 from k8sfromscratch.node_interfaces.cri.interface import NotInRuntime, Runtime, RuntimeFailure
 
 Route = Callable[[Request, list[str]], Awaitable[Response | Upgrade]]

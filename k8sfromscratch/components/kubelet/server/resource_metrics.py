@@ -9,7 +9,7 @@ from datetime import datetime
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.components.kubelet.pods.pod_usage import MeasuredContainer, MeasuredPod
-from k8sfromscratch.core.metrics.exposition import Family, Sample, counter, gauge, render
+from k8sfromscratch.core.telemetry.metrics.exposition import Family, Sample, counter, gauge, render
 
 ProbeResults = Iterable[tuple[Object, str, str, bool, int]]
 """(pod, name of the container, kind of the probe, success, number of results)"""

@@ -24,7 +24,7 @@ from k8sfromscratch.components.kubelet.server.cadvisor_metrics import read_rows,
 from k8sfromscratch.components.kubelet.server.resource_metrics import render_resource_metrics
 from k8sfromscratch.components.kubelet.server.summary import Measurement, SummaryBuilder, build_file_system
 from k8sfromscratch.components.kubelet.volumes.volume_stats import VolumeStats
-from k8sfromscratch.core.pods.storage_limits import PodStorage
+from k8sfromscratch.core.kubelet.pressure.storage_limits import PodStorage
 from k8sfromscratch.linux.command import CommandError
 from k8sfromscratch.node_interfaces.cri.interface import Runtime
 

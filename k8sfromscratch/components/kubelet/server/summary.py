@@ -13,8 +13,8 @@ from k8sfromscratch.components.kubelet.node.machine import (
     read_machine_usage,
 )
 from k8sfromscratch.components.kubelet.pods.pod_usage import MeasuredContainer, MeasuredPod
-from k8sfromscratch.core.pods.cgroup_tree import ROOT, locate_slice
-from k8sfromscratch.core.pods.storage_limits import PodStorage
+from k8sfromscratch.core.kubelet.containers.cgroup_tree import ROOT, locate_slice
+from k8sfromscratch.core.kubelet.pressure.storage_limits import PodStorage
 from k8sfromscratch.linux.cgroup_details import DetailsReader, GroupDetails, Pressure
 from k8sfromscratch.linux.cgroup_usage import GroupReader, GroupUsage
 from k8sfromscratch.linux.cgroups import find_group

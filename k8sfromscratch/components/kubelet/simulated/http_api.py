@@ -1,6 +1,6 @@
 """The kubelet's HTTPS API for all simulated nodes: logs and exec with the answers that annotations set.
 
-    apiserver ──TLS──► SimulatedKubelet ──► the pod's object ──► core.simulation.behavior
+    apiserver ──TLS──► SimulatedKubelet ──► the pod's object ──► core.kubelet.simulation.behavior
 
 One server answers for all nodes. It has no state, because the pod's status says when its containers have run. Only the
 apiserver has access. Simulated pods open no ports, so port-forward fails.
@@ -19,14 +19,14 @@ from k8sfromscratch.client.observe import observe
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Connection, Request, Response, Upgrade
 from k8sfromscratch.components.kubelet.server.request_options import log_options, streams
+from k8sfromscratch.core.kubelet.lifecycle.container_status import find_container_status, waiting_reason
+from k8sfromscratch.core.kubelet.logs import LogFilter, tail_offset
+from k8sfromscratch.core.kubelet.simulation.behavior import PREFIX, Behavior, ExecAnswer, InvalidBehavior, behavior_of
+from k8sfromscratch.core.kubelet.simulation.logs import read_run
 from k8sfromscratch.core.pods import spec
-from k8sfromscratch.core.pods.container_status import find_container_status, waiting_reason
-from k8sfromscratch.core.pods.logs import LogFilter, tail_offset
-from k8sfromscratch.core.simulation.behavior import PREFIX, Behavior, ExecAnswer, InvalidBehavior, behavior_of
-from k8sfromscratch.core.simulation.logs import read_run
-from k8sfromscratch.core.streams.command_server import CommandServer
-from k8sfromscratch.core.streams.remotecommand import ERROR, SPDY_PROTOCOL, STDERR, STDOUT, RequestedStreams
-from k8sfromscratch.core.streams.spdy import SpdyError
+from k8sfromscratch.core.protocols.streams.command_server import CommandServer
+from k8sfromscratch.core.protocols.streams.remotecommand import ERROR, SPDY_PROTOCOL, STDERR, STDOUT, RequestedStreams
+from k8sfromscratch.core.protocols.streams.spdy import SpdyError
 
 log = logging.getLogger(__name__)
 

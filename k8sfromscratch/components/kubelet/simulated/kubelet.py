@@ -3,9 +3,9 @@
 `kfs up` and simulations use them: one process runs hundreds of nodes, with one informer for all pods and a few tasks.
 On a virtual-time loop, a run is deterministic.
 
-    informer ─► queue ─► core.simulation.SimulatedPod.step ─► status patch; the next step is due at its `wake_at`
+    informer ─► queue ─► core.kubelet.simulation.SimulatedPod.step ─► status patch; the next step is due at its `wake_at`
 
-Annotations of a pod set its behavior (`core.simulation.behavior`).
+Annotations of a pod set its behavior (`core.kubelet.simulation.behavior`).
 """
 
 import asyncio
@@ -27,15 +27,15 @@ from k8sfromscratch.client.events import EventRecorder
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.kubelet.pods.disconnected import DisconnectedNodes
+from k8sfromscratch.core.kubelet.lifecycle.allocations import Allocations
+from k8sfromscratch.core.kubelet.lifecycle.report import Report
+from k8sfromscratch.core.kubelet.lifecycle.resize import desired_resources
+from k8sfromscratch.core.kubelet.lifecycle.status import build_pod_status
+from k8sfromscratch.core.kubelet.lifecycle.status_patch import build_status_patch
+from k8sfromscratch.core.kubelet.simulation.behavior import PREFIX
+from k8sfromscratch.core.kubelet.simulation.pod import SimulatedPod
 from k8sfromscratch.core.objects import controller_of
 from k8sfromscratch.core.pods import spec
-from k8sfromscratch.core.pods.allocations import Allocations
-from k8sfromscratch.core.pods.report import Report
-from k8sfromscratch.core.pods.resize import desired_resources
-from k8sfromscratch.core.pods.status import build_pod_status
-from k8sfromscratch.core.pods.status_patch import build_status_patch
-from k8sfromscratch.core.simulation.behavior import PREFIX
-from k8sfromscratch.core.simulation.pod import SimulatedPod
 
 log = logging.getLogger(__name__)
 

@@ -19,11 +19,11 @@ from k8sfromscratch.api.registry import (
 )
 from k8sfromscratch.client import Client
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.metrics.usage import ClusterUsage, Usage
+from k8sfromscratch.core.kubelet.lifecycle.container_status import find_container_status
+from k8sfromscratch.core.kubelet.simulation.behavior import Behavior, InvalidBehavior, behavior_of
+from k8sfromscratch.core.kubelet.simulation.load import share_load_m
 from k8sfromscratch.core.pods import spec
-from k8sfromscratch.core.pods.container_status import find_container_status
-from k8sfromscratch.core.simulation.behavior import Behavior, InvalidBehavior, behavior_of
-from k8sfromscratch.core.simulation.load import share_load_m
+from k8sfromscratch.core.telemetry.metrics.usage import ClusterUsage, Usage
 
 WINDOW_S = 10.0
 _PART_OF_REQUESTS = 2

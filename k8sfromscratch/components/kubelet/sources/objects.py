@@ -19,8 +19,8 @@ from k8sfromscratch.api.times import parse_optional_time
 from k8sfromscratch.client import Client
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.kubelet.sources.pod_certificates import PodCertificates
-from k8sfromscratch.core.pods.environment import Reference
-from k8sfromscratch.core.pods.volumes import TokenRequest, TrustReference
+from k8sfromscratch.core.kubelet.containers.environment import Reference
+from k8sfromscratch.core.kubelet.volumes import TokenRequest, TrustReference
 from k8sfromscratch.core.selectors.labels import matches
 
 FRESH_S = 2.0

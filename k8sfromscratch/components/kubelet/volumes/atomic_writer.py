@@ -16,7 +16,7 @@ import secrets
 import stat
 from collections.abc import Mapping
 
-from k8sfromscratch.core.pods.volumes import File
+from k8sfromscratch.core.kubelet.volumes import File
 from k8sfromscratch.linux.beneath import Directory
 
 DATA = "..data"

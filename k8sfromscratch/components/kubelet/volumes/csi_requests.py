@@ -11,8 +11,8 @@ from k8sfromscratch.components.kubelet.volumes.csi_drivers import CsiDrivers
 from k8sfromscratch.components.kubelet.volumes.csi_layout import CsiVolume
 from k8sfromscratch.components.kubelet.volumes.csi_mounter import MountRequest
 from k8sfromscratch.components.kubelet.volumes.mount_failure import MountFailure
-from k8sfromscratch.core.pods.environment import ConfigError, Reference, secret_data
-from k8sfromscratch.core.pods.volumes import TOKEN_EXPIRATION_S, TokenRequest
+from k8sfromscratch.core.kubelet.containers.environment import ConfigError, Reference, secret_data
+from k8sfromscratch.core.kubelet.volumes import TOKEN_EXPIRATION_S, TokenRequest
 from k8sfromscratch.core.volumes import csi, fields
 from k8sfromscratch.node_interfaces.csi.messages import messages
 

@@ -25,10 +25,10 @@ from k8sfromscratch.components.kubelet.volumes.host_paths import check_host_path
 from k8sfromscratch.components.kubelet.volumes.mount_failure import MountFailure
 from k8sfromscratch.components.kubelet.volumes.nfs_volumes import KIND as NFS
 from k8sfromscratch.components.kubelet.volumes.nfs_volumes import NfsVolumes
-from k8sfromscratch.core.pods.environment import ConfigError
-from k8sfromscratch.core.pods.volume_plugins import find_plugin
-from k8sfromscratch.core.scheduling.cluster import Cluster
-from k8sfromscratch.core.scheduling.volume_filters import is_reached
+from k8sfromscratch.core.kubelet.containers.environment import ConfigError
+from k8sfromscratch.core.kubelet.volume_plugins import find_plugin
+from k8sfromscratch.core.scheduler.cluster import Cluster
+from k8sfromscratch.core.scheduler.volume_filters import is_reached
 from k8sfromscratch.core.volumes import fields
 from k8sfromscratch.linux.beneath import Directory
 

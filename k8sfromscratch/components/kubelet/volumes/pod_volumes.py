@@ -8,7 +8,7 @@
 `persistent_volumes` finds the volumes of claims, and mounts volumes of CSI drivers.
 
 The kubelet keeps no other state. Each step reads the disk and can be repeated, so a restarted kubelet continues.
-Secrets and tokens are on a tmpfs. `core.pods.volumes` builds the files of a volume.
+Secrets and tokens are on a tmpfs. `core.kubelet.volumes` builds the files of a volume.
 
 Containers can write to these directories at any time, so `linux.beneath` opens every path.
 """
@@ -33,11 +33,11 @@ from k8sfromscratch.components.kubelet.volumes.host_paths import check_host_path
 from k8sfromscratch.components.kubelet.volumes.mount_failure import MountFailure
 from k8sfromscratch.components.kubelet.volumes.persistent_volumes import PersistentVolumes
 from k8sfromscratch.components.kubelet.volumes.sub_paths import SUB_PATHS, SubPath, clear_sub_paths, mount_sub_path
-from k8sfromscratch.core.pods.environment import ConfigError, expand
-from k8sfromscratch.core.pods.huge_pages import MEDIUM, find_page_bytes
-from k8sfromscratch.core.pods.runtime_config import Device, Mount
-from k8sfromscratch.core.pods.volume_plugins import find_plugin
-from k8sfromscratch.core.pods.volumes import (
+from k8sfromscratch.core.kubelet.containers.environment import ConfigError, expand
+from k8sfromscratch.core.kubelet.containers.huge_pages import MEDIUM, find_page_bytes
+from k8sfromscratch.core.kubelet.containers.runtime_config import Device, Mount
+from k8sfromscratch.core.kubelet.volume_plugins import find_plugin
+from k8sfromscratch.core.kubelet.volumes import (
     FROM_OBJECTS,
     MOUNTED,
     File,

@@ -15,7 +15,7 @@ import os
 import stat
 from dataclasses import dataclass
 
-from k8sfromscratch.core.pods.environment import ConfigError
+from k8sfromscratch.core.kubelet.containers.environment import ConfigError
 from k8sfromscratch.linux import mounts
 from k8sfromscratch.linux.beneath import Directory
 

@@ -20,7 +20,7 @@ from k8sfromscratch.api.times import format_time
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.kubelet.volumes.csi_volumes import Usage
 from k8sfromscratch.components.kubelet.volumes.persistent_volumes import PersistentVolumes, ReadyVolume
-from k8sfromscratch.core.pods.environment import ConfigError
+from k8sfromscratch.core.kubelet.containers.environment import ConfigError
 from k8sfromscratch.linux.beneath import Directory
 from k8sfromscratch.node_interfaces.csi.driver import DriverError
 

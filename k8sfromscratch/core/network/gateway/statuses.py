@@ -8,7 +8,7 @@ from k8sfromscratch.core.network.gateway.conditions import Condition, render_con
 from k8sfromscratch.core.network.gateway.references import GROUP
 from k8sfromscratch.core.network.gateway.routing import CONTROLLER, GatewayState, ParentState
 from k8sfromscratch.core.network.gateway.services import requested_address
-from k8sfromscratch.core.network.load_balancers import addresses_of
+from k8sfromscratch.core.network.load_balancers.addresses import addresses_of
 
 FEATURES = (
     "GRPCRoute",

@@ -15,7 +15,7 @@ import pytest
 
 from k8sfromscratch.component_base.clock import Env, SystemClock
 from k8sfromscratch.component_base.http.messages import Request, Response
-from k8sfromscratch.core.mvcc.types import RangeOp
+from k8sfromscratch.core.etcd.mvcc.types import RangeOp
 from k8sfromscratch.storage.local import LocalStorage
 from k8sfromscratch.testing.tls_server import TlsServer, tls_server
 from tests.components.apiserver.conftest import Api, ServeApi

@@ -2,8 +2,8 @@
 
 import pytest
 
-from k8sfromscratch.core.reconcile.autoscaling.proposals import InvalidMetric, Workload, format_go_selector, propose
-from k8sfromscratch.core.reconcile.autoscaling.types import MetricUnavailable, Settings, Tolerances
+from k8sfromscratch.core.controllers.autoscaling.proposals import InvalidMetric, Workload, format_go_selector, propose
+from k8sfromscratch.core.controllers.autoscaling.types import MetricUnavailable, Settings, Tolerances
 
 QUEUE = {"name": "queue_length", "selector": {"matchLabels": {"queue": "work"}}}
 INGRESS = {"apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "name": "web"}

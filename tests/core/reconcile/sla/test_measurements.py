@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 from hypothesis import given
 from hypothesis import strategies as st
 
-from k8sfromscratch.core.reconcile.sla.measurements import (
+from k8sfromscratch.core.controllers.sla.measurements import (
     Count,
     Result,
     add_results,

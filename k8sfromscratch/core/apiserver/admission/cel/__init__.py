@@ -1,0 +1,1 @@
+"""The variables, types and functions of CEL expressions in admission policies and match conditions."""

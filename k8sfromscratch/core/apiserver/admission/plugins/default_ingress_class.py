@@ -1,0 +1,33 @@
+"""DefaultIngressClass: sets the default class of an Ingress without a class.
+
+Source: plugin/pkg/admission/network/defaultingressclass.
+"""
+
+from k8sfromscratch.api.registry import INGRESS_CLASSES, INGRESSES
+from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
+from k8sfromscratch.core.newest_default import find_newest_default
+from k8sfromscratch.core.view import View
+
+MARK = "ingressclass.kubernetes.io/is-default-class"
+CLASS_ANNOTATION = "kubernetes.io/ingress.class"
+"""The deprecated annotation for the class. It cannot be combined with the field."""
+
+
+class DefaultIngressClass:
+    name = "DefaultIngressClass"
+
+    def mutate(self, request: AdmissionRequest, view: View) -> None:
+        if not request.creates(INGRESSES):
+            return
+        assert request.obj is not None
+        ingress, spec = request.obj, request.obj.setdefault("spec", {})
+        if spec.get("ingressClassName") is not None or CLASS_ANNOTATION in (
+            ingress["metadata"].get("annotations") or {}
+        ):
+            return
+        default = find_newest_default(view.list(INGRESS_CLASSES), (MARK,))
+        if default is not None:
+            spec["ingressClassName"] = default["metadata"]["name"]
+
+    def validate(self, request: AdmissionRequest, view: View) -> None:
+        return

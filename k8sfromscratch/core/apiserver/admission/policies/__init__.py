@@ -1,0 +1,1 @@
+"""ValidatingAdmissionPolicies and MutatingAdmissionPolicies: evaluates them, and checks their expressions."""

@@ -1,0 +1,105 @@
+"""Builds the parts of an audit Event (audit.k8s.io/v1) from a request and its response.
+
+Source: staging/src/k8s.io/apiserver/pkg/audit/request.go and pkg/apis/audit/v1/types.go.
+"""
+
+import ipaddress
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from k8sfromscratch.api.objects import Object
+from k8sfromscratch.core.apiserver.authz.types import Attributes, UserInfo
+
+_STATUS_FIELDS = ("status", "message", "reason", "details")
+
+
+def build_user_info(user: UserInfo) -> Object:
+    """Returns an authentication.k8s.io/v1 UserInfo without its empty fields."""
+    fields: Object = {
+        "username": user.name,
+        "uid": user.uid,
+        "groups": list(user.groups),
+        "extra": {key: list(values) for key, values in user.extra.items()},
+    }
+    return {key: value for key, value in fields.items() if value}
+
+
+def build_reference(a: Attributes) -> Object:
+    """Returns an ObjectReference from the path of the request, without its empty fields."""
+    fields = {
+        "resource": a.resource,
+        "namespace": a.namespace,
+        "name": a.name,
+        "apiGroup": a.group,
+        "apiVersion": a.version,
+        "subresource": a.subresource,
+    }
+    return {key: value for key, value in fields.items() if value}
+
+
+def complete_reference(reference: Object, sent: object) -> Object:
+    """Adds the fields that are missing in the path: the name of a new object, its uid and resourceVersion."""
+    metadata = sent.get("metadata") if isinstance(sent, dict) else None
+    if not isinstance(metadata, dict):
+        return reference
+    names = ("namespace", "name", "uid", "resourceVersion")
+    return {
+        **{name: metadata[name] for name in names if isinstance(metadata.get(name), str) and metadata[name]},
+        **reference,
+    }
+
+
+def build_response_status(code: int, body: object) -> Object:
+    """Returns the response status of an event. `body` is the decoded body of the response.
+
+    If the body is a Status, the event contains its fields. For any other object, it contains only the code.
+    """
+    status: Object = {"metadata": {}}
+    if isinstance(body, dict) and body.get("kind") == "Status":
+        status |= {key: body[key] for key in _STATUS_FIELDS if body.get(key)}
+    return {**status, "code": code}
+
+
+def list_source_ips(headers: Mapping[str, str], remote: str) -> list[str]:
+    """Returns the addresses in X-Forwarded-For and X-Real-Ip, then the address of the connection.
+
+    Only the last one is reliable, because clients can send any header.
+    """
+    addresses = [text.strip() for text in headers.get("x-forwarded-for", "").split(",") if _is_ip(text.strip())]
+    real = headers.get("x-real-ip", "").strip()
+    if _is_ip(real) and real not in addresses:
+        addresses.append(real)
+    if _is_ip(remote) and addresses[-1:] != [remote]:
+        addresses.append(remote)
+    return addresses
+
+
+def remove_managed_fields(obj: Any) -> Any:
+    """Returns a copy of an object or list without `metadata.managedFields`."""
+    if not isinstance(obj, dict):
+        return obj
+    result = dict(obj)
+    if isinstance(result.get("metadata"), dict):
+        result["metadata"] = {key: value for key, value in result["metadata"].items() if key != "managedFields"}
+    if isinstance(result.get("items"), list):
+        result["items"] = [remove_managed_fields(item) for item in result["items"]]
+    return result
+
+
+def describe_authentication_failure(headers: Mapping[str, str], has_certificate: bool) -> str:
+    """Returns upstream's message for a request without a valid identity."""
+    scheme = headers.get("authorization", "").strip().partition(" ")[0].lower()
+    attempted: Sequence[str] = [name for name in ("basic", "bearer") if name == scheme] + (
+        ["x509"] if has_certificate else []
+    )
+    if not attempted:
+        return "Authentication failed, no credentials provided"
+    return f"Authentication failed, attempted: {', '.join(attempted)}"
+
+
+def _is_ip(text: str) -> bool:
+    try:
+        ipaddress.ip_address(text)
+    except ValueError:
+        return False
+    return True

@@ -1,0 +1,147 @@
+"""Decides whether a DELETE removes an object immediately, or marks it and waits.
+
+    pods                    marked with a grace period. The kubelet stops the containers, then deletes the pod with grace
+                            period 0.
+    metadata.finalizers     marked. The update that removes the last finalizer removes the object.
+    namespaces              the same, also for spec.finalizers
+    custom resources        their definition gets a finalizer until all of its objects are deleted
+    propagationPolicy       Foreground and Orphan add a finalizer, which the garbage collector removes. The default is
+                            Background, and Orphan for Jobs and ReplicationControllers.
+
+Source: registry/rest/delete.go, registry/generic/registry/store.go.
+"""
+
+from datetime import datetime, timedelta
+
+from k8sfromscratch.api.conditions import conditions_of, with_condition
+from k8sfromscratch.api.errors import Cause, invalid_options
+from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.records import record
+from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.api.times import format_time
+from k8sfromscratch.core.apiserver.custom import names
+from k8sfromscratch.core.apiserver.custom.condition_types import TERMINATING
+
+ORPHAN, FOREGROUND = "orphan", "foregroundDeletion"
+CUSTOM_CLEANUP = "customresourcecleanup.apiextensions.k8s.io"
+_POLICIES = {"": None, "Background": None, "Orphan": ORPHAN, "Foreground": FOREGROUND}
+
+_ORPHANING = frozenset({"jobs.batch", "replicationcontrollers"})
+"""Resources that keep their dependents by default, for old clients. kubectl requests the policy Background."""
+
+
+@record
+class DeleteOptions:
+    grace_period_s: int | None = None
+    propagation_policy: str = ""
+    uid: str | None = None
+    resource_version: str | None = None
+
+    def __post_init__(self) -> None:
+        if self.propagation_policy not in _POLICIES:
+            shown = (
+                f'Unsupported value: "{self.propagation_policy}": supported values: "Foreground", "Background",'
+                ' "Orphan", "nil"'
+            )
+            raise invalid_options("DeleteOptions", Cause("FieldValueNotSupported", shown, "propagationPolicy"))
+
+
+def prepare_deletion(resource: Resource, obj: Object, options: DeleteOptions, now: datetime) -> bool:
+    """Updates the deletion fields of `obj`. Returns whether the object must be removed now."""
+    metadata = obj["metadata"]
+    _set_finalizers(resource, metadata, options)
+    grace_s = _find_grace_period_s(resource, obj, options)
+    is_marked = "deletionTimestamp" in metadata
+    if resource.group_resource == "customresourcedefinitions.apiextensions.k8s.io" and not is_marked:
+        _begin_cleanup(obj, now)
+    if grace_s is not None and grace_s > 0:
+        if not is_marked:
+            _mark(metadata, now, grace_s)
+        elif grace_s < (metadata.get("deletionGracePeriodSeconds") or 0):
+            # A second DELETE can shorten the grace period but not extend it. The deadline counts from the first DELETE.
+            first = datetime.fromisoformat(metadata["deletionTimestamp"]) - timedelta(
+                seconds=metadata["deletionGracePeriodSeconds"]
+            )
+            metadata["deletionTimestamp"] = format_time(max(now, first + timedelta(seconds=grace_s)))
+            metadata["deletionGracePeriodSeconds"] = grace_s
+        return False
+    if metadata.get("finalizers") or _has_spec_finalizers(resource, obj):
+        if not is_marked:
+            _mark(metadata, now, 0)
+            if resource.group_resource == "namespaces":
+                obj.setdefault("status", {})["phase"] = "Terminating"
+        else:
+            metadata["deletionGracePeriodSeconds"] = 0
+        return False
+    if is_marked:
+        metadata["deletionGracePeriodSeconds"] = 0
+    return True
+
+
+def is_removable(resource: Resource, obj: Object) -> bool:
+    """Returns whether an update has removed the last reason to keep a marked object."""
+    metadata = obj["metadata"]
+    if "deletionTimestamp" not in metadata or metadata.get("finalizers") or _has_spec_finalizers(resource, obj):
+        return False
+    return not metadata.get("deletionGracePeriodSeconds")
+
+
+def _begin_cleanup(definition: Object, now: datetime) -> None:
+    """Marks a CustomResourceDefinition as terminating.
+
+    From now on the apiserver creates no objects of it, and `components.apiserver.custom.controller` deletes the
+    existing ones.
+    """
+    finalizers = definition["metadata"].setdefault("finalizers", [])
+    if CUSTOM_CLEANUP not in finalizers:
+        finalizers.append(CUSTOM_CLEANUP)
+    message = "CustomResourceDefinition marked for deletion; CustomResource deletion will begin soon"
+    terminating = names.build_condition(TERMINATING, True, "InstanceDeletionPending", message)
+    status = definition.setdefault("status", {})
+    status["conditions"] = with_condition(
+        conditions_of(definition), {"lastTransitionTime": format_time(now), **terminating}
+    )
+
+
+def _find_grace_period_s(resource: Resource, obj: Object, options: DeleteOptions) -> int | None:
+    """Returns the grace period, or None if the resource does not support graceful deletion."""
+    if resource.group_resource != "pods":
+        return None
+    spec, status = obj.get("spec") or {}, obj.get("status") or {}
+    # No kubelet runs the pod, or all of its containers have ended.
+    if not spec.get("nodeName") or status.get("phase") in ("Succeeded", "Failed"):
+        return 0
+    grace_s = options.grace_period_s
+    if grace_s is None:
+        grace_s = spec.get("terminationGracePeriodSeconds", 30)
+    return max(grace_s, 1) if grace_s < 0 else grace_s
+
+
+def _set_finalizers(resource: Resource, metadata: Object, options: DeleteOptions) -> None:
+    policy = options.propagation_policy
+    if not policy:
+        # A finalizer in the object has precedence over the default.
+        has_finalizer = not {ORPHAN, FOREGROUND}.isdisjoint(metadata.get("finalizers") or ())
+        if has_finalizer or resource.group_resource not in _ORPHANING:
+            return
+        policy = "Orphan"
+    wanted = _POLICIES[policy]
+    finalizers = [name for name in metadata.get("finalizers") or [] if name not in (ORPHAN, FOREGROUND)]
+    if wanted is not None:
+        finalizers.append(wanted)
+    if finalizers:
+        metadata["finalizers"] = finalizers
+    else:
+        metadata.pop("finalizers", None)
+
+
+def _mark(metadata: Object, now: datetime, grace_s: int) -> None:
+    metadata["deletionTimestamp"] = format_time(now + timedelta(seconds=grace_s))
+    metadata["deletionGracePeriodSeconds"] = grace_s
+    # Operators that compare generations notice the deletion by the new generation.
+    if metadata.get("generation"):
+        metadata["generation"] += 1
+
+
+def _has_spec_finalizers(resource: Resource, obj: Object) -> bool:
+    return resource.group_resource == "namespaces" and bool((obj.get("spec") or {}).get("finalizers"))

@@ -1,0 +1,1 @@
+"""Controllers of service accounts, their tokens, certificates, and aggregated ClusterRoles."""

@@ -1,0 +1,179 @@
+"""Applies the failure and success policies of Jobs, and the limit of failures for each index.
+
+The first rule of `podFailurePolicy` that matches a failed pod decides what the failure means:
+
+    FailJob      the Job fails
+    FailIndex    the pod's index fails without another attempt
+    Ignore       the pod is replaced, and its failure does not count
+    Count        the failure counts, as it does without a rule
+
+With `backoffLimitPerIndex`, each pod of an index has an annotation with the number of failures before it. The failed
+pods of an index therefore keep their finalizer until their successor exists, because they contain the number.
+
+Source: KEP-3329, KEP-3850, KEP-3998.
+"""
+
+from bisect import bisect_left
+from collections.abc import Sequence
+from datetime import datetime, timedelta
+from typing import Any, NamedTuple
+
+from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.times import seconds_until
+from k8sfromscratch.core import objects
+from k8sfromscratch.core.backoff import backoff_s
+from k8sfromscratch.core.controllers.jobs.job_pods import completion_index, finished_as, parse_indexes, parse_ranges
+
+FAILURES = "batch.kubernetes.io/job-index-failure-count"
+IGNORED_FAILURES = "batch.kubernetes.io/job-index-ignored-failure-count"
+
+
+class Match(NamedTuple):
+    """The action of the rule that matches a pod, and the reason."""
+
+    action: str
+    why: str
+
+
+def match_failure(job: Object, pod: Object) -> Match | None:
+    """Returns the first rule that matches a failed pod."""
+    policy = objects.spec(job).get("podFailurePolicy") or {}
+    for number, rule in enumerate(policy.get("rules") or ()):
+        why = _match_exit_code(rule.get("onExitCodes"), pod) or _match_condition(rule.get("onPodConditions"), pod)
+        if why:
+            return Match(rule["action"], f"{why} matching {rule['action']} rule at index {number}")
+    return None
+
+
+def _match_exit_code(wanted: dict[str, Any] | None, pod: Object) -> str | None:
+    if not wanted:
+        return None
+    status = objects.status(pod)
+    for container in [*(status.get("containerStatuses") or ()), *(status.get("initContainerStatuses") or ())]:
+        code = ((container.get("state") or {}).get("terminated") or {}).get("exitCode", 0)
+        if not code or wanted.get("containerName", container["name"]) != container["name"]:
+            continue  # containers that succeeded never match
+        if (code in wanted["values"]) == (wanted["operator"] == "In"):
+            return f"Container {container['name']} for pod {_full_name(pod)} failed with exit code {code}"
+    return None
+
+
+def _match_condition(patterns: Sequence[dict[str, Any]] | None, pod: Object) -> str | None:
+    found = {(one.get("type"), one.get("status")) for one in objects.status(pod).get("conditions") or ()}
+    for pattern in patterns or ():
+        if (pattern["type"], pattern.get("status", "True")) in found:
+            return f"Pod {_full_name(pod)} has condition {pattern['type']}"
+    return None
+
+
+def _full_name(pod: Object) -> str:
+    return f"{objects.namespace(pod)}/{objects.name(pod)}"
+
+
+def why_job_fails(job: Object, pods: Sequence[Object]) -> str | None:
+    """Returns the reason if a failed pod matches a rule with the action FailJob."""
+    matches = (match_failure(job, pod) for pod in pods if finished_as(pod) == "failed")
+    return next((match.why for match in matches if match is not None and match.action == "FailJob"), None)
+
+
+def ignored_pods(job: Object, pods: Sequence[Object]) -> frozenset[str]:
+    """Returns the uids of the failed pods that do not count."""
+    if not objects.spec(job).get("podFailurePolicy"):
+        return frozenset()
+    return frozenset(objects.uid(pod) for pod in pods if finished_as(pod) == "failed" and _is_ignored(job, pod))
+
+
+def _is_ignored(job: Object, pod: Object) -> bool:
+    match = match_failure(job, pod)
+    return match is not None and match.action == "Ignore"
+
+
+# Limits for each index.
+
+
+def failed_indexes(job: Object, pods: Sequence[Object]) -> set[int]:
+    """Returns the indexes that have failed for good. It is empty for Jobs without `backoffLimitPerIndex`."""
+    spec = objects.spec(job)
+    limit = spec.get("backoffLimitPerIndex")
+    if limit is None:
+        return set()
+    failed = parse_indexes(objects.status(job).get("failedIndexes") or "")
+    for pod in pods:
+        index = completion_index(pod)
+        if index is None or index >= spec["completions"] or finished_as(pod) != "failed":
+            continue
+        match = match_failure(job, pod)
+        action = "Count" if match is None else match.action
+        if action == "FailIndex" or (action != "Ignore" and _count(pod, FAILURES) >= limit):
+            failed.add(index)
+    return failed
+
+
+def held_pods(job: Object, pods: Sequence[Object], ended: set[int]) -> frozenset[str]:
+    """Returns the uids of failed pods that must remain until the next pod of their index exists.
+
+    `ended` contains the indexes that need no further pod.
+    """
+    if objects.spec(job).get("backoffLimitPerIndex") is None:
+        return frozenset()
+    done = ended | {completion_index(pod) for pod in pods if finished_as(pod) is None and not objects.is_deleting(pod)}
+    return frozenset(
+        objects.uid(pod) for pod in pods if finished_as(pod) == "failed" and completion_index(pod) not in done
+    )
+
+
+def count_failures(job: Object, pods: Sequence[Object], index: int) -> dict[str, str]:
+    """Returns the annotations with the numbers of earlier failures for the next pod of an index."""
+    if objects.spec(job).get("backoffLimitPerIndex") is None:
+        return {}
+    last = _last_failure(pods, index)
+    if last is None:
+        return {FAILURES: "0"}
+    is_ignored = _is_ignored(job, last)
+    ignored = _count(last, IGNORED_FAILURES) + is_ignored
+    return {
+        FAILURES: str(_count(last, FAILURES) + (not is_ignored)),
+        **({IGNORED_FAILURES: str(ignored)} if ignored else {}),
+    }
+
+
+def index_delay_s(pods: Sequence[Object], index: int, now: datetime, first_s: float, longest_s: float) -> float:
+    """Returns the remaining delay before the next pod of an index. It doubles with each failure of the index."""
+    last = _last_failure(pods, index)
+    if last is None:
+        return 0.0
+    failures = _count(last, FAILURES) + _count(last, IGNORED_FAILURES)
+    delay_s = backoff_s(first_s, longest_s, doublings=failures)
+    return max(seconds_until(objects.ended_at(last, now) + timedelta(seconds=delay_s), now), 0.0)
+
+
+def _last_failure(pods: Sequence[Object], index: int) -> Object | None:
+    failed = [pod for pod in pods if completion_index(pod) == index and finished_as(pod) == "failed"]
+    return max(failed, key=lambda pod: _count(pod, FAILURES) + _count(pod, IGNORED_FAILURES), default=None)
+
+
+def _count(pod: Object, annotation: str) -> int:
+    text = objects.annotations(pod).get(annotation, "")
+    return int(text) if text.isascii() and text.isdigit() else 0
+
+
+# Success.
+
+
+def match_success(job: Object, succeeded: set[int]) -> int | None:
+    """Returns the number of the first rule of `successPolicy` that the succeeded indexes fulfill."""
+    policy = objects.spec(job).get("successPolicy") or {}
+    for number, rule in enumerate(policy.get("rules") or ()):
+        text, count = rule.get("succeededIndexes"), rule.get("succeededCount")
+        chosen = parse_ranges(text or "")
+        needed = count if count is not None else sum(map(len, chosen))
+        ordered = sorted(succeeded)
+        reached = sum(bisect_left(ordered, indexes.stop) - bisect_left(ordered, indexes.start) for indexes in chosen)
+        if (len(succeeded) if text is None else reached) >= needed:
+            return number
+    return None
+
+
+def is_successful(job: Object, succeeded: set[int]) -> bool:
+    """Returns whether the succeeded indexes fulfill the success policy."""
+    return match_success(job, succeeded) is not None

@@ -1,0 +1,1 @@
+"""Controllers of nodes: their pod ranges, health and taints, and the eviction of their pods."""

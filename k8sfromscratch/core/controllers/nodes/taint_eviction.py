@@ -1,0 +1,64 @@
+"""Taint eviction: deletes pods that do not tolerate a NoExecute taint of their node, or whose `tolerationSeconds` have
+passed.
+
+The time counts from the taint's `timeAdded`, or from the pod's creation if that is later. So the result does not depend
+on the controller that computes it, and a restart does not extend the time. For a taint without `timeAdded`, the time
+counts from when the controller first saw it.
+"""
+
+from collections.abc import Mapping
+from datetime import datetime
+from typing import Any
+
+from k8sfromscratch.api.conditions import with_condition
+from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.registry import PODS
+from k8sfromscratch.api.times import format_time, parse_optional_time, seconds_until
+from k8sfromscratch.core import objects
+from k8sfromscratch.core.controllers.nodes import taints
+from k8sfromscratch.core.controllers.plan import NOTHING, Delete, Emit, Patch, Plan, earliest
+
+
+def plan(pod: Object | None, node: Object | None, noticed_at: datetime, now: datetime) -> Plan:
+    if pod is None or node is None or objects.is_deleting(pod):
+        return NOTHING
+    left_s = earliest(*(_eviction_in_s(pod, taint, noticed_at, now) for taint in taints.no_execute_taints(node)))
+    if left_s is None:
+        return NOTHING
+    if left_s > 0:
+        return Plan(requeue_after_s=left_s)
+    space, name = objects.namespace(pod), objects.name(pod)
+    note = Emit(pod, "Normal", "TaintManagerEviction", f"Marking for deletion Pod {space}/{name}")
+    reason = add_disruption_condition(
+        pod, "DeletionByTaintManager", "Taint manager: deleting due to NoExecute taint", now
+    )
+    return Plan((note, reason, Delete(PODS, space, name, objects.uid(pod))))
+
+
+def _eviction_in_s(pod: Object, taint: Mapping[str, Any], noticed_at: datetime, now: datetime) -> float | None:
+    """Returns the seconds until this taint evicts the pod, or None if the pod tolerates it without a limit."""
+    since = max(
+        (parse_optional_time(taint.get("timeAdded")) or noticed_at),
+        (parse_optional_time(objects.created_at(pod)) or noticed_at),
+    )
+    toleration = taints.first_toleration(objects.spec(pod).get("tolerations") or (), taint)
+    if toleration is None:
+        return seconds_until(since, now)
+    seconds = toleration.get("tolerationSeconds")
+    return None if seconds is None else seconds_until(since, now) + max(seconds, 0)
+
+
+def add_disruption_condition(pod: Object, reason: str, message: str, now: datetime, **status: Any) -> Patch:
+    """Adds the condition DisruptionTarget to the pod, with the reason for its deletion."""
+    target = {
+        "type": "DisruptionTarget",
+        "status": "True",
+        "reason": reason,
+        "message": message,
+        "lastTransitionTime": format_time(now),
+    }
+    conditions = with_condition(objects.status(pod).get("conditions") or (), target)
+    patch = {"metadata": {"uid": objects.uid(pod)}, "status": {**status, "conditions": conditions}}
+    return Patch(
+        PODS, objects.namespace(pod), objects.name(pod), patch, subresource="status", ignore=frozenset({"NotFound"})
+    )

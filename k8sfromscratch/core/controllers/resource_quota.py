@@ -1,0 +1,48 @@
+"""ResourceQuota controller: updates the status with the limits and the recounted usage.
+
+Admission adds the usage of each new object immediately. This controller counts all objects again, which removes the
+usage of deleted objects and of objects whose creation failed. Source: pkg/controller/resourcequota.
+"""
+
+from collections.abc import Iterable, Mapping, Sequence
+from datetime import datetime
+
+from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.registry import RESOURCE_QUOTAS
+from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.core import objects
+from k8sfromscratch.core.controllers.plan import Plan, Update
+from k8sfromscratch.core.quota.amounts import parse
+from k8sfromscratch.core.quota.usage import find_kind, is_limited, recount
+
+RESYNC_S = 300.0
+"""The default of upstream's --resource-quota-sync-period."""
+UNWATCHED_RESYNC_S = 30.0
+"""Interval for quotas of kinds that this controller does not watch. Deleted objects of these kinds count until then."""
+
+
+def limited_kinds(quota: Object) -> frozenset[str]:
+    """Returns the kinds that the quota limits, as PLURAL.GROUP."""
+    kinds = (find_kind(name) for name in objects.spec(quota).get("hard") or {})
+    return frozenset(kind.group_resource if isinstance(kind, Resource) else kind for kind in kinds if kind is not None)
+
+
+def plan(quota: Object, present: Mapping[Resource, Sequence[Object]], now: datetime, *, resync_s: float) -> Plan:
+    """Returns the status update.
+
+    `present` contains the objects in the quota's namespace for each kind that it limits.
+    """
+    if objects.is_deleting(quota):
+        return Plan()
+    status, wanted = objects.status(quota), recount(quota, present, now)
+    if all(parse(status.get(part)) == parse(wanted[part]) for part in ("hard", "used")):
+        return Plan(requeue_after_s=resync_s)
+    return Plan(
+        (Update(RESOURCE_QUOTAS, objects.copy_with(quota, status=wanted), subresource="status"),),
+        requeue_after_s=resync_s,
+    )
+
+
+def quotas_for(quotas: Iterable[Object], resource: Resource) -> list[Object]:
+    """Returns the quotas that limit objects of this kind."""
+    return [quota for quota in quotas if is_limited(resource, objects.spec(quota).get("hard") or {})]

@@ -1,0 +1,1 @@
+"""Controllers of Endpoints, EndpointSlices, ServiceCIDRs and the addresses of load balancers."""

@@ -1,0 +1,104 @@
+"""Endpoints controller: maintains the Endpoints object of each Service for clients that do not read EndpointSlices.
+
+Addresses with equal ports form a subset, which lists ready and unready addresses separately. Terminating pods are
+excluded. An object contains at most 1,000 addresses; an annotation marks an object from which addresses were dropped.
+"""
+
+from collections.abc import Sequence
+from datetime import datetime
+from typing import Any
+
+from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.registry import ENDPOINTS
+from k8sfromscratch.core import objects
+from k8sfromscratch.core.controllers.plan import NOTHING, Create, Delete, Plan, Update
+from k8sfromscratch.core.controllers.services import service_backends
+
+MANAGED_BY = "endpoints.kubernetes.io/managed-by"
+CONTROLLER = "endpoint-controller"
+OVER_CAPACITY = "endpoints.kubernetes.io/over-capacity"
+MAX_ADDRESSES = 1000
+
+
+def plan(service: Object | None, pods: Sequence[Object], current: Object | None, now: datetime) -> Plan:
+    """Returns the next step for a Service.
+
+    `current` is the existing Endpoints object with the Service's name, or None.
+    """
+    if service is None:
+        is_managed = current is not None and objects.labels(current).get(MANAGED_BY) == CONTROLLER
+        return (
+            Plan((Delete(ENDPOINTS, objects.namespace(current), objects.name(current), objects.uid(current)),))
+            if is_managed and current
+            else NOTHING
+        )
+    if objects.spec(service).get("type") == "ExternalName" or not objects.spec(service).get("selector"):
+        return NOTHING
+    publish = bool(objects.spec(service).get("publishNotReadyAddresses"))
+    backends = [pod for pod in service_backends.backends(service, pods) if publish or not objects.is_deleting(pod)]
+    subsets, truncated = _build_subsets(service, backends, publish)
+    labels = {**service_backends.service_labels(service), MANAGED_BY: CONTROLLER}
+    annotations = {service_backends.LAST_CHANGE_TRIGGER: service_backends.last_change(service, backends)}
+    if truncated:
+        annotations[OVER_CAPACITY] = "truncated"
+    if current is None:
+        metadata = {
+            "name": objects.name(service),
+            "namespace": objects.namespace(service),
+            "labels": labels,
+            "annotations": annotations,
+        }
+        return Plan(
+            (Create(ENDPOINTS, {"apiVersion": "v1", "kind": "Endpoints", "metadata": metadata, "subsets": subsets}),)
+        )
+    if (
+        (current.get("subsets") or []) == subsets
+        and objects.labels(current) == labels
+        and (OVER_CAPACITY in objects.annotations(current)) == truncated
+    ):
+        return NOTHING
+    changed = objects.copy_with(current, subsets=subsets)
+    others = {
+        k: v
+        for k, v in objects.annotations(current).items()
+        if k not in (OVER_CAPACITY, service_backends.LAST_CHANGE_TRIGGER)
+    }
+    changed["metadata"] |= {"labels": labels, "annotations": {**others, **annotations}}
+    return Plan((Update(ENDPOINTS, changed),))
+
+
+def _build_subsets(service: Object, backends: Sequence[Object], publish: bool) -> tuple[list[dict[str, Any]], bool]:
+    """Returns the subsets of the Endpoints object, and true if there were more than MAX_ADDRESSES pods.
+
+    The subsets are sorted, so that equal pods give equal subsets.
+    """
+    family = service_backends.families(service)[0]
+    groups: dict[str, dict[str, Any]] = {}
+    for pod in sorted(backends, key=lambda pod: not objects.is_pod_ready(pod))[:MAX_ADDRESSES]:
+        addresses = service_backends.addresses(pod, family)
+        if not addresses:
+            continue
+        ports = sorted(service_backends.ports(service, pod), key=lambda p: (p["name"], p["protocol"], p["port"]))
+        if not ports and not service_backends.is_headless(service):
+            continue
+        for entry in ports:
+            if not entry["name"]:
+                del entry["name"]
+        subset = groups.setdefault(repr(ports), {"addresses": [], "notReadyAddresses": [], "ports": ports})
+        ready = publish or objects.is_pod_ready(pod)
+        subset["addresses" if ready else "notReadyAddresses"].append(_build_address(service, pod, addresses[0]))
+    subsets = []
+    for _, subset in sorted(groups.items()):
+        for part in ("addresses", "notReadyAddresses"):
+            subset[part].sort(key=lambda address: address["ip"])
+        subsets.append({part: value for part, value in subset.items() if value})
+    return subsets, len(backends) > MAX_ADDRESSES
+
+
+def _build_address(service: Object, pod: Object, address: str) -> dict[str, Any]:
+    entry: dict[str, Any] = {"ip": address, "targetRef": service_backends.target_reference(pod)}
+    if hostname := service_backends.hostname(service, pod):
+        entry["hostname"] = hostname
+    if node_name := objects.spec(pod).get("nodeName"):
+        entry["nodeName"] = node_name
+    return entry

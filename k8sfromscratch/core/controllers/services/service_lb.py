@@ -1,0 +1,83 @@
+"""Service controller for load balancers: assigns addresses to each Service of type LoadBalancer.
+
+    Service + pools ──► status.loadBalancer.ingress and the annotation ANNOTATION ──► kube-proxy announces the address
+
+The annotation names the pool. It marks the addresses that this controller has assigned, so that kube-proxy does not
+announce those of other load balancers. A Service with another `loadBalancerClass`, or with an address from another
+program, is left alone. Without pools, the controller changes nothing.
+"""
+
+from collections.abc import Iterable, Sequence
+from typing import TYPE_CHECKING
+
+from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.registry import SERVICES
+from k8sfromscratch.core import objects
+from k8sfromscratch.core.controllers.plan import NOTHING, Emit, Patch, Plan
+from k8sfromscratch.core.network.load_balancers.addresses import ANNOTATION, CLASS, addresses_of
+
+if TYPE_CHECKING:
+    from k8sfromscratch.core.network.load_balancers.address_pools import AddressPool
+
+
+def plan(service: Object | None, services: Iterable[Object], pools: "Sequence[AddressPool]", problem: str = "") -> Plan:
+    """Returns the steps for one Service. `services` are all Services of the cluster.
+
+    `problem` is the error in the pools' configuration. Then Services keep their addresses, and new ones get none.
+    """
+    if service is None or objects.is_deleting(service):
+        return NOTHING
+    current, is_ours = addresses_of(service), ANNOTATION in objects.annotations(service)
+    if not is_handled(service):
+        return _release(service) if is_ours else NOTHING
+    if problem:
+        return NOTHING if current else _fail(service, f"the configuration of the address pools is invalid: {problem}")
+    if not pools or (current and not is_ours):
+        return NOTHING
+    used = {
+        address for other in services if objects.uid(other) != objects.uid(service) for address in addresses_of(other)
+    }
+    from k8sfromscratch.core.network.load_balancers.address_pools import Refused, assign_addresses
+
+    try:
+        assigned = assign_addresses(service, current, used, pools)
+    except Refused as error:
+        released = _release(service).steps if current else ()
+        return Plan((*released, *_fail(service, str(error)).steps))
+    if ([*assigned.addresses], assigned.pool) == (current, objects.annotations(service).get(ANNOTATION)):
+        return NOTHING
+    ingress: list[Object] = [{"ip": address, "ipMode": "VIP"} for address in assigned.addresses]
+    patch = _status_patch(service, assigned.pool, ingress)
+    return Plan((Emit(service, "Normal", "EnsuringLoadBalancer", "Ensuring load balancer"), patch))
+
+
+def is_handled(service: Object) -> bool:
+    """Returns whether this controller is responsible for the Service."""
+    spec = objects.spec(service)
+    return spec.get("type") == "LoadBalancer" and spec.get("loadBalancerClass") in (None, CLASS)
+
+
+def _release(service: Object) -> Plan:
+    """Removes the address of a Service that no longer needs one, or may no longer use it."""
+    event = Emit(service, "Normal", "DeletedLoadBalancer", "Deleted load balancer")
+    return Plan((_status_patch(service, None, None, done=event),))
+
+
+def _fail(service: Object, reason: str) -> Plan:
+    message = f"Error syncing load balancer: failed to ensure load balancer: {reason}"
+    return Plan((Emit(service, "Warning", "SyncLoadBalancerFailed", message),))
+
+
+def _status_patch(service: Object, pool: str | None, ingress: list[Object] | None, done: Emit | None = None) -> Patch:
+    return Patch(
+        SERVICES,
+        objects.namespace(service),
+        objects.name(service),
+        {
+            "metadata": {"uid": objects.uid(service), "annotations": {ANNOTATION: pool}},
+            "status": {"loadBalancer": {"ingress": ingress}},
+        },
+        subresource="status",
+        done=done or Emit(service, "Normal", "EnsuredLoadBalancer", "Ensured load balancer"),
+        ignore=frozenset({"NotFound"}),
+    )

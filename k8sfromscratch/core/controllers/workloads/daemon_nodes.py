@@ -1,0 +1,109 @@
+"""Decides on which nodes a DaemonSet's pods run, and builds the pod for a given node."""
+
+from collections.abc import Mapping
+from typing import Any
+
+from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.registry import DAEMON_SETS
+from k8sfromscratch.core import objects
+from k8sfromscratch.core.controllers.nodes import taints
+from k8sfromscratch.core.controllers.workloads.history import REVISION_HASH
+from k8sfromscratch.core.patch.values import copy_object
+from k8sfromscratch.core.selectors.labels import Requirement
+
+_TOLERATED: tuple[tuple[str, str], ...] = (
+    (taints.NOT_READY, "NoExecute"),
+    (taints.UNREACHABLE, "NoExecute"),
+    ("node.kubernetes.io/disk-pressure", "NoSchedule"),
+    ("node.kubernetes.io/memory-pressure", "NoSchedule"),
+    ("node.kubernetes.io/pid-pressure", "NoSchedule"),
+    (taints.UNSCHEDULABLE, "NoSchedule"),
+)
+"""Taints that every daemon pod tolerates. Daemons also run on nodes with problems, because they often repair the node.
+"""
+_TOLERATED_ON_HOST_NETWORK = (("node.kubernetes.io/network-unavailable", "NoSchedule"),)
+
+
+def tolerations(daemon_set: Object) -> list[dict[str, Any]]:
+    """Returns the tolerations of the template and those of every daemon pod."""
+    spec = objects.spec(daemon_set)["template"].get("spec") or {}
+    from_template = list(spec.get("tolerations") or ())
+    defaults = _TOLERATED + (_TOLERATED_ON_HOST_NETWORK if spec.get("hostNetwork") else ())
+    added = [{"key": key, "operator": "Exists", "effect": effect} for key, effect in defaults]
+    return from_template + [toleration for toleration in added if toleration not in from_template]
+
+
+def should_run(daemon_set: Object, node: Object) -> tuple[bool, bool]:
+    """Returns two booleans: whether a new pod may start on the node, and whether an existing pod may stay.
+
+    A NoSchedule taint prevents new pods only. A NoExecute taint also ends existing pods.
+    """
+    spec = objects.spec(daemon_set)["template"].get("spec") or {}
+    if spec.get("nodeName") and spec["nodeName"] != objects.name(node):
+        return False, False
+    if not _matches_node_selection(spec, node):
+        return False, False
+    tolerated = tolerations(daemon_set)
+    untolerated = [
+        taint
+        for taint in taints.taints_of(node)
+        if taint["effect"] in ("NoSchedule", "NoExecute") and taints.first_toleration(tolerated, taint) is None
+    ]
+    return not untolerated, not any(taint["effect"] == "NoExecute" for taint in untolerated)
+
+
+def _matches_node_selection(spec: Mapping[str, Any], node: Object) -> bool:
+    labels = objects.labels(node)
+    if any(labels.get(label) != value for label, value in (spec.get("nodeSelector") or {}).items()):
+        return False
+    required = ((spec.get("affinity") or {}).get("nodeAffinity") or {}).get(
+        "requiredDuringSchedulingIgnoredDuringExecution"
+    )
+    if not required:
+        return True
+    return any(_term_matches(term, node) for term in required.get("nodeSelectorTerms") or ())
+
+
+def _term_matches(term: Mapping[str, Any], node: Object) -> bool:
+    """Evaluates one node selector term. An empty term matches no node."""
+    expressions, fields = term.get("matchExpressions") or (), term.get("matchFields") or ()
+    if not expressions and not fields:
+        return False
+    names = {"metadata.name": objects.name(node)}
+    return all(_build_requirement(e).matches(objects.labels(node)) for e in expressions) and all(
+        _build_requirement(f).matches(names) for f in fields
+    )
+
+
+def _build_requirement(expression: Mapping[str, Any]) -> Requirement:
+    return Requirement(expression["key"], expression["operator"], frozenset(expression.get("values") or ()))
+
+
+def node_name_of(pod: Object) -> str:
+    """Returns the name of the node on which a daemon pod runs, or to which its affinity assigns it."""
+    spec = objects.spec(pod)
+    if spec.get("nodeName"):
+        return str(spec["nodeName"])
+    required = ((spec.get("affinity") or {}).get("nodeAffinity") or {}).get(
+        "requiredDuringSchedulingIgnoredDuringExecution"
+    ) or {}
+    for term in required.get("nodeSelectorTerms") or ():
+        for field in term.get("matchFields") or ():
+            if field["key"] == "metadata.name" and field["operator"] == "In" and len(field["values"]) == 1:
+                return str(field["values"][0])
+    return ""
+
+
+def build_daemon_pod(daemon_set: Object, node_name: str, digest: str) -> Object:
+    """Builds a pod from the template that the scheduler can place only on the given node.
+
+    The node affinity of the template is replaced, since `should_run` has already checked it.
+    """
+    pod = objects.pod_from_template(objects.spec(daemon_set)["template"], DAEMON_SETS, daemon_set)
+    pod["metadata"]["labels"] = {**pod["metadata"].get("labels", {}), REVISION_HASH: digest}
+    field = {"key": "metadata.name", "operator": "In", "values": [node_name]}
+    affinity = copy_object(pod["spec"].get("affinity") or {})
+    by_node = affinity.setdefault("nodeAffinity", {})
+    by_node["requiredDuringSchedulingIgnoredDuringExecution"] = {"nodeSelectorTerms": [{"matchFields": [field]}]}
+    pod["spec"] |= {"affinity": affinity, "tolerations": tolerations(daemon_set)}
+    return pod

@@ -1,0 +1,150 @@
+"""PodDisruptionBudget controller: computes how many pods may be evicted now.
+
+The apiserver decrements this number for each eviction that it allows (`core.apiserver.verbs.disruption`).
+
+                       expected pods                          required healthy pods
+minAvailable: 3        the existing pods                      3
+minAvailable: 30%      the replicas of their controllers      30 % of them, rounded up
+maxUnavailable         the replicas of their controllers      all of them minus maxUnavailable; percentages round up
+
+After the apiserver allows an eviction, the pod counts as unavailable until it is deleted, for at most two minutes.
+Source: pkg/controller/disruption.
+"""
+
+from collections.abc import Mapping, Sequence
+from datetime import datetime, timedelta
+from typing import Any
+
+from k8sfromscratch.api.conditions import with_condition
+from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.records import record
+from k8sfromscratch.api.registry import POD_DISRUPTION_BUDGETS
+from k8sfromscratch.api.times import format_time, parse_time, seconds_until
+from k8sfromscratch.core import objects
+from k8sfromscratch.core.controllers.plan import NOTHING, Emit, Plan, Step, Update, earliest
+
+DELETION_TIMEOUT_S = 120.0
+"""If the deletion of an evicted pod has not begun after this time, the pod counts as healthy again."""
+
+
+@record
+class Scales:
+    """The replicas of each top-level controller of the pods, by its uid, or the reason why they are unknown."""
+
+    replicas: Mapping[str, int]
+    problem: str = ""
+
+
+def needs_scales(budget: Object) -> bool:
+    spec = objects.spec(budget)
+    return "maxUnavailable" in spec or isinstance(spec.get("minAvailable"), str)
+
+
+def plan(budget: Object | None, pods: Sequence[Object], scales: Scales, now: datetime) -> Plan:
+    """Returns the status update and events for a budget. `pods` are the pods that its selector matches."""
+    if budget is None or objects.is_deleting(budget):
+        return NOTHING
+    if scales.problem:
+        reason = f"Failed to calculate the number of expected pods: {scales.problem}"
+        event = Emit(budget, "Warning", "CalculateExpectedPodCountFailed", reason)
+        status = {**_copy_counts(objects.status(budget)), "disruptionsAllowed": 0}
+        return _build_plan(
+            budget, status, _condition(budget, "False", "SyncFailed", scales.problem, now), [event], None
+        )
+    events: list[Step] = []
+    if not pods:
+        events.append(Emit(budget, "Normal", "NoPods", "No matching pods found"))
+    if needs_scales(budget) and any(objects.controller_of(pod) is None for pod in pods):
+        text = (
+            "Pods selected by this PodDisruptionBudget were found to be unmanaged. As a result, the status of the PDB"
+            " cannot be calculated correctly, "
+        )
+        events.append(Emit(budget, "Warning", "UnmanagedPods", text + "which may result in undefined behavior."))
+    expected, desired = _required_pods(objects.spec(budget), len(pods), sum(scales.replicas.values()))
+    disrupted, recheck_in_s, not_deleted_events = _find_disrupted_pods(budget, pods, now)
+    events += not_deleted_events
+    healthy = sum(
+        objects.is_pod_ready(pod) and not objects.is_deleting(pod) and objects.name(pod) not in disrupted
+        for pod in pods
+    )
+    allowed = max(healthy - desired, 0) if expected > 0 else 0
+    status = {
+        "currentHealthy": healthy,
+        "desiredHealthy": desired,
+        "expectedPods": expected,
+        "disruptionsAllowed": allowed,
+    }
+    if disrupted:
+        status["disruptedPods"] = disrupted
+    condition = (
+        _condition(budget, "True", "SufficientPods", "", now)
+        if allowed
+        else _condition(budget, "False", "InsufficientPods", "", now)
+    )
+    return _build_plan(budget, status, condition, events, recheck_in_s)
+
+
+def _required_pods(spec: Mapping[str, Any], present: int, scale: int) -> tuple[int, int]:
+    """Returns the numbers of expected pods and of required healthy pods."""
+    if "maxUnavailable" in spec:
+        return scale, max(scale - objects.resolve_percentage(spec["maxUnavailable"], scale, round_up=True), 0)
+    min_available = spec.get("minAvailable", 1)
+    return (
+        (present, min_available)
+        if isinstance(min_available, int)
+        else (scale, objects.resolve_percentage(min_available, scale, round_up=True))
+    )
+
+
+def _find_disrupted_pods(
+    budget: Object, pods: Sequence[Object], now: datetime
+) -> tuple[dict[str, str], float | None, list[Step]]:
+    """Returns the evicted pods that still exist, the seconds until the next check, and events for pods whose deletion
+    never began.
+    """
+    granted = objects.status(budget).get("disruptedPods") or {}
+    kept: dict[str, str] = {}
+    recheck_in_s: float | None = None
+    events: list[Step] = []
+    for pod in pods:
+        since = granted.get(objects.name(pod))
+        if since is None or objects.is_deleting(pod):
+            continue
+        left_s = seconds_until(parse_time(since) + timedelta(seconds=DELETION_TIMEOUT_S), now)
+        if left_s > 0:
+            kept[objects.name(pod)] = since
+            recheck_in_s = earliest(recheck_in_s, left_s)
+        else:
+            text = f"Pod was expected by PDB {objects.key(budget)} to be deleted but it wasn't"
+            events.append(Emit(pod, "Warning", "NotDeleted", text))
+    return kept, recheck_in_s, events
+
+
+def _copy_counts(status: Mapping[str, Any]) -> dict[str, Any]:
+    kept = {name: status.get(name, 0) for name in ("currentHealthy", "desiredHealthy", "expectedPods")}
+    return kept | ({"disruptedPods": status["disruptedPods"]} if status.get("disruptedPods") else {})
+
+
+def _condition(budget: Object, value: str, reason: str, message: str, now: datetime) -> Object:
+    generation = budget["metadata"].get("generation", 0)
+    when = format_time(now)
+    return {
+        "type": "DisruptionAllowed",
+        "status": value,
+        "reason": reason,
+        "message": message,
+        "observedGeneration": generation,
+        "lastTransitionTime": when,
+    }
+
+
+def _build_plan(
+    budget: Object, status: dict[str, Any], condition: Object, events: Sequence[Step], recheck_in_s: float | None
+) -> Plan:
+    present = objects.status(budget)
+    status["observedGeneration"] = budget["metadata"].get("generation", 0)
+    status["conditions"] = with_condition(present.get("conditions") or (), condition)
+    if status == present:
+        return Plan(requeue_after_s=recheck_in_s)
+    write = Update(POD_DISRUPTION_BUDGETS, objects.copy_with(budget, status=status), subresource="status")
+    return Plan((*events, write), requeue_after_s=recheck_in_s)

@@ -1,0 +1,133 @@
+"""ControllerRevisions: numbers the pod templates of a DaemonSet or StatefulSet for `kubectl rollout history` and
+`undo`.
+
+The data of a revision is a patch that restores its template. The highest number belongs to the current template. A
+rollback to an older template gives the existing revision a new number and does not create another object.
+
+Revisions are adopted like pods. So an owner that is deleted with `--cascade=orphan` and created again finds the revision
+of its pods, and replaces none of them.
+"""
+
+from collections.abc import Collection, Mapping, Sequence
+from typing import Any
+
+from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.records import record
+from k8sfromscratch.api.registry import CONTROLLER_REVISIONS
+from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.core import objects
+from k8sfromscratch.core.controllers.adoption import claim
+from k8sfromscratch.core.controllers.plan import Create, Delete, Patch, Step
+from k8sfromscratch.core.controllers.workloads.hashing import compute_hash
+from k8sfromscratch.core.patch.values import copy_object
+
+REVISION_HASH = "controller-revision-hash"
+
+
+@record
+class History:
+    update: Object
+    """The revision of the current template: an existing one, or the one that `steps` creates."""
+    others: list[Object]
+    """All other revisions, lowest number first."""
+    steps: tuple[Step, ...]
+    collided: bool = False
+    """True if the revision of another template has the name of the new revision. The caller then increases
+    `collisionCount` and plans again.
+    """
+
+
+def revision_hash(revision: Object) -> str:
+    return objects.labels(revision).get(REVISION_HASH, "")
+
+
+def template_patch(owner: Object) -> dict[str, Any]:
+    template = copy_object(objects.spec(owner).get("template") or {})
+    return {"spec": {"template": {**template, "$patch": "replace"}}}
+
+
+def template_of(revision: Object) -> dict[str, Any]:
+    template: dict[str, Any] = copy_object(revision["data"]["spec"]["template"])
+    template.pop("$patch", None)
+    return template
+
+
+def build_history(
+    resource: Resource,
+    owner: Object,
+    candidates: Sequence[Object],
+    namesakes: Mapping[str, Object],
+    pods: Sequence[Object],
+) -> History:
+    """Returns the owner's revision history.
+
+    `candidates` are ControllerRevisions that the owner controls or that have no controller. `namesakes` are all
+    ControllerRevisions in its namespace, by name. `pods` are the owner's pods.
+    """
+    data = template_patch(owner)
+    claimed = claim(resource, owner, CONTROLLER_REVISIONS, candidates)
+    ordered = sorted(claimed.mine, key=lambda revision: (revision["revision"], objects.created_at(revision)))
+    present = _select_in_use([revision for revision in ordered if revision.get("data") == data], owner, pods)
+    others = [revision for revision in ordered if revision is not present]
+    number = max((revision["revision"] for revision in others), default=0) + 1
+    if present is not None:
+        if present["revision"] >= number:
+            return History(present, others, claimed.steps)
+        renumber = {"metadata": {"uid": objects.uid(present)}, "revision": number}
+        step = Patch(CONTROLLER_REVISIONS, objects.namespace(present), objects.name(present), renumber)
+        return History({**present, "revision": number}, others, (*claimed.steps, step))
+    digest = compute_hash(data, objects.status(owner).get("collisionCount"))
+    name = f"{objects.name(owner)}-{digest}"
+    namesake = namesakes.get(name)
+    if namesake is not None and namesake.get("data") == data:
+        # Not a collision. For example, the cache still shows the reference to an earlier owner of the same name.
+        return History(namesake, others, claimed.steps)
+    metadata = {
+        "name": name,
+        "namespace": objects.namespace(owner),
+        "labels": {
+            **((objects.spec(owner)["template"].get("metadata") or {}).get("labels") or {}),
+            REVISION_HASH: digest,
+        },
+        "annotations": {
+            k: v
+            for k, v in objects.annotations(owner).items()
+            if k != "kubectl.kubernetes.io/last-applied-configuration"
+        },
+        "ownerReferences": [objects.controller_reference(resource, owner)],
+    }
+    new_revision = {
+        "apiVersion": CONTROLLER_REVISIONS.api_version,
+        "kind": "ControllerRevision",
+        "metadata": metadata,
+        "data": data,
+        "revision": number,
+    }
+    steps = (*claimed.steps, Create(CONTROLLER_REVISIONS, new_revision))
+    return History(new_revision, others, steps, collided=namesake is not None)
+
+
+def _select_in_use(equal: Sequence[Object], owner: Object, pods: Sequence[Object]) -> Object | None:
+    """Selects one of several revisions with the same template, sorted by number, so that no pod is replaced for nothing.
+
+    Prefers a revision that pods use, then one that needs no adoption, then the highest number.
+    """
+    in_use = {revision_hash(pod) for pod in pods} if len(equal) > 1 else set()
+
+    def rank(revision: Object) -> tuple[bool, bool]:
+        # The pods of a StatefulSet have the name of the revision in their label, those of a DaemonSet only the hash.
+        is_in_use = objects.name(revision) in in_use or revision_hash(revision) in in_use
+        return is_in_use, objects.is_controlled_by(revision, owner)
+
+    return max(reversed(equal), key=rank, default=None)
+
+
+def delete_surplus(owner: Object, others: Sequence[Object], in_use: Collection[str]) -> tuple[Step, ...]:
+    """Deletes the lowest revisions beyond `revisionHistoryLimit` that no pod uses. A negative limit keeps all."""
+    limit = objects.spec(owner).get("revisionHistoryLimit", 10)
+    unused = [revision for revision in others if revision_hash(revision) not in in_use]
+    doomed = unused[: max(len(unused) - limit, 0)] if limit >= 0 else []
+    return tuple(
+        Delete(CONTROLLER_REVISIONS, objects.namespace(revision), objects.name(revision), objects.uid(revision))
+        for revision in doomed
+    )

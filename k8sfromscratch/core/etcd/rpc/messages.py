@@ -1,0 +1,161 @@
+"""The protobuf messages of the etcd v3 API: etcdserverpb, mvccpb, authpb, leasepb, v3lockpb and v3electionpb.
+
+Names, types and field numbers are etcd's wire contract.
+"""
+
+from k8sfromscratch.core.protocols.rpc.protobuf import load_proto
+
+messages = load_proto(
+    """
+    // mvccpb
+    message KeyValue { bytes key = 1; int64 create_revision = 2; int64 mod_revision = 3; int64 version = 4; bytes value = 5; int64 lease = 6; }
+    message Event { EventType type = 1; KeyValue kv = 2; KeyValue prev_kv = 3; }
+    enum EventType { PUT = 0; DELETE = 1; }
+
+    message ResponseHeader { uint64 cluster_id = 1; uint64 member_id = 2; int64 revision = 3; uint64 raft_term = 4; }
+
+    // KV
+    enum SortOrder { NONE = 0; ASCEND = 1; DESCEND = 2; }
+    enum SortTarget { KEY = 0; VERSION = 1; CREATE = 2; MOD = 3; VALUE = 4; }
+    message RangeRequest {
+        bytes key = 1; bytes range_end = 2; int64 limit = 3; int64 revision = 4; SortOrder sort_order = 5; SortTarget sort_target = 6;
+        bool serializable = 7; bool keys_only = 8; bool count_only = 9;
+        int64 min_mod_revision = 10; int64 max_mod_revision = 11; int64 min_create_revision = 12; int64 max_create_revision = 13;
+    }
+    message RangeResponse { ResponseHeader header = 1; repeated KeyValue kvs = 2; bool more = 3; int64 count = 4; }
+    message PutRequest { bytes key = 1; bytes value = 2; int64 lease = 3; bool prev_kv = 4; bool ignore_value = 5; bool ignore_lease = 6; }
+    message PutResponse { ResponseHeader header = 1; KeyValue prev_kv = 2; }
+    message DeleteRangeRequest { bytes key = 1; bytes range_end = 2; bool prev_kv = 3; }
+    message DeleteRangeResponse { ResponseHeader header = 1; int64 deleted = 2; repeated KeyValue prev_kvs = 3; }
+    message RequestOp {
+        oneof request { RangeRequest request_range = 1; PutRequest request_put = 2; DeleteRangeRequest request_delete_range = 3; TxnRequest request_txn = 4; }
+    }
+    message ResponseOp {
+        oneof response {
+            RangeResponse response_range = 1; PutResponse response_put = 2; DeleteRangeResponse response_delete_range = 3; TxnResponse response_txn = 4;
+        }
+    }
+    message Compare {
+        enum CompareResult { EQUAL = 0; GREATER = 1; LESS = 2; NOT_EQUAL = 3; }
+        enum CompareTarget { VERSION = 0; CREATE = 1; MOD = 2; VALUE = 3; LEASE = 4; }
+        CompareResult result = 1; CompareTarget target = 2; bytes key = 3;
+        oneof target_union { int64 version = 4; int64 create_revision = 5; int64 mod_revision = 6; bytes value = 7; int64 lease = 8; }
+        bytes range_end = 64;
+    }
+    message TxnRequest { repeated Compare compare = 1; repeated RequestOp success = 2; repeated RequestOp failure = 3; }
+    message TxnResponse { ResponseHeader header = 1; bool succeeded = 2; repeated ResponseOp responses = 3; }
+    message CompactionRequest { int64 revision = 1; bool physical = 2; }
+    message CompactionResponse { ResponseHeader header = 1; }
+
+    // Watch
+    message WatchRequest {
+        oneof request_union { WatchCreateRequest create_request = 1; WatchCancelRequest cancel_request = 2; WatchProgressRequest progress_request = 3; }
+    }
+    message WatchCreateRequest {
+        enum FilterType { NOPUT = 0; NODELETE = 1; }
+        bytes key = 1; bytes range_end = 2; int64 start_revision = 3; bool progress_notify = 4; repeated FilterType filters = 5; bool prev_kv = 6;
+        int64 watch_id = 7; bool fragment = 8;
+    }
+    message WatchCancelRequest { int64 watch_id = 1; }
+    message WatchProgressRequest {}
+    message WatchResponse {
+        ResponseHeader header = 1; int64 watch_id = 2; bool created = 3; bool canceled = 4; int64 compact_revision = 5; string cancel_reason = 6;
+        bool fragment = 7; repeated Event events = 11;
+    }
+
+    // Lease
+    message LeaseGrantRequest { int64 TTL = 1; int64 ID = 2; }
+    message LeaseGrantResponse { ResponseHeader header = 1; int64 ID = 2; int64 TTL = 3; string error = 4; }
+    message LeaseRevokeRequest { int64 ID = 1; }
+    message LeaseRevokeResponse { ResponseHeader header = 1; }
+    message LeaseKeepAliveRequest { int64 ID = 1; }
+    message LeaseKeepAliveResponse { ResponseHeader header = 1; int64 ID = 2; int64 TTL = 3; }
+    message LeaseTimeToLiveRequest { int64 ID = 1; bool keys = 2; }
+    message LeaseTimeToLiveResponse { ResponseHeader header = 1; int64 ID = 2; int64 TTL = 3; int64 grantedTTL = 4; repeated bytes keys = 5; }
+    message LeaseCheckpoint { int64 ID = 1; int64 remaining_TTL = 2; }
+    message LeaseCheckpointRequest { repeated LeaseCheckpoint checkpoints = 1; }
+    message LeaseLeasesRequest {}
+    message LeaseStatus { int64 ID = 1; }
+    message LeaseLeasesResponse { ResponseHeader header = 1; repeated LeaseStatus leases = 2; }
+
+    // Cluster and Maintenance
+    message Member { uint64 ID = 1; string name = 2; repeated string peerURLs = 3; repeated string clientURLs = 4; bool isLearner = 5; }
+    message MemberListRequest { bool linearizable = 1; }
+    message MemberListResponse { ResponseHeader header = 1; repeated Member members = 2; }
+    message MemberAddRequest { repeated string peerURLs = 1; bool isLearner = 2; }
+    message MemberAddResponse { ResponseHeader header = 1; Member member = 2; repeated Member members = 3; }
+    message MemberRemoveRequest { uint64 ID = 1; }
+    message MemberUpdateRequest { uint64 ID = 1; repeated string peerURLs = 2; }
+    message MemberPromoteRequest { uint64 ID = 1; }
+    message MembersResponse { ResponseHeader header = 1; repeated Member members = 2; }
+    message StatusRequest {}
+    message StatusResponse {
+        ResponseHeader header = 1; string version = 2; int64 dbSize = 3; uint64 leader = 4; uint64 raftIndex = 5; uint64 raftTerm = 6;
+        uint64 raftAppliedIndex = 7; repeated string errors = 8; int64 dbSizeInUse = 9; bool isLearner = 10;
+    }
+    message HashKVRequest { int64 revision = 1; }
+    message HashKVResponse { ResponseHeader header = 1; uint32 hash = 2; int64 compact_revision = 3; }
+    message AlarmRequest { int32 action = 1; uint64 memberID = 2; int32 alarm = 3; }
+    message AlarmMember { uint64 memberID = 1; int32 alarm = 2; }
+    message AlarmResponse { ResponseHeader header = 1; repeated AlarmMember alarms = 2; }
+    message DefragmentRequest {}
+    message DefragmentResponse { ResponseHeader header = 1; }
+    message HashRequest {}
+    message HashResponse { ResponseHeader header = 1; uint32 hash = 2; }
+    message SnapshotRequest {}
+    message SnapshotResponse { ResponseHeader header = 1; uint64 remaining_bytes = 2; bytes blob = 3; }
+    message MoveLeaderRequest { uint64 targetID = 1; }
+    message MoveLeaderResponse { ResponseHeader header = 1; }
+
+    // Auth: what is stored (authpb), and the service
+    message UserAddOptions { bool no_password = 1; }
+    message User { bytes name = 1; bytes password = 2; repeated string roles = 3; UserAddOptions options = 4; }
+    message Permission { enum Type { READ = 0; WRITE = 1; READWRITE = 2; } Type permType = 1; bytes key = 2; bytes range_end = 3; }
+    message Role { bytes name = 1; repeated Permission keyPermission = 2; }
+    message AuthEnableRequest {}
+    message AuthDisableRequest {}
+    message AuthStatusRequest {}
+    message AuthenticateRequest { string name = 1; string password = 2; }
+    message AuthUserAddRequest { string name = 1; string password = 2; UserAddOptions options = 3; string hashedPassword = 4; }
+    message AuthUserGetRequest { string name = 1; }
+    message AuthUserListRequest {}
+    message AuthUserDeleteRequest { string name = 1; }
+    message AuthUserChangePasswordRequest { string name = 1; string password = 2; string hashedPassword = 3; }
+    message AuthUserGrantRoleRequest { string user = 1; string role = 2; }
+    message AuthUserRevokeRoleRequest { string name = 1; string role = 2; }
+    message AuthRoleAddRequest { string name = 1; }
+    message AuthRoleGetRequest { string role = 1; }
+    message AuthRoleListRequest {}
+    message AuthRoleDeleteRequest { string role = 1; }
+    message AuthRoleGrantPermissionRequest { string name = 1; Permission perm = 2; }
+    message AuthRoleRevokePermissionRequest { string role = 1; bytes key = 2; bytes range_end = 3; }
+    message AuthResponse { ResponseHeader header = 1; }
+    message AuthStatusResponse { ResponseHeader header = 1; bool enabled = 2; uint64 authRevision = 3; }
+    message AuthenticateResponse { ResponseHeader header = 1; string token = 2; }
+    message AuthUserGetResponse { ResponseHeader header = 1; repeated string roles = 2; }
+    message AuthUserListResponse { ResponseHeader header = 1; repeated string users = 2; }
+    message AuthRoleGetResponse { ResponseHeader header = 1; repeated Permission perm = 2; }
+    message AuthRoleListResponse { ResponseHeader header = 1; repeated string roles = 2; }
+
+    // Lock and Election
+    message LockRequest { bytes name = 1; int64 lease = 2; }
+    message LockResponse { ResponseHeader header = 1; bytes key = 2; }
+    message UnlockRequest { bytes key = 1; }
+    message UnlockResponse { ResponseHeader header = 1; }
+    message LeaderKey { bytes name = 1; bytes key = 2; int64 rev = 3; int64 lease = 4; }
+    message CampaignRequest { bytes name = 1; int64 lease = 2; bytes value = 3; }
+    message CampaignResponse { ResponseHeader header = 1; LeaderKey leader = 2; }
+    message ProclaimRequest { LeaderKey leader = 1; bytes value = 2; }
+    message ProclaimResponse { ResponseHeader header = 1; }
+    message LeaderRequest { bytes name = 1; }
+    message LeaderResponse { ResponseHeader header = 1; KeyValue kv = 2; }
+    message ResignRequest { LeaderKey leader = 1; }
+    message ResignResponse { ResponseHeader header = 1; }
+
+    // What a member keeps on its disk: a lease in the database, and a record of the log with the user on whose behalf it is
+    message StoredLease { int64 ID = 1; int64 TTL = 2; int64 RemainingTTL = 3; }
+    message AuthToken { string name = 1; bytes password = 2; string token = 3; }
+    message OnBehalf { string username = 1; uint64 auth_revision = 2; int32 kind = 3; bytes payload = 4; }
+    """,
+    package="etcd.v3",
+)

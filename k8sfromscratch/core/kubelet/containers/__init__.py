@@ -1,0 +1,1 @@
+"""Converts a pod into the configuration of its sandbox, containers and cgroups."""

@@ -1,0 +1,1 @@
+"""Allocates the devices of device plugins to containers, and reads their descriptions in CDI's format."""

@@ -1,0 +1,1 @@
+"""Container images: their names, the credentials and hosts of registries, and which images to delete."""

@@ -1,0 +1,97 @@
+"""Container restarts: which ended containers start again, by policies and rules for exit codes (KEP-5307, KEP-5532).
+
+The first of these applies:
+
+    rule         the first of the container's `restartPolicyRules` that matches its exit code
+    container    the container's own `restartPolicy`
+    pod          the pod's `restartPolicy`. Init containers that have succeeded do not run again.
+
+A rule can also restart all containers of the pod. The kubelet stops them without their preStop hooks, and then starts
+the pod again from its first init container, in the same sandbox. No state is necessary: containers that were created
+before the end of the container with this rule belong to the last run of the pod.
+
+    init    ████
+    app         ███████████                    exits with a code of the rule: this moment is `RestartOfAll.at`
+    other       ██████████████                 is stopped
+    init                       ████
+    app                            █████…
+"""
+
+from datetime import datetime
+
+from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.records import record
+from k8sfromscratch.core.kubelet.runtime_state import Container, ContainerState, PodRuntime
+from k8sfromscratch.core.pods import spec
+
+RESTART, RESTART_ALL = "Restart", "RestartAllContainers"
+
+
+def is_restarted(pod: Object, container: Object, ended: Container) -> bool:
+    """Returns whether the kubelet starts an ended container again."""
+    return ended.must_restart or restarts_after(pod, container, ended.exit_code)
+
+
+def restarts_after(pod: Object, container: Object, exit_code: int) -> bool:
+    """Returns whether a container with this exit code starts again."""
+    if _find_action(container, exit_code) in (RESTART, RESTART_ALL):
+        return True
+    policy = spec.container_policy(pod, container)
+    return policy == "Always" or (policy == "OnFailure" and exit_code != 0)
+
+
+def _find_action(container: Object, exit_code: int) -> str:
+    """Returns the action of the first rule that matches the exit code, or an empty string."""
+    for rule in container.get("restartPolicyRules") or ():
+        codes = rule.get("exitCodes") or {}
+        if (exit_code in (codes.get("values") or ())) == (codes.get("operator") == "In"):
+            return str(rule.get("action", ""))
+    return ""
+
+
+# All containers
+
+
+@record
+class RestartOfAll:
+    """The last restart of all containers. `cause` is the container whose end has started it, and `at` its end."""
+
+    cause: Container
+    at: datetime
+
+    def affects(self, container: Container) -> bool:
+        """Returns whether the container belongs to the last run of the pod."""
+        return container.created_at <= self.at
+
+
+def can_restart_all(pod: Object) -> bool:
+    return any(
+        rule.get("action") == RESTART_ALL
+        for container in spec.all_containers(pod)
+        for rule in container.get("restartPolicyRules") or ()
+    )
+
+
+def find_restart_of_all(pod: Object, runtime: PodRuntime) -> RestartOfAll | None:
+    """Returns the last restart of all containers that a rule has started, or None."""
+    if not can_restart_all(pod):
+        return None
+    bodies = {container["name"]: container for container in spec.all_containers(pod)}
+    causes = [
+        RestartOfAll(c, c.finished_at or c.created_at)
+        for c in runtime.containers
+        if c.state is ContainerState.EXITED and _find_action(bodies.get(c.name) or {}, c.exit_code) == RESTART_ALL
+    ]
+    return max(causes, key=lambda restart: restart.at, default=None)
+
+
+def is_restarting_all(pod: Object, runtime: PodRuntime) -> bool:
+    """Returns whether a restart of all containers has begun, and none has started again."""
+    restart = find_restart_of_all(pod, runtime)
+    return restart is not None and all(restart.affects(c) for c in runtime.containers)
+
+
+def awaits_restart(pod: Object, container: Object, runtime: PodRuntime) -> bool:
+    """Returns whether a restart of all containers will start this one again."""
+    restart, last = find_restart_of_all(pod, runtime), runtime.latest(container["name"])
+    return restart is not None and last is not None and restart.affects(last)

@@ -1,0 +1,1 @@
+"""Decides which pods must end if a node lacks memory or disk space, or shuts down."""

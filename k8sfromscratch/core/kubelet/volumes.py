@@ -1,0 +1,275 @@
+"""Builds the files of volumes that get their content from API objects: configMap, secret, downwardAPI and projected.
+
+The caller reads the objects that `volume_references` returns, and requests the tokens that `token_requests` returns.
+`build_volume_files` builds the files, and the kubelet writes them atomically. Volumes of the types emptyDir and
+hostPath are directories, and drivers or administrators provide those of MOUNTED. `volume_type` rejects all other types.
+"""
+
+import json
+import re
+from base64 import b64decode
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from textwrap import wrap
+
+from k8sfromscratch.api.objects import Object
+from k8sfromscratch.core.kubelet.containers.environment import (
+    ConfigError,
+    Reference,
+    field_value,
+    resource_value,
+    secret_data,
+)
+from k8sfromscratch.core.pods.spec import find_container, init_containers, regular_containers
+
+FROM_OBJECTS = ("configMap", "secret", "projected", "downwardAPI")
+MOUNTED = ("persistentVolumeClaim", "ephemeral", "csi", "nfs")
+SUPPORTED = ("emptyDir", "hostPath", *FROM_OBJECTS, *MOUNTED)
+DEFAULT_MODE = 0o644
+TOKEN_EXPIRATION_S = 3600
+_CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----(.*?)-----END CERTIFICATE-----", re.DOTALL)
+
+
+@dataclass(frozen=True, slots=True)
+class File:
+    content: bytes
+    mode: int
+    uid: int | None = None
+    """The owner, or None for root."""
+
+
+@dataclass(frozen=True, slots=True)
+class TokenRequest:
+    """A request for a service account token. If `audience` is empty, the token is for the apiserver."""
+
+    audience: str
+    expiration_s: int
+
+
+@dataclass(frozen=True, slots=True)
+class TrustReference:
+    """The ClusterTrustBundle with this name, or all of a signer that the label selector (as JSON) selects."""
+
+    name: str = ""
+    signer: str = ""
+    selector: str = "null"
+
+
+@dataclass(frozen=True, slots=True)
+class Credentials:
+    """A private key and its certificate chain, both in PEM format."""
+
+    key: bytes
+    certificates: bytes
+
+
+@dataclass(frozen=True, slots=True)
+class VolumeSources:
+    """The objects, tokens and certificates from which the files are built.
+
+    `trust_bundles` contains the selected bundles. `credentials` has the position of their source in the volume as key.
+    """
+
+    config_maps: Mapping[str, Object] = field(default_factory=dict)
+    secrets: Mapping[str, Object] = field(default_factory=dict)
+    tokens: Mapping[TokenRequest, str] = field(default_factory=dict)
+    trust_bundles: Mapping[TrustReference, Sequence[Object]] = field(default_factory=dict)
+    credentials: Mapping[int, Credentials] = field(default_factory=dict)
+    pod_ips: tuple[str, ...] = ()
+    host_ips: tuple[str, ...] = ()
+    node_allocatable: Mapping[str, str] = field(default_factory=dict)
+
+
+def volume_type(volume: Object) -> str:
+    """Returns the type of a volume, such as `configMap`.
+
+    The default is emptyDir. Raises ConfigError for an unsupported type.
+    """
+    kinds = [key for key in volume if key != "name"]
+    kind = kinds[0] if kinds else "emptyDir"
+    if kind not in SUPPORTED:
+        raise ConfigError(
+            f"volume {volume['name']!r}: volumes of type {kind} are not supported (supported: {', '.join(SUPPORTED)})"
+        )
+    return kind
+
+
+def volume_references(volume: Object) -> list[Reference]:
+    """Returns the ConfigMaps and Secrets that a volume refers to."""
+    found = []
+    for kind, source in _sources(volume):
+        if kind == "configMap":
+            found.append(Reference("ConfigMap", source.get("name", ""), bool(source.get("optional"))))
+        elif kind == "secret":
+            found.append(
+                Reference("Secret", source.get("secretName") or source.get("name", ""), bool(source.get("optional")))
+            )
+    return found
+
+
+def token_requests(volume: Object) -> list[TokenRequest]:
+    return [_token_request(source) for kind, source in _sources(volume) if kind == "serviceAccountToken"]
+
+
+def trust_references(volume: Object) -> list[TrustReference]:
+    return [_trust_reference(source) for kind, source in _sources(volume) if kind == "clusterTrustBundle"]
+
+
+def certificate_sources(volume: Object) -> list[tuple[int, Object]]:
+    """Returns the sources of the type podCertificate with their positions in the volume."""
+    return [(i, source) for i, (kind, source) in enumerate(_sources(volume)) if kind == "podCertificate"]
+
+
+def build_volume_files(pod: Object, volume: Object, sources: VolumeSources) -> dict[str, File]:
+    """Returns the files of a volume by relative path.
+
+    Raises ConfigError if a required object does not exist, or if a path is outside of the volume.
+    """
+    kind = volume_type(volume)
+    default_mode = (volume.get(kind) or {}).get("defaultMode")
+    mode = DEFAULT_MODE if default_mode is None else int(default_mode)
+    own_mode, uid = _choose_owner(pod, mode)
+    files: dict[str, File] = {}
+    for position, (part, source) in enumerate(_sources(volume)):
+        match part:
+            case "configMap":
+                files |= _from_config_map(pod, source, sources, mode)
+            case "secret":
+                files |= _from_secret(pod, source, sources, mode)
+            case "downwardAPI":
+                files |= _from_downward(pod, source, sources, mode)
+            case "serviceAccountToken":
+                files[source["path"]] = File(sources.tokens[_token_request(source)].encode(), own_mode, uid)
+            case "clusterTrustBundle":
+                files[source["path"]] = File(_trust_anchors(source, sources), own_mode, uid)
+            case "podCertificate":
+                files |= _from_credentials(source, sources.credentials[position], own_mode, uid)
+            case _:
+                raise ConfigError(f"volume {volume['name']!r}: a projected source of type {part} is not supported")
+    for path in files:
+        if path.startswith("/") or ".." in path.split("/"):
+            raise ConfigError(f"volume {volume['name']!r}: path {path!r} must stay within the volume")
+    return files
+
+
+def _sources(volume: Object) -> Iterator[tuple[str, Object]]:
+    """Yields the sources of a volume. Only a projected volume can have more than one."""
+    if volume.get("projected") is not None:
+        for source in volume["projected"].get("sources") or []:
+            for kind, body in source.items():
+                yield kind, body or {}
+        return
+    for kind in ("configMap", "secret", "downwardAPI"):
+        if volume.get(kind) is not None:
+            yield kind, volume[kind]
+
+
+def _token_request(source: Object) -> TokenRequest:
+    return TokenRequest(source.get("audience") or "", int(source.get("expirationSeconds") or TOKEN_EXPIRATION_S))
+
+
+def _trust_reference(source: Object) -> TrustReference:
+    selector = json.dumps(source.get("labelSelector"), sort_keys=True)
+    return TrustReference(source.get("name") or "", source.get("signerName") or "", selector)
+
+
+def _trust_anchors(source: Object, sources: VolumeSources) -> bytes:
+    """Returns the certificates of all selected bundles, each once."""
+    reference = _trust_reference(source)
+    bundles = sources.trust_bundles.get(reference) or ()
+    if not bundles and not source.get("optional"):
+        if reference.name:
+            raise ConfigError(f'clustertrustbundle "{reference.name}" not found')
+        raise ConfigError("combination of signerName and labelSelector matched zero ClusterTrustBundles")
+    anchors = {
+        "".join(body.split())
+        for bundle in bundles
+        for body in _CERTIFICATE.findall((bundle.get("spec") or {}).get("trustBundle") or "")
+    }
+    return "".join(
+        "-----BEGIN CERTIFICATE-----\n" + "\n".join(wrap(anchor, 64)) + "\n-----END CERTIFICATE-----\n"
+        for anchor in sorted(anchors)
+    ).encode()
+
+
+def _from_credentials(source: Object, credentials: Credentials, mode: int, uid: int | None) -> dict[str, File]:
+    contents = {
+        "credentialBundlePath": credentials.key + credentials.certificates,
+        "keyPath": credentials.key,
+        "certificateChainPath": credentials.certificates,
+    }
+    return {source[key]: File(content, mode, uid) for key, content in contents.items() if source.get(key)}
+
+
+def _from_config_map(pod: Object, source: Object, sources: VolumeSources, mode: int) -> dict[str, File]:
+    name = source.get("name", "")
+    source_object = sources.config_maps.get(name)
+    if source_object is None:
+        return _handle_missing("configmap", name, source)
+    data = {key: str(value).encode() for key, value in (source_object.get("data") or {}).items()}
+    data |= {key: b64decode(value) for key, value in (source_object.get("binaryData") or {}).items()}
+    return _select(f"configmap {pod['metadata']['namespace']}/{name}", data, source, mode)
+
+
+def _from_secret(pod: Object, source: Object, sources: VolumeSources, mode: int) -> dict[str, File]:
+    name = source.get("secretName") or source.get("name", "")
+    source_object = sources.secrets.get(name)
+    if source_object is None:
+        return _handle_missing("secret", name, source)
+    return _select(f"secret {pod['metadata']['namespace']}/{name}", secret_data(source_object), source, mode)
+
+
+def _handle_missing(kind: str, name: str, source: Object) -> dict[str, File]:
+    if source.get("optional"):
+        return {}
+    raise ConfigError(f'{kind} "{name}" not found')
+
+
+def _select(label: str, data: Mapping[str, bytes], source: Object, mode: int) -> dict[str, File]:
+    """Returns a file for each key, or for each entry of `items`, which also contains the path."""
+    items = source.get("items")
+    if not items:
+        return {key: File(content, mode) for key, content in data.items()}
+    files = {}
+    for item in items:
+        if item["key"] not in data:
+            if source.get("optional"):
+                continue
+            raise ConfigError(f"{label}: references non-existent key: {item['key']}")
+        files[item["path"]] = File(data[item["key"]], _mode(item, mode))
+    return files
+
+
+def _from_downward(pod: Object, source: Object, sources: VolumeSources, mode: int) -> dict[str, File]:
+    files = {}
+    for item in source.get("items") or []:
+        if item.get("fieldRef"):
+            text = field_value(pod, item["fieldRef"].get("fieldPath", ""), sources.pod_ips, sources.host_ips)
+        else:
+            ref = item.get("resourceFieldRef") or {}
+            container = find_container(pod, ref.get("containerName", ""))
+            if container is None:
+                raise ConfigError(
+                    f"container {ref.get('containerName', '')!r} not found in pod {pod['metadata']['name']}"
+                )
+            text = resource_value(pod, container, ref, sources.node_allocatable)
+        files[item["path"]] = File(text.encode(), _mode(item, mode))
+    return files
+
+
+def _choose_owner(pod: Object, mode: int) -> tuple[int, int | None]:
+    """Returns the mode and the owner of files that identify the pod.
+
+    If all containers run as the same user, only this user can read them. The group of `fsGroup` can read them too.
+    """
+    security = pod["spec"].get("securityContext") or {}
+    users = {
+        (container.get("securityContext") or {}).get("runAsUser", security.get("runAsUser"))
+        for container in (*init_containers(pod), *regular_containers(pod))
+    }
+    uid = users.pop() if len(users) == 1 else None
+    return (mode if uid is None and security.get("fsGroup") is None else 0o600), uid
+
+
+def _mode(item: Object, default: int) -> int:
+    return default if item.get("mode") is None else int(item["mode"])

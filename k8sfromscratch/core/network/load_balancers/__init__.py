@@ -1,0 +1,1 @@
+"""Services of type LoadBalancer: assigns their addresses, and announces them with ARP and neighbor discovery."""

@@ -1,0 +1,84 @@
+"""Finds entries in the kernel's connection table that send packets for a Service to an endpoint that no longer serves.
+
+The kernel selects an endpoint for the first packet of a flow. It sends all later packets of the flow to the same
+endpoint, even if that no longer exists:
+
+    udp      17 29 src=10.244.1.5 dst=10.96.0.10 sport=40000 dport=53 src=10.244.2.7 dst=10.244.1.5 sport=53 dport=40000
+                                  └── the Service's address and port ──┘   └── the endpoint, which answers
+
+- UDP: a client that keeps its port never reaches another endpoint, because each packet renews the entry.
+- TCP: the client repeats its SYN for two minutes, and each SYN goes to the missing endpoint. Only such half-open
+  entries (state SYN_SENT) are removed. Established connections stay, since a terminating pod may still serve them.
+
+After an entry is removed, the next packet starts a new flow, and the packet rules select an endpoint that serves.
+"""
+
+import re
+from collections.abc import Iterable, Mapping
+from typing import NamedTuple
+
+from k8sfromscratch.core.network.families import get_version
+from k8sfromscratch.core.network.proxy.services import ServicePort
+
+PROTOCOLS: Mapping[str, tuple[str, ...]] = {"udp": ("-p", "udp"), "tcp": ("-p", "tcp", "--state", "SYN_SENT")}
+"""Protocol → the options of `conntrack` that select the entries that may be removed."""
+
+_ENTRY = re.compile(r"^(\w+) .*? dst=(\S+) sport=\d+ dport=(\d+) .*?src=(\S+)")
+
+
+class Flow(NamedTuple):
+    """The destination to which clients send packets, and the address of the endpoint that receives them."""
+
+    protocol: str
+    address: str
+    port: int
+    endpoint: str
+
+
+def list_command(protocol: str, version: int = 4) -> list[str]:
+    """Returns the command that lists the flows of IPv4 or IPv6 (`version`)."""
+    return ["conntrack", "-L", "-f", f"ipv{version}", *PROTOCOLS[protocol], "--dst-nat"]
+
+
+def delete_command(flow: Flow) -> list[str]:
+    """Returns the command that removes the flow's entries, for all clients."""
+    destination = ["--orig-dst", flow.address, "--orig-port-dst", str(flow.port), "--reply-src", flow.endpoint]
+    return ["conntrack", "-D", "-f", f"ipv{get_version(flow.address)}", *PROTOCOLS[flow.protocol], *destination]
+
+
+def read_flows(listing: str) -> set[Flow]:
+    """Parses the output of `list_command`."""
+    found = (_ENTRY.match(line) for line in listing.splitlines())
+    return {Flow(entry[1], entry[2], int(entry[3]), entry[4]) for entry in found if entry}
+
+
+def find_stale_flows(
+    flows: Iterable[Flow], ports: Mapping[str, ServicePort], removed: Iterable[ServicePort] = ()
+) -> list[Flow]:
+    """Returns the flows to a Service whose endpoint does not serve. Ignores flows to other destinations.
+
+    `removed` are ports of deleted Services, which have no endpoints. Traffic policies are ignored: if only the policy
+    changes, an endpoint that serves keeps its flows.
+    """
+    serving: dict[tuple[str, str, int], frozenset[str]] = {}
+    for port in removed:
+        serving |= dict.fromkeys(_destinations(port), frozenset())
+    for port in ports.values():
+        serving |= dict.fromkeys(_destinations(port), port.serving)
+
+    def is_stale(flow: Flow) -> bool:
+        endpoints = serving.get((flow.protocol, flow.address, flow.port), serving.get((flow.protocol, "", flow.port)))
+        return endpoints is not None and flow.endpoint not in endpoints
+
+    return sorted(filter(is_stale, flows))
+
+
+def _destinations(port: ServicePort) -> Iterable[tuple[str, str, int]]:
+    """Returns (protocol, address, port) of each destination.
+
+    Node ports have no address, since they are open on all addresses.
+    """
+    for address in (port.cluster_ip, *port.external_ips, *port.balancer_ips):
+        yield port.protocol, address, port.port
+    if port.node_port:
+        yield port.protocol, "", port.node_port

@@ -1,0 +1,1 @@
+"""Network protocols as state machines that receive and return bytes: gRPC (`rpc`), SPDY and WebSocket (`streams`)."""

@@ -1,0 +1,337 @@
+"""Nodes and the pods on them, as numpy arrays with one row per node.
+
+A node keeps its row until it is removed. Then another node can get the row. Arrays grow by doubling, so views must end
+at `rows`, the number of rows that were ever used.
+
+    invariant: requested[r] is the sum of the requests of the pods in pods_on[r].
+               pods_by_group, port_users, the terms and requested_by_priority count exactly the same pods, once each.
+
+Each label key has a column: an array of small integers, -1 if the node does not have the key. So a selector needs only
+one comparison per value. `cache` and the counts are notified of each change, and update or drop their results.
+"""
+
+import dataclasses
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any
+
+import numpy as np
+import numpy.typing as npt
+
+from k8sfromscratch.api.objects import Object
+from k8sfromscratch.core.dra.inventory import Inventory
+from k8sfromscratch.core.pods.requests import AMOUNT_MAX, amount_of
+from k8sfromscratch.core.scheduler.disruption_budgets import Budget
+from k8sfromscratch.core.scheduler.domain_counts import Domains, GroupCounts, Ints, TermCounts, selects, tally
+from k8sfromscratch.core.scheduler.pod import AffinityTerm, Group, PodInfo
+from k8sfromscratch.core.scheduler.storage import Storage
+from k8sfromscratch.core.scheduler.template_cache import TemplateCache
+
+Mask = npt.NDArray[np.bool_]
+
+_BASE_RESOURCES = ("cpu", "memory", "ephemeral-storage", "pods")
+_INITIAL_ROWS = 16
+
+UNSCHEDULABLE_TAINT = ("node.kubernetes.io/unschedulable", "", "NoSchedule")
+
+
+class LabelColumn:
+    """The values of one label key on all nodes. `ids[row]` is the value's number, or -1; `values[id]` is the text."""
+
+    def __init__(self, size: int) -> None:
+        self.ids: Ints = np.full(size, -1, dtype=np.int64)
+        self.values: list[str] = []
+        self.id_of: dict[str, int] = {}
+
+    def intern(self, value: str) -> int:
+        number = self.id_of.get(value)
+        if number is None:
+            number = self.id_of[value] = len(self.values)
+            self.values.append(value)
+        return number
+
+
+class Cluster:
+    """The scheduler's view of the cluster."""
+
+    def __init__(self) -> None:
+        self.rows = 0
+        self.node_version = 0
+        """Increases when a relevant field of a node object changes."""
+        self.row_of: dict[str, int] = {}
+        self.names: list[str] = []
+        self.valid: Mask = np.zeros(_INITIAL_ROWS, dtype=np.bool_)
+        self.resources: dict[str, int] = {name: i for i, name in enumerate(_BASE_RESOURCES)}
+        self.allocatable: Ints = np.zeros((_INITIAL_ROWS, len(self.resources)), dtype=np.int64)
+        self.requested: Ints = np.zeros((_INITIAL_ROWS, len(self.resources)), dtype=np.int64)
+        self.nonzero: Ints = np.zeros((_INITIAL_ROWS, 2), dtype=np.int64)
+        self.taint_id: dict[tuple[str, str, str], int] = {}
+        self.taints: Mask = np.zeros((_INITIAL_ROWS, 4), dtype=np.bool_)
+        self.labels: dict[str, LabelColumn] = {}
+        self.pods_on: list[dict[str, PodInfo]] = []
+        self.pod_row: dict[str, int] = {}
+        self.cache = TemplateCache()
+        self.pods_by_group = GroupCounts()
+        self.anti_terms = TermCounts()
+        """Required anti-affinity terms of running pods."""
+        self.soft_terms = TermCounts()
+        """Preferred terms of running pods. Required affinity terms count with weight 1."""
+        self.requested_by_priority: dict[int, Ints] = {}
+        """Priority -> the part of `requested` that belongs to pods of this priority."""
+        self._pods_by_priority: dict[int, int] = {}
+        self.port_users: dict[tuple[str, int], dict[str, dict[int, int]]] = {}
+        """(protocol, host port) -> host IP -> row -> number of pods."""
+        self.images: dict[str, dict[int, int]] = {}
+        """Image name -> row -> size in bytes."""
+        self.claim_users: dict[str, dict[int, int]] = {}
+        """Persistent volume claim -> row -> number of pods that use it."""
+        self.storage = Storage()
+        self.last_volume_search: tuple[object, Any] | None = None
+        """The last result of `volume_filters.find_volumes`."""
+        self.devices = Inventory()
+        self.device_results: dict[bytes, Any] = {}
+        """Results of `device_filters.DeviceCheck`, by the specs of the claims."""
+        self.namespace_labels: dict[str, Mapping[str, str]] = {}
+        self.budgets: dict[str, dict[str, Budget]] = {}
+        """Disruption budgets, by namespace and name."""
+        self._shown: list[Object] = []
+        """The relevant fields of each node, as `set_node` last read them."""
+        self._free: list[int] = []
+
+    # Nodes
+
+    def set_node(self, obj: Object) -> bool:
+        """Adds or updates a node. Returns False if no relevant field has changed, for example after a heartbeat."""
+        name, status, spec = obj["metadata"]["name"], obj.get("status") or {}, obj.get("spec") or {}
+        shown: Object = {
+            "labels": obj["metadata"].get("labels") or {},
+            "taints": spec.get("taints") or (),
+            "unschedulable": bool(spec.get("unschedulable")),
+            "allocatable": status.get("allocatable") or status.get("capacity") or {},
+            "images": status.get("images") or (),
+        }
+        row = self.row_of.get(name)
+        before = self._shown[row] if row is not None else {}
+        if shown == before:
+            return False
+        if row is None:
+            row = self._new_row(name)
+        self._shown[row] = shown
+        wanted = {r: amount_of(r, q) for r, q in shown["allocatable"].items()}
+        self._add_columns(wanted)
+        self.allocatable[row] = [wanted.get(resource, 0) for resource in self.resources]
+        if shown["labels"] != before.get("labels"):
+            self._set_labels(row, shown["labels"])
+        self._set_taints(row, shown)
+        self._set_images(row, before.get("images", ()), shown["images"])
+        self.cache.nodes_changed()
+        self.node_version += 1
+        return True
+
+    def remove_node(self, name: str) -> None:
+        """Forgets the node and the pods on it (their deletion comes as events of their own)."""
+        row = self.row_of.pop(name, None)
+        if row is None:
+            return
+        for key in list(self.pods_on[row]):
+            self.remove_pod(key)
+        self.valid[row] = False
+        self.allocatable[row] = 0
+        self.taints[row] = False
+        self._set_labels(row, {})
+        self._set_images(row, self._shown[row]["images"], ())
+        self._shown[row] = {}
+        self.names[row] = ""
+        self._free.append(row)
+        self.cache.nodes_changed()
+        self.node_version += 1
+
+    # Pods
+
+    def add_pod(self, pod: PodInfo, node: str) -> bool:
+        """Adds a pod to a node, or moves it there. Returns False if the node is unknown."""
+        self.remove_pod(pod.key)
+        row = self.row_of.get(node)
+        if row is None:
+            return False
+        self.pods_on[row][pod.key] = pod
+        self.pod_row[pod.key] = row
+        self._count(pod, row, 1)
+        return True
+
+    def remove_pod(self, key: str) -> None:
+        row = self.pod_row.pop(key, None)
+        if row is not None:
+            self._count(self.pods_on[row].pop(key), row, -1)
+
+    def mark_deleting(self, key: str, is_deleting: bool) -> None:
+        """Records that a counted pod is being deleted, or that its deletion failed."""
+        row = self.pod_row.get(key)
+        if row is not None:
+            self.pods_on[row][key] = dataclasses.replace(self.pods_on[row][key], is_deleting=is_deleting)
+
+    # Queries of filters and scores
+
+    def request_vector(self, requests: Mapping[str, int]) -> Ints:
+        """Returns the requests in the order of the resource columns.
+
+        Adds an empty column for a resource that no node offers.
+        """
+        if not requests.keys() <= self.resources.keys():
+            self._add_columns(requests)
+        return np.array([requests.get(resource, 0) for resource in self.resources], dtype=np.int64)
+
+    def domains(self, topology_key: str) -> Domains | None:
+        """Returns the domains of a topology key, or None if no node has this label."""
+        column = self.labels.get(topology_key)
+        return Domains(column.ids, len(column.values)) if column is not None else None
+
+    def selected_in_domain(self, term: AffinityTerm) -> Ints:
+        """Returns per row the number of pods in the node's domain that a term selects."""
+        domains = self.domains(term.topology_key)
+        if domains is None:
+            return np.zeros(self.rows, dtype=np.int64)
+        sums = self.pods_by_group.sums(term.identity, lambda group: self.term_selects(term, group), domains)
+        return sums[domains.ids[: self.rows]]
+
+    def term_selects(self, term: AffinityTerm, group: Group) -> bool:
+        return selects(term.selector, term.namespaces, term.namespace_selector, group, self.namespace_labels)
+
+    def terms_in_domain(self, terms: TermCounts, group: Group) -> list[tuple[AffinityTerm, Ints]]:
+        """Returns those terms of running pods that select `group`, each with the number of its pods per row's
+        domain.
+        """
+        found = []
+        for term, rows in terms.selecting(group, self.term_selects):
+            domains = self.domains(term.topology_key)
+            if domains is not None:
+                found.append((term, terms.sums(term, rows, domains)[domains.ids[: self.rows]]))
+        return found
+
+    def set_namespace(self, name: str, labels: Mapping[str, str] | None) -> None:
+        if labels is None:
+            self.namespace_labels.pop(name, None)
+        else:
+            self.namespace_labels[name] = labels
+        self._forget_sums()
+
+    def set_budget(self, namespace: str, name: str, budget: Budget | None) -> None:
+        of_namespace = self.budgets.setdefault(namespace, {})
+        of_namespace.pop(name, None)
+        if budget is not None:
+            of_namespace[name] = budget
+        if not of_namespace:
+            del self.budgets[namespace]
+
+    # Internal
+
+    def _forget_sums(self) -> None:
+        for counts in (self.pods_by_group, self.anti_terms, self.soft_terms):
+            counts.forget_sums()
+
+    def _count(self, pod: PodInfo, row: int, difference: int) -> None:
+        requests = difference * self.request_vector(pod.requests)
+        self.requested[row] += requests
+        if pod.priority not in self.requested_by_priority:
+            self.requested_by_priority[pod.priority] = np.zeros_like(self.requested)
+        self.requested_by_priority[pod.priority][row] += requests
+        tally(self._pods_by_priority, pod.priority, difference)
+        if pod.priority not in self._pods_by_priority:
+            del self.requested_by_priority[pod.priority]
+        self.nonzero[row] += (difference * pod.nonzero_cpu_m, difference * pod.nonzero_memory)
+        self.pods_by_group.change(pod.group, row, difference)
+        for term in pod.required_anti_affinity:
+            self.anti_terms.change(term, row, difference)
+        for term in (*pod.required_affinity, *pod.preferred_affinity):
+            self.soft_terms.change(term, row, difference)
+        for address, protocol, port in pod.ports:
+            tally(self.port_users.setdefault((protocol, port), {}).setdefault(address, {}), row, difference)
+        for name in pod.claims:
+            key = f"{pod.namespace}/{name}"
+            tally(self.claim_users.setdefault(key, {}), row, difference)
+            if not self.claim_users[key]:
+                del self.claim_users[key]
+        self.cache.row_changed(row)
+
+    def _new_row(self, name: str) -> int:
+        if self._free:
+            row = self._free.pop()
+            self.names[row] = name
+        else:
+            row = self.rows
+            self.rows += 1
+            self.names.append(name)
+            self.pods_on.append({})
+            self._shown.append({})
+            if row >= len(self.valid):
+                self._grow()
+        self.row_of[name] = row
+        self.valid[row] = True
+        return row
+
+    def _grow(self) -> None:
+        def doubled(array: npt.NDArray[Any], fill: int = 0) -> npt.NDArray[Any]:
+            larger = np.full((2 * array.shape[0], *array.shape[1:]), fill, dtype=array.dtype)
+            larger[: array.shape[0]] = array
+            return larger
+
+        self.valid, self.taints = doubled(self.valid), doubled(self.taints)
+        self.allocatable, self.requested, self.nonzero = (
+            doubled(self.allocatable),
+            doubled(self.requested),
+            doubled(self.nonzero),
+        )
+        self.requested_by_priority = {
+            priority: doubled(share) for priority, share in self.requested_by_priority.items()
+        }
+        for column in self.labels.values():
+            column.ids = doubled(column.ids, -1)
+
+    def column(self, resource: str) -> int:
+        """Returns the column of a resource, and adds one if it is new."""
+        if resource not in self.resources:
+            self._add_columns([resource])
+        return self.resources[resource]
+
+    def _add_columns(self, resources: Iterable[str]) -> None:
+        """Adds empty columns for the new resources. Copies the arrays only once."""
+        if not (new := [resource for resource in resources if resource not in self.resources]):
+            return
+        for resource in new:
+            self.resources[resource] = len(self.resources)
+        empty = np.zeros((len(self.valid), len(new)), dtype=np.int64)
+        self.allocatable = np.hstack([self.allocatable, empty])
+        self.requested = np.hstack([self.requested, empty])
+        self.requested_by_priority = {
+            priority: np.hstack([share, empty]) for priority, share in self.requested_by_priority.items()
+        }
+
+    def _set_labels(self, row: int, labels: Mapping[str, str]) -> None:
+        for key, column in self.labels.items():
+            if key not in labels:
+                column.ids[row] = -1
+        for key, value in labels.items():
+            column = self.labels.get(key) or self.labels.setdefault(key, LabelColumn(len(self.valid)))
+            column.ids[row] = column.intern(value)
+        self._forget_sums()
+
+    def _set_taints(self, row: int, shown: Object) -> None:
+        wanted = {(t["key"], t.get("value") or "", t["effect"]) for t in shown["taints"]}
+        if shown["unschedulable"]:
+            wanted.add(UNSCHEDULABLE_TAINT)
+        for taint in wanted:
+            if taint not in self.taint_id:
+                self.taint_id[taint] = len(self.taint_id)
+        if len(self.taint_id) > self.taints.shape[1]:
+            self.taints = np.hstack([self.taints, np.zeros((len(self.valid), len(self.taint_id)), dtype=np.bool_)])
+        self.taints[row] = False
+        for taint in wanted:
+            self.taints[row, self.taint_id[taint]] = True
+
+    def _set_images(self, row: int, before: Sequence[Object], after: Sequence[Object]) -> None:
+        for name in {name for image in before for name in image.get("names") or ()}:
+            del self.images[name][row]
+            if not self.images[name]:
+                del self.images[name]
+        for image in after:
+            for name in image.get("names") or ():
+                self.images.setdefault(name, {})[row] = min(int(image.get("sizeBytes") or 0), AMOUNT_MAX)

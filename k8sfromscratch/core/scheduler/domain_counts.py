@@ -1,0 +1,179 @@
+"""Counts pods per topology domain, for affinity and topology spread.
+
+    domain      the nodes with the same value of a topology key, for example one zone; nodes without the key have none
+    group       the pods of one namespace with the same labels: a selector matches either all of them or no pod
+    selection   the pods that a term or a constraint counts: a label selector and its namespaces
+
+A sum over a domain is computed once from all groups. Each pod that is added or removed then changes one number of it,
+so that a scheduling decision does not count the pods again.
+
+    ids   per node    0  1  0 -1      node 3 has no zone
+    sums  per domain  7  2  0         nodes 0 and 2 have 7 selected pods; id -1 reads the last entry, which is always 0
+    sums[ids]         7  2  7  0      per node, the number of selected pods in its domain
+"""
+
+from collections.abc import Callable, Hashable, Iterable, Mapping
+from typing import Any, NamedTuple
+
+import numpy as np
+import numpy.typing as npt
+
+from k8sfromscratch.core.scheduler.pod import AffinityTerm, Group
+from k8sfromscratch.core.selectors.labels import matches
+
+Ints = npt.NDArray[np.int64]
+Rows = dict[int, int]
+"""Node's row -> number of pods. Rows without pods are absent."""
+
+SUMS_MAX = 512
+"""Maximum number of sums to keep; the least recently used one is dropped. 512 sums of 5,000 nodes need 20 MB."""
+
+GROUPS_MAX = 4096
+"""Maximum number of groups whose selecting terms are cached. Each Job has its own group, so their number grows over
+time.
+"""
+
+
+class Domains(NamedTuple):
+    """The domain of each row, and the number of domains."""
+
+    ids: Ints
+    size: int
+
+
+class SumCache:
+    """LRU cache of the number of matching pods in each topology domain."""
+
+    def __init__(self) -> None:
+        self._kept: dict[Hashable, tuple[Ints, Ints]] = {}
+
+    def __contains__(self, key: Hashable) -> bool:
+        return key in self._kept
+
+    def get(self, key: Hashable, domains: Domains, count_pods: Callable[[], Iterable[Rows]]) -> Ints:
+        """Returns the sums per domain. The caller must not change them."""
+        kept = self._kept.pop(key, None)
+        if kept is None:
+            if len(self._kept) >= SUMS_MAX:
+                del self._kept[next(iter(self._kept))]
+            kept = domains.ids, np.zeros(domains.size + 1, dtype=np.int64)
+            for rows in count_pods():
+                np.add.at(kept[1], domains.ids[list(rows)], list(rows.values()))
+            kept[1][-1] = 0
+        self._kept[key] = kept
+        return kept[1]
+
+    def change(self, key: Hashable, row: int, difference: int) -> None:
+        kept = self._kept.get(key)
+        if kept is not None and kept[0][row] >= 0:
+            kept[1][kept[0][row]] += difference
+
+    def clear(self) -> None:
+        self._kept.clear()
+
+
+class GroupCounts:
+    """Pods per node by group, and their sums per domain for each selection in use."""
+
+    def __init__(self) -> None:
+        self.rows: dict[Group, Rows] = {}
+        self._sums = SumCache()
+        self._selections: dict[Hashable, Callable[[Group], bool]] = {}
+        self._keys_of: dict[Group, set[Hashable]] = {}
+        """Group -> the sums that count its pods."""
+
+    def change(self, group: Group, row: int, difference: int) -> None:
+        rows = self.rows.get(group)
+        if rows is None:
+            rows = self.rows[group] = {}
+            self._selections = {key: accepts for key, accepts in self._selections.items() if key in self._sums}
+            self._keys_of[group] = {key for key, accepts in self._selections.items() if accepts(group)}
+        tally(rows, row, difference)
+        for key in self._keys_of[group]:
+            self._sums.change(key, row, difference)
+        if not rows:
+            del self.rows[group], self._keys_of[group]
+
+    def sums(self, key: Hashable, accepts: Callable[[Group], bool], domains: Domains) -> Ints:
+        """Returns per domain the number of pods that `accepts` selects. `key` identifies selection and domains."""
+
+        def count_pods() -> Iterable[Rows]:
+            self._selections[key] = accepts
+            for group, rows in self.rows.items():
+                if accepts(group):
+                    self._keys_of[group].add(key)
+                    yield rows
+
+        return self._sums.get(key, domains, count_pods)
+
+    def forget_sums(self) -> None:
+        """Deletes all sums. Must be called when a node's domain or a namespace's labels change."""
+        self._sums.clear()
+        self._selections.clear()
+        for keys in self._keys_of.values():
+            keys.clear()
+
+
+class TermCounts:
+    """The affinity terms of running pods, with the nodes of these pods."""
+
+    def __init__(self) -> None:
+        self.rows: dict[tuple[str, int], tuple[AffinityTerm, Rows]] = {}
+        """(identity, weight) -> term and pods per row."""
+        self._sums = SumCache()
+        self._selecting: dict[Group, list[tuple[AffinityTerm, Rows]]] = {}
+        """Cache of the terms that select a group, since the terms last changed."""
+
+    def change(self, term: AffinityTerm, row: int, difference: int) -> None:
+        key = (term.identity, term.weight)
+        if key not in self.rows:
+            self.rows[key] = term, {}
+            self._selecting.clear()
+        rows = self.rows[key][1]
+        tally(rows, row, difference)
+        self._sums.change(key, row, difference)
+        if not rows:
+            del self.rows[key]
+            self._selecting.clear()
+
+    def selecting(
+        self, group: Group, accepts: Callable[[AffinityTerm, Group], bool]
+    ) -> list[tuple[AffinityTerm, Rows]]:
+        found = self._selecting.get(group)
+        if found is None:
+            if len(self._selecting) >= GROUPS_MAX:
+                self._selecting.clear()
+            found = self._selecting[group] = [entry for entry in self.rows.values() if accepts(entry[0], group)]
+        return found
+
+    def sums(self, term: AffinityTerm, rows: Rows, domains: Domains) -> Ints:
+        return self._sums.get((term.identity, term.weight), domains, lambda: (rows,))
+
+    def forget_sums(self) -> None:
+        """Deletes all cached results. Must be called when a node's domain or a namespace's labels change."""
+        self._sums.clear()
+        self._selecting.clear()
+
+
+def tally(counts: dict[Any, int], key: Hashable, difference: int) -> None:
+    """Adds to a count, and removes it if it becomes 0."""
+    counts[key] = counts.get(key, 0) + difference
+    if not counts[key]:
+        del counts[key]
+
+
+def selects(
+    selector: Mapping[str, Any] | None,
+    namespaces: frozenset[str],
+    namespace_selector: Mapping[str, Any] | None,
+    group: Group,
+    namespace_labels: Mapping[str, Mapping[str, str]],
+) -> bool:
+    """Returns whether a term or a constraint selects the pods of a group."""
+    namespace, labels = group
+    if selector is None:
+        return False
+    is_in_scope = namespace in namespaces
+    if not is_in_scope and namespace_selector is not None:
+        is_in_scope = matches(namespace_selector, namespace_labels.get(namespace, {}))
+    return is_in_scope and matches(selector, dict(labels))

@@ -1,1 +1,0 @@
-"""Decisions about deletion, disruption budgets and the scale subresource."""
