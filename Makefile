@@ -102,15 +102,15 @@ box: venv ## build a box for Vagrant, if none can be downloaded
 nightly: clients ## run the end-to-end tests on virtual machines, or continue an interrupted run; report in .nightly
 	@tools/system-packages $(TEST_PACKAGES) $(VM_PACKAGES)
 	@$(MAKE) --no-print-directory libvirt-python
-	@$(BIN)/python -m k8sfromscratch.testing.nightly
+	@$(BIN)/python -m tests.runners.nightly
 
 soak: clients console ## run all other long tests, or continue an interrupted run; report in .soak
 	@tools/system-packages $(TEST_PACKAGES) patchelf
-	@$(BIN)/python -m k8sfromscratch.testing.soak
+	@$(BIN)/python -m tests.runners.soak
 
 conformance: venv ## run upstream's conformance suite on the lab: make conformance E2E_TEST=path/of/e2e.test
 	@[ -x "$(E2E_TEST)" ] || { echo "Set E2E_TEST to the path of Kubernetes' e2e.test" >&2; exit 1; }
-	@$(BIN)/python -m k8sfromscratch.testing.conformance $(E2E_TEST) $(E2E_FLAGS)
+	@$(BIN)/python -m tests.runners.conformance $(E2E_TEST) $(E2E_FLAGS)
 
 bench: venv ## run all benchmarks, compare with upstream if installed, and fail if a ratio is missed
 	@worst=0; for each in benchmarks/bench_*.py; do \

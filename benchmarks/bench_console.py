@@ -10,7 +10,7 @@ import statistics
 from playwright.sync_api import Browser
 
 from k8sfromscratch import Cluster
-from k8sfromscratch.testing.console_page import Console, open_page, run_chromium, run_console
+from tests.support.programs.console_page import Console, open_page, run_chromium, run_console
 
 PODS = 1000
 NODES = 12

@@ -15,7 +15,7 @@ import urllib.request
 from pathlib import Path
 
 from k8sfromscratch.core.etcd.rpc.messages import messages as m
-from k8sfromscratch.testing.etcd_process import EtcdProcess
+from tests.support.programs.etcd_process import EtcdProcess
 
 KEYS = 100
 SETTLE_S = 1.0

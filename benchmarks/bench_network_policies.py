@@ -22,7 +22,7 @@ from k8sfromscratch.core.network.policies.objects import Policy, PolicyPod, read
 from k8sfromscratch.core.network.policies.planner import LocatedPod
 from k8sfromscratch.core.network.policies.tables import PolicyTables
 from k8sfromscratch.core.network.proxy.rules import ProxySettings, build_rules
-from k8sfromscratch.testing.pod_networks import Place, built, open_socket, write_rules
+from tests.support.runtimes.pod_networks import Place, built, open_socket, write_rules
 
 CLIENT, SERVER = Place("client", 1, 10), Place("server", 2, 10)
 PORT = 5000

@@ -29,7 +29,7 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import ENDPOINT_SLICES, SERVICES
 from k8sfromscratch.client import Client, client_from_kubeconfig
 from k8sfromscratch.linux.command import run_command
-from k8sfromscratch.testing.kfs_process import kfs_up
+from tests.support.programs.kfs_process import kfs_up
 
 START_MAX_S, CHANGE_MAX_S = 10.0, 0.3
 ENDPOINTS, PORT = 5, 8080

@@ -14,10 +14,10 @@ from pathlib import Path
 
 import orjson
 
-from k8sfromscratch.testing.recorded import corpus
-from k8sfromscratch.testing.recorded.corpus import Scenario
-from k8sfromscratch.testing.recorded.facts import Facts, facts, saved
-from k8sfromscratch.testing.recorded.upstream import ANSWER_S, run_upstream, send
+from tests.support.recorded import corpus
+from tests.support.recorded.corpus import Scenario
+from tests.support.recorded.facts import Facts, facts, saved
+from tests.support.recorded.upstream import ANSWER_S, run_upstream, send
 
 HERE = Path(__file__).resolve().parents[1] / "tests" / "recorded"
 

@@ -17,10 +17,10 @@ import orjson
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.schema.decode import field_schema
-from k8sfromscratch.testing.recorded import generated, object_generator
-from k8sfromscratch.testing.recorded.generated import Generated, path_of, resource_of, without_volatile
-from k8sfromscratch.testing.recorded.object_generator import Field, ObjectGenerator, fields_below, fields_in
-from k8sfromscratch.testing.recorded.upstream import run_upstream
+from tests.support.recorded import generated, object_generator
+from tests.support.recorded.generated import Generated, path_of, resource_of, without_volatile
+from tests.support.recorded.object_generator import Field, ObjectGenerator, fields_below, fields_in
+from tests.support.recorded.upstream import run_upstream
 
 FAILURES_MAX = 2
 """So often the program looks for a valid object with a field, in different kinds."""

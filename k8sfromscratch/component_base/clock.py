@@ -1,7 +1,7 @@
 """Clock and random source that components receive as arguments.
 
 Code in this package does not read a clock or a random source directly. It uses an `Env`. In production, `Env` contains
-the system's clock and random source. On a virtual-time event loop (`testing.virtual`) the clock follows `loop.time()`
+the system's clock and random source. On a virtual-time event loop (`tests.support.faults.virtual`) the clock follows `loop.time()`
 and the random source has a seed, so that a test can replay a whole cluster.
 
 There are two kinds of delays:

@@ -12,7 +12,7 @@ from k8sfromscratch.api.validation import validate_create, validate_update
 from k8sfromscratch.core.apiserver.admission.plugins.device_selectors import DeviceSelectors
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
-from k8sfromscratch.testing.views import MemoryView
+from tests.support.fakes.views import MemoryView
 
 HINT = "must be the name of a request in the claim or the name of a request and a subrequest separated by '/'"
 ONE_NODE_FIELD = "exactly one of `nodeName`, `nodeSelector`, `allNodes`, `perDeviceNodeSelection` is required"

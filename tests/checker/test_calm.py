@@ -9,10 +9,10 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.core.etcd.rpc.messages import messages as m
-from k8sfromscratch.testing.etcd_checker.client import Client, Refused, Unknown
-from k8sfromscratch.testing.etcd_checker.history import History, Outcome
-from k8sfromscratch.testing.etcd_checker.replay import Fault
-from k8sfromscratch.testing.etcd_checker.run import _last_write, _told
+from tests.support.etcd_checker.client import Client, Refused, Unknown
+from tests.support.etcd_checker.history import History, Outcome
+from tests.support.etcd_checker.replay import Fault
+from tests.support.etcd_checker.run import _last_write, _told
 
 
 class FailingClient(Client):

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.core.etcd.rpc.messages import messages as m
-from k8sfromscratch.testing.etcd_checker import checks
-from k8sfromscratch.testing.etcd_checker.history import (
+from tests.support.etcd_checker import checks
+from tests.support.etcd_checker.history import (
     Batch,
     Compacted,
     History,
@@ -19,7 +19,7 @@ from k8sfromscratch.testing.etcd_checker.history import (
     Resumed,
     Watch,
 )
-from k8sfromscratch.testing.etcd_checker.replay import Fault
+from tests.support.etcd_checker.replay import Fault
 
 LEASE = 7
 

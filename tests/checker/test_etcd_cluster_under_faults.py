@@ -1,6 +1,6 @@
 """Runs a real etcd cluster of three members under faults, and checks linearizability, watches and leases.
 
-`testing.etcd_checker` injects the faults: killed and paused members, interrupted connections, full disks. By default,
+`tests.support.etcd_checker` injects the faults: killed and paused members, interrupted connections, full disks. By default,
 the test runs one round of each fault with a fixed seed. `make soak` has `KFS_CHECKER_ROUNDS` rounds for each of
 `KFS_CHECKER_SEEDS` seeds. It also checks upstream's etcd, to make sure that the checker reports no false errors.
 """
@@ -25,7 +25,7 @@ SERVERS = ("ours", "upstream") if "KFS_CHECKER_ROUNDS" in os.environ else ("ours
 def check(needs: Callable[..., None], tmp_path: Path) -> Callable[..., subprocess.CompletedProcess[str]]:
     def run(*words: str) -> subprocess.CompletedProcess[str]:
         needs("etcd", "ip", "nft", "unshare", "mount", root=True)
-        command = [sys.executable, "-m", "k8sfromscratch.testing.etcd_checker", "--logs", str(tmp_path), *words]
+        command = [sys.executable, "-m", "tests.support.etcd_checker", "--logs", str(tmp_path), *words]
         return subprocess.run(command, capture_output=True, text=True, check=False)
 
     return run
@@ -61,7 +61,7 @@ def test_the_checker_finds_reads_that_are_not_linearizable(
 def test_a_killed_run_leaves_no_processes_and_mounts(needs: Callable[..., None]) -> None:
     """Members, namespaces and mounts end with the process that created them. Nobody could find them later."""
     needs("etcd", "ip", "nft", "unshare", "mount", root=True)
-    command = [sys.executable, "-m", "k8sfromscratch.testing.etcd_checker", "--upstream"]
+    command = [sys.executable, "-m", "tests.support.etcd_checker", "--upstream"]
     with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as running:
         assert running.stderr is not None
         assert "all members respond" in running.stderr.readline()

@@ -8,10 +8,10 @@ from typing import Any, cast
 
 import pytest
 
-from k8sfromscratch.testing.etcd_checker.client import Client, Unknown
-from k8sfromscratch.testing.etcd_checker.cluster import Cluster
-from k8sfromscratch.testing.etcd_checker.replay import Fault
-from k8sfromscratch.testing.etcd_checker.sandbox import Sandbox
+from tests.support.etcd_checker.client import Client, Unknown
+from tests.support.etcd_checker.cluster import Cluster
+from tests.support.etcd_checker.replay import Fault
+from tests.support.etcd_checker.sandbox import Sandbox
 
 
 class EndingCluster(Cluster):

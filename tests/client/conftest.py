@@ -11,8 +11,8 @@ from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
 from k8sfromscratch.storage.local import LocalStorage
-from k8sfromscratch.testing.faulty_transport import FaultyTransport
-from k8sfromscratch.testing.virtual import run_virtual
+from tests.support.faults.faulty_transport import FaultyTransport
+from tests.support.faults.virtual import run_virtual
 
 KEY = pki.make_key()
 

@@ -24,8 +24,8 @@ from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.component_base.http.server import serve
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.component_base.tls.contexts import TlsFiles
-from k8sfromscratch.testing.kfs_process import Up, kfs_up
 from tests.client.test_https import common_name
+from tests.support.programs.kfs_process import Up, kfs_up
 
 PLUGIN = """\
 #!/bin/sh

@@ -26,8 +26,8 @@ from k8sfromscratch.client.lease_fence import FencedTransport, LeaseFence
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
-from k8sfromscratch.testing.virtual import run_virtual
-from k8sfromscratch.testing.virtual_process import ProcessLoop, VirtualProcess
+from tests.support.faults.virtual import run_virtual
+from tests.support.faults.virtual_process import ProcessLoop, VirtualProcess
 
 REQUEST_S = 60.0
 """Timeout of a single request."""

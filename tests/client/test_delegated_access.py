@@ -29,7 +29,7 @@ from k8sfromscratch.components.pki.app import ensure
 from k8sfromscratch.components.pki.config import PkiSpec
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK, UserInfo
 from k8sfromscratch.storage.local import LocalStorage
-from k8sfromscratch.testing.ports import free_port
+from tests.support.programs.ports import free_port
 
 PKI = {
     "authorities": [{"name": "ca", "common_name": "ca"}],

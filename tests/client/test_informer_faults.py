@@ -15,7 +15,7 @@ from k8sfromscratch.client import Client, DirectTransport, Informer, Informers
 from k8sfromscratch.client.informer import BACKOFF_MAX_S
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Request, Response
-from k8sfromscratch.testing.virtual import run_virtual
+from tests.support.faults.virtual import run_virtual
 
 HOUR_S = 3600
 

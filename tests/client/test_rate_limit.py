@@ -4,7 +4,7 @@ from k8sfromscratch.api.errors import Conflict
 from k8sfromscratch.client import WorkQueue, retry_on_conflict
 from k8sfromscratch.client.rate_limit import RateLimiter
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.testing.virtual import run_virtual
+from tests.support.faults.virtual import run_virtual
 
 
 def test_the_backoff_is_at_most_a_thousand_seconds() -> None:

@@ -15,7 +15,7 @@ from k8sfromscratch.client.transport import Reply
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.component_base.http.server import serve
-from k8sfromscratch.testing.virtual import run_virtual
+from tests.support.faults.virtual import run_virtual
 
 
 class SlowServer:

@@ -11,8 +11,8 @@ from k8sfromscratch.api.registry import CONFIG_MAPS, PODS
 from k8sfromscratch.client import Client, DirectTransport, NotConnected, TransportError, WatchEvent
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Request, Response
-from k8sfromscratch.testing.faulty_transport import FaultyTransport
-from k8sfromscratch.testing.virtual import run_virtual
+from tests.support.faults.faulty_transport import FaultyTransport
+from tests.support.faults.virtual import run_virtual
 
 
 class Script:

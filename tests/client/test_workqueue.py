@@ -4,7 +4,7 @@ import pytest
 
 from k8sfromscratch.client import ShutDown, WorkQueue
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.testing.virtual import run_virtual
+from tests.support.faults.virtual import run_virtual
 
 
 def test_a_key_that_is_added_many_times_is_processed_once_and_in_order() -> None:

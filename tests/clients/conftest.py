@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from k8sfromscratch.testing.kfs_process import Up, kfs_up
+from tests.support.programs.kfs_process import Up, kfs_up
 
 
 @pytest.fixture(scope="session")

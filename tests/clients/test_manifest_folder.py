@@ -5,7 +5,7 @@ import shutil
 from collections.abc import Callable
 from pathlib import Path
 
-from k8sfromscratch.testing.manifests import apply_folder
+from tests.runners.manifests import apply_folder
 
 CHART = Path(__file__).parent / "chart"
 FILES = {

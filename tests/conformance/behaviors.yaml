@@ -1,5 +1,5 @@
 # Names of specs in Kubernetes' list of conformance specs, test/conformance/testdata/conformance.yaml, without their tags.
-# `k8sfromscratch.testing.conformance.page` writes them to docs/conformance.md.
+# `tests.runners.conformance.page` writes them to docs/conformance.md.
 
 # Specs of 1.20 that the list of v1.37 does not contain, with the reason.
 removed:

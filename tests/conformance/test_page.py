@@ -6,8 +6,8 @@ from pathlib import Path
 
 import yaml
 
-from k8sfromscratch.testing.conformance.page import BEHAVIORS, page
-from k8sfromscratch.testing.conformance.suite import Result
+from tests.runners.conformance.page import BEHAVIORS, page
+from tests.runners.conformance.suite import Result
 
 ROOT = Path(__file__).resolve().parents[2]
 

@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.testing.conformance import suite
-from k8sfromscratch.testing.conformance.run import Program, Runner, main
-from k8sfromscratch.testing.conformance.suite import Result
-from k8sfromscratch.testing.steps import Case, read_junit
+from tests.runners.conformance import suite
+from tests.runners.conformance.run import Program, Runner, main
+from tests.runners.conformance.suite import Result
+from tests.runners.steps import Case, read_junit
 
 E2E_TEST = os.environ.get("KFS_E2E_TEST", "")
 """Path of a real `e2e.test`. The test that needs it exists only if it is set."""

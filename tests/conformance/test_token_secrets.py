@@ -7,7 +7,7 @@ from typing import Any
 from k8sfromscratch import Cluster
 from k8sfromscratch.api.registry import SECRETS, SERVICE_ACCOUNTS
 from k8sfromscratch.client.kubeconfig import client_from_kubeconfig
-from k8sfromscratch.testing.conformance.token_secrets import provide_token_secrets
+from tests.runners.conformance.token_secrets import provide_token_secrets
 
 
 async def find_secret(kubeconfig: Any) -> dict[str, Any]:

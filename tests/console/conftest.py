@@ -10,7 +10,7 @@ from playwright.sync_api import Browser, Page, expect
 
 from k8sfromscratch import Cluster
 from k8sfromscratch.embedded.python_api import BlockingCluster
-from k8sfromscratch.testing.console_page import LOADING_MS, Console, open_page, run_chromium, run_console
+from tests.support.programs.console_page import LOADING_MS, Console, open_page, run_chromium, run_console
 
 expect.set_options(timeout=LOADING_MS)
 

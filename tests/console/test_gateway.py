@@ -9,7 +9,7 @@ import pytest
 
 from k8sfromscratch.cli.console import assets
 from k8sfromscratch.embedded.python_api import BlockingCluster
-from k8sfromscratch.testing.console_page import Console
+from tests.support.programs.console_page import Console
 
 ASSETS_MAX_BYTES = 300_000
 

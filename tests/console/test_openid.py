@@ -17,15 +17,15 @@ import requests
 from playwright.sync_api import Browser, Page, expect
 
 from k8sfromscratch.cli.console.openid_provider import ProviderError, ProviderSettings, discover
-from k8sfromscratch.testing.console_page import LOADING_MS, Console, run_console
-from k8sfromscratch.testing.kfs_process import Up, kfs_up
-from k8sfromscratch.testing.openid_provider import (
+from tests.conftest import skip_or_fail
+from tests.support.programs.console_page import LOADING_MS, Console, run_console
+from tests.support.programs.kfs_process import Up, kfs_up
+from tests.support.programs.openid_provider import (
     PACKAGE,
     OpenIdProvider,
     build_authentication,
     run_openid_provider,
 )
-from tests.conftest import skip_or_fail
 
 REVIEW = '{"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"}'
 

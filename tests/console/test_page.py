@@ -16,7 +16,7 @@ from playwright.sync_api import Page, expect
 
 from k8sfromscratch.core.kubelet.simulation.behavior import PREFIX
 from k8sfromscratch.embedded.python_api import BlockingCluster, Faults
-from k8sfromscratch.testing.console_page import Console
+from tests.support.programs.console_page import Console
 
 NO_OTHER_FAULTS = dict.fromkeys(
     ("conflicts", "rejected_requests", "lost_answers", "delay_max_s", "broken_watches", "expired_watches"), 0.0

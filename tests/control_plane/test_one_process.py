@@ -20,10 +20,10 @@ from k8sfromscratch.components.pki.app import ensure
 from k8sfromscratch.components.pki.config import PkiSpec
 from k8sfromscratch.embedded.control_plane.config import ControlPlaneFlags
 from k8sfromscratch.embedded.control_plane.transport import connect_directly
-from k8sfromscratch.testing.etcd_cluster import until
-from k8sfromscratch.testing.etcd_process import EtcdProcess
-from k8sfromscratch.testing.metric_series import check_series
-from k8sfromscratch.testing.ports import free_port
+from tests.support.checks.metric_series import check_series
+from tests.support.programs.etcd_cluster import until
+from tests.support.programs.etcd_process import EtcdProcess
+from tests.support.programs.ports import free_port
 
 WITHIN_S = 120
 USERS = {

@@ -11,7 +11,7 @@ import grpc
 import pytest
 
 from k8sfromscratch.core.etcd.rpc.messages import messages as m
-from k8sfromscratch.testing.etcd_process import EtcdProcess
+from tests.support.programs.etcd_process import EtcdProcess
 
 READ, WRITE, READWRITE = 0, 1, 2
 A = m.AuthResponse

@@ -22,7 +22,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 
 from k8sfromscratch.core.etcd.rpc.messages import messages as m
-from k8sfromscratch.testing.etcd_process import EtcdProcess
+from tests.support.programs.etcd_process import EtcdProcess
 
 spec = importlib.util.spec_from_file_location("differential_histories", Path(__file__).with_name("histories.py"))
 assert spec is not None and spec.loader is not None

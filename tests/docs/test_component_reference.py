@@ -9,8 +9,8 @@ from types import ModuleType
 
 import pytest
 
-from k8sfromscratch.testing.etcd_process import EtcdProcess
-from k8sfromscratch.testing.kfs_process import kfs_up
+from tests.support.programs.etcd_process import EtcdProcess
+from tests.support.programs.kfs_process import kfs_up
 
 EXTENSION = Path(__file__).resolve().parents[2] / "docs" / "_extensions" / "component_reference.py"
 

@@ -24,7 +24,7 @@ from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.embedded.cluster import Settings, cluster
 from k8sfromscratch.storage.disk.wal import Wal
 from k8sfromscratch.storage.interface import Unavailable
-from k8sfromscratch.testing.kfs_process import kfs_up
+from tests.support.programs.kfs_process import kfs_up
 
 
 @pytest.fixture

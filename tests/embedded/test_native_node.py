@@ -16,7 +16,7 @@ from k8sfromscratch.linux.beneath import Directory
 from k8sfromscratch.linux.cgroups import find_group
 from k8sfromscratch.native_runtime.images import ImageStore
 from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, write_archive
-from k8sfromscratch.testing.busybox_image import make_busybox_layer
+from tests.support.runtimes.busybox_image import make_busybox_layer
 
 pytestmark = pytest.mark.skipif(os.environ.get("KFS_RUNTIME") != "native", reason="takes 30 s; `make soak` runs it")
 

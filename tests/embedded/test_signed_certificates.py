@@ -10,7 +10,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 
 from k8sfromscratch.component_base.tls import pki
-from k8sfromscratch.testing.kfs_process import kfs_up
+from tests.support.programs.kfs_process import kfs_up
 
 
 @pytest.fixture

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.testing.operator_suites import RELEASES, ControlPlane, envtest, kube_api_test
+from tests.support.programs.operator_suites import RELEASES, ControlPlane, envtest, kube_api_test
 
 UPSTREAM = os.environ.get("KFS_UPSTREAM_ASSETS")
 CUSTOM_RESOURCE = {

@@ -19,7 +19,7 @@ import requests
 import schemathesis
 from hypothesis import HealthCheck, Phase, given, seed, settings
 
-from k8sfromscratch.testing.kfs_process import Up, kfs_up
+from tests.support.programs.kfs_process import Up, kfs_up
 
 ALL = os.environ.get("KFS_FUZZ") == "all"
 FRACTION = 1 if ALL else 7

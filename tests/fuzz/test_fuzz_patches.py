@@ -18,7 +18,7 @@ from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
 from k8sfromscratch.storage.local import LocalStorage
-from k8sfromscratch.testing.virtual import VirtualLoop, virtual_env
+from tests.support.faults.virtual import VirtualLoop, virtual_env
 
 DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
 DEPLOYMENT: dict[str, Any] = {

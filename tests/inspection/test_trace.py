@@ -17,7 +17,7 @@ import yaml
 from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.component_base.http.server import serve
 from k8sfromscratch.embedded.python_api import BlockingCluster
-from k8sfromscratch.testing.kfs_process import kfs_up
+from tests.support.programs.kfs_process import kfs_up
 
 KFS_TRACE = (sys.executable, "-c", "from k8sfromscratch.cli.main import main; raise SystemExit(main())", "trace")
 

@@ -8,7 +8,7 @@ import yaml
 from cryptography import x509
 
 from k8sfromscratch.api.registry import ROLE_BINDINGS
-from k8sfromscratch.testing.kubectl import Kubectl
+from tests.support.programs.kubectl import Kubectl
 
 
 def bind(kubectl, name: str, *words: str) -> None:

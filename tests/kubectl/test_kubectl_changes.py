@@ -10,7 +10,7 @@ import json
 
 import pytest
 
-from k8sfromscratch.testing.kubectl import Kubectl
+from tests.support.programs.kubectl import Kubectl
 
 DEPLOYMENT = """
 apiVersion: apps/v1

@@ -3,7 +3,7 @@
 import pytest
 
 from k8sfromscratch.api.registry import RESOURCES
-from k8sfromscratch.testing.kubectl import Kubectl
+from tests.support.programs.kubectl import Kubectl
 
 # Headings by plural and group: those that are always shown, and those of the wide format.
 POD_TEMPLATE = "CONTAINERS IMAGES SELECTOR"

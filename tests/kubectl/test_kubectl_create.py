@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.component_base.tls import pki
-from k8sfromscratch.testing.kubectl import Kubectl
+from tests.support.programs.kubectl import Kubectl
 
 
 def test_create_deployments_jobs_and_cron_jobs(release: Kubectl) -> None:

@@ -8,7 +8,7 @@ import re
 
 import pytest
 
-from k8sfromscratch.testing.kubectl import Kubectl
+from tests.support.programs.kubectl import Kubectl
 
 POD = {"containers": [{"name": "c", "image": "nginx", "ports": [{"containerPort": 80}]}]}
 TEMPLATE = {"metadata": {"labels": {"app": "web"}}, "spec": POD}

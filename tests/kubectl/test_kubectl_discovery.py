@@ -10,7 +10,7 @@ import pytest
 
 from k8sfromscratch import KUBERNETES_VERSION
 from k8sfromscratch.api.registry import RESOURCES
-from k8sfromscratch.testing.kubectl import Kubectl
+from tests.support.programs.kubectl import Kubectl
 
 
 def test_explain_describes_fields(release: Kubectl) -> None:

@@ -9,7 +9,7 @@ import re
 import pytest
 import yaml
 
-from k8sfromscratch.testing.kubectl import Kubectl
+from tests.support.programs.kubectl import Kubectl
 
 DEPLOYMENT = """
 apiVersion: apps/v1

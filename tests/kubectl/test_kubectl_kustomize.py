@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from k8sfromscratch.testing.kubectl import Kubectl
+from tests.support.programs.kubectl import Kubectl
 
 BASE = {
     "kustomization.yaml": """

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from k8sfromscratch.testing.kubectl import Kubectl
+from tests.support.programs.kubectl import Kubectl
 
 
 @pytest.fixture

@@ -2,7 +2,7 @@
 
 import json
 
-from k8sfromscratch.testing.kubectl import Kubectl
+from tests.support.programs.kubectl import Kubectl
 
 NODE = "node-1"
 

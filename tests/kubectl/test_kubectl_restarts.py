@@ -1,7 +1,7 @@
 """Tests kubectl after the apiserver or etcd was killed and started again."""
 
-from k8sfromscratch.testing.kubectl import Kubectl
 from tests.kubectl.conftest import Cluster
+from tests.support.programs.kubectl import Kubectl
 
 
 def test_a_restarted_apiserver_has_all_objects(cluster: Cluster, kubectl: Kubectl) -> None:

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from k8sfromscratch.testing.kubectl import Kubectl
+from tests.support.programs.kubectl import Kubectl
 
 KINDS = ("deployment", "daemonset", "statefulset")
 

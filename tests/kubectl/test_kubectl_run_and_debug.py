@@ -5,7 +5,7 @@
 
 import json
 
-from k8sfromscratch.testing.kubectl import Kubectl
+from tests.support.programs.kubectl import Kubectl
 
 
 def test_run_creates_a_pod_with_the_given_options(kubectl: Kubectl) -> None:

@@ -6,7 +6,7 @@ Older releases use SPDY, and newer ones WebSocket.
 import pytest
 
 from k8sfromscratch.core.kubelet.simulation.behavior import PREFIX
-from k8sfromscratch.testing.kubectl import Kubectl
+from tests.support.programs.kubectl import Kubectl
 
 
 def create(live, name, annotations, **spec):

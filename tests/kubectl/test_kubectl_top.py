@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.testing.extension_server import MetricsServer, api_service
-from k8sfromscratch.testing.tls_server import TlsServer, tls_server
+from tests.support.fakes.extension_server import MetricsServer, api_service
+from tests.support.fakes.tls_server import TlsServer, tls_server
 
 API_SERVICES = "/apis/apiregistration.k8s.io/v1/apiservices"
 SERVICES = "/api/v1/namespaces/default/services"

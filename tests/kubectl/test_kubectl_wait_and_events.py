@@ -3,7 +3,7 @@
 import json
 
 from k8sfromscratch.core.kubelet.simulation.behavior import PREFIX
-from k8sfromscratch.testing.kubectl import Kubectl
+from tests.support.programs.kubectl import Kubectl
 
 
 def test_wait_for_a_condition(release: Kubectl) -> None:

@@ -8,8 +8,8 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from k8sfromscratch.testing.etcd_cluster import until
 from tests.lab.conftest import Lab, Namespace
+from tests.support.programs.etcd_cluster import until
 
 COMMAND = "echo of the container; mkdir /logs/app; echo of the file > /logs/app/a.log; exec sleep 3600"
 

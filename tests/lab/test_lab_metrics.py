@@ -4,9 +4,9 @@ import shlex
 
 import pytest
 
-from k8sfromscratch.testing.metric_series import check_series
 from tests.lab.conftest import Lab, Namespace
 from tests.lab.workloads import service, web
+from tests.support.checks.metric_series import check_series
 
 MASTERS = {
     "kube-apiserver": "https://127.0.0.1:6443/metrics",

@@ -17,10 +17,10 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.lab.record import Record
-from k8sfromscratch.testing.mount_checker import Mount, MountChecker
 from tests.lab.conftest import Lab, Namespace
 from tests.lab.csi_example import installed_driver
 from tests.lab.test_lab_volumes import database
+from tests.support.checks.mount_checker import Mount, MountChecker
 
 ROUNDS = int(os.environ["KFS_POWER_OFFS"])
 SEED = 1

@@ -16,7 +16,8 @@ from k8sfromscratch.core.network.policies.objects import read_pod, read_policy
 from k8sfromscratch.core.network.policies.tables import PolicyTables
 from k8sfromscratch.core.network.proxy.rules import ProxySettings, build_rules
 from k8sfromscratch.core.network.proxy.services import build_service_ports
-from k8sfromscratch.testing.pod_networks import (
+from tests.core.network.policies.reference import World, may_connect
+from tests.support.runtimes.pod_networks import (
     Attempt,
     Place,
     Servers,
@@ -25,7 +26,6 @@ from k8sfromscratch.testing.pod_networks import (
     open_socket,
     write_rules,
 )
-from tests.core.network.policies.reference import World, may_connect
 
 CASES: dict[str, list[dict[str, Any]]] = yaml.safe_load(Path(__file__).with_name("network_policies.yaml").read_text())
 NAMESPACES = {name: {"ns": name} for name in "xyz"}

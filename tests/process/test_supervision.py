@@ -10,7 +10,7 @@ from k8sfromscratch.component_base.errors import StartError
 from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.component_base.supervision import PAUSE_MAX_S, Supervisor, TaskFailed
 from k8sfromscratch.component_base.telemetry.health import report, task_check
-from k8sfromscratch.testing.virtual import run_virtual
+from tests.support.faults.virtual import run_virtual
 
 pytestmark = pytest.mark.filterwarnings("error")
 

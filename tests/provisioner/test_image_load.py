@@ -24,7 +24,7 @@ from k8sfromscratch.native_runtime.images import ImageStore
 from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
 from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, make_layer, write_archive
 from k8sfromscratch.provisioning.errors import LabError
-from k8sfromscratch.testing.private_containerd import PROGRAMS, PrivateContainerd
+from tests.support.runtimes.private_containerd import PROGRAMS, PrivateContainerd
 
 APP = "docker.io/library/app:1"
 

@@ -20,10 +20,10 @@ import pytest
 import yaml
 
 from k8sfromscratch.provisioning.paths import ROOT
-from k8sfromscratch.testing import long_run, soak, steps
-from k8sfromscratch.testing.long_run import Progress, report
-from k8sfromscratch.testing.nightly import EMULATED, plan
-from k8sfromscratch.testing.steps import Case, Group, Outcome, Phase, Step, phases, read_junit, read_phases, run
+from tests.runners import long_run, soak, steps
+from tests.runners.long_run import Progress, report
+from tests.runners.nightly import EMULATED, plan
+from tests.runners.steps import Case, Group, Outcome, Phase, Step, phases, read_junit, read_phases, run
 
 UNITS = ROOT / "tools" / "nightly"
 
@@ -61,7 +61,7 @@ INTERRUPTED = '''
 import sys, threading
 from pathlib import Path
 from k8sfromscratch.component_base.interrupts import raise_on_signals
-from k8sfromscratch.testing.steps import Group, Step, run
+from tests.runners.steps import Group, Step, run
 raise_on_signals()
 waits = """
 import threading
@@ -103,7 +103,7 @@ def test_an_interrupted_run_cleans_up(tmp_path: Path, start: tuple[str, ...], wh
 KILLED = """
 import sys
 from pathlib import Path
-from k8sfromscratch.testing.steps import Group, Step, run
+from tests.runners.steps import Group, Step, run
 works = Step("works", (sys.executable, "-c", "import os, threading; print('begun', os.getpid(), flush=True); threading.Event().wait()"), 60)
 down = Step("down", (sys.executable, "-c", "print('taken down')"), 60, cleans_up=True)
 run([Group("g", "g", (works, down))], Path(sys.argv[1]))
@@ -190,7 +190,7 @@ def test_a_failed_cleanup_is_repeated_in_the_next_run(tmp_path: Path) -> None:
 DAEMON = """
 import sys, threading
 from pathlib import Path
-from k8sfromscratch.testing import libvirtd
+from tests.support.programs import libvirtd
 with libvirtd._daemon(sys.argv[1], Path(sys.argv[2])):
     threading.Event().wait()
 """

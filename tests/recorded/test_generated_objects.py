@@ -31,8 +31,9 @@ from k8sfromscratch.components.apiserver.store import keys
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from k8sfromscratch.core.etcd.mvcc.types import DeleteOp
 from k8sfromscratch.storage.local import LocalStorage
-from k8sfromscratch.testing.recorded.deviations import Deviations
-from k8sfromscratch.testing.recorded.generated import (
+from tests.support.faults.virtual import run_virtual
+from tests.support.recorded.deviations import Deviations
+from tests.support.recorded.generated import (
     Generated,
     all_objects,
     load_objects,
@@ -41,8 +42,7 @@ from k8sfromscratch.testing.recorded.generated import (
     resource_of,
     without_volatile,
 )
-from k8sfromscratch.testing.recorded.object_generator import fields_below, fields_in
-from k8sfromscratch.testing.virtual import run_virtual
+from tests.support.recorded.object_generator import fields_below, fields_in
 
 OBJECTS_MIN = 1000
 ADMIN = UserInfo("admin", ("system:masters", "system:authenticated"), "admin")

@@ -16,11 +16,11 @@ from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from k8sfromscratch.storage.local import LocalStorage
-from k8sfromscratch.testing.recorded import corpus, page
-from k8sfromscratch.testing.recorded.corpus import HttpRequest, Scenario
-from k8sfromscratch.testing.recorded.deviations import Deviations
-from k8sfromscratch.testing.recorded.facts import Facts, facts, saved
-from k8sfromscratch.testing.virtual import run_virtual
+from tests.support.faults.virtual import run_virtual
+from tests.support.recorded import corpus, page
+from tests.support.recorded.corpus import HttpRequest, Scenario
+from tests.support.recorded.deviations import Deviations
+from tests.support.recorded.facts import Facts, facts, saved
 
 HERE = Path(__file__).parent
 SCENARIOS = {scenario.id: scenario for scenario in corpus.load(HERE / "requests")}
@@ -120,4 +120,4 @@ def test_the_corpus_and_the_recorded_responses_match() -> None:
 
 def test_the_page_is_up_to_date() -> None:
     written = page.page(list(SCENARIOS.values()), Deviations.load(HERE / "deviations.yaml"))
-    assert page.PAGE.read_text() == written, "run python -m k8sfromscratch.testing.recorded.page"
+    assert page.PAGE.read_text() == written, "run python -m tests.support.recorded.page"

@@ -8,6 +8,12 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 LINES_MAX = 650
 """Maximum number of lines of a file. Most have at most 400."""
+HELPERS = (ROOT / "tests" / "support", ROOT / "tests" / "runners")
+"""These folders contain no tests. The rules for the package apply to them."""
+
+
+def is_helper(path: Path) -> bool:
+    return any(path.is_relative_to(folder) for folder in HELPERS)
 
 
 def tracked(*suffixes: str) -> list[Path]:
@@ -31,7 +37,7 @@ def test_every_module_of_the_package_has_a_docstring() -> None:
     silent = [
         str(p.relative_to(ROOT))
         for p in tracked(".py")
-        if p.is_relative_to(package)
+        if (p.is_relative_to(package) or is_helper(p))
         and p.read_text().strip()
         and not p.read_text().lstrip().startswith(('"""', 'r"""'))
     ]
@@ -65,7 +71,7 @@ def test_tests_do_not_sleep() -> None:
     found = [
         str(p.relative_to(ROOT))
         for p in tracked(".py")
-        if p.is_relative_to(ROOT / "tests") and sleeping.search(p.read_text())
+        if p.is_relative_to(ROOT / "tests") and not is_helper(p) and sleeping.search(p.read_text())
     ]
     assert found == []
 
@@ -76,9 +82,7 @@ def test_only_one_module_reads_conditions() -> None:
     found = [
         f"{p.relative_to(ROOT)}:{i}"
         for p in tracked(".py")
-        if p.is_relative_to(ROOT / "k8sfromscratch")
-        and not p.is_relative_to(ROOT / "k8sfromscratch" / "testing")
-        and p.name != "conditions.py"
+        if p.is_relative_to(ROOT / "k8sfromscratch") and p.name != "conditions.py"
         for i, line in enumerate(p.read_text().splitlines(), 1)
         if lookup.search(line)
     ]
@@ -91,7 +95,7 @@ def test_no_request_uses_the_total_timeout_of_aiohttp() -> None:
     """
     found = []
     for path in tracked(".py"):
-        text = path.read_text() if path.is_relative_to(ROOT / "k8sfromscratch") else ""
+        text = path.read_text() if path.is_relative_to(ROOT / "k8sfromscratch") or is_helper(path) else ""
         if "aiohttp" in text:
             for node in ast.walk(ast.parse(text)):
                 if (

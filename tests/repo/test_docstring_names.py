@@ -43,5 +43,9 @@ def test_a_name_that_no_longer_exists_is_found() -> None:
 
 
 def test_all_names_exist() -> None:
-    paths = [path for folder in ("k8sfromscratch", "roles") for path in sorted((ROOT / folder).rglob("*.py"))]
+    paths = [
+        path
+        for folder in ("k8sfromscratch", "roles", "tests/support", "tests/runners")
+        for path in sorted((ROOT / folder).rglob("*.py"))
+    ]
     assert find_unknown_names({str(path.relative_to(ROOT)): path.read_text() for path in paths}) == []

@@ -23,7 +23,7 @@ FIXED_ARGUMENTS = {
 
 @pytest.fixture(scope="module")
 def sources() -> Mapping[str, str]:
-    paths = (path for path in PACKAGE.rglob("*.py") if not path.is_relative_to(PACKAGE / "testing"))
+    paths = PACKAGE.rglob("*.py")
     return {str(path.relative_to(PACKAGE)): path.read_text() for path in paths}
 
 

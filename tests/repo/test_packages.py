@@ -10,7 +10,7 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
-from k8sfromscratch.testing import private_containerd
+from tests.support.runtimes import private_containerd
 
 ROOT = Path(__file__).resolve().parents[2]
 

@@ -7,9 +7,9 @@ import pytest
 import yaml
 from pyinfra.context import ctx_host
 
-from k8sfromscratch.testing.metric_series import load_series
 from roles.addons import build_monitoring
 from roles.addons.apply import REMOVED, method_for
+from tests.support.checks.metric_series import load_series
 
 IMAGE = "docker.io/k8sfromscratch/prometheus:1"
 

@@ -5,10 +5,10 @@ from contextlib import contextmanager
 
 import pytest
 
-from k8sfromscratch.testing.private_containerd import PROGRAMS, PrivateContainerd
-from k8sfromscratch.testing.private_docker import PrivateDocker
-from k8sfromscratch.testing.private_native import PrivateNative
-from k8sfromscratch.testing.private_runtimes import make_runtime
+from tests.support.runtimes.private_containerd import PROGRAMS, PrivateContainerd
+from tests.support.runtimes.private_docker import PrivateDocker
+from tests.support.runtimes.private_native import PrivateNative
+from tests.support.runtimes.private_runtimes import make_runtime
 
 
 @contextmanager

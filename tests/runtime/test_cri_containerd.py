@@ -31,7 +31,7 @@ from k8sfromscratch.node_interfaces.cri.interface import (
     RuntimeTimeout,
     RuntimeUnavailable,
 )
-from k8sfromscratch.testing.private_containerd import BUSYBOX, PAUSE, PrivateContainerd
+from tests.support.runtimes.private_containerd import BUSYBOX, PAUSE, PrivateContainerd
 
 FOREVER = ("sh", "-c", "trap 'exit 3' TERM; echo up; while :; do sleep 0.05; done")
 """A command that ends after SIGTERM. As process 1 of its namespace, it ignores SIGTERM until its trap is set."""

@@ -10,8 +10,8 @@ from k8sfromscratch.components.kubelet.images.image_service import ImageService
 from k8sfromscratch.native_runtime.image_archive import read_images
 from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
 from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, make_layer, write_archive
-from k8sfromscratch.testing.private_containerd import PrivateContainerd
 from tests.runtime.test_cri_containerd import against, running, sandbox, start
+from tests.support.runtimes.private_containerd import PrivateContainerd
 
 __all__ = ["sandbox"]
 

@@ -15,7 +15,6 @@ from k8sfromscratch.native_runtime.tasks import read_running
 from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
 from k8sfromscratch.node_interfaces.cri.interface import RuntimeFailure
 from k8sfromscratch.node_interfaces.cri.streaming import OUTPUT_BYTES_MAX
-from k8sfromscratch.testing.private_containerd import PrivateContainerd
 from tests.runtime.test_cri_containerd import (
     FOREVER,
     against,
@@ -24,6 +23,7 @@ from tests.runtime.test_cri_containerd import (
     sandbox,
     start,
 )
+from tests.support.runtimes.private_containerd import PrivateContainerd
 
 __all__ = ["sandbox"]
 

@@ -12,7 +12,6 @@ import pytest
 from k8sfromscratch.node_interfaces.cri.cdi_files import CDI_DIRECTORIES
 from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
 from k8sfromscratch.node_interfaces.cri.interface import RuntimeFailure
-from k8sfromscratch.testing.private_containerd import PrivateContainerd
 from tests.runtime.test_cri_containerd import (
     against,
     running,
@@ -23,6 +22,7 @@ from tests.runtime.test_cri_containerd import (
     test_commands_in_a_container,
     test_limits_mounts_and_security_settings_are_applied,
 )
+from tests.support.runtimes.private_containerd import PrivateContainerd
 
 __all__ = [
     "sandbox",

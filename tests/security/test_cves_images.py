@@ -13,7 +13,7 @@ from k8sfromscratch.components.kubelet.images.pull import Images
 from k8sfromscratch.components.kubelet.images.records import ImageRecords
 from k8sfromscratch.components.kubelet.measurements import Measurements
 from k8sfromscratch.components.kubelet.sources.objects import Sources
-from k8sfromscratch.testing.pod_machine import make_pod
+from tests.support.fakes.pod_machine import make_pod
 
 
 class Runtime:

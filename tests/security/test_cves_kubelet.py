@@ -20,8 +20,8 @@ from k8sfromscratch.core.kubelet.logs import LogOptions
 from k8sfromscratch.core.kubelet.volumes import File
 from k8sfromscratch.linux import mounts
 from k8sfromscratch.linux.beneath import Directory
-from k8sfromscratch.testing.pod_machine import make_pod
-from k8sfromscratch.testing.pod_volumes import make_volumes
+from tests.support.fakes.pod_machine import make_pod
+from tests.support.fakes.pod_volumes import make_volumes
 
 SECRET = "a file of the node"
 

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from k8sfromscratch.testing.linearizability import Operation, is_linearizable
+from tests.support.checks.linearizability import Operation, is_linearizable
 
 
 def w(called: int, returned: int | None, value: bytes) -> Operation:

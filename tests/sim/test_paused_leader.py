@@ -21,9 +21,9 @@ from k8sfromscratch.components.kubelet.simulated.kubelet import run_simulated_no
 from k8sfromscratch.components.scheduler.app import run_scheduler
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
 from k8sfromscratch.storage.local import LocalStorage
-from k8sfromscratch.testing.pod_counter import PodCounter
-from k8sfromscratch.testing.virtual import run_virtual
-from k8sfromscratch.testing.virtual_process import NetworkTransport, ProcessLoop, VirtualProcess
+from tests.support.checks.pod_counter import PodCounter
+from tests.support.faults.virtual import run_virtual
+from tests.support.faults.virtual_process import NetworkTransport, ProcessLoop, VirtualProcess
 
 SIGNING_KEY = pki.make_key()
 REPLICAS, SURGE = 6, 2

@@ -28,7 +28,8 @@ def _chosen() -> list[Path]:
 
 
 def _copy(folder: Path) -> Path:
-    shutil.copytree(ROOT / "k8sfromscratch", folder / "k8sfromscratch", ignore=shutil.ignore_patterns("__pycache__"))
+    for name in ("k8sfromscratch", "tests/support"):
+        shutil.copytree(ROOT / name, folder / name, ignore=shutil.ignore_patterns("__pycache__"))
     return folder
 
 
@@ -72,7 +73,7 @@ def test_the_simulation_finds_the_bug(needs: Callable[..., None], patch: Path, t
     needs("patch")
     folder = _copy(tmp_path)
     _patch(folder, patch)
-    command = [sys.executable, "-m", "k8sfromscratch.testing.raftsim", "--seeds", str(SEEDS)]
+    command = [sys.executable, "-m", "tests.support.raftsim", "--seeds", str(SEEDS)]
     found = subprocess.run(
         command, cwd=folder, env={**os.environ, "PYTHONPATH": str(folder)}, capture_output=True, text=True, check=False
     )

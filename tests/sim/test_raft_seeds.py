@@ -5,7 +5,7 @@
 
 import os
 
-from k8sfromscratch.testing.raftsim.run import run
+from tests.support.raftsim.run import run
 
 SEEDS = int(os.environ.get("KFS_SEEDS", "200"))
 
@@ -16,7 +16,7 @@ def test_invariants_hold_for_each_seed() -> None:
             run(seed)
         except AssertionError as error:
             raise AssertionError(
-                f"seed {seed}: {error}; again: python -m k8sfromscratch.testing.raftsim --seed {seed}"
+                f"seed {seed}: {error}; again: python -m tests.support.raftsim --seed {seed}"
             ) from error
 
 

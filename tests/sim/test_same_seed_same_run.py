@@ -19,7 +19,7 @@ from k8sfromscratch.components.kubelet.simulated.kubelet import run_simulated_no
 from k8sfromscratch.components.scheduler.app import run_scheduler
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
 from k8sfromscratch.storage.local import LocalStorage
-from k8sfromscratch.testing.virtual import run_virtual
+from tests.support.faults.virtual import run_virtual
 
 SIGNING_KEY = pki.make_key()
 """The log does not contain tokens, so their key does not have to depend on the seed."""

@@ -12,7 +12,7 @@ from k8sfromscratch import KUBERNETES_VERSION
 from k8sfromscratch.cli.status.gather import ClusterStatus, Component, Leader, Node
 from k8sfromscratch.cli.status.store import Certificate, Member
 from k8sfromscratch.cli.status.view import draw
-from k8sfromscratch.testing.kfs_process import kfs_up
+from tests.support.programs.kfs_process import kfs_up
 
 KFS = (sys.executable, "-m", "k8sfromscratch.cli")
 

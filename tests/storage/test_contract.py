@@ -24,7 +24,7 @@ from k8sfromscratch.storage.interface import (
 )
 from k8sfromscratch.storage.local import LocalStorage
 from k8sfromscratch.storage.remote import RemoteStorage
-from k8sfromscratch.testing.ports import free_port
+from tests.support.programs.ports import free_port
 
 Scenario = Callable[[Storage], Awaitable[None]]
 Run = Callable[[Scenario], None]

@@ -16,7 +16,7 @@ from k8sfromscratch.storage.disk.frames import WalError
 from k8sfromscratch.storage.engine.data_directory import identity
 from k8sfromscratch.storage.engine.engine import Engine
 from k8sfromscratch.storage.engine.group import ALONE, ForeignData, Group
-from k8sfromscratch.testing.engine_group import EngineGroup, get, info, put
+from tests.support.faults.engine_group import EngineGroup, get, info, put
 
 OLD_LOG = bytes.fromhex(
     "6b66736c6f67320a0102030405060708b0764b6d6b667346160000001b35b50afc49828906000000010a016112013106000000010a01621201326b66734617000000"

@@ -14,7 +14,7 @@ from k8sfromscratch.storage.engine import database
 from k8sfromscratch.storage.engine.engine import Engine
 from k8sfromscratch.storage.engine.force_new_cluster import NoMemberData
 from k8sfromscratch.storage.engine.group import Group
-from k8sfromscratch.testing.engine_group import EngineGroup, eventually, get, info, one_change, put
+from tests.support.faults.engine_group import EngineGroup, eventually, get, info, one_change, put
 
 
 def run(scenario: Callable[[], Awaitable[None]]) -> None:

@@ -22,7 +22,7 @@ from k8sfromscratch.storage.engine.engine import Engine
 from k8sfromscratch.storage.engine.group import Group
 from k8sfromscratch.storage.engine.state_machine import Kind
 from k8sfromscratch.storage.interface import StorageError
-from k8sfromscratch.testing.engine_group import get, info, put
+from tests.support.faults.engine_group import get, info, put
 
 GROUP = Group(1, 1, (info(1),), catch_up_entries=3)
 FULL = "No space left on device"

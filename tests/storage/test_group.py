@@ -29,7 +29,7 @@ from k8sfromscratch.storage.engine.group import (
 )
 from k8sfromscratch.storage.engine.state_machine import Kind
 from k8sfromscratch.storage.interface import Unavailable
-from k8sfromscratch.testing.engine_group import EngineGroup, eventually, get, info, one_change, put
+from tests.support.faults.engine_group import EngineGroup, eventually, get, info, one_change, put
 
 ADD, LEARN, REMOVE = ConfChangeType.ADD_NODE, ConfChangeType.ADD_LEARNER_NODE, ConfChangeType.REMOVE_NODE
 

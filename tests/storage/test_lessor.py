@@ -11,7 +11,7 @@ from k8sfromscratch.storage.disk.lmdb_backend import LmdbBackend, Meta
 from k8sfromscratch.storage.engine import lessor
 from k8sfromscratch.storage.engine.engine import Engine
 from k8sfromscratch.storage.engine.state_machine import Kind
-from k8sfromscratch.testing.engine_group import EngineGroup, eventually, put
+from tests.support.faults.engine_group import EngineGroup, eventually, put
 
 TTL_S, LEFT_S = 3600, 100
 

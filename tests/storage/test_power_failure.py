@@ -26,7 +26,7 @@ from k8sfromscratch.storage.engine import database
 from k8sfromscratch.storage.engine.engine import Engine
 from k8sfromscratch.storage.engine.group import ALONE, Group
 from k8sfromscratch.storage.engine.state_machine import Kind
-from k8sfromscratch.testing.engine_group import EngineGroup, eventually, get, info, put
+from tests.support.faults.engine_group import EngineGroup, eventually, get, info, put
 
 Tree = dict[str, bytes]
 """Paths in the data directory → contents of the files."""

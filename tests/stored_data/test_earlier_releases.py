@@ -13,8 +13,8 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.testing.etcd_process import EtcdProcess
-from k8sfromscratch.testing.kfs_process import kfs_up
+from tests.support.programs.etcd_process import EtcdProcess
+from tests.support.programs.kfs_process import kfs_up
 
 DATA = Path(__file__).parent / "data"
 RELEASES = sorted(path.name for path in DATA.glob("*.tar.xz"))

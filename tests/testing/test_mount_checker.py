@@ -1,6 +1,6 @@
 """The checker for volumes that are mounted on two machines."""
 
-from k8sfromscratch.testing.mount_checker import MountChecker
+from tests.support.checks.mount_checker import MountChecker
 
 POD_1, POD_2 = ("v", "/pods/1"), ("v", "/pods/2")
 

@@ -9,7 +9,7 @@ from collections.abc import Callable
 import pytest
 import uvloop
 
-from k8sfromscratch.testing import ports
+from tests.support.programs import ports
 
 ALL = 60999 - 32768
 """Size of the kernel's range of free ports. After so many choices, a port would be repeated."""

@@ -6,7 +6,7 @@ import pytest
 
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.testing.virtual import Deadlock, run_virtual
+from tests.support.faults.virtual import Deadlock, run_virtual
 
 
 def test_an_hour_passes_immediately_and_the_clock_shows_it() -> None:

@@ -16,7 +16,7 @@ import pytest
 
 from k8sfromscratch.lab import node_image
 from k8sfromscratch.provisioning.paths import CACHE_DIR, ROOT
-from k8sfromscratch.testing import libvirtd
+from tests.support.programs import libvirtd
 from tests.vm.qemu import run_ssh
 
 pytestmark = [pytest.mark.vm, pytest.mark.timeout(1800)]

@@ -10,7 +10,7 @@ import pytest
 
 from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, write_archive
 from k8sfromscratch.provisioning.paths import ROOT
-from k8sfromscratch.testing.busybox_image import make_busybox_layer
+from tests.support.runtimes.busybox_image import make_busybox_layer
 from tests.vm.qemu import VirtualMachine, running
 
 SCRIPT = """

@@ -105,14 +105,14 @@ def own(needs: Callable[..., None], tmp_path_factory: pytest.TempPathFactory) ->
     }
     made = Own(directory, environment, "")
     try:
-        up = made.run(sys.executable, "-m", "k8sfromscratch.testing.own_machines", "up", "trixie", directory)
+        up = made.run(sys.executable, "-m", "tests.support.programs.own_machines", "up", "trixie", directory)
         assert up.returncode == 0, up.stderr
         script = f"set -e\n{documented(directory)}"
         deployed = made.run("bash", "-c", script)
         assert deployed.returncode == 0, deployed.stdout + deployed.stderr
         yield Own(directory, environment, deployed.stdout + deployed.stderr)
     finally:
-        assert made.run(sys.executable, "-m", "k8sfromscratch.testing.own_machines", "down").returncode == 0
+        assert made.run(sys.executable, "-m", "tests.support.programs.own_machines", "down").returncode == 0
 
 
 def changed(said: str) -> tuple[str, str, str, str]:

@@ -13,8 +13,8 @@ import pytest
 
 from k8sfromscratch.lab.providers.libvirt.box import Box
 from k8sfromscratch.provisioning.paths import ROOT
-from k8sfromscratch.testing import libvirtd
-from k8sfromscratch.testing.libvirtd import virsh
+from tests.support.programs import libvirtd
+from tests.support.programs.libvirtd import virsh
 
 pytestmark = [pytest.mark.vm, pytest.mark.timeout(1200)]
 

@@ -21,7 +21,7 @@ from k8sfromscratch.components.apiserver.server import ApiServer
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK, UserInfo
 from k8sfromscratch.storage.interface import Storage
 from k8sfromscratch.storage.local import LocalStorage
-from k8sfromscratch.testing.virtual import run_virtual
+from tests.support.faults.virtual import run_virtual
 
 _PATIENCE_S = 3600  # in virtual time: by then, a watch has sent all of its events
 

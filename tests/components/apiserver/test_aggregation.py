@@ -23,9 +23,9 @@ from k8sfromscratch.components.apiserver.aggregation.proxy import Aggregation, i
 from k8sfromscratch.components.apiserver.aggregation.service_resolver import ServiceResolver
 from k8sfromscratch.components.apiserver.requests.front_proxy import FrontProxy
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
-from k8sfromscratch.testing.extension_server import MetricsServer, api_service
-from k8sfromscratch.testing.tls_server import TlsServer, tls_server
 from tests.components.apiserver.conftest import Api, RunWithApi, ServeApi
+from tests.support.fakes.extension_server import MetricsServer, api_service
+from tests.support.fakes.tls_server import TlsServer, tls_server
 
 SERVICES = "/apis/apiregistration.k8s.io/v1/apiservices"
 REMOTE = f"{SERVICES}/v1beta1.metrics.k8s.io"

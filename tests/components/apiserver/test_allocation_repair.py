@@ -15,8 +15,8 @@ from k8sfromscratch.core.apiserver.services.allocation_repair import (
     find_port_problems,
 )
 from k8sfromscratch.core.etcd.mvcc.types import DeleteOp, PutOp
-from k8sfromscratch.testing.virtual import run_virtual
 from tests.components.apiserver.conftest import Api, RunWithApi, ServeApi
+from tests.support.faults.virtual import run_virtual
 
 SERVICES, ADDRESSES = "/api/v1/namespaces/default/services", "/apis/networking.k8s.io/v1/ipaddresses"
 NETWORKS = (ip_network("10.96.0.0/24"),)

@@ -19,8 +19,8 @@ from k8sfromscratch.components.apiserver.audit.auditor import Auditor, auditor_f
 from k8sfromscratch.components.apiserver.audit.log_file import MB, LogFile, surplus
 from k8sfromscratch.components.apiserver.config import ApiServerFlags
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
-from k8sfromscratch.testing.virtual import run_virtual
 from tests.components.apiserver.conftest import Api, ServeApi
+from tests.support.faults.virtual import run_virtual
 
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"
 ANN = UserInfo("ann", ("system:masters",), "7", {"reason": ("drill",)})

@@ -9,8 +9,8 @@ from hypothesis import strategies as st
 
 from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
-from k8sfromscratch.testing.virtual import VirtualLoop, virtual_env
 from tests.components.apiserver.conftest import Api, RunWithApi, ServeApi
+from tests.support.faults.virtual import VirtualLoop, virtual_env
 
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"
 DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"

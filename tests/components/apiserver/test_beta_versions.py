@@ -15,8 +15,8 @@ from k8sfromscratch.components.apiserver.identity.security_flags import from_fla
 from k8sfromscratch.components.apiserver.server import ApiServer, ApiServerOptions
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
 from k8sfromscratch.storage.local import LocalStorage
-from k8sfromscratch.testing.virtual import run_virtual
 from tests.components.apiserver.conftest import Api
+from tests.support.faults.virtual import run_virtual
 
 GROUP = "/apis/resource.k8s.io"
 CLAIMS, SLICES = "namespaces/default/resourceclaims", "resourceslices"

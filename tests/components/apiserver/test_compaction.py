@@ -10,7 +10,7 @@ from k8sfromscratch.components.apiserver.store.compaction import Mark, select_re
 from k8sfromscratch.core.etcd.mvcc.types import PutOp, RangeOp
 from k8sfromscratch.storage.interface import Compacted
 from k8sfromscratch.storage.local import LocalStorage
-from k8sfromscratch.testing.virtual import run_virtual
+from tests.support.faults.virtual import run_virtual
 
 HOUR_S = 3600.0
 

@@ -7,7 +7,7 @@ import pytest
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.requests.deadlines import Deadlines
 from k8sfromscratch.components.apiserver.requests.terminations import TimeLimitExceeded
-from k8sfromscratch.testing.virtual import run_virtual
+from tests.support.faults.virtual import run_virtual
 
 
 def test_each_request_has_its_own_time_limit() -> None:

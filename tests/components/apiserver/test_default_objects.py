@@ -9,9 +9,9 @@ import orjson
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.audit.auditor import auditor_from_flags
 from k8sfromscratch.core.etcd.mvcc.types import RangeOp, prefix_end
-from k8sfromscratch.testing.virtual import run_virtual
 from tests.components.apiserver.conftest import ServeApi
 from tests.components.apiserver.test_audit import flags
+from tests.support.faults.virtual import run_virtual
 
 DEFAULTS_MIN = 170
 

@@ -10,8 +10,8 @@ from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.store.entries import encode
 from k8sfromscratch.core.etcd.mvcc.types import PutOp, RangeOp
 from k8sfromscratch.storage.local import LocalStorage
-from k8sfromscratch.testing.virtual import run_virtual
 from tests.components.apiserver.conftest import Api, RunWithApi, ServeApi
+from tests.support.faults.virtual import run_virtual
 
 DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
 PODS = "/api/v1/namespaces/default/pods"

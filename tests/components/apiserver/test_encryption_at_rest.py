@@ -15,9 +15,9 @@ from k8sfromscratch.components.apiserver.encryption.service import EncryptionSer
 from k8sfromscratch.core.etcd.mvcc.types import PutOp, RangeOp
 from k8sfromscratch.storage.interface import KeyUnavailable
 from k8sfromscratch.storage.local import LocalStorage
-from k8sfromscratch.testing.kms_plugin import KmsPluginForTests, serving_kms
-from k8sfromscratch.testing.virtual import run_virtual
 from tests.components.apiserver.conftest import ServeApi
+from tests.support.fakes.kms_plugin import KmsPluginForTests, serving_kms
+from tests.support.faults.virtual import run_virtual
 
 SECRETS = "/api/v1/namespaces/default/secrets"
 WIDGETS = "/apis/example.com/v1/namespaces/default/widgets"

@@ -14,8 +14,8 @@ from k8sfromscratch.components.apiserver.store.feed import Feed
 from k8sfromscratch.core.etcd.mvcc.types import PutOp, RangeOp, RangeResult
 from k8sfromscratch.storage.interface import Compacted, Unavailable
 from k8sfromscratch.storage.local import LocalStorage
-from k8sfromscratch.testing.virtual import run_virtual
 from tests.components.apiserver.conftest import ServeApi
+from tests.support.faults.virtual import run_virtual
 
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"
 

@@ -26,8 +26,8 @@ from k8sfromscratch.components.apiserver.app import run
 from k8sfromscratch.components.apiserver.config import ApiServerFlags
 from k8sfromscratch.components.pki.app import ensure
 from k8sfromscratch.components.pki.config import PkiSpec
-from k8sfromscratch.testing.etcd_process import EtcdProcess
-from k8sfromscratch.testing.ports import free_port
+from tests.support.programs.etcd_process import EtcdProcess
+from tests.support.programs.ports import free_port
 
 ROOT = Path(__file__).resolve().parents[3]
 WITHIN_S = 120

@@ -1,6 +1,6 @@
 """Tests that the apiserver works and restarts with unusual but valid values in all fields.
 
-full_objects.yaml ─► one field changed (`testing.odd_values`) ─► stored if it is valid ─► checked ─► restart
+full_objects.yaml ─► one field changed (`tests.support.faults.odd_values`) ─► stored if it is valid ─► checked ─► restart
                   ─► checked, deleted ─► the next change
 
 The test uses the kinds that the apiserver reads itself. Their schemas define the fields. Fields without any valid value
@@ -25,9 +25,9 @@ from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.schema.decode import field_schema
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.storage.local import LocalStorage
-from k8sfromscratch.testing.odd_values import MISSING, Change, changes
-from k8sfromscratch.testing.virtual import run_virtual
 from tests.components.apiserver.conftest import Api, ServeApi
+from tests.support.faults.odd_values import MISSING, Change, changes
+from tests.support.faults.virtual import run_virtual
 
 FULL: list[Object] = yaml.safe_load(Path(__file__).with_name("full_objects.yaml").read_text())
 KINDS = {resource.kind: resource for resource in RESOURCES if resource.kind in {obj["kind"] for obj in FULL}}

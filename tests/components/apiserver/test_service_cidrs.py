@@ -10,8 +10,8 @@ from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.services.allocation import Ranges
 from k8sfromscratch.core.etcd.mvcc.types import DeleteOp, prefix_end
 from k8sfromscratch.storage.local import LocalStorage
-from k8sfromscratch.testing.virtual import run_virtual
 from tests.components.apiserver.conftest import Api, ServeApi
+from tests.support.faults.virtual import run_virtual
 
 SERVICES = "/api/v1/namespaces/default/services"
 NETWORKING = "/apis/networking.k8s.io/v1"

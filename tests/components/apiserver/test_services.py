@@ -8,8 +8,8 @@ import pytest
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.services.allocation import Ranges, parse_networks
 from k8sfromscratch.storage.local import LocalStorage
-from k8sfromscratch.testing.virtual import run_virtual
 from tests.components.apiserver.conftest import Api, RunWithApi, ServeApi
+from tests.support.faults.virtual import run_virtual
 
 SERVICES = "/api/v1/namespaces/default/services"
 ADDRESSES = "/apis/networking.k8s.io/v1/ipaddresses"

@@ -17,7 +17,7 @@ from k8sfromscratch.components.apiserver.services.allocation import Ranges
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK, UserInfo
 from k8sfromscratch.core.etcd.mvcc.types import PutOp
 from k8sfromscratch.storage.local import LocalStorage
-from k8sfromscratch.testing.virtual import run_virtual
+from tests.support.faults.virtual import run_virtual
 
 _KEY = pki.make_key()
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"

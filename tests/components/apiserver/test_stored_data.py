@@ -10,8 +10,8 @@ from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.core.etcd.mvcc.types import DeleteOp, PutOp
 from k8sfromscratch.storage.interface import Unavailable
 from k8sfromscratch.storage.local import LocalStorage
-from k8sfromscratch.testing.virtual import run_virtual
 from tests.components.apiserver.conftest import Api, ServeApi
+from tests.support.faults.virtual import run_virtual
 
 DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 WIDGETS = "/apis/example.com/v1/namespaces/default/widgets"

@@ -13,8 +13,8 @@ import pytest
 
 from k8sfromscratch.component_base.clock import Env, SystemClock
 from k8sfromscratch.component_base.http.messages import Request, Response
-from k8sfromscratch.testing.tls_server import TlsServer, tls_server
 from tests.components.apiserver.conftest import Api, ServeApi
+from tests.support.fakes.tls_server import TlsServer, tls_server
 
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"
 KINDS = {"mutating": "MutatingWebhookConfiguration", "validating": "ValidatingWebhookConfiguration"}

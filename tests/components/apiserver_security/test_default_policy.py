@@ -23,7 +23,7 @@ from k8sfromscratch.core.apiserver.authz.chain import AuthorizerChain
 from k8sfromscratch.core.apiserver.authz.types import Attributes, UserInfo
 from k8sfromscratch.core.controllers.identity.clusterrole_aggregation import plan
 from k8sfromscratch.core.controllers.plan import Patch
-from k8sfromscratch.testing.views import MemoryView
+from tests.support.fakes.views import MemoryView
 
 Running = Callable[[], AbstractAsyncContextManager[Any]]
 _, ROLE = cluster_role("r", rule("get list", "", "pods"), rule("get", "apps", "deployments"))

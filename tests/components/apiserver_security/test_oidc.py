@@ -26,8 +26,8 @@ from k8sfromscratch.components.apiserver.identity.token_keys import SigningKey, 
 from k8sfromscratch.components.apiserver.server import ApiServer
 from k8sfromscratch.core.apiserver.authz.types import ANONYMOUS, LOOPBACK, UserInfo
 from k8sfromscratch.storage.local import LocalStorage
-from k8sfromscratch.testing.tls_server import tls_server
-from k8sfromscratch.testing.views import MemoryView
+from tests.support.fakes.tls_server import tls_server
+from tests.support.fakes.views import MemoryView
 
 
 class Clock:

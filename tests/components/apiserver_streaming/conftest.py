@@ -32,8 +32,8 @@ from k8sfromscratch.core.apiserver.authz.types import LOOPBACK, UserInfo
 from k8sfromscratch.core.kubelet.containers.names import ClusterDns
 from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
 from k8sfromscratch.storage.local import LocalStorage
-from k8sfromscratch.testing.private_containerd import PROGRAMS, PrivateContainerd
-from k8sfromscratch.testing.private_runtimes import make_runtime
+from tests.support.runtimes.private_containerd import PROGRAMS, PrivateContainerd
+from tests.support.runtimes.private_runtimes import make_runtime
 
 NODE = "n1"
 TIMEOUT_S = 120

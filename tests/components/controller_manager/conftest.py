@@ -25,7 +25,7 @@ from k8sfromscratch.components.kubelet.simulated.usage import SimulatedUsage
 from k8sfromscratch.components.scheduler.app import run_scheduler
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK, UserInfo
 from k8sfromscratch.storage.local import LocalStorage
-from k8sfromscratch.testing.virtual import run_virtual
+from tests.support.faults.virtual import run_virtual
 
 POLL_S = 0.05
 CONTROLLER_MANAGER = UserInfo("system:kube-controller-manager", groups=("system:authenticated",))

@@ -26,7 +26,7 @@ from k8sfromscratch.components.controller_manager.options import Options
 from k8sfromscratch.components.controller_manager.table import CONTROLLERS, UnknownController, enabled_controllers
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
 from k8sfromscratch.storage.local import LocalStorage
-from k8sfromscratch.testing.ports import free_port
+from tests.support.programs.ports import free_port
 
 
 def flags(*words):

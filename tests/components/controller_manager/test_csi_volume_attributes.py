@@ -14,7 +14,7 @@ from k8sfromscratch.components.csi_sidecar.app import run_jobs
 from k8sfromscratch.components.csi_sidecar.context import read_features
 from k8sfromscratch.node_interfaces.csi.messages import messages
 from k8sfromscratch.node_interfaces.csi.server import Rejected
-from k8sfromscratch.testing.direct_driver import DirectDriver
+from tests.support.fakes.direct_driver import DirectDriver
 
 NAME = "example.com"
 

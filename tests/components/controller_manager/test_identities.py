@@ -32,8 +32,8 @@ from k8sfromscratch.components.pki.app import ensure
 from k8sfromscratch.components.pki.config import PkiSpec
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK, UserInfo
 from k8sfromscratch.storage.local import LocalStorage
-from k8sfromscratch.testing.faulty_transport import FaultyTransport
-from k8sfromscratch.testing.virtual import run_virtual
+from tests.support.faults.faulty_transport import FaultyTransport
+from tests.support.faults.virtual import run_virtual
 
 ACCOUNT = "deployment-controller"
 PKI = {

@@ -23,8 +23,8 @@ from k8sfromscratch.components.csi_sidecar.context import read_features
 from k8sfromscratch.components.csi_sidecar.snapshot_kinds import CLASSES, CONTENTS, SNAPSHOTS
 from k8sfromscratch.node_interfaces.csi.messages import messages
 from k8sfromscratch.node_interfaces.csi.server import Locks
-from k8sfromscratch.testing.direct_driver import DirectDriver
-from k8sfromscratch.testing.killer import Killer
+from tests.support.fakes.direct_driver import DirectDriver
+from tests.support.faults.killer import Killer
 
 EXAMPLE = Path(__file__).resolve().parents[3] / "examples" / "csi_driver"
 NAME = "files.example.com"

@@ -28,7 +28,7 @@ from k8sfromscratch.component_base.http.server import serve
 from k8sfromscratch.components.apiserver.server import ApiServer, ApiServerOptions
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
 from k8sfromscratch.storage.local import LocalStorage
-from k8sfromscratch.testing.pod_counter import PodCounter
+from tests.support.checks.pod_counter import PodCounter
 
 log = logging.getLogger(__name__)
 

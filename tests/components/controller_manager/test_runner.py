@@ -12,7 +12,7 @@ from k8sfromscratch.components.controller_manager.metrics import WorkQueueMetric
 from k8sfromscratch.components.controller_manager.runner import Runner
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
 from k8sfromscratch.core.controllers.plan import Plan
-from k8sfromscratch.testing.virtual import run_virtual
+from tests.support.faults.virtual import run_virtual
 
 PLANS_MAX = 1000
 """The planners stop after so many plans, so that a spinning runner fails the test and does not hang it."""

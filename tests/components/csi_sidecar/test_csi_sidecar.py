@@ -15,7 +15,7 @@ from k8sfromscratch.core.volumes.csi import MANAGED_ATTACHMENT
 from k8sfromscratch.core.volumes.fields import SIZE_BEFORE_EXPANSION
 from k8sfromscratch.embedded.python_api import BlockingCluster
 from k8sfromscratch.lab import kubectl
-from k8sfromscratch.testing.etcd_cluster import until
+from tests.support.programs.etcd_cluster import until
 
 EXAMPLE = Path(__file__).resolve().parents[3] / "examples" / "csi_driver"
 DRIVER, ZONE = "files.example.com", "topology.files.example.com/node"

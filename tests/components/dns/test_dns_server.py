@@ -25,7 +25,7 @@ from k8sfromscratch.components.dns.app import run_with_client
 from k8sfromscratch.components.dns.config import DnsFlags
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
 from k8sfromscratch.storage.local import LocalStorage
-from k8sfromscratch.testing.ports import free_port
+from tests.support.programs.ports import free_port
 
 KUBERNETES = """
     kubernetes cluster.local in-addr.arpa ip6.arpa {

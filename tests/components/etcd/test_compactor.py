@@ -10,7 +10,7 @@ from k8sfromscratch.components.etcd.config import EtcdFlags
 from k8sfromscratch.core.etcd.mvcc.store import MvccStore
 from k8sfromscratch.core.etcd.mvcc.types import PutOp, TxnOp
 from k8sfromscratch.storage.engine.engine import Overloaded
-from k8sfromscratch.testing.virtual import run_virtual
+from tests.support.faults.virtual import run_virtual
 
 
 class Compacting:

@@ -19,8 +19,8 @@ from k8sfromscratch.core.etcd.mvcc.auth_errors import InvalidAuthToken, OldRevis
 from k8sfromscratch.core.etcd.mvcc.intervals import Interval, covers, merge_intervals
 from k8sfromscratch.core.etcd.mvcc.types import PutOp, RangeOp, TxnOp
 from k8sfromscratch.core.etcd.rpc.messages import messages as m
-from k8sfromscratch.testing.etcd_process import WITHIN_S, EtcdProcess
-from k8sfromscratch.testing.virtual import run_virtual
+from tests.support.faults.virtual import run_virtual
+from tests.support.programs.etcd_process import WITHIN_S, EtcdProcess
 
 ROOT = "--user=root:rpw"
 

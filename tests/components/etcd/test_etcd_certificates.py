@@ -19,7 +19,7 @@ from k8sfromscratch.components.etcd.certificates import create_client_context, c
 from k8sfromscratch.components.etcd.peer_link import connect
 from k8sfromscratch.core.etcd.mvcc.types import PutOp, RangeOp
 from k8sfromscratch.storage.remote import RemoteStorage
-from k8sfromscratch.testing.ports import free_port
+from tests.support.programs.ports import free_port
 
 
 class Issuer:

@@ -7,7 +7,7 @@ import grpc
 import pytest
 
 from k8sfromscratch.core.etcd.rpc.messages import messages as m
-from k8sfromscratch.testing.etcd_cluster import EtcdCluster, until
+from tests.support.programs.etcd_cluster import EtcdCluster, until
 
 
 @pytest.fixture(scope="module")

@@ -12,7 +12,7 @@ import pytest
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.component_base.tls.contexts import TlsFiles
 from k8sfromscratch.core.etcd.rpc.messages import messages as m
-from k8sfromscratch.testing.etcd_cluster import ClusterMember, EtcdCluster, PeerTls, until
+from tests.support.programs.etcd_cluster import ClusterMember, EtcdCluster, PeerTls, until
 
 
 def peer_tls(folder: Path, name: str) -> PeerTls:

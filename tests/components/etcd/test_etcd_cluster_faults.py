@@ -12,7 +12,7 @@ import grpc
 import lmdb
 import pytest
 
-from k8sfromscratch.testing.etcd_cluster import ClusterMember, EtcdCluster, until
+from tests.support.programs.etcd_cluster import ClusterMember, EtcdCluster, until
 
 CHECKED = "--experimental-corrupt-check-time=200ms"
 

@@ -17,7 +17,7 @@ from k8sfromscratch.storage.disk.lmdb_backend import LmdbBackend
 from k8sfromscratch.storage.engine.database import Database
 from k8sfromscratch.storage.engine.engine import Engine
 from k8sfromscratch.storage.engine.state_machine import Kind
-from k8sfromscratch.testing.engine_group import put
+from tests.support.faults.engine_group import put
 
 
 class Other:

@@ -7,7 +7,7 @@ from threading import Event
 
 import grpc
 
-from k8sfromscratch.testing.etcd_cluster import ClusterMember, EtcdCluster, until
+from tests.support.programs.etcd_cluster import ClusterMember, EtcdCluster, until
 
 
 def write(member: ClusterMember, enough: Event) -> int:

@@ -9,8 +9,8 @@ import grpc
 import pytest
 
 from k8sfromscratch.core.etcd.rpc.messages import messages as m
-from k8sfromscratch.testing.etcd_process import EtcdProcess
-from k8sfromscratch.testing.ports import free_port
+from tests.support.programs.etcd_process import EtcdProcess
+from tests.support.programs.ports import free_port
 
 
 @pytest.mark.parametrize(

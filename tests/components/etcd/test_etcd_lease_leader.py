@@ -8,7 +8,7 @@ import grpc
 import pytest
 
 from k8sfromscratch.core.etcd.rpc.messages import messages as m
-from k8sfromscratch.testing.etcd_cluster import EtcdCluster, until
+from tests.support.programs.etcd_cluster import EtcdCluster, until
 
 PATIENT = ("--heartbeat-interval=100", "--election-timeout=3000")
 """The time after which a leader notices that it has lost its followers."""

@@ -15,7 +15,7 @@ import pytest
 
 from k8sfromscratch.core.etcd.rpc.messages import messages as m
 from k8sfromscratch.storage.engine.state_machine import ALARM_ACTIVATE, ALARM_CORRUPT, ALARM_DEACTIVATE, ALARM_GET
-from k8sfromscratch.testing.etcd_process import EtcdProcess
+from tests.support.programs.etcd_process import EtcdProcess
 
 
 @pytest.fixture

@@ -15,8 +15,8 @@ import pytest
 from k8sfromscratch.core.etcd.raft.types import Entry, EntryType, HardState
 from k8sfromscratch.core.etcd.rpc.messages import messages as m
 from k8sfromscratch.storage.disk.wal import Wal
-from k8sfromscratch.testing.etcd_process import WITHIN_S
-from k8sfromscratch.testing.etcd_process import EtcdProcess as Etcd
+from tests.support.programs.etcd_process import WITHIN_S
+from tests.support.programs.etcd_process import EtcdProcess as Etcd
 
 
 @pytest.fixture(scope="module")

@@ -17,8 +17,8 @@ from k8sfromscratch.component_base.tls.contexts import TlsFiles, client_context
 from k8sfromscratch.core.etcd.mvcc.types import PutOp, RangeOp
 from k8sfromscratch.storage.interface import Unavailable
 from k8sfromscratch.storage.remote import RemoteStorage
-from k8sfromscratch.testing.etcd_process import ETCDCTL, WITHIN_S
-from k8sfromscratch.testing.ports import free_port
+from tests.support.programs.etcd_process import ETCDCTL, WITHIN_S
+from tests.support.programs.ports import free_port
 
 
 @dataclass(frozen=True)

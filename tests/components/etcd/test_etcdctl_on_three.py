@@ -13,9 +13,9 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.testing.etcd_cluster import STEADY, ClusterMember, EtcdCluster, until
-from k8sfromscratch.testing.etcd_process import ETCDCTL
-from k8sfromscratch.testing.metric_series import check_series
+from tests.support.checks.metric_series import check_series
+from tests.support.programs.etcd_cluster import STEADY, ClusterMember, EtcdCluster, until
+from tests.support.programs.etcd_process import ETCDCTL
 
 LEASE_S = 12
 """Clients renew it every 4 s, so it does not expire during a test."""

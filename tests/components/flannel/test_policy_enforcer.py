@@ -30,8 +30,8 @@ from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.components.flannel.policies import PolicyEnforcer, PolicyMetrics
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK, UserInfo
 from k8sfromscratch.storage.local import LocalStorage
-from k8sfromscratch.testing.pod_networks import Attempt, Place, Servers, built, entered, find_wrong_results, run_in
 from roles.lib.files import render
+from tests.support.runtimes.pod_networks import Attempt, Place, Servers, built, entered, find_wrong_results, run_in
 
 CLIENT, SERVER = Place("client", 1, 10), Place("server", 1, 11)
 GROUPS = ("system:authenticated",)

@@ -18,7 +18,7 @@ from k8sfromscratch.core.network.gateway.routing import GatewayRouting, build_ga
 from k8sfromscratch.core.network.ingress.cluster import Cluster
 from k8sfromscratch.core.network.ingress.nginx_config import NginxSettings
 from k8sfromscratch.core.network.ingress.routes import build_routing
-from k8sfromscratch.testing.ports import free_port
+from tests.support.programs.ports import free_port
 
 Table = dict[str, Any]
 

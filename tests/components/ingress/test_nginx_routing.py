@@ -20,7 +20,7 @@ from k8sfromscratch.components.ingress.secrets import decode_secret
 from k8sfromscratch.core.network.ingress.cluster import Cluster, find_endpoints
 from k8sfromscratch.core.network.ingress.nginx_config import NginxSettings
 from k8sfromscratch.core.network.ingress.routes import build_routing
-from k8sfromscratch.testing.ports import free_port
+from tests.support.programs.ports import free_port
 
 NGINX = "nginx.ingress.kubernetes.io/"
 SERVICES = ("web", "api", "canary", "empty")

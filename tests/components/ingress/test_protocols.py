@@ -12,7 +12,7 @@ from k8sfromscratch.components.ingress.nginx import Nginx
 from k8sfromscratch.core.network.ingress.cluster import Cluster
 from k8sfromscratch.core.network.ingress.nginx_config import CERTIFICATE, NginxSettings
 from k8sfromscratch.core.network.ingress.routes import Routing, build_routing
-from k8sfromscratch.testing.ports import free_port
+from tests.support.programs.ports import free_port
 
 HOST = "app.example"
 METHOD = "/test.Echo/Send"

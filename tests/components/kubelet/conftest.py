@@ -26,9 +26,9 @@ from k8sfromscratch.linux import mounts
 from k8sfromscratch.linux.beneath import Directory
 from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
 from k8sfromscratch.storage.local import LocalStorage
-from k8sfromscratch.testing.faulty_transport import FaultyTransport
-from k8sfromscratch.testing.private_containerd import PROGRAMS, PrivateContainerd
-from k8sfromscratch.testing.private_runtimes import make_runtime
+from tests.support.faults.faulty_transport import FaultyTransport
+from tests.support.runtimes.private_containerd import PROGRAMS, PrivateContainerd
+from tests.support.runtimes.private_runtimes import make_runtime
 
 NODE = "n1"
 TIMEOUT_S = 120

@@ -23,13 +23,13 @@ from k8sfromscratch.components.kubelet.volumes import attachments, csi_drivers, 
 from k8sfromscratch.core.volumes.csi import attachment_name
 from k8sfromscratch.node_interfaces.csi.messages import messages
 from k8sfromscratch.node_interfaces.csi.server import Rejected, serve_driver, serve_registration
-from k8sfromscratch.testing.csi_driver import DirectoryDriver, registered_driver
 from tests.components.kubelet.conftest import NODE
 from tests.components.kubelet.test_persistent_volumes_on_containerd import (
     MOUNT,
     apply_bound_claim,
     using,
 )
+from tests.support.fakes.csi_driver import DirectoryDriver, registered_driver
 
 NAME = "dir.example.com"
 

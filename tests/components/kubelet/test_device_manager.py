@@ -21,7 +21,7 @@ from k8sfromscratch.core.kubelet.admission import NodePolicy
 from k8sfromscratch.core.kubelet.devices.allocations import DeviceCount
 from k8sfromscratch.node_interfaces.device_plugins.messages import HEALTHY, VERSION, messages
 from k8sfromscratch.node_interfaces.device_plugins.server import serve_plugin
-from k8sfromscratch.testing.pod_machine import make_pod
+from tests.support.fakes.pod_machine import make_pod
 
 TIMEOUT_S = 60
 

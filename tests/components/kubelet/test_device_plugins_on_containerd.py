@@ -10,8 +10,8 @@ from typing import Any
 from k8sfromscratch.api.registry import NODES
 from k8sfromscratch.component_base.grpc.client import SocketChannel
 from k8sfromscratch.node_interfaces.device_plugins.messages import resource_messages
-from k8sfromscratch.testing import device_plugin
 from tests.components.kubelet.conftest import NODE, Cluster
+from tests.support.fakes import device_plugin
 
 RESOURCE = "example.com/null"
 

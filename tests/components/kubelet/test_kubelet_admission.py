@@ -12,7 +12,7 @@ from k8sfromscratch.components.kubelet.measurements import Measurements
 from k8sfromscratch.components.kubelet.node.admission import Admission
 from k8sfromscratch.components.kubelet.node_resources.managers import NodeResources
 from k8sfromscratch.core.kubelet.admission import NodePolicy
-from k8sfromscratch.testing.pod_machine import make_pod
+from tests.support.fakes.pod_machine import make_pod
 
 
 def make_resources() -> NodeResources:

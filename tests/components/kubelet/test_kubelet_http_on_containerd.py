@@ -26,8 +26,6 @@ from k8sfromscratch.components.kubelet.node.certificates import rotated_client
 from k8sfromscratch.components.kubelet.volumes import volume_stats
 from k8sfromscratch.core.telemetry.metrics.exposition import parse
 from k8sfromscratch.node_interfaces.csi.messages import messages
-from k8sfromscratch.testing.csi_driver import DirectoryDriver
-from k8sfromscratch.testing.views import MemoryView
 from tests.components.kubelet.test_csi_on_containerd import apply_claim, create_csi_driver, registered
 from tests.components.kubelet.test_persistent_volumes_on_containerd import (
     apply_bound_claim,
@@ -35,6 +33,8 @@ from tests.components.kubelet.test_persistent_volumes_on_containerd import (
     on_node,
     using,
 )
+from tests.support.fakes.csi_driver import DirectoryDriver
+from tests.support.fakes.views import MemoryView
 
 FOREVER = "trap 'exit 0' TERM; sleep 1000 & wait"
 

@@ -20,7 +20,7 @@ from k8sfromscratch.component_base.tls.contexts import TlsFiles
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK, UserInfo
 from k8sfromscratch.storage.local import LocalStorage
-from k8sfromscratch.testing.ports import free_port
+from tests.support.programs.ports import free_port
 
 TOKENS = {"node-token": UserInfo("system:node:n1", ("system:nodes", "system:authenticated"))}
 

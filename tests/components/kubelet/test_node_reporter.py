@@ -23,8 +23,8 @@ from k8sfromscratch.core.kubelet.containers.cgroup_tree import parse_reserved
 from k8sfromscratch.core.kubelet.pressure.thresholds import parse_minimums
 from k8sfromscratch.node_interfaces.cri.interface import Image, RuntimeReadiness, RuntimeUnavailable, RuntimeVersion
 from k8sfromscratch.storage.local import LocalStorage
-from k8sfromscratch.testing.faulty_transport import FaultyTransport
-from k8sfromscratch.testing.virtual import EPOCH, run_virtual
+from tests.support.faults.faulty_transport import FaultyTransport
+from tests.support.faults.virtual import EPOCH, run_virtual
 
 SETTINGS = NodeSettings("n1", ("10.0.0.1",), "n1", labels={"zone": "a"}, taints=[{"key": "k", "effect": "NoSchedule"}])
 

@@ -15,7 +15,7 @@ from k8sfromscratch.core.kubelet.node_resources.cpu_options import CpuOptions
 from k8sfromscratch.core.kubelet.node_resources.cpu_policy import StaticCpuPolicy
 from k8sfromscratch.core.kubelet.node_resources.cpu_topology import Cpu, CpuTopology
 from k8sfromscratch.core.kubelet.node_resources.errors import AllocationFailed
-from k8sfromscratch.testing.pod_machine import make_pod
+from tests.support.fakes.pod_machine import make_pod
 
 MACHINE = CpuTopology({cpu: Cpu(cpu // 2 * 2, cpu // 8, cpu // 8, cpu // 4 * 4) for cpu in range(16)})
 """Two NUMA nodes with four cores. A core has two threads, and two cores share a cache."""

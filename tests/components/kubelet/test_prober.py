@@ -7,7 +7,7 @@ from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.kubelet.probes.handlers import HandlerResult, Handlers, Target
 from k8sfromscratch.components.kubelet.probes.prober import Prober
 from k8sfromscratch.core.kubelet.runtime_state import Container, ContainerState, Health
-from k8sfromscratch.testing.virtual import run_virtual
+from tests.support.faults.virtual import run_virtual
 
 CONTAINER: dict[str, Any] = {
     "name": "app",

@@ -13,8 +13,8 @@ import pytest
 from k8sfromscratch.api.registry import NODES, SECRETS
 from k8sfromscratch.core.kubelet.containers.runtime_features import HandlerFeatures
 from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, make_layer, write_archive
-from k8sfromscratch.testing.busybox_image import make_busybox_layer
 from tests.components.kubelet.conftest import NODE, Cluster
+from tests.support.runtimes.busybox_image import make_busybox_layer
 
 
 async def find_features(cluster: Cluster) -> tuple[HandlerFeatures, bool]:

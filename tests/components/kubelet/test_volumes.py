@@ -13,8 +13,8 @@ from k8sfromscratch.components.kubelet.volumes.pod_volumes import Volumes
 from k8sfromscratch.core.kubelet.containers.environment import ConfigError
 from k8sfromscratch.linux import mounts
 from k8sfromscratch.linux.beneath import Directory
-from k8sfromscratch.testing.pod_machine import make_pod
-from k8sfromscratch.testing.pod_volumes import make_volumes
+from tests.support.fakes.pod_machine import make_pod
+from tests.support.fakes.pod_volumes import make_volumes
 
 
 @pytest.fixture

@@ -13,8 +13,8 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.testing.etcd_cluster import until
-from k8sfromscratch.testing.ports import free_port
+from tests.support.programs.etcd_cluster import until
+from tests.support.programs.ports import free_port
 
 WITHIN_S = 60
 STAMP = "2026-01-02T03:04:05.{:09d}Z"

@@ -14,7 +14,7 @@ from k8sfromscratch.component_base.http.server import serve
 from k8sfromscratch.components.log_collector import store
 from k8sfromscratch.components.log_collector.store import Store
 from k8sfromscratch.core.telemetry.log_delivery.records import Origin, Record
-from k8sfromscratch.testing.virtual import run_virtual
+from tests.support.faults.virtual import run_virtual
 
 
 def test_the_password_in_the_url_is_sent_and_not_logged(caplog: pytest.LogCaptureFixture) -> None:

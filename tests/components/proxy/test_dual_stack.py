@@ -14,7 +14,7 @@ from k8sfromscratch.core.network.nft_table import create_transaction
 from k8sfromscratch.core.network.overlay.entries import build_masquerade_rules
 from k8sfromscratch.core.network.proxy.rules import RULES_MAX, ProxySettings, build_rules
 from k8sfromscratch.core.network.proxy.services import build_service_ports
-from k8sfromscratch.testing.pod_networks import (
+from tests.support.runtimes.pod_networks import (
     PATIENCE_S,
     Attempt,
     Place,

@@ -22,7 +22,7 @@ from k8sfromscratch.components.proxy.config import ProxyFlags
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK, UserInfo
 from k8sfromscratch.core.network.load_balancers.addresses import ANNOTATION
 from k8sfromscratch.storage.local import LocalStorage
-from k8sfromscratch.testing.pod_networks import Attempt, Place, Servers, built, entered, find_wrong_results, run_in
+from tests.support.runtimes.pod_networks import Attempt, Place, Servers, built, entered, find_wrong_results, run_in
 
 SERVER = Place("server", 1, 11)
 CLIENT, CLIENT_ADDRESS = "node-2", "192.0.2.2"

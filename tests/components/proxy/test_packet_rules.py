@@ -16,8 +16,8 @@ from k8sfromscratch.components.proxy.config import ProxyFlags
 from k8sfromscratch.components.proxy.packet_rules import PacketRules
 from k8sfromscratch.core.network.proxy.services import build_service_ports
 from k8sfromscratch.linux.command import CommandError
-from k8sfromscratch.testing.nft_listing import normalize_listing
-from k8sfromscratch.testing.pod_networks import built, entered, run_in
+from tests.support.runtimes.nft_listing import normalize_listing
+from tests.support.runtimes.pod_networks import built, entered, run_in
 
 FLAGS = ProxyFlags(kubeconfig="unused", hostname_override="a")
 NODE_IPS = ["192.0.2.1"]

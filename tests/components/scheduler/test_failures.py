@@ -10,8 +10,8 @@ from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.core.scheduler import nominations
 from k8sfromscratch.core.scheduler.algorithm import schedule
 from k8sfromscratch.core.scheduler.queue import MAX_UNSCHEDULABLE_S
-from k8sfromscratch.testing.virtual import run_virtual
 from tests.components.scheduler.test_preemption import a_pod, full_cluster, running
+from tests.support.faults.virtual import run_virtual
 
 
 async def read_reason(client: Client, name: str) -> str:

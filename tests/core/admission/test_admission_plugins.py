@@ -17,7 +17,7 @@ from k8sfromscratch.core.apiserver.admission.plugins.namespace_lifecycle import 
 from k8sfromscratch.core.apiserver.admission.plugins.priority import Priority
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
-from k8sfromscratch.testing.views import MemoryView
+from tests.support.fakes.views import MemoryView
 
 USER = UserInfo("someone")
 

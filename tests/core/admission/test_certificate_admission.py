@@ -17,7 +17,7 @@ from k8sfromscratch.core.apiserver.admission.plugins.certificates import (
 )
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
 from k8sfromscratch.core.apiserver.authz.types import Decision, UserInfo
-from k8sfromscratch.testing.views import MemoryView
+from tests.support.fakes.views import MemoryView
 
 SIGNER = "example.com/mine"
 USER = UserInfo("jane", ("dev", "system:authenticated"), "u-1", {"scopes": ("a", "b")})

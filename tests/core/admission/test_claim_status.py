@@ -7,7 +7,7 @@ from k8sfromscratch.api.registry import RESOURCE_CLAIMS
 from k8sfromscratch.core.apiserver.admission.plugins.claim_status import ClaimStatusRights
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
 from k8sfromscratch.core.apiserver.authz.types import Decision, UserInfo
-from k8sfromscratch.testing.views import MemoryView
+from tests.support.fakes.views import MemoryView
 
 DRIVER = UserInfo("system:serviceaccount:gpu:driver", extra={"authentication.kubernetes.io/node-name": ("n1",)})
 ELSEWHERE = UserInfo(DRIVER.name, extra={"authentication.kubernetes.io/node-name": ("n2",)})

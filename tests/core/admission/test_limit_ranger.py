@@ -7,7 +7,7 @@ from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PODS
 from k8sfromscratch.core.apiserver.admission.plugins.limit_ranger import ANNOTATION, LimitRanger
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
-from k8sfromscratch.testing.views import MemoryView
+from tests.support.fakes.views import MemoryView
 
 
 def limits(*items):

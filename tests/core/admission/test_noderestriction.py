@@ -27,7 +27,7 @@ from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.core.apiserver.admission.plugins.noderestriction import NodeRestriction, is_label_allowed
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
-from k8sfromscratch.testing.views import MemoryView
+from tests.support.fakes.views import MemoryView
 
 KUBELET = UserInfo("system:node:n1", ("system:nodes",))
 NODE: Object = {

@@ -11,7 +11,7 @@ from k8sfromscratch.core.apiserver.admission.chain import OFF_BY_DEFAULT, build_
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from k8sfromscratch.core.configuration import ConfigurationError
-from k8sfromscratch.testing.views import MemoryView
+from tests.support.fakes.views import MemoryView
 
 VIEW = MemoryView()
 

@@ -11,7 +11,7 @@ from k8sfromscratch.core.apiserver.admission.plugins.pod_resize import PodResize
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from k8sfromscratch.core.scheduler.pod import read_pod
-from k8sfromscratch.testing.views import MemoryView
+from tests.support.fakes.views import MemoryView
 
 
 def make_node(system: str = "linux") -> dict[str, Any]:

@@ -15,7 +15,7 @@ from k8sfromscratch.core.apiserver.admission.pod_security.policy import (
 )
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
-from k8sfromscratch.testing.views import MemoryView
+from tests.support.fakes.views import MemoryView
 
 HARDENED = {
     "allowPrivilegeEscalation": False,

@@ -11,7 +11,7 @@ from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.core.apiserver.admission.plugins.serviceaccount import MOUNT_PATH, ServiceAccount
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
-from k8sfromscratch.testing.views import MemoryView
+from tests.support.fakes.views import MemoryView
 
 ACCOUNT: Object = {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default", "namespace": "a"}}
 

@@ -20,7 +20,7 @@ from k8sfromscratch.core.apiserver.admission.plugins.storage_object_in_use impor
 from k8sfromscratch.core.apiserver.admission.plugins.taint_nodes import TaintNodesByCondition
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
-from k8sfromscratch.testing.views import MemoryView
+from tests.support.fakes.views import MemoryView
 
 
 def request(resource, obj, old=None):

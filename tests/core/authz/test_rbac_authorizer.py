@@ -10,7 +10,7 @@ from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
 from k8sfromscratch.core.apiserver.authz.chain import AuthorizerChain
 from k8sfromscratch.core.apiserver.authz.rbac import RbacAuthorizer
 from k8sfromscratch.core.apiserver.authz.types import Attributes, UserInfo
-from k8sfromscratch.testing.views import MemoryView
+from tests.support.fakes.views import MemoryView
 
 RBAC = "rbac.authorization.k8s.io/v1"
 READ_PODS = {"verbs": ["get", "list"], "apiGroups": [""], "resources": ["pods"]}

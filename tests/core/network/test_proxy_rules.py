@@ -8,7 +8,7 @@ import pytest
 from k8sfromscratch.core.network.nft_table import Table, create_transaction, update_transaction
 from k8sfromscratch.core.network.proxy.rules import ProxySettings, build_rules
 from k8sfromscratch.core.network.proxy.services import build_service_ports
-from k8sfromscratch.testing.nft_listing import normalize_listing
+from tests.support.runtimes.nft_listing import normalize_listing
 
 SETTINGS = ProxySettings("10.244.0.0/16", ("192.0.2.10",))
 SHORT = {"clientIP": {"timeoutSeconds": 5}}

@@ -10,7 +10,7 @@ from k8sfromscratch.core.kubelet.node_resources.cpu_options import CpuOptions, c
 from k8sfromscratch.core.kubelet.node_resources.cpu_policy import StaticCpuPolicy, count_exclusive_cpus
 from k8sfromscratch.core.kubelet.node_resources.cpu_topology import Cpu, CpuTopology
 from k8sfromscratch.core.kubelet.node_resources.errors import AllocationFailed, InvalidState
-from k8sfromscratch.testing.pod_machine import make_pod
+from tests.support.fakes.pod_machine import make_pod
 
 MACHINE = CpuTopology({cpu: Cpu(cpu % 4, 0, 0) for cpu in range(8)})
 """Four cores with two threads: 0+4, 1+5, 2+6, 3+7."""

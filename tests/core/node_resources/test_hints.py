@@ -9,7 +9,7 @@ from k8sfromscratch.core.kubelet.node_resources.device_hints import list_device_
 from k8sfromscratch.core.kubelet.node_resources.errors import TopologyAffinityError
 from k8sfromscratch.core.kubelet.node_resources.hints import Hint, build_hints, merge_hints, sum_requests
 from k8sfromscratch.core.kubelet.node_resources.topology_options import TopologyOptions, parse_topology_options
-from k8sfromscratch.testing.pod_machine import make_pod
+from tests.support.fakes.pod_machine import make_pod
 
 BOTH = frozenset({0, 1})
 

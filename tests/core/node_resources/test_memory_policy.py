@@ -15,7 +15,7 @@ from k8sfromscratch.core.kubelet.node_resources.memory_policy import (
     build_machine,
     parse_reserved_memory,
 )
-from k8sfromscratch.testing.pod_machine import make_pod
+from tests.support.fakes.pod_machine import make_pod
 
 GIB = 1 << 30
 MACHINE = {node: {"memory": MemorySize(8 * GIB, 0, 8 * GIB)} for node in (0, 1)}

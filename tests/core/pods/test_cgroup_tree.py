@@ -11,7 +11,7 @@ from k8sfromscratch.core.kubelet.containers.cgroup_tree import (
     parse_reserved,
     pod_group,
 )
-from k8sfromscratch.testing.pod_machine import make_pod
+from tests.support.fakes.pod_machine import make_pod
 
 
 def app(cpu: str, *, limit: bool = False) -> dict:

@@ -7,7 +7,7 @@ import pytest
 from k8sfromscratch.core.kubelet.containers.environment import ConfigError
 from k8sfromscratch.core.kubelet.containers.huge_pages import find_limits, find_page_bytes, name_resource
 from k8sfromscratch.linux.huge_pages import read_huge_pages
-from k8sfromscratch.testing.pod_machine import make_pod
+from tests.support.fakes.pod_machine import make_pod
 
 MI, GI = 1 << 20, 1 << 30
 

@@ -7,7 +7,7 @@ from k8sfromscratch.core.kubelet.containers.sysctls import check_pattern, to_dot
 from k8sfromscratch.core.kubelet.lifecycle.report import Report
 from k8sfromscratch.core.kubelet.lifecycle.status import build_pod_status
 from k8sfromscratch.core.kubelet.runtime_state import Ending
-from k8sfromscratch.testing.pod_machine import START, make_pod
+from tests.support.fakes.pod_machine import START, make_pod
 
 ALLOCATABLE = {"cpu": "2", "memory": "1Gi", "ephemeral-storage": "1Gi", "pods": "2", "example.com/gpu": "1"}
 POLICY = NodePolicy(("net.core.*", "kernel.msgmax"), has_app_armor=False)

@@ -24,7 +24,7 @@ from k8sfromscratch.core.kubelet.containers.runtime_config import (
 from k8sfromscratch.core.kubelet.lifecycle.probes import HealthTally, UnsupportedProbe
 from k8sfromscratch.core.kubelet.runtime_state import Health
 from k8sfromscratch.core.pods.spec import port_number
-from k8sfromscratch.testing.pod_machine import make_pod
+from tests.support.fakes.pod_machine import make_pod
 
 GI = 1 << 30
 NODE = NodeFacts("n1", ClusterDns(("10.96.0.10",), "cluster.local", Dns()))

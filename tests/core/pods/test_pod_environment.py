@@ -15,7 +15,7 @@ from k8sfromscratch.core.kubelet.containers.environment import (
     find_references,
     service_variables,
 )
-from k8sfromscratch.testing.pod_machine import make_pod
+from tests.support.fakes.pod_machine import make_pod
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,7 @@ from k8sfromscratch.core.kubelet.containers.names import (
 )
 from k8sfromscratch.core.kubelet.containers.runtime_config import Dns
 from k8sfromscratch.core.kubelet.images.names import parse_image_name, pull_policy
-from k8sfromscratch.testing.pod_machine import make_pod
+from tests.support.fakes.pod_machine import make_pod
 
 DIGEST = "sha256:" + "a" * 64
 

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from k8sfromscratch.core.kubelet.lifecycle.actions import StopContainer
 from k8sfromscratch.core.kubelet.runtime_state import Health
-from k8sfromscratch.testing.pod_machine import START, PodMachine, make_pod
+from tests.support.fakes.pod_machine import START, PodMachine, make_pod
 
 
 def _rule(operator, *values, all=False):

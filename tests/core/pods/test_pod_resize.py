@@ -15,7 +15,7 @@ from k8sfromscratch.core.kubelet.lifecycle.resize import (
 from k8sfromscratch.core.kubelet.lifecycle.status import build_pod_status
 from k8sfromscratch.core.kubelet.lifecycle.status_patch import build_status_patch
 from k8sfromscratch.core.kubelet.runtime_state import Health
-from k8sfromscratch.testing.pod_machine import PodMachine, make_pod
+from tests.support.fakes.pod_machine import PodMachine, make_pod
 
 NODE = {"metadata": {"name": "n1"}, "status": {"allocatable": {"cpu": "4", "memory": "8Gi"}}}
 

@@ -2,7 +2,7 @@ from k8sfromscratch.core.kubelet.lifecycle.report import Report
 from k8sfromscratch.core.kubelet.lifecycle.status import build_pod_status
 from k8sfromscratch.core.kubelet.lifecycle.status_patch import build_status_patch
 from k8sfromscratch.core.kubelet.runtime_state import Ending, Health, Waiting
-from k8sfromscratch.testing.pod_machine import START, PodMachine, make_pod
+from tests.support.fakes.pod_machine import START, PodMachine, make_pod
 
 
 def conditions(status: dict) -> dict[str, str]:

@@ -12,7 +12,7 @@ from k8sfromscratch.core.kubelet.volumes import (
     volume_references,
     volume_type,
 )
-from k8sfromscratch.testing.pod_machine import make_pod
+from tests.support.fakes.pod_machine import make_pod
 
 CONFIG = {"data": {"a": "1", "b": "2"}, "binaryData": {"c": base64.b64encode(b"\x00").decode()}}
 SECRET = {"data": {"k": base64.b64encode(b"s").decode()}}

@@ -17,7 +17,7 @@ from k8sfromscratch.core.kubelet.pressure.thresholds import (
     parse_minimums,
 )
 from k8sfromscratch.core.kubelet.runtime_state import Ending
-from k8sfromscratch.testing.pod_machine import PodMachine, make_pod
+from tests.support.fakes.pod_machine import PodMachine, make_pod
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
 MI, GI = 1 << 20, 1 << 30

@@ -5,7 +5,7 @@ from k8sfromscratch.core.controllers.jobs import job
 from k8sfromscratch.core.controllers.nodes import node_lifecycle, taints
 from k8sfromscratch.core.controllers.nodes.node_lifecycle import Health, Monitoring
 from k8sfromscratch.core.kubelet.lifecycle.status_patch import build_status_patch
-from k8sfromscratch.testing.pod_machine import PodMachine, make_pod
+from tests.support.fakes.pod_machine import PodMachine, make_pod
 
 ODD = [{}, {"status": "True"}, {"type": "Ready"}]
 

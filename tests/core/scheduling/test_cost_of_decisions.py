@@ -9,8 +9,8 @@ from k8sfromscratch.core.scheduler.cluster import Cluster
 from k8sfromscratch.core.scheduler.nominations import Nominations, Refused
 from k8sfromscratch.core.scheduler.queue import Queue
 from k8sfromscratch.core.scheduler.topology_spread import default_constraints
-from k8sfromscratch.testing.instructions import count_instructions
 from tests.core.scheduling.conftest import Objects
+from tests.support.checks.instructions import count_instructions
 
 FEW, MANY = 500, 5000
 IMAGES = [{"names": ["app:v1"], "sizeBytes": 300_000_000}]

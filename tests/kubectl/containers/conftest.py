@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.api.registry import PODS
-from k8sfromscratch.testing.kubectl import Kubectl
-from k8sfromscratch.testing.private_containerd import PROGRAMS
-from k8sfromscratch.testing.private_runtimes import make_runtime
+from tests.support.programs.kubectl import Kubectl
+from tests.support.runtimes.private_containerd import PROGRAMS
+from tests.support.runtimes.private_runtimes import make_runtime
 
 FOREVER = "trap 'exit 0' TERM; sleep 1000 & wait"
 NODE = "machine"

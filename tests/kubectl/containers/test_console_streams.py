@@ -5,8 +5,8 @@ from collections.abc import Callable
 
 from playwright.sync_api import expect
 
-from k8sfromscratch.testing.console_page import LOADING_MS, open_page, run_chromium, run_console
 from tests.kubectl.containers.conftest import Containers
+from tests.support.programs.console_page import LOADING_MS, open_page, run_chromium, run_console
 
 COUNT = "i=0; while sleep 0.1; do i=$((i+1)); echo line $i; done"
 

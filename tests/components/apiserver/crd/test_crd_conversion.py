@@ -17,8 +17,8 @@ from k8sfromscratch.component_base.clock import Env, SystemClock
 from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.core.etcd.mvcc.types import RangeOp
 from k8sfromscratch.storage.local import LocalStorage
-from k8sfromscratch.testing.tls_server import TlsServer, tls_server
 from tests.components.apiserver.conftest import Api, ServeApi
+from tests.support.fakes.tls_server import TlsServer, tls_server
 
 GROUP = "stable.example.com"
 V1, V2 = (f"/apis/{GROUP}/{version}/namespaces/default/servers" for version in ("v1", "v2"))

@@ -10,8 +10,8 @@ import orjson
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.core.etcd.mvcc.types import RangeOp
 from k8sfromscratch.storage.local import LocalStorage
-from k8sfromscratch.testing.virtual import run_virtual
 from tests.components.apiserver.conftest import Api, RunWithApi, ServeApi
+from tests.support.faults.virtual import run_virtual
 
 Run = Callable[..., None]
 Make = Callable[..., Any]

@@ -1,0 +1,1 @@
+"""Programs that run many tests and report the results: the nightly tests, the conformance suite, other clients."""

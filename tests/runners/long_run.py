@@ -1,0 +1,132 @@
+"""Runs the groups of `make nightly` or `make soak`, continues an interrupted run, and writes a report.
+
+    groups of steps ─► run each (`tests.runners.steps`): log, JUnit, times ─► index.html, junit/*.xml, logs/*.log
+                                                                     └► unfinished.json, until all groups have ended
+
+`--group KEY` selects a group and can be repeated. Groups run in the given order. The report is updated after each
+group. The exit code is 0 only if every step passed.
+
+The next run of the same code keeps the results of the groups that an interrupted run has finished, also the failed
+ones: a test is not repeated until it passes. It starts the interrupted group again.
+"""
+
+import argparse
+import hashlib
+import subprocess
+import sys
+from collections.abc import Callable, Sequence
+from contextlib import AbstractContextManager
+from datetime import UTC, datetime
+from pathlib import Path
+
+from jinja2 import Environment, FileSystemLoader, StrictUndefined
+from pydantic import BaseModel, ValidationError
+
+from k8sfromscratch.component_base.interrupts import raise_on_signals
+from k8sfromscratch.provisioning.paths import ROOT
+from tests.runners.steps import Group, Outcome, run
+
+Prepare = Callable[[Sequence[str]], AbstractContextManager[Sequence[Group]]]
+"""Receives the keys of the selected groups. Provides what they need while its block runs, and yields all groups."""
+
+
+class Progress(BaseModel):
+    """The results of a run so far."""
+
+    version: str
+    started: datetime
+    keys: list[str]
+    """The selected groups."""
+    finished: dict[str, list[Outcome]] = {}
+
+    @property
+    def outcomes(self) -> list[Outcome]:
+        return [outcome for outcomes in self.finished.values() for outcome in outcomes]
+
+    @property
+    def result(self) -> str:
+        """`failed` if a step has not passed, otherwise `unfinished` until the last group has ended, then `passed`."""
+        if any(outcome.outcome != "passed" for outcome in self.outcomes):
+            return "failed"
+        return "passed" if self.finished.keys() == set(self.keys) else "unfinished"
+
+
+def report(name: str, progress: Progress) -> str:
+    """Returns the report as a single HTML page."""
+    templates = Environment(
+        loader=FileSystemLoader(ROOT / "templates" / "nightly"),
+        undefined=StrictUndefined,
+        autoescape=True,
+        trim_blocks=True,
+    )
+    return templates.get_template("report.html.j2").render(
+        name=name.capitalize(),
+        outcomes=progress.outcomes,
+        started=progress.started,
+        version=progress.version,
+        result=progress.result,
+    )
+
+
+def read_version() -> str:
+    """Returns the checkout's commit, followed by a hash of the changes if files differ from it."""
+
+    def git(*words: str) -> bytes:
+        return subprocess.run(["git", *words], cwd=ROOT, capture_output=True, check=False).stdout
+
+    commit, changes = git("describe", "--always").decode().strip(), git("diff", "HEAD")
+    return f"{commit}+{hashlib.sha256(changes).hexdigest()[:8]}" if changes else commit
+
+
+def load_progress(file: Path, version: str, keys: list[str]) -> Progress:
+    """Returns the progress of an interrupted run of the same code and groups, or else that of a new run."""
+    new = Progress(version=version, started=datetime.now(UTC), keys=keys)
+    try:
+        earlier = Progress.model_validate_json(file.read_bytes())
+    except FileNotFoundError:
+        return new
+    except ValidationError:
+        print(f"Starting from the beginning: {file} is not readable.", flush=True)
+        return new
+    if (earlier.version, earlier.keys) != (version, keys):
+        print("Starting from the beginning: the interrupted run had other code or other groups.", flush=True)
+        return new
+    print(f"Continuing an interrupted run. Finished groups: {', '.join(earlier.finished) or 'none'}.", flush=True)
+    return earlier
+
+
+def main(argv: Sequence[str], name: str, directory: Path, keys: Sequence[str], prepare: Prepare) -> int:
+    """Runs `make NAME` and returns its exit code. `keys` names all of its groups."""
+    parser = argparse.ArgumentParser(
+        prog=f"python -m {__package__}.{name}",
+        description=f"Run the tests of `make {name}` and write a report to {directory.name}.",
+    )
+    parser.add_argument(
+        "--group",
+        action="append",
+        choices=keys,
+        help="run only this group; can be repeated (default: all groups)",
+        dest="groups",
+    )
+    selected = list(dict.fromkeys(parser.parse_args(argv).groups or keys))
+    (directory / "logs").mkdir(parents=True, exist_ok=True)
+    page, file = directory / "index.html", directory / "unfinished.json"
+    progress = load_progress(file, read_version(), selected)
+    page.write_text(report(name, progress))
+    raise_on_signals()  # systemd stops a run with SIGTERM
+    try:
+        with prepare(selected) as all_groups:
+            groups = {group.key: group for group in all_groups}
+            for key in [key for key in selected if key not in progress.finished]:
+                progress.finished[key] = run([groups[key]], directory)
+                written = file.with_suffix(".new")
+                written.write_text(progress.model_dump_json())
+                written.replace(file)
+                page.write_text(report(name, progress))
+    except KeyboardInterrupt:
+        print("Interrupted. The cleanup steps have run. Run the same command again to continue.", file=sys.stderr)
+        return 130
+    file.unlink()
+    minutes = sum(outcome.seconds for outcome in progress.outcomes) / 60
+    print(f"{name} {progress.result} in {minutes:.0f} minutes. Report: {page}")
+    return 0 if progress.result == "passed" else 1

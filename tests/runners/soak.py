@@ -1,0 +1,162 @@
+"""Runs the long tests that need no virtual machine (`make soak`): variants of the lab, simulations and fuzzing.
+
+`tests.runners.long_run` runs the groups, continues an interrupted run and writes the report.
+"""
+
+import os
+import sys
+from collections.abc import Sequence
+from contextlib import nullcontext
+
+from k8sfromscratch.provisioning.paths import ROOT
+from tests.runners import long_run
+from tests.runners.lab_steps import KILLED, build_lab_variables, run_in_lab, run_lab_tests, run_pytest
+from tests.runners.steps import Group, Step
+
+DIRECTORY = ROOT / ".soak"
+
+
+def plan() -> tuple[Group, ...]:
+    """Returns all groups."""
+    return (*_nspawn_labs(), *_SLOW_TESTS)
+
+
+def _nspawn_labs() -> tuple[Group, ...]:
+    masters, docker, newer = DIRECTORY / "masters", DIRECTORY / "docker", DIRECTORY / "containerd2"
+    containers = run_pytest(
+        "the tests with containers",
+        3600,
+        "tests/runtime",
+        "tests/components/kubelet",
+        "tests/components/apiserver_streaming",
+        "tests/kubectl/containers",
+    )
+    return (
+        Group(
+            "masters",
+            "A lab of three masters",
+            run_in_lab(run_lab_tests(3600), masters),
+            {
+                **build_lab_variables("nspawn", "kfs3", "10.82.0.0/24", masters),
+                "LAB_MASTERS": "3",
+                "LAB_WORKERS": "2",
+                "LAB_MONITORING": "1",
+                "LAB_LOG_ENDPOINT": "http://10.82.0.1:3182/loki/api/v1/push",
+                "KFS_POWER_OFFS": "3",
+                "KFS_PRESSURE": "1",
+                "KFS_TIMING": "1",
+            },
+        ),
+        Group(
+            "docker",
+            "Pods with Docker",
+            (containers, *run_in_lab(run_lab_tests(3600), docker)),
+            {
+                **build_lab_variables("nspawn", "kfsd", "10.81.0.0/24", docker),
+                "LAB_RUNTIME": "docker",
+                "KFS_RUNTIME": "docker",
+            },
+        ),
+        Group(
+            "native",
+            "Pods without a container daemon",
+            (containers, run_pytest("kfs up --runtime native", 600, "tests/embedded/test_native_node.py")),
+            {"KFS_RUNTIME": "native"},
+        ),
+        Group(
+            "containerd2",
+            "Pods with containerd 2",
+            (Step("download", (str(ROOT / "tools" / "containerd-2"), str(newer)), 600), containers),
+            {"PATH": f"{newer / 'bin'}{os.pathsep}{os.environ['PATH']}", "KFS_RUNTIME_FEATURES": "all"},
+        ),
+        _lab_with_families("dual", "A dual-stack lab", "ipv4,ipv6", "kfs46", "10.80.0.0/24"),
+        _lab_with_families("ipv6", "An IPv6-only lab", "ipv6", "kfs6", "10.79.0.0/24"),
+    )
+
+
+def _lab_with_families(name: str, title: str, families: str, lab: str, cidr: str) -> Group:
+    directory = DIRECTORY / name
+    variables = {**build_lab_variables("nspawn", lab, cidr, directory), "LAB_IP_FAMILIES": families}
+    return Group(name, title, run_in_lab(run_lab_tests(3600), directory), variables)
+
+
+_SLOW_TESTS = (
+    Group(
+        "killed",
+        "The provisioner killed",
+        (run_pytest("20 seeds", 7200, KILLED, "--timeout=7000"),),
+        {"KFS_KILL_SEEDS": "20"},
+    ),
+    Group(
+        "newcomers",
+        "README and the tutorial on a new machine",
+        (run_pytest("first steps", 7200, "tests/newcomers", "--timeout=3600"),),
+    ),
+    Group(
+        "simulation",
+        "Simulation",
+        (
+            run_pytest("10,000 seeds of Raft", 7200, "tests/sim/test_raft_seeds.py", "--timeout=7000"),
+            run_pytest("every planted bug", 3600, "tests/sim/test_raft_mutants.py"),
+        ),
+        {"KFS_SEEDS": "10000", "KFS_MUTANTS": "all"},
+    ),
+    Group(
+        "differential",
+        "etcd beside upstream's",
+        (run_pytest("10,000 histories", 7200, "tests/differential", "--timeout=7000"),),
+        {"KFS_HISTORIES": "10000"},
+    ),
+    Group(
+        "checker",
+        "etcd's members under faults",
+        (run_pytest("3 rounds of 5 seeds", 7200, "tests/checker", "--timeout=7000"),),
+        {"KFS_CHECKER_ROUNDS": "3", "KFS_CHECKER_SEEDS": "5"},
+    ),
+    Group(
+        "kubectl",
+        "kubectl 1.34 to 1.37",
+        (run_pytest("the tests of kubectl", 3600, "tests/kubectl"),),
+        {"KFS_KUBECTL": "1.34,1.35,1.36,1.37"},
+    ),
+    Group(
+        "clients",
+        "Releases of Helm and the Python clients",
+        (Step("7 releases", (sys.executable, "-m", "tests.runners.client_releases"), 1800),),
+    ),
+    Group(
+        "leader",
+        "A leader that is paused",
+        (
+            run_pytest(
+                "20, 65 and 300 s",
+                1800,
+                "tests/components/controller_manager/test_paused_leader_process.py",
+                "--timeout=900",
+            ),
+        ),
+        {"KFS_PAUSES_S": "20,65,300"},
+    ),
+    Group(
+        "fuzz",
+        "Fuzzing",
+        (
+            run_pytest("every operation and patch", 3600, "tests/fuzz"),
+            run_pytest(
+                "odd values at every place",
+                3600,
+                "tests/components/apiserver/test_odd_objects.py",
+                "--timeout=1800",
+            ),
+        ),
+        {"KFS_FUZZ": "all", "KFS_ODD_VALUES": "all"},
+    ),
+)
+
+
+def main(argv: Sequence[str]) -> int:
+    return long_run.main(argv, "soak", DIRECTORY, [group.key for group in plan()], lambda _: nullcontext(plan()))
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))

@@ -1,0 +1,1 @@
+"""Small implementations of the drivers, plugins and servers that components call."""

@@ -1,0 +1,71 @@
+"""Generates docs/compatibility.md from the recorded requests and the reasons for differences.
+
+A test checks that the page is up to date:
+
+python -m tests.support.recorded.page
+"""
+
+from collections import Counter
+from collections.abc import Sequence
+from pathlib import Path
+
+from tests.support.recorded import corpus
+from tests.support.recorded.corpus import Scenario
+from tests.support.recorded.deviations import Deviations
+
+ROOT = Path(__file__).resolve().parents[3]
+RECORDED = ROOT / "tests" / "recorded"
+PAGE = ROOT / "docs" / "compatibility.md"
+
+_HEAD = """# Compatibility with upstream
+
+The tests send {steps} requests in {scenarios} scenarios to our apiserver, and compare the answers with those of a real
+kube-apiserver 1.34.3. This page lists all differences.
+
+- `tests/recorded/requests/*.yaml` contains the requests. Each scenario has its own namespace, and its steps depend on
+  each other.
+- `tests/recorded/answers/*.json` contains the recorded answers: status, reason, causes and messages, objects with their
+  defaults, and the cells of tables.
+- `tests/recorded/deviations.yaml` contains the differences with their reasons. A difference without a reason fails the
+  test, and so does a reason without a difference.
+
+1.34.3 is the newest release that conda-forge packages. To record the answers again, run `tools/record_answers.py` with
+upstream's binary and with etcd 3.5.13 or later.
+
+`python -m tests.support.recorded.page` generates this page.
+
+| theme | scenarios | requests |
+|---|---|---|
+"""
+_SECTIONS = (
+    ("Gap: ", "## Missing behavior"),
+    ("Choice: ", "## Deliberate differences"),
+    ("", "## Other messages, and changes in releases after 1.34"),
+)
+
+
+def page(scenarios: Sequence[Scenario], deviations: Deviations) -> str:
+    steps = Counter[str]()
+    count = Counter(scenario.theme for scenario in scenarios)
+    for scenario in scenarios:
+        steps[scenario.theme] += len(scenario.steps)
+    text = _HEAD.format(steps=steps.total(), scenarios=len(scenarios))
+    text += "".join(f"| {theme} | {count[theme]} | {steps[theme]} |\n" for theme in sorted(count))
+    rows = {row.why: len(row.where) for row in deviations.rows}
+    for prefix, title in _SECTIONS:
+        chosen = {why: where for why, where in rows.items() if why.startswith(prefix)}
+        rows = {why: where for why, where in rows.items() if why not in chosen}
+        if not chosen:
+            continue
+        text += f"\n{title}\n\n| reason | answers |\n|---|---|\n"
+        text += "".join(f"| {_sentence(why.removeprefix(prefix))} | {where} |\n" for why, where in chosen.items())
+    text += "\n## Messages with other words\n\n| reason |\n|---|\n"
+    return text + "".join(f"| {_sentence(one.why)} |\n" for one in deviations.wordings)
+
+
+def _sentence(why: str) -> str:
+    return (why[0].upper() + why[1:]).replace("|", "\\|")
+
+
+if __name__ == "__main__":
+    PAGE.write_text(page(corpus.load(RECORDED / "requests"), Deviations.load(RECORDED / "deviations.yaml")))

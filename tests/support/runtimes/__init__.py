@@ -1,0 +1,1 @@
+"""Container runtimes, images and pod networks that belong to one run of the tests."""
