@@ -18,7 +18,7 @@ NPM_PACKAGES := console/node_modules/.package-lock.json
 # Tests start hundreds of Python processes. They start in half the time if Python keeps compiled modules.
 unexport PYTHONDONTWRITEBYTECODE
 # More workers than cores, because many tests wait for other processes.
-PYTEST := $(BIN)/python -m pytest tests --ignore=tests/lab --ignore=tests/vm --ignore=tests/newcomers --dist=loadfile --no-loadscope-reorder
+PYTEST := $(BIN)/python -m pytest tests --ignore=tests/e2e/lab --ignore=tests/e2e/vm --ignore=tests/newcomers --dist=loadfile --no-loadscope-reorder
 IS_ROOT := $(shell [ "$$(id -u)" = 0 ] && echo yes)
 
 .DEFAULT_GOAL := help
@@ -80,7 +80,7 @@ e2e: clients console ## run the tests with real programs, a browser and a lab; n
 	@cd console && npm test --silent
 	$(PYTEST) -m e2e --numprocesses=5 $(TEST_FLAGS)
 	@$(MAKE) --no-print-directory lab
-	$(BIN)/python -m pytest tests/lab $(TEST_FLAGS)
+	$(BIN)/python -m pytest tests/e2e/lab $(TEST_FLAGS)
 
 check: venv ## check format, lint, types and layers
 	$(BIN)/ruff format --check .

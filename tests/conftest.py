@@ -35,10 +35,10 @@ E2E_FOLDERS = (
     "tests/console",
     "tests/docs",
     "tests/install",
-    "tests/kubectl",
-    "tests/lab",
+    "tests/real_clients/kubectl",
+    "tests/e2e/lab",
     "tests/newcomers",
-    "tests/vm",
+    "tests/e2e/vm",
 )
 """Tests that use the whole product as a user does: through a browser, the documentation, a wheel, kubectl or a lab."""
 

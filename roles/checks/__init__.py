@@ -1,4 +1,4 @@
-"""Short end-to-end check at the end of each deployment. `tests/lab` contains detailed tests.
+"""Short end-to-end check at the end of each deployment. `tests/e2e/lab` contains detailed tests.
 
 Every node must be Ready, the add-ons' pods must be available, and the cluster's DNS must give every machine the correct
 answer at its Service address. This answer needs etcd, apiserver, controllers, scheduler, kubelets, containerd, the overlay network, kube-proxy and the DNS

@@ -77,7 +77,7 @@ added:
   tests/core/admission/test_storage_and_class_admission.py::test_pods_that_contradict_their_runtime_class_are_rejected:
     - RuntimeClass should reject a Pod requesting a deleted RuntimeClass
     - RuntimeClass should reject a Pod requesting a non-existent RuntimeClass
-  tests/lab/test_lab_workloads.py::test_replicas_spread_over_both_workers:
+  tests/e2e/lab/test_lab_workloads.py::test_replicas_spread_over_both_workers:
     - Conformance Tests should have at least two untainted nodes
   tests/components/apiserver/test_metadata_of_subresources.py::test_each_subresource_changes_only_its_metadata:
     - Namespaces should apply changes to a namespace status
@@ -200,7 +200,7 @@ added:
     - Downward API should provide hostIPs as an env var
   tests/components/apiserver/test_subresources.py::test_only_the_subresource_adds_ephemeral_containers:
     - Ephemeral Containers should update the ephemeral containers in an existing pod
-  tests/kubectl/containers/test_kubectl_debug.py::test_debug_starts_a_shell_that_sees_the_processes_of_its_target:
+  tests/real_clients/kubectl/containers/test_kubectl_debug.py::test_debug_starts_a_shell_that_sees_the_processes_of_its_target:
     - Ephemeral Containers will start an ephemeral container in an existing pod
   tests/components/kubelet/test_image_volumes_on_containerd.py::test_containers_read_the_files_of_an_image:
     - ImageVolume should succeed with pod and pull policy of Always

@@ -1,7 +1,7 @@
 """`kfs why` names the cause and a remedy in prepared situations. Each one runs in a complete cluster.
 
 A situation consists of objects, the question, and the expected first two lines. Causes that only a kubelet knows are in
-tests/kubectl/containers/test_why_containers.py, with real containers.
+tests/real_clients/kubectl/containers/test_why_containers.py, with real containers.
 """
 
 import re

@@ -1,7 +1,7 @@
 """The libvirt provider with a replacement for the bindings: objects of others are rejected and remain, and a lab can be
 removed after any interruption.
 
-`tests/vm/test_vm_libvirt.py` tests it with a real libvirt.
+`tests/e2e/vm/test_vm_libvirt.py` tests it with a real libvirt.
 """
 
 import re

@@ -354,7 +354,7 @@ def test_results_of_other_code_are_not_kept(tmp_path: Path, monkeypatch: pytest.
 
 def test_the_nightly_run_has_only_virtual_machines() -> None:
     for group in plan("qemu"):
-        is_vm_test = all(any(word.startswith("tests/vm") for word in step.command) for step in group.steps)
+        is_vm_test = all(any(word.startswith("tests/e2e/vm") for word in step.command) for step in group.steps)
         assert is_vm_test or group.environment["LAB_PROVIDER"] in ("libvirt", "vagrant")
 
 

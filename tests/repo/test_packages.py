@@ -85,11 +85,11 @@ def installed(target: str) -> set[str]:
 
 def test_make_installs_what_the_tests_need() -> None:
     e2e = installed("e2e") & installed("soak")
-    packages = {"lab": e2e & installed("nightly"), "vm": installed("nightly")}
+    packages = {"e2e/lab": e2e & installed("nightly"), "e2e/vm": installed("nightly")}
     missing = []
     for file in (ROOT / "tests").rglob("*.py"):
         if "needs(" in (source := file.read_text()):
-            directory = file.relative_to(ROOT / "tests").parts[0]
+            directory = "/".join(file.relative_to(ROOT / "tests").parts[:2])
             for program in set(needed(source)) - PRESENT - DOWNLOADED:
                 if PACKAGES.get(program) not in packages.get(directory, e2e):
                     missing.append(f"{program}: {file.relative_to(ROOT)}")

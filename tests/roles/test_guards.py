@@ -1,6 +1,6 @@
 """The guards against deployments that would damage a cluster, with facts that were recorded on real machines.
 
-`tests/lab/test_lab_guards.py` runs each guard on real machines. These tests combine the facts in more ways.
+`tests/e2e/lab/test_lab_guards.py` runs each guard on real machines. These tests combine the facts in more ways.
 """
 
 from dataclasses import replace

@@ -17,10 +17,10 @@ from k8sfromscratch.lab.kubectl import ensure_helm
 from k8sfromscratch.provisioning.paths import ROOT
 
 TESTS = {
-    "kubernetes": "tests/clients/test_python_client.py",
-    "kubernetes-asyncio": "tests/clients/test_asyncio_client.py",
-    "kopf": "tests/clients/test_kopf_operator.py",
-    "helm": "tests/clients/test_helm.py",
+    "kubernetes": "tests/real_clients/libraries/test_python_client.py",
+    "kubernetes-asyncio": "tests/real_clients/libraries/test_asyncio_client.py",
+    "kopf": "tests/real_clients/libraries/test_kopf_operator.py",
+    "helm": "tests/real_clients/libraries/test_helm.py",
 }
 RELEASES = (
     "kubernetes==33.*",

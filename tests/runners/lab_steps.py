@@ -6,7 +6,7 @@ from pathlib import Path
 
 from tests.runners.steps import Step
 
-KILLED = "tests/lab/test_lab_killed.py"
+KILLED = "tests/e2e/lab/test_lab_killed.py"
 _LAB = (sys.executable, "-m", "k8sfromscratch.lab")
 
 
@@ -29,4 +29,4 @@ def run_pytest(name: str, timeout_s: float, *words: str) -> Step:
 
 def run_lab_tests(timeout_s: float, *words: str) -> Step:
     # The ignored test creates its own machines. It has a group of its own.
-    return run_pytest("the lab's tests", timeout_s, "tests/lab", f"--ignore={KILLED}", *words)
+    return run_pytest("the lab's tests", timeout_s, "tests/e2e/lab", f"--ignore={KILLED}", *words)

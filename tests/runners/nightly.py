@@ -28,7 +28,7 @@ MACHINE = "machine"
 EMULATED = f"{MACHINE} and not workers"
 """Selects the lab's tests on emulated machines. Python runs 13 times slower there, so that labs have only one worker."""
 
-_OWN = "tests/vm/test_vm_own_machines.py"
+_OWN = "tests/e2e/vm/test_vm_own_machines.py"
 _BOX = (sys.executable, "-m", "k8sfromscratch.lab.providers.libvirt.box")
 
 
@@ -38,7 +38,9 @@ def plan(driver: str) -> tuple[Group, ...]:
     is_fast = driver == "kvm"
     suite = run_lab_tests(5400, "--timeout=2700", *(() if is_fast else (f"-m={EMULATED}",)))
     # Vagrant's machines have the same kernel and disk as those of libvirt, but another network.
-    network = run_pytest("the lab's network", 3600, "tests/lab/test_lab_network.py", "--timeout=1800", f"-m={EMULATED}")
+    network = run_pytest(
+        "the lab's network", 3600, "tests/e2e/lab/network/test_lab_network.py", "--timeout=1800", f"-m={EMULATED}"
+    )
     # QEMU emulates one processor more efficiently than two, and a busy master then leaves a core to the worker.
     size = {"LAB_WORKERS": "2"} if is_fast else {"LAB_WORKERS": "1", "LAB_CPUS": "1"}
     libvirt = {**build_lab_variables("libvirt", "kfsn", "10.83.0.0/24", DIRECTORY / "lab"), **size}
@@ -58,7 +60,7 @@ def plan(driver: str) -> tuple[Group, ...]:
         Group(
             "machines",
             "Virtual machines",
-            (run_pytest("roles, libvirt, Vagrant", 3600, "tests/vm", f"--ignore={_OWN}"),),
+            (run_pytest("roles, libvirt, Vagrant", 3600, "tests/e2e/vm", f"--ignore={_OWN}"),),
         ),
         Group("own-machines", "A cluster on Debian 13 over SSH", (run_pytest("the guide", 3600, _OWN),)),
         Group("libvirt", "A lab on libvirt", run_in_lab(suite, DIRECTORY / "lab", up_s=2400), libvirt),

@@ -29,7 +29,7 @@ def _nspawn_labs() -> tuple[Group, ...]:
         "tests/runtime",
         "tests/components/kubelet",
         "tests/components/apiserver_streaming",
-        "tests/kubectl/containers",
+        "tests/real_clients/kubectl/containers",
     )
     return (
         Group(
@@ -116,7 +116,7 @@ _SLOW_TESTS = (
     Group(
         "kubectl",
         "kubectl 1.34 to 1.37",
-        (run_pytest("the tests of kubectl", 3600, "tests/kubectl"),),
+        (run_pytest("the tests of kubectl", 3600, "tests/real_clients/kubectl"),),
         {"KFS_KUBECTL": "1.34,1.35,1.36,1.37"},
     ),
     Group(

@@ -106,7 +106,7 @@ def test_openapi_v2_is_available_in_json_and_protobuf(with_api: RunWithApi) -> N
         protobuf = await api.request("GET", "/openapi/v2", headers={"accept": wanted})
         assert (protobuf.status, protobuf.content_type) == (200, wanted.replace("@", "."))
         assert protobuf.body.startswith(b"\x0a\x032.0"), (
-            "swagger: 2.0 is the first field; kubectl 1.27 reads the rest in tests/kubectl"
+            "swagger: 2.0 is the first field; kubectl 1.27 reads the rest in tests/real_clients/kubectl"
         )
         assert (await api.request("GET", "/openapi/v2", headers={"accept": "text/html"})).status == 406
 

@@ -1,4 +1,4 @@
-"""Files below /var/log at the kubelet's path /logs/. `tests/lab` reads journals."""
+"""Files below /var/log at the kubelet's path /logs/. `tests/e2e/lab` reads journals."""
 
 import asyncio
 import os

@@ -1,0 +1,39 @@
+"""systemd restarts every service whose event loop stands still, and the service's log shows its stack."""
+
+import pytest
+
+from roles.lib.component import WATCHDOG_S
+from tests.e2e.lab.conftest import Lab
+from tests.e2e.lab.test_lab_faults import apiserver_is_ready
+
+
+def show(lab: Lab, machine: str, unit: str, name: str) -> str:
+    return lab.ssh(machine, f"systemctl show --value -p {name} {unit}").strip()
+
+
+@pytest.mark.timeout(1800)
+def test_services_that_stand_still_are_restarted_and_log_their_stack(lab: Lab) -> None:
+    """SIGSTOP halts the loops. All services stop at once, so that the test waits for the watchdog only once."""
+    stopped = {}
+    for machine in (*lab.masters[:1], *lab.workers[:1]):
+        units = lab.ssh(machine, "cd /etc/systemd/system && grep -l 'python -m k8sfromscratch' *.service").split()
+        assert "kubelet.service" in units
+        for unit in units:
+            stopped[machine, unit] = show(lab, machine, unit, "InvocationID"), show(lab, machine, unit, "MainPID")
+            assert show(lab, machine, unit, "LimitCORE") == "0"
+    for machine in {machine for machine, _ in stopped}:
+        pids = [pid for (where, _), (_, pid) in stopped.items() if where == machine]
+        assert "0" not in pids
+        lab.ssh(machine, f"kill -STOP {' '.join(pids)}")
+
+    for (machine, unit), (invocation, pid) in stopped.items():
+        is_new = f"new=$(systemctl show --value -p MainPID {unit}) && [ $new -gt 0 ] && [ $new -ne {pid} ]"
+        lab.ssh(machine, f"until {is_new}; do sleep 0.5; done", timeout_s=WATCHDOG_S + 60)
+        assert "Watchdog timeout" in lab.ssh(
+            machine, f"journalctl --sync; journalctl -o cat INVOCATION_ID={invocation}"
+        )
+        log = lab.ssh(machine, f"journalctl -o cat _SYSTEMD_INVOCATION_ID={invocation}")
+        assert "Fatal Python error: Aborted" in log and "in run_service" in log, f"{machine} {unit}: {log[-2000:]}"
+
+    apiserver_is_ready(lab)
+    lab.kubectl("wait", "nodes", "--all", "--for=condition=Ready", "--timeout=120s", timeout_s=130)
