@@ -32,7 +32,7 @@ settings.register_profile(
 settings.load_profile("any machine")
 
 E2E_FOLDERS = (
-    "tests/console",
+    "tests/cli/console",
     "tests/docs",
     "tests/install",
     "tests/real_clients/kubectl",

@@ -26,9 +26,9 @@ def _nspawn_labs() -> tuple[Group, ...]:
     containers = run_pytest(
         "the tests with containers",
         3600,
-        "tests/runtime",
+        "tests/node_interfaces/cri",
         "tests/components/kubelet",
-        "tests/components/apiserver_streaming",
+        "tests/components/apiserver/nodes",
         "tests/real_clients/kubectl/containers",
     )
     return (

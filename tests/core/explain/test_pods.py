@@ -1,4 +1,4 @@
-"""Explanations of pods that depend on settings which the cluster of tests/inspection does not have."""
+"""Explanations of pods that depend on settings which the cluster of tests/cli/inspection does not have."""
 
 from datetime import UTC, datetime
 from typing import Any

@@ -1,0 +1,90 @@
+"""The page with a fast user and a slow cluster. Each test forces the order of events that a busy machine causes."""
+
+import re
+
+from playwright.sync_api import Page, Route, expect
+
+from k8sfromscratch.embedded.python_api import BlockingCluster
+from tests.cli.console.test_page import DEFINITION, go
+
+WHEN_SHOWN = """
+new MutationObserver((_, observer) => {
+  if (!document.querySelector(%r)) return;
+  observer.disconnect();
+  %s;
+}).observe(document, { childList: true, subtree: true });
+"""
+"""Runs a statement as soon as an element exists, before the browser paints it."""
+
+
+def config_map(name: str, color: str) -> dict[str, object]:
+    return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": {"color": color}}
+
+
+def silence_watches(page: Page) -> None:
+    page.route_web_socket(re.compile("watch=true"), lambda _: None)
+    page.reload()
+
+
+def test_a_link_works_as_soon_as_it_exists(page: Page) -> None:
+    # A click has the same effect, but the browser chooses the moment of its event.
+    follow = "history.pushState(null, '', '#/types/apps/deployments'); dispatchEvent(new Event('hashchange'))"
+    page.add_init_script(WHEN_SHOWN % ("nav a", follow))
+    page.reload()
+    expect(page.get_by_role("heading", name="Deployments", level=1)).to_be_visible()
+
+
+def test_the_line_of_a_problem_is_selected_before_the_user_can_type(page: Page) -> None:
+    go(page, "/create")
+    page.get_by_role("textbox", name="YAML").fill("kind: [")
+    page.evaluate(WHEN_SHOWN % (".problems", "window.focused = document.activeElement.tagName"))
+    page.get_by_role("button", name="Create").click()
+    expect(page.get_by_role("alert")).to_be_visible()
+    assert page.evaluate("window.focused") == "TEXTAREA"
+
+
+def test_the_editor_keeps_the_saved_text_while_the_watch_is_late(page: Page, cluster: BlockingCluster) -> None:
+    cluster.apply(config_map("saved", "red"))
+    silence_watches(page)
+    go(page, "/types/core/configmaps/default/saved/yaml")
+    editor = page.get_by_role("textbox", name="YAML")
+    editor.fill(editor.input_value().replace("color: red", "color: green"))
+    page.get_by_role("button", name="Save").click()
+    expect(page.get_by_text("Saved.")).to_be_visible()
+    assert "color: green" in editor.input_value()
+
+
+def test_the_editor_reports_a_conflict_while_the_watch_is_late(page: Page, cluster: BlockingCluster) -> None:
+    cluster.apply(config_map("contested", "red"))
+    silence_watches(page)
+    go(page, "/types/core/configmaps/default/contested/yaml")
+    editor, save = page.get_by_role("textbox", name="YAML"), page.get_by_role("button", name="Save")
+    editor.fill(editor.input_value().replace("color: red", "color: green"))
+    cluster.apply(config_map("contested", "blue"))
+    save.click()
+    expect(page.get_by_role("status")).not_to_be_empty()
+    assert "Another client has changed data.color" in page.get_by_role("status").inner_text()
+    assert cluster.get("configmap/contested")["data"] == {"color": "blue"}
+    save.click()
+    expect(page.get_by_text("Saved.")).to_be_visible()
+    assert cluster.get("configmap/contested")["data"] == {"color": "green"}
+
+
+def test_a_new_type_gets_its_link_although_the_cluster_serves_it_late(page: Page) -> None:
+    late_answers = 3
+
+    def answer_late(route: Route) -> None:
+        nonlocal late_answers
+        groups = route.fetch().json()
+        older = [group for group in groups["items"] if group["metadata"]["name"] != "shop.example"]
+        if older != groups["items"] and late_answers:
+            late_answers -= 1
+            groups["items"] = older
+        route.fulfill(json=groups)
+
+    page.route("**/apis", answer_late)
+    go(page, "/create")
+    page.get_by_role("textbox", name="YAML").fill(DEFINITION)
+    page.get_by_role("button", name="Create").click()
+    expect(page.get_by_role("link", name="Gadgets")).to_be_visible()
+    page.unroute_all(behavior="ignoreErrors")
