@@ -3,11 +3,14 @@
 import ast
 import re
 import subprocess
+from collections import Counter
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 LINES_MAX = 650
 """Maximum number of lines of a file. Most have at most 400."""
+MODULES_MAX = 30
+"""Maximum number of modules in a folder, besides `__init__.py`. A reader can still scan a list of this length."""
 HELPERS = (ROOT / "tests" / "support", ROOT / "tests" / "runners")
 """These folders contain no tests. The rules for the package apply to them."""
 
@@ -30,6 +33,12 @@ def tracked(*suffixes: str) -> list[Path]:
 def test_no_file_is_too_long() -> None:
     long = {str(p.relative_to(ROOT)): n for p in tracked(".py") if (n := len(p.read_text().splitlines())) > LINES_MAX}
     assert long == {}
+
+
+def test_no_folder_has_too_many_modules() -> None:
+    counts = Counter(str(p.parent.relative_to(ROOT)) for p in tracked(".py") if p.name != "__init__.py")
+    large = {folder: count for folder, count in counts.items() if count > MODULES_MAX}
+    assert large == {}, "divide the folder by subject"
 
 
 def test_every_module_of_the_package_has_a_docstring() -> None:

@@ -24,6 +24,7 @@ def find_unknown_names(sources: dict[str, str]) -> list[str]:
     words, docstrings = set(dir(builtins)), {}
     for path, source in sources.items():
         docstrings[path] = find_docstrings(source)
+        words.update(Path(path).with_suffix("").parts)  # modules and packages
         lines = source.splitlines()
         for first, last, _ in docstrings[path]:
             lines[first - 1 : last] = [""] * (last - first + 1)
