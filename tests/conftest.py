@@ -4,7 +4,7 @@ A test that needs root or a program calls `needs`. If the machine does not have 
 With KFS_REQUIRE=all (in CI) it fails instead, so that no test is skipped unnoticed.
 
 `make test` needs only Python, so it leaves out the tests with the mark `e2e`. A test gets this mark if it uses `needs`
-or is in one of the `E2E_FOLDERS`.
+or is in one of the `E2E_PATHS`.
 """
 
 import gc
@@ -31,16 +31,22 @@ settings.register_profile(
 )
 settings.load_profile("any machine")
 
-E2E_FOLDERS = (
-    "tests/cli/console",
-    "tests/docs",
-    "tests/install",
-    "tests/real_clients/kubectl",
-    "tests/e2e/lab",
-    "tests/newcomers",
-    "tests/e2e/vm",
+E2E_PATHS = (
+    # They use the whole product as a user does: through a browser, the documentation, a wheel, kubectl or machines.
+    "tests/cli/console/",
+    "tests/docs/",
+    "tests/e2e/",
+    "tests/install/",
+    "tests/newcomers/",
+    "tests/real_clients/kubectl/",
+    # They run whole clusters many times, with generated input or faults.
+    "tests/checker/",
+    "tests/components/apiserver/test_odd_objects.py",
+    "tests/components/controller_manager/test_cost_of_controllers.py",
+    "tests/embedded/python_api/test_simulation.py",
+    "tests/fuzz/",
+    "tests/sim/",
 )
-"""Tests that use the whole product as a user does: through a browser, the documentation, a wheel, kubectl or a lab."""
 
 _ROOT = Path(__file__).parents[1]
 _IS_E2E = pytest.StashKey[bool]()
@@ -61,9 +67,9 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 @pytest.hookimpl(tryfirst=True)  # before pytest selects tests by their marks
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Sets the mark `e2e`, and shuffles the tests for `--shuffle`."""
-    folders = tuple(f"{_ROOT / folder}/" for folder in E2E_FOLDERS)
+    paths = tuple(f"{_ROOT}/{path}" for path in E2E_PATHS)
     for item in items:
-        if "needs" in getattr(item, "fixturenames", ()) or str(item.path).startswith(folders):
+        if "needs" in getattr(item, "fixturenames", ()) or str(item.path).startswith(paths):
             item.add_marker(pytest.mark.e2e)
     if (seed := config.getoption("--shuffle")) is not None:
         rng = random.Random(seed)
