@@ -22,7 +22,7 @@ from pathlib import Path
 from measuring import Figures, Wanted, cpu_s, figure, free_port, medians_of, process
 
 from k8sfromscratch.components.ingress.nginx import Nginx
-from k8sfromscratch.core.network.ingress.cluster import Cluster
+from k8sfromscratch.core.network.ingress.cluster import ObjectLookup
 from k8sfromscratch.core.network.ingress.nginx_config import NginxSettings
 from k8sfromscratch.core.network.ingress.routes import build_routing
 
@@ -97,7 +97,7 @@ def ingress_nginx(directory: Path, ports: tuple[int, int], port: int, count: int
         for number in range(count)
     ]
     endpoints = [{"ports": [{"port": each}], "endpoints": [{"addresses": ["127.0.0.1"]}]} for each in ports]
-    cluster = Cluster(lambda *_: {"spec": {"ports": [{"port": 80}]}}, lambda *_: endpoints, lambda *_: None)
+    cluster = ObjectLookup(lambda *_: {"spec": {"ports": [{"port": 80}]}}, lambda *_: endpoints, lambda *_: None)
     routing = build_routing(ingresses, cluster)
     nginx = Nginx("nginx", directory, NginxSettings(port, free_port(), workers="1"), directory / "requests")
     with asyncio.Runner() as runner:

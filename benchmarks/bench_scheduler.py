@@ -34,7 +34,7 @@ from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client import Client, Informer, client_from_kubeconfig
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.core.scheduler.algorithm import Placed
-from k8sfromscratch.core.scheduler.cluster import Cluster as SchedulerCluster
+from k8sfromscratch.core.scheduler.cluster import ClusterState
 from k8sfromscratch.core.scheduler.nominations import Nominations
 from k8sfromscratch.core.scheduler.pod import read_pod
 from k8sfromscratch.core.scheduler.topology_spread import default_constraints
@@ -135,7 +135,7 @@ def is_refused(pod: Object) -> bool:
 
 def decision_ms(kind: str, nodes: int, count: int) -> float:
     """Returns the processor time of one decision, including the update of the selected node."""
-    cluster = SchedulerCluster()
+    cluster = ClusterState()
     for number in range(nodes):
         cluster.set_node(a_node(number, NODE_CPU))
     nominations = Nominations(cluster)

@@ -24,7 +24,7 @@ from k8sfromscratch.lab.deployment.events import THIS_HOST, Event
 from k8sfromscratch.lab.deployment.progress import Progress
 from k8sfromscratch.lab.providers.base import Provider
 from k8sfromscratch.lab.providers.table import provider_for
-from k8sfromscratch.lab.record import LAB_DIR, Record
+from k8sfromscratch.lab.record import LAB_DIR, LabRecord
 from k8sfromscratch.lab.removal import remove_workers
 from k8sfromscratch.lab.spec import ClusterSpec, load_spec
 from k8sfromscratch.provisioning.artifacts import build as artifacts
@@ -155,7 +155,7 @@ def _new_log() -> Path:
 
 def down(spec: ClusterSpec) -> int:
     with _exclusive():
-        if Record.load().provider == "" and Record.load().network is None:
+        if LabRecord.load().provider == "" and LabRecord.load().network is None:
             shutil.rmtree(LAB_DIR, ignore_errors=True)  # left by a run that ended before it created anything
             _say("No lab exists.")
             return 0

@@ -11,7 +11,7 @@ wrong value, `make lab-down` would search for other machines, find none, and los
 
 from collections.abc import Mapping
 
-from k8sfromscratch.lab.record import Record
+from k8sfromscratch.lab.record import LabRecord
 from k8sfromscratch.lab.spec import ClusterSpec, load_spec
 from k8sfromscratch.provisioning.errors import SpecError
 
@@ -28,7 +28,7 @@ NSPAWN_FIELDS = ("shared_directory", "memory_mb", "disk_gb")
 """A running machine keeps its mounts and its memory."""
 
 
-def load(record: Record) -> Mapping[str, str]:
+def load(record: LabRecord) -> Mapping[str, str]:
     """Returns the saved fields of the existing lab. Labs of earlier versions have saved fewer fields."""
     return record.made_with or ({"provider": record.provider} if record.provider else {})
 
@@ -39,12 +39,12 @@ def load_existing_spec() -> ClusterSpec:
     Vagrant's machines are not a part of it.
     """
     spec = load_spec()
-    return spec if spec.provider == "vagrant" else load_spec(fixed_fields=load(Record.load()))
+    return spec if spec.provider == "vagrant" else load_spec(fixed_fields=load(LabRecord.load()))
 
 
 def check(spec: ClusterSpec) -> None:
     """Raises SpecError if the lab was created with other values."""
-    made = load(Record.load())
+    made = load(LabRecord.load())
     for field in dict.fromkeys((*FIELDS, *CLUSTER_FIELDS, *LIBVIRT_FIELDS, *NSPAWN_FIELDS)):
         wanted = str(getattr(spec, field))
         if made.get(field, wanted) != wanted:
@@ -56,7 +56,7 @@ def check(spec: ClusterSpec) -> None:
             )
 
 
-def save(spec: ClusterSpec, record: Record) -> None:
+def save(spec: ClusterSpec, record: LabRecord) -> None:
     """Saves the fields in the record before the first object is created. In a later run, `spec` may contain values of
     CLUSTER_FIELDS that are not in the record; the preflight then rejects them.
     """

@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-from k8sfromscratch.lab.record import NetworkRecord, Record
+from k8sfromscratch.lab.record import LabRecord, NetworkRecord
 from k8sfromscratch.lab.spec import ClusterSpec
 from k8sfromscratch.provisioning.errors import LabError, SpecError
 from k8sfromscratch.provisioning.shell import attempt, has, run
@@ -75,7 +75,7 @@ def check_bridge(spec: ClusterSpec) -> None:
     removing it would remove their bridge.
     """
     bridge = bridge_name(spec)
-    plugged = _plugged_into(bridge) if Record.load().network is None else []
+    plugged = _plugged_into(bridge) if LabRecord.load().network is None else []
     if plugged:
         raise LabError(
             f"the bridge {bridge} already exists with {', '.join(plugged)}, and this lab did not create it: remove that"
@@ -95,7 +95,7 @@ def bridge_name(spec: ClusterSpec) -> str:
 def ensure(spec: ClusterSpec) -> None:
     """Creates the bridge, enables forwarding, and adds the firewall rules, if they are missing."""
     chain = f"{spec.name.upper()}-LAB-FORWARD"
-    with Record.locked() as record:
+    with LabRecord.locked() as record:
         if record.network is None:
             record.network = NetworkRecord(bridge=bridge_name(spec), nft_table=f"{spec.name}-lab")
         network = record.network
@@ -117,7 +117,7 @@ def ensure(spec: ClusterSpec) -> None:
 
 def remove() -> None:
     """Removes what the record lists."""
-    with Record.locked() as record:
+    with LabRecord.locked() as record:
         network = record.network
     if network is None:
         return
@@ -133,7 +133,7 @@ def remove() -> None:
     attempt(["ip", "link", "delete", network.bridge])
     for key, value in network.sysctls.items():
         _set_sysctl(key, value)
-    with Record.locked() as record:
+    with LabRecord.locked() as record:
         record.network = None
 
 

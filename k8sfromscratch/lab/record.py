@@ -2,7 +2,7 @@
 
 Each entry is written *before* the object is created. An interrupted run can therefore leave an entry without an object,
 but never an object without an entry. The record is a JSON file, `.lab/record.json`, that is replaced atomically. Only
-one process, thread or greenlet can change it at a time (`Record.locked`).
+one process, thread or greenlet can change it at a time (`LabRecord.locked`).
 """
 
 import fcntl
@@ -61,7 +61,7 @@ class LibvirtRecord(BaseModel):
     pool: str
 
 
-class Record(BaseModel):
+class LabRecord(BaseModel):
     model_config = ConfigDict(extra="forbid")
 
     provider: str = ""
@@ -74,7 +74,7 @@ class Record(BaseModel):
     """Removed machines whose nodes have not been deleted from the cluster yet."""
 
     @classmethod
-    def load(cls, lab_dir: Path = LAB_DIR) -> "Record":
+    def load(cls, lab_dir: Path = LAB_DIR) -> "LabRecord":
         """Reads the record. Raises LabError if it is damaged or was written by another version, because the objects in
         it must not be lost.
         """
@@ -97,7 +97,7 @@ class Record(BaseModel):
 
     @classmethod
     @contextmanager
-    def locked(cls, lab_dir: Path = LAB_DIR) -> Iterator["Record"]:
+    def locked(cls, lab_dir: Path = LAB_DIR) -> Iterator["LabRecord"]:
         """Yields the record for reading and changing, and saves it when the block ends, also after an exception. Do no
         slow work in the block, because other processes wait for the lock.
         """

@@ -14,7 +14,7 @@ from collections.abc import Sequence
 from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.lab import kubectl
 from k8sfromscratch.lab.providers.base import Provider
-from k8sfromscratch.lab.record import Record
+from k8sfromscratch.lab.record import LabRecord
 from k8sfromscratch.provisioning.errors import CommandFailed, LabError
 from k8sfromscratch.provisioning.shell import attempt, run
 
@@ -28,7 +28,7 @@ def remove_workers(provider: Provider, names: Sequence[str]) -> None:
     """
     drain(provider, [name for name in names if provider.names().get(name)])
     for name in names:
-        with Record.locked() as record:
+        with LabRecord.locked() as record:
             record.left = sorted({*record.left, name})
         provider.remove(name)
     _delete_nodes(provider)
@@ -57,12 +57,12 @@ def drain(provider: Provider, running: Sequence[str]) -> None:
 
 def _delete_nodes(provider: Provider) -> None:
     """Deletes the nodes of removed machines. Otherwise the cluster would list them as NotReady forever."""
-    left = Record.load().left
+    left = LabRecord.load().left
     back = {machine.name for machine in provider.spec.machines}
     if gone := [name for name in left if name not in back]:
         run([*_kubectl(provider), "delete", "node", "--ignore-not-found", *gone])
     if left:
-        with Record.locked() as record:
+        with LabRecord.locked() as record:
             record.left = []
 
 

@@ -9,7 +9,7 @@ import pytest
 
 from k8sfromscratch.lab.providers.nspawn import cgroups
 from k8sfromscratch.lab.providers.table import provider_for
-from k8sfromscratch.lab.record import Record
+from k8sfromscratch.lab.record import LabRecord
 from k8sfromscratch.lab.spec import ClusterSpec
 from k8sfromscratch.linux.cgroups import list_hierarchies
 from k8sfromscratch.provisioning.errors import LabError
@@ -19,7 +19,7 @@ def test_a_running_machine_of_the_same_name_is_an_error(
     needs: Callable[..., None], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     needs("ip", root=True)
-    monkeypatch.setattr(Record, "load", classmethod(lambda cls: Record()))
+    monkeypatch.setattr(LabRecord, "load", classmethod(lambda cls: LabRecord()))
     spec = ClusterSpec(name="foreign")
     joins: list[Path] = cgroups.create("foreign-master-1")
     other = subprocess.Popen([sys.executable, "-c", "import sys; sys.stdin.read()"], stdin=subprocess.PIPE)

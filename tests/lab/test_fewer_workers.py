@@ -13,7 +13,7 @@ import pytest
 
 import k8sfromscratch.lab.__main__ as lab_main
 from k8sfromscratch.lab import removal
-from k8sfromscratch.lab.record import MachineRecord, Record
+from k8sfromscratch.lab.record import LabRecord, MachineRecord
 from k8sfromscratch.lab.spec import ClusterSpec
 from k8sfromscratch.provisioning.errors import CommandFailed, LabError
 
@@ -23,7 +23,7 @@ DRAIN = "--ignore-daemonsets --delete-emptydir-data --force --timeout=300s"
 class Machines:
     """A provider and its cluster. It records all actions in order."""
 
-    def __init__(self, record: Record, directory: Path) -> None:
+    def __init__(self, record: LabRecord, directory: Path) -> None:
         self.record, self.kubeconfig = record, directory / "admin.kubeconfig"
         self.spec = ClusterSpec()
         self.did: list[str] = []
@@ -62,21 +62,21 @@ class Machines:
 
 @pytest.fixture
 def lab(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Machines:
-    record = Record(
+    record = LabRecord(
         machines={name: MachineRecord(root="") for name in ("master-1", "worker-1", "worker-2", "worker-3")}
     )
     machines = Machines(record, tmp_path)
 
     @contextmanager
-    def locked(_class: type[Record]) -> Iterator[Record]:
+    def locked(_class: type[LabRecord]) -> Iterator[LabRecord]:
         yield record
 
     def provider_for(spec: ClusterSpec) -> Machines:
         machines.spec = spec
         return machines
 
-    monkeypatch.setattr(Record, "load", classmethod(lambda cls: record.model_copy(deep=True)))
-    monkeypatch.setattr(Record, "locked", classmethod(locked))
+    monkeypatch.setattr(LabRecord, "load", classmethod(lambda cls: record.model_copy(deep=True)))
+    monkeypatch.setattr(LabRecord, "locked", classmethod(locked))
     monkeypatch.setattr(lab_main, "LAB_DIR", tmp_path)
     monkeypatch.setattr(lab_main, "provider_for", provider_for)
     monkeypatch.setattr(removal, "run", machines.run)

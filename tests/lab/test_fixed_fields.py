@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.lab import fixed_fields
-from k8sfromscratch.lab.record import Record
+from k8sfromscratch.lab.record import LabRecord
 from k8sfromscratch.lab.spec import ClusterSpec, load_spec
 from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.paths import ROOT
@@ -33,8 +33,8 @@ LIBVIRT_LAB: dict[str, Any] = {
 }
 
 
-def record_of(spec: ClusterSpec) -> Record:
-    record = Record()
+def record_of(spec: ClusterSpec) -> LabRecord:
+    record = LabRecord()
     fixed_fields.save(spec, record)
     return record
 
@@ -84,7 +84,7 @@ def test_fixed_fields_cannot_change_while_the_lab_exists(
     monkeypatch: pytest.MonkeyPatch, changed: dict[str, Any], said: str
 ) -> None:
     record = record_of(ClusterSpec())
-    monkeypatch.setattr(Record, "load", classmethod(lambda cls: record))
+    monkeypatch.setattr(LabRecord, "load", classmethod(lambda cls: record))
     with pytest.raises(SpecError, match=said):
         fixed_fields.check(ClusterSpec(**changed))
 
@@ -94,7 +94,7 @@ def test_a_lab_of_release_c1b8014_has_no_recorded_ranges(monkeypatch: pytest.Mon
     record = record_of(ClusterSpec())
     for field in fixed_fields.CLUSTER_FIELDS:
         del record.made_with[field]
-    monkeypatch.setattr(Record, "load", classmethod(lambda cls: record))
+    monkeypatch.setattr(LabRecord, "load", classmethod(lambda cls: record))
     changed = ClusterSpec.model_validate({"pod_cidr": "10.200.0.0/16"})
     fixed_fields.check(changed)
     fixed_fields.save(changed, record)
@@ -103,9 +103,9 @@ def test_a_lab_of_release_c1b8014_has_no_recorded_ranges(monkeypatch: pytest.Mon
 
 def test_other_fields_can_change(monkeypatch: pytest.MonkeyPatch) -> None:
     record = record_of(ClusterSpec())
-    monkeypatch.setattr(Record, "load", classmethod(lambda cls: record))
+    monkeypatch.setattr(LabRecord, "load", classmethod(lambda cls: record))
     fixed_fields.check(ClusterSpec(workers=5, libvirt_uri="qemu:///session", node_port_range="30000-30999"))
-    record = Record()
+    record = LabRecord()
     fixed_fields.check(ClusterSpec(name="other", masters=3))
 
 
@@ -114,21 +114,21 @@ def test_fields_without_effect_on_existing_machines_cannot_change(
     monkeypatch: pytest.MonkeyPatch, field: str, value: int
 ) -> None:
     record = record_of(ClusterSpec(provider="libvirt"))
-    monkeypatch.setattr(Record, "load", classmethod(lambda cls: record))
+    monkeypatch.setattr(LabRecord, "load", classmethod(lambda cls: record))
     with pytest.raises(SpecError, match=rf"{field}: .* cannot be changed .got '{value}'.: restore LAB_{field.upper()}"):
         fixed_fields.check(ClusterSpec.model_validate({"provider": "libvirt", field: value}))
 
 
 def test_the_libvirt_daemon_cannot_change(monkeypatch: pytest.MonkeyPatch) -> None:
     record = record_of(ClusterSpec(provider="libvirt"))
-    monkeypatch.setattr(Record, "load", classmethod(lambda cls: record))
+    monkeypatch.setattr(LabRecord, "load", classmethod(lambda cls: record))
     with pytest.raises(SpecError, match="libvirt_uri: the existing lab was created with 'qemu:///system'"):
         fixed_fields.check(ClusterSpec(provider="libvirt", libvirt_uri="qemu:///session", libvirt_bridge="br0"))
 
 
 def test_the_machines_image_cannot_change(monkeypatch: pytest.MonkeyPatch) -> None:
     record = record_of(ClusterSpec(provider="libvirt", image="/srv/debian.qcow2"))
-    monkeypatch.setattr(Record, "load", classmethod(lambda cls: record))
+    monkeypatch.setattr(LabRecord, "load", classmethod(lambda cls: record))
     with pytest.raises(
         SpecError,
         match=r"image: the existing lab was created with '/srv/debian\.qcow2', .*got ''.: restore LAB_IMAGE",
@@ -137,7 +137,7 @@ def test_the_machines_image_cannot_change(monkeypatch: pytest.MonkeyPatch) -> No
 
 
 def test_a_lab_of_an_earlier_version_has_only_a_provider(tmp_path: Path) -> None:
-    record = Record(provider="libvirt")
+    record = LabRecord(provider="libvirt")
     spec = load_spec(tmp_path / "absent", {"LAB_NAME": "mine"}, fixed_fields.load(record))
     assert (spec.provider, spec.name) == ("libvirt", "mine")
 
@@ -161,7 +161,7 @@ def test_a_lab_is_found_if_the_environment_names_another_provider(tmp_path: Path
     (tmp_path / "record.json").write_text(json.dumps(record))
     done = lab(tmp_path, "down")
     assert done.returncode == 1 and "libvirt" in done.stderr and "Traceback" not in done.stderr
-    assert Record.load(tmp_path).machines.keys() == {"master-1"}, (
+    assert LabRecord.load(tmp_path).machines.keys() == {"master-1"}, (
         "its machines can still be running, so they remain in the record"
     )
 
@@ -171,7 +171,7 @@ def test_vagrants_machines_are_not_part_of_the_lab(tmp_path: Path) -> None:
     for word in ("up", "down"):
         done = lab(tmp_path, word, LAB_PROVIDER="vagrant")
         assert done.returncode == 1 and "`vagrant destroy -f` to remove it" in done.stderr
-    assert Record.load(tmp_path).machines.keys() == {"master-1"}
+    assert LabRecord.load(tmp_path).machines.keys() == {"master-1"}
 
 
 def test_a_lab_cannot_be_removed_while_it_is_created(tmp_path: Path) -> None:

@@ -51,8 +51,8 @@ run("ip", "link", "set", "vb-machine", "master", "nettest-br0")
 assert json.loads(run("ip", "-json", "link", "show", "nettest-br0"))[0]["address"] == before, "a machine has changed the bridge's address"
 # Its own machine is no reason to refuse the bridge; without a record it is another's.
 network.check_bridge(spec)
-record = network.Record.load()
-network.Record().save()
+record = network.LabRecord.load()
+network.LabRecord().save()
 try:
     network.check_bridge(spec)
     raise SystemExit("another's bridge was taken")

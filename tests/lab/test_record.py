@@ -6,25 +6,25 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.lab.providers.nspawn.provider import _start_time
-from k8sfromscratch.lab.record import MachineRecord, Record
+from k8sfromscratch.lab.record import LabRecord, MachineRecord
 from k8sfromscratch.provisioning.errors import LabError
 
 
 def test_changes_are_saved(tmp_path: Path) -> None:
-    with Record.locked(tmp_path) as record:
+    with LabRecord.locked(tmp_path) as record:
         record.machines["worker-1"] = MachineRecord(root="/somewhere", pid=1, start_time=2)
-    assert Record.load(tmp_path).machines["worker-1"].pid == 1
+    assert LabRecord.load(tmp_path).machines["worker-1"].pid == 1
 
 
 def test_a_failing_block_saves_its_changes(tmp_path: Path) -> None:
-    with pytest.raises(RuntimeError), Record.locked(tmp_path) as record:
+    with pytest.raises(RuntimeError), LabRecord.locked(tmp_path) as record:
         record.machines["worker-1"] = MachineRecord(root="/somewhere")
         raise RuntimeError("the creation failed half way")
-    assert "worker-1" in Record.load(tmp_path).machines
+    assert "worker-1" in LabRecord.load(tmp_path).machines
 
 
 def test_a_missing_file_is_an_empty_record(tmp_path: Path) -> None:
-    assert Record.load(tmp_path) == Record()
+    assert LabRecord.load(tmp_path) == LabRecord()
 
 
 @pytest.mark.parametrize(
@@ -33,7 +33,7 @@ def test_a_missing_file_is_an_empty_record(tmp_path: Path) -> None:
 def test_an_unreadable_record_is_kept_and_named(tmp_path: Path, text: str, said: str) -> None:
     file = tmp_path / "record.json"
     file.write_text(text)
-    with pytest.raises(LabError, match=f"{file} cannot be read .{said}"), Record.locked(tmp_path):
+    with pytest.raises(LabError, match=f"{file} cannot be read .{said}"), LabRecord.locked(tmp_path):
         pass
     assert file.read_text() == text
 

@@ -10,7 +10,7 @@ from grpc import StatusCode
 
 from k8sfromscratch.component_base.grpc.server import Rejected
 from k8sfromscratch.components.cri_native.launcher import Connection, Launcher, attach
-from k8sfromscratch.components.cri_native.records import CONTAINERS, Record, Records
+from k8sfromscratch.components.cri_native.records import CONTAINERS, Records, RuntimeRecord
 from k8sfromscratch.core.protocols.streams.remotecommand import RequestedStreams
 from k8sfromscratch.native_runtime.frames import EXITED, RESIZE, STDERR, STDIN, STDOUT
 from k8sfromscratch.native_runtime.specification import read_container
@@ -76,7 +76,7 @@ class Commands:
         except OSError as error:
             raise Rejected(StatusCode.UNKNOWN, f"cannot attach to container {container_id!r}: {error}") from error
 
-    def _find(self, container_id: str) -> Record:
+    def _find(self, container_id: str) -> RuntimeRecord:
         container = self._records.get(CONTAINERS, container_id)
         if container.read_state() != cri.CONTAINER_RUNNING:
             raise Rejected(StatusCode.UNKNOWN, f"container {container_id!r} is not in running state")

@@ -10,7 +10,7 @@ from typing import Any
 from grpc import StatusCode
 
 from k8sfromscratch.component_base.grpc.server import Rejected
-from k8sfromscratch.components.cri_native.records import Record
+from k8sfromscratch.components.cri_native.records import RuntimeRecord
 from k8sfromscratch.linux.capabilities import read_capabilities
 from k8sfromscratch.linux.processes import ProcessId
 from k8sfromscratch.native_runtime.images import ImageStore, StoredImage
@@ -36,7 +36,7 @@ _OWN_NAMES = ("pts", "ptmx", "console", "shm", "mqueue", "fd")
 def build_container(
     config: Any,
     sandbox_config: Any,
-    sandbox: Record,
+    sandbox: RuntimeRecord,
     image: StoredImage,
     store: ImageStore,
     group: str,
@@ -145,7 +145,7 @@ def _find_app_armor(security: Any) -> str:
     return str(security.apparmor.localhost_ref.removeprefix("localhost/"))
 
 
-def _build_namespaces(security: Any, sandbox: Record, target: ProcessId | None) -> Namespaces:
+def _build_namespaces(security: Any, sandbox: RuntimeRecord, target: ProcessId | None) -> Namespaces:
     options = security.namespace_options
     shared = {
         "net": options.network == cri.NAMESPACE_NODE,
@@ -157,7 +157,7 @@ def _build_namespaces(security: Any, sandbox: Record, target: ProcessId | None) 
     return Namespaces(sandbox.require_process(), target, tuple(name for name, is_shared in shared.items() if is_shared))
 
 
-def _build_mounts(config: Any, sandbox: Record, *, is_readonly: bool) -> Iterator[Mount]:
+def _build_mounts(config: Any, sandbox: RuntimeRecord, *, is_readonly: bool) -> Iterator[Mount]:
     """Yields the mounts, those of parent directories first. Like containerd, creates missing directories of the host."""
     targets = {os.path.normpath(mount.container_path) for mount in config.mounts}
     mounts = [

@@ -10,7 +10,7 @@ from grpc import StatusCode
 from k8sfromscratch.component_base.grpc.server import Rejected
 from k8sfromscratch.components.cri_native.container_config import DEFAULT_GROUP, build_container, build_limits
 from k8sfromscratch.components.cri_native.launcher import Launcher, attach
-from k8sfromscratch.components.cri_native.records import CONTAINERS, SANDBOXES, Record, Records, describe
+from k8sfromscratch.components.cri_native.records import CONTAINERS, SANDBOXES, Records, RuntimeRecord, describe
 from k8sfromscratch.linux.cgroup_usage import GroupReader
 from k8sfromscratch.linux.processes import ProcessId
 from k8sfromscratch.native_runtime.control_group import ControlGroup
@@ -37,7 +37,7 @@ class Containers:
         record = await asyncio.to_thread(self._create, request)
         return messages.CreateContainerResponse(container_id=record.id)
 
-    def _create(self, request: Any) -> Record:
+    def _create(self, request: Any) -> RuntimeRecord:
         config, pod = request.config, request.sandbox_config
         sandbox = self._records.get(SANDBOXES, request.pod_sandbox_id)
         image = self._store.find(config.image.image)
@@ -64,7 +64,7 @@ class Containers:
                 stop_signal=image.config.get("StopSignal") or "SIGTERM",
             )
 
-    def _find_target(self, options: Any, sandbox: Record) -> ProcessId | None:
+    def _find_target(self, options: Any, sandbox: RuntimeRecord) -> ProcessId | None:
         """Returns the process whose process namespace the container joins."""
         if options.pid == cri.NAMESPACE_POD:
             return sandbox.require_process()
@@ -83,7 +83,7 @@ class Containers:
         await self.stop(self._records.get(CONTAINERS, request.container_id), request.timeout)
         return messages.StopContainerResponse()
 
-    async def stop(self, container: Record, grace_s: float) -> None:
+    async def stop(self, container: RuntimeRecord, grace_s: float) -> None:
         """Sends the image's signal, and SIGKILL after the grace period. Returns after the end of the container."""
         if container.read_state() != cri.CONTAINER_RUNNING or container.running is None:
             return
@@ -101,7 +101,7 @@ class Containers:
             await self.remove(container)
         return messages.RemoveContainerResponse()
 
-    async def remove(self, container: Record) -> None:
+    async def remove(self, container: RuntimeRecord) -> None:
         await self.stop(container, 0)
         await asyncio.to_thread(self._records.delete, CONTAINERS, container.id)
 
@@ -168,12 +168,12 @@ class Containers:
         stats = await asyncio.to_thread(lambda: [self._read_usage(container) for container in running])
         return messages.ListContainerStatsResponse(stats=stats)
 
-    def _read_usage(self, container: Record) -> dict[str, Any]:
+    def _read_usage(self, container: RuntimeRecord) -> dict[str, Any]:
         attributes = {"id": container.id, **container.shared}
         return read_usage(attributes, container.group, str(container.directory / "upper"), self._groups)
 
 
-def _describe(container: Record) -> dict[str, Any]:
+def _describe(container: RuntimeRecord) -> dict[str, Any]:
     """Returns the fields that the list and the status of containers share."""
     return {
         **container.shared,
@@ -193,7 +193,7 @@ def _parse_signal(name: str) -> int:
         return signal.SIGTERM
 
 
-async def _has_ended(container: Record, timeout_s: float) -> bool:
+async def _has_ended(container: RuntimeRecord, timeout_s: float) -> bool:
     """Waits until the supervisor has recorded the exit code. Returns whether it did so in time."""
     try:
         async with asyncio.timeout(timeout_s):

@@ -32,7 +32,7 @@ LOST_CODE = 255
 
 
 @dataclass(eq=False)
-class Record:
+class RuntimeRecord:
     """A sandbox or a container. `shared` are the fields that CRI's lists and statuses share, and `own` all others."""
 
     id: str
@@ -83,13 +83,13 @@ class Records:
     def __init__(self, root: Path) -> None:
         """Reads all records. Deletes those that a killed process has not completed."""
         self._root = root
-        self._records: dict[str, dict[str, Record]] = {SANDBOXES: {}, CONTAINERS: {}}
+        self._records: dict[str, dict[str, RuntimeRecord]] = {SANDBOXES: {}, CONTAINERS: {}}
         for kind, records in self._records.items():
             (root / kind).mkdir(parents=True, exist_ok=True, mode=0o700)
             for directory in (root / kind).iterdir():
                 if (directory / _FIELDS).exists():
                     fields = json.loads((directory / _FIELDS).read_text())
-                    records[directory.name] = Record(directory.name, directory, **fields)
+                    records[directory.name] = RuntimeRecord(directory.name, directory, **fields)
                 else:
                     self._delete_directory(kind, directory.name)
 
@@ -110,21 +110,21 @@ class Records:
                 raise Rejected(StatusCode.UNKNOWN, message) from error
             raise
 
-    def add(self, kind: str, directory: Path, shared: dict[str, Any], **own: Any) -> Record:
+    def add(self, kind: str, directory: Path, shared: dict[str, Any], **own: Any) -> RuntimeRecord:
         """Completes the record. `own` must contain `group`, the control group."""
         fields = {"created_ns": time.time_ns(), "shared": shared, "own": own}
         write_file(directory / _FIELDS, fields)
-        record = self._records[kind][directory.name] = Record(directory.name, directory, **fields)  # type: ignore[arg-type]
+        record = self._records[kind][directory.name] = RuntimeRecord(directory.name, directory, **fields)  # type: ignore[arg-type]
         return record
 
-    def get(self, kind: str, identity: str) -> Record:
+    def get(self, kind: str, identity: str) -> RuntimeRecord:
         """Raises Rejected if it does not exist."""
         record = self._records[kind].get(identity)
         if record is None:
             raise Rejected(StatusCode.NOT_FOUND, f"{kind.removesuffix('s')} {identity!r} not found")
         return record
 
-    def list(self, kind: str, identity: str = "", labels: Mapping[str, str] | None = None) -> list[Record]:
+    def list(self, kind: str, identity: str = "", labels: Mapping[str, str] | None = None) -> list[RuntimeRecord]:
         wanted = (labels or {}).items()
         return [
             record
@@ -132,7 +132,7 @@ class Records:
             if identity in ("", record.id) and wanted <= record.shared["labels"].items()
         ]
 
-    def members(self, sandbox_id: str) -> Iterable[Record]:
+    def members(self, sandbox_id: str) -> Iterable[RuntimeRecord]:
         """Returns the containers of a sandbox."""
         return [record for record in self.list(CONTAINERS) if record.own["sandbox_id"] == sandbox_id]
 

@@ -12,7 +12,7 @@ from k8sfromscratch.component_base.grpc.server import Rejected
 from k8sfromscratch.components.cri_native.container_config import DEFAULT_GROUP
 from k8sfromscratch.components.cri_native.containers import Containers
 from k8sfromscratch.components.cri_native.launcher import Launcher
-from k8sfromscratch.components.cri_native.records import SANDBOXES, Record, Records, describe
+from k8sfromscratch.components.cri_native.records import SANDBOXES, Records, RuntimeRecord, describe
 from k8sfromscratch.core.kubelet.containers.cgroup_tree import is_slice
 from k8sfromscratch.native_runtime.control_group import ControlGroup
 from k8sfromscratch.native_runtime.specification import Sandbox, encode
@@ -46,7 +46,7 @@ class Sandboxes:
             raise
         return messages.RunPodSandboxResponse(pod_sandbox_id=sandbox.id)
 
-    def _create(self, config: Any, handler: str) -> Record:
+    def _create(self, config: Any, handler: str) -> RuntimeRecord:
         with self._records.new_directory(SANDBOXES) as directory:
             options = config.linux.security_context.namespace_options
             is_on_host = options.network == cri.NAMESPACE_NODE
@@ -77,7 +77,7 @@ class Sandboxes:
             await self._stop(sandbox)
         return messages.StopPodSandboxResponse()
 
-    async def _stop(self, sandbox: Record) -> None:
+    async def _stop(self, sandbox: RuntimeRecord) -> None:
         """Ends the containers without a grace period, which the kubelet has already given."""
         await asyncio.gather(*(self._containers.stop(member, 0) for member in self._records.members(sandbox.id)))
         running = sandbox.find_running()
@@ -93,7 +93,7 @@ class Sandboxes:
             await self._remove(sandbox)
         return messages.RemovePodSandboxResponse()
 
-    async def _remove(self, sandbox: Record) -> None:
+    async def _remove(self, sandbox: RuntimeRecord) -> None:
         """Removes the sandbox and its containers."""
         await self._stop(sandbox)
         for member in self._records.members(sandbox.id):
@@ -111,7 +111,7 @@ class Sandboxes:
         status = {**self._describe(sandbox), "network": network}
         return messages.PodSandboxStatusResponse(status=status)
 
-    def _describe(self, sandbox: Record) -> dict[str, Any]:
+    def _describe(self, sandbox: RuntimeRecord) -> dict[str, Any]:
         """A sandbox without a network is not ready: the process that created it was killed."""
         running = sandbox.find_running()
         is_alive = running is not None and running.is_alive
@@ -130,5 +130,5 @@ class Sandboxes:
         return await dial(_network_namespace(self._records.get(SANDBOXES, sandbox_id)), port)
 
 
-def _network_namespace(sandbox: Record) -> str:
+def _network_namespace(sandbox: RuntimeRecord) -> str:
     return f"/proc/{sandbox.require_process().pid}/ns/net"

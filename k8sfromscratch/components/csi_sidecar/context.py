@@ -18,7 +18,7 @@ from k8sfromscratch.api.times import format_time
 from k8sfromscratch.client import Client, EventRecorder, Informers, KeyWorker
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.core.kubelet.containers.environment import secret_data
-from k8sfromscratch.core.scheduler.cluster import Cluster
+from k8sfromscratch.core.scheduler.cluster import ClusterState
 from k8sfromscratch.core.scheduler.volume_filters import is_reached
 from k8sfromscratch.core.volumes import csi
 from k8sfromscratch.core.volumes.csi_provisioning import ParameterError
@@ -103,7 +103,7 @@ class Context:
             return False
         if not self.node_name:
             return True
-        cluster = Cluster()
+        cluster = ClusterState()
         cluster.set_node(await self.client.get(NODES, self.node_name))
         return bool(is_reached(volume, cluster)[0])
 

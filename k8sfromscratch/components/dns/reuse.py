@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 
 from k8sfromscratch.components.dns.metrics import TIME_BUCKETS_S, ResponseTally
 from k8sfromscratch.core.dns.message import Answer
-from k8sfromscratch.core.dns.records import AAAA, MX, A, Record
+from k8sfromscratch.core.dns.records import AAAA, MX, A, ResourceRecord
 
 ENTRIES_MAX = 10_000
 QUERY_SIZE_MAX_BYTES = 512
@@ -109,6 +109,6 @@ def rotate(answer: Answer, turn: int) -> Answer:
     addresses = [record for record in answer.records if record.type in (A, AAAA, MX)]
     if len(addresses) < 2:
         return answer
-    others: Sequence[Record] = [record for record in answer.records if record.type not in (A, AAAA, MX)]
+    others: Sequence[ResourceRecord] = [record for record in answer.records if record.type not in (A, AAAA, MX)]
     turn %= len(addresses)
     return replace(answer, records=[*others, *addresses[turn:], *addresses[:turn]])

@@ -43,7 +43,7 @@ from k8sfromscratch.core.network.gateway.routing import CONTROLLER, GatewayRouti
 from k8sfromscratch.core.network.gateway.services import LABELS, name_service
 from k8sfromscratch.core.network.ingress.annotations import is_canary
 from k8sfromscratch.core.network.ingress.classes import select_ingresses
-from k8sfromscratch.core.network.ingress.cluster import EXTERNAL_NAME, Cluster, MissingPort
+from k8sfromscratch.core.network.ingress.cluster import EXTERNAL_NAME, MissingPort, ObjectLookup
 from k8sfromscratch.core.network.ingress.external import is_external, list_networks, shrink_node
 from k8sfromscratch.core.network.ingress.routes import REJECTED, Problem, Routing, build_routing
 from k8sfromscratch.linux.command import CommandError
@@ -76,7 +76,7 @@ class IngressController:
             informer.add_handler(lambda old, new: self._changed.set())
         self._external_names = ExternalNames(env, self._list_external_names, self._changed.set)
         self._services.add_handler(lambda old, new: self._external_names.refresh())
-        self._cluster = Cluster(
+        self._cluster = ObjectLookup(
             service=lambda namespace, name: self._services.store.get(f"{namespace}/{name}"),
             slices=lambda namespace, name: self._slices.store.by_index("service", f"{namespace}/{name}"),
             secret=lambda namespace, name: self._secrets.store.get(f"{namespace}/{name}"),

@@ -23,7 +23,7 @@ from k8sfromscratch.components.log_collector.journal import Journal
 from k8sfromscratch.components.log_collector.pod_metadata import PodMetadata
 from k8sfromscratch.components.log_collector.positions import Positions
 from k8sfromscratch.components.log_collector.store import Store
-from k8sfromscratch.core.telemetry.log_delivery.records import ContainerLines, Record
+from k8sfromscratch.core.telemetry.log_delivery.records import ContainerLines, LogEntry
 
 if TYPE_CHECKING:
     from k8sfromscratch.components.log_collector.config import LogCollectorFlags
@@ -35,7 +35,7 @@ SCAN_S = 1.0
 
 
 class Source(Protocol):
-    def read(self, count_max: int) -> list[Record]: ...
+    def read(self, count_max: int) -> list[LogEntry]: ...
 
     def commit(self) -> None: ...
 
@@ -83,7 +83,7 @@ async def _deliver(files: list[LogFiles], journal: Journal | None, positions: Po
             for group in files:
                 group.scan()
             scanned_s = loop.time()
-        records: list[Record] = []
+        records: list[LogEntry] = []
         for source in sources:
             records += source.read(BATCH_MAX - len(records))
         if records:

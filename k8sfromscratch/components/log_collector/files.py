@@ -21,7 +21,7 @@ from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.components.log_collector.pod_metadata import PodMetadata
 from k8sfromscratch.components.log_collector.positions import Positions
 from k8sfromscratch.components.log_collector.tail import Tail
-from k8sfromscratch.core.telemetry.log_delivery.records import ContainerLines, Origin, Record
+from k8sfromscratch.core.telemetry.log_delivery.records import ContainerLines, LogEntry, Origin
 from k8sfromscratch.linux.beneath import Directory
 
 log = logging.getLogger(__name__)
@@ -82,9 +82,9 @@ class LogFiles:
             log.warning("pod %s has more than %d log files; the others are not read", pod, FILES_PER_POD_MAX)
         self._crowded = crowded
 
-    def read(self, count_max: int) -> list[Record]:
+    def read(self, count_max: int) -> list[LogEntry]:
         """Returns the next records of all files, about `count_max`."""
-        records: list[Record] = []
+        records: list[LogEntry] = []
         for key, (tail, parser) in list(self._tails.items()):
             if len(records) >= count_max:
                 break
@@ -111,9 +111,9 @@ class PlainLines:
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
 
-    def parse(self, line: bytes, origin: Origin) -> Record | None:
+    def parse(self, line: bytes, origin: Origin) -> LogEntry | None:
         time_ns = int(self._clock.now().timestamp() * 1e9)
-        return Record(time_ns, line.decode(errors="replace"), origin) if line else None
+        return LogEntry(time_ns, line.decode(errors="replace"), origin) if line else None
 
 
 def find_container_logs(pods: PodMetadata, root: Directory) -> Iterator[Found]:

@@ -5,7 +5,7 @@ import json
 import logging
 
 from k8sfromscratch.components.log_collector.positions import Positions
-from k8sfromscratch.core.telemetry.log_delivery.records import Record, parse_journal_entry
+from k8sfromscratch.core.telemetry.log_delivery.records import LogEntry, parse_journal_entry
 
 log = logging.getLogger(__name__)
 
@@ -19,7 +19,7 @@ RESTART_S = 5.0
 class Journal:
     def __init__(self, positions: Positions, node: str) -> None:
         self._positions, self._node = positions, node
-        self._waiting: asyncio.Queue[tuple[str, Record]] = asyncio.Queue(WAITING_MAX)
+        self._waiting: asyncio.Queue[tuple[str, LogEntry]] = asyncio.Queue(WAITING_MAX)
         self._cursor = self._read_cursor = positions.get_cursor(LOG_ID)
         self._latest = ""
 
@@ -34,8 +34,8 @@ class Journal:
                 return
             await asyncio.sleep(RESTART_S)
 
-    def read(self, count_max: int) -> list[Record]:
-        records: list[Record] = []
+    def read(self, count_max: int) -> list[LogEntry]:
+        records: list[LogEntry] = []
         while len(records) < count_max and not self._waiting.empty():
             self._read_cursor, record = self._waiting.get_nowait()
             records.append(record)

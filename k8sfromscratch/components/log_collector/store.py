@@ -11,7 +11,7 @@ from yarl import URL
 
 from k8sfromscratch.core.backoff import backoff_s
 from k8sfromscratch.core.telemetry.log_delivery.formats import build_loki, build_otlp
-from k8sfromscratch.core.telemetry.log_delivery.records import Record
+from k8sfromscratch.core.telemetry.log_delivery.records import LogEntry
 
 log = logging.getLogger(__name__)
 
@@ -43,7 +43,7 @@ class Store:
         """The number of refused records that the log does not contain yet, and the last answer about them."""
         self._report_at_s = float("-inf")
 
-    async def send(self, records: Sequence[Record]) -> None:
+    async def send(self, records: Sequence[LogEntry]) -> None:
         """Returns when the store has accepted the records, or has refused them for good.
 
         Loki refuses records that are older than its limit. To repeat them would stop all later ones. A store refuses a
@@ -72,7 +72,7 @@ class Store:
             log.error("%s refuses %d records: %s", self._name, self._unreported, self._reason)
             self._unreported, self._report_at_s = 0, now_s + REPORT_S
 
-    async def _deliver(self, session: aiohttp.ClientSession, records: Sequence[Record]) -> tuple[int, str]:
+    async def _deliver(self, session: aiohttp.ClientSession, records: Sequence[LogEntry]) -> tuple[int, str]:
         """Repeats a request until the store answers. Returns the number of refused records, and the answer."""
         body, delay_s = orjson.dumps(self._build(records)), RETRY_FIRST_S
         while True:

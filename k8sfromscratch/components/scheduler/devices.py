@@ -24,7 +24,7 @@ from k8sfromscratch.core import objects
 from k8sfromscratch.core.dra import binding
 from k8sfromscratch.core.dra.claims import FINALIZER, build_consumer, has_allocation, is_reserved_for
 from k8sfromscratch.core.dra.extended import find_pod
-from k8sfromscratch.core.scheduler.cluster import Cluster
+from k8sfromscratch.core.scheduler.cluster import ClusterState
 from k8sfromscratch.core.scheduler.device_filters import DeviceReservation
 from k8sfromscratch.core.scheduler.pod import PodInfo
 
@@ -50,7 +50,7 @@ class DeviceBinder:
         self,
         client: Client,
         informers: Informers,
-        cluster: Cluster,
+        cluster: ClusterState,
         clock: Clock,
         on_change: Callable[[str | None], None],
         on_class: Callable[[], None],

@@ -1,6 +1,6 @@
 """Scheduling loop: decides for one pod at a time, and binds many pods concurrently.
 
-informers ──► Cluster (arrays) and Queue ──► pop ──► Nominations.decide ──┬─► node found: count the pod on it at once,
+informers ──► ClusterState (arrays) and Queue ──► pop ──► Nominations.decide ──┬─► node found: count the pod on it at once,
                     ▲                                                     │   then bind it in a separate task
                     └──── a failed bind removes the pod from the node ◄───┤   (first its volumes and devices, then POST pods/binding)
                                                                           └─► no node: update the pod, emit an event,
@@ -40,7 +40,7 @@ from k8sfromscratch.components.scheduler.volumes import VolumeBinder, VolumesNot
 from k8sfromscratch.core.dra.binding import has_conditions
 from k8sfromscratch.core.dra.claims import list_created_claims
 from k8sfromscratch.core.scheduler.algorithm import Placed
-from k8sfromscratch.core.scheduler.cluster import Cluster
+from k8sfromscratch.core.scheduler.cluster import ClusterState
 from k8sfromscratch.core.scheduler.device_filters import (
     PLUGIN,
     DeviceReservation,
@@ -95,7 +95,7 @@ class Scheduler:
     ) -> None:
         self._client, self._env, self._recorders, self._metrics = client, env, recorders, metrics
         self._profiles = {profile.name: profile for profile in options.profiles}
-        self.cluster = Cluster()
+        self.cluster = ClusterState()
         self.nominations = Nominations(self.cluster, self._started_at)
         self.queue = Queue(options.initial_backoff_s, options.max_backoff_s)
         self.assumed: dict[str, str] = {}

@@ -25,7 +25,7 @@ from k8sfromscratch.api.registry import (
 )
 from k8sfromscratch.client import Client, Informers, object_key, retry_on_conflict
 from k8sfromscratch.client.transport import TransportError
-from k8sfromscratch.core.scheduler.cluster import Cluster
+from k8sfromscratch.core.scheduler.cluster import ClusterState
 from k8sfromscratch.core.scheduler.pod import PodInfo
 from k8sfromscratch.core.scheduler.storage import Reservation
 from k8sfromscratch.core.scheduler.volume_filters import is_reached
@@ -45,7 +45,7 @@ class VolumeBinder:
     """
 
     def __init__(
-        self, client: Client, informers: Informers, cluster: Cluster, on_change: Callable[[str | None], None]
+        self, client: Client, informers: Informers, cluster: ClusterState, on_change: Callable[[str | None], None]
     ) -> None:
         self._client, self._cluster, self._on_change = client, cluster, on_change
         self._binding: dict[str, asyncio.Event] = {}

@@ -22,7 +22,7 @@ from k8sfromscratch.core.dns.options import (
     take_args,
     unknown_option,
 )
-from k8sfromscratch.core.dns.records import ANY, CNAME, SOA, Record
+from k8sfromscratch.core.dns.records import ANY, CNAME, SOA, ResourceRecord
 
 SUCCESS, DENIAL = "success", "denial"
 SERVFAIL_MAX_S = 300
@@ -155,7 +155,7 @@ def _key(query: Query) -> object:
 
 
 def _with_ttl(answer: Answer, ttl_s: int) -> Answer:
-    def change(records: Sequence[Record]) -> list[Record]:
+    def change(records: Sequence[ResourceRecord]) -> list[ResourceRecord]:
         return [replace(record, ttl_s=ttl_s) for record in records]
 
     return replace(

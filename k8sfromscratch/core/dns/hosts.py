@@ -14,7 +14,7 @@ from k8sfromscratch.core.dns.corefile import Directive
 from k8sfromscratch.core.dns.message import SERVFAIL, Answer, Query
 from k8sfromscratch.core.dns.names import Name, find_zone, is_below, parse_name, parse_reverse_name
 from k8sfromscratch.core.dns.options import parse_integer, parse_seconds, parse_zone_list, take_args
-from k8sfromscratch.core.dns.records import AAAA, ANY, PTR, A, Record
+from k8sfromscratch.core.dns.records import AAAA, ANY, PTR, A, ResourceRecord
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,7 +68,7 @@ def answer_from_hosts(settings: HostsSettings, table: HostsTable, query: Query) 
     """Returns None if the next plugin must answer the query."""
     if query.type == PTR and settings.has_reverse:
         names = table.names.get(parse_reverse_name(query.name) or "", ())
-        records = [Record(query.name, PTR, settings.ttl_s, name) for name in names if name[0] != "*"]
+        records = [ResourceRecord(query.name, PTR, settings.ttl_s, name) for name in names if name[0] != "*"]
         return Answer(records=records) if records else None
     if find_zone(query.name, settings.zones) is None:
         return None
@@ -77,7 +77,7 @@ def answer_from_hosts(settings: HostsSettings, table: HostsTable, query: Query) 
         if any(is_below(query.name, zone) for zone in settings.falls_through):
             return None
         return Answer(SERVFAIL)  # NXDOMAIN would need a zone with an SOA record
-    records = [Record(query.name, AAAA if ":" in text else A, settings.ttl_s, text) for text in addresses]
+    records = [ResourceRecord(query.name, AAAA if ":" in text else A, settings.ttl_s, text) for text in addresses]
     return Answer(records=[record for record in records if query.type in (record.type, ANY)])
 
 

@@ -17,7 +17,7 @@ from k8sfromscratch.core.dns.names import Name
 from k8sfromscratch.core.dns.records import (
     OPT,
     FormatError,
-    Record,
+    ResourceRecord,
     decode_labels,
     read_name,
     read_record,
@@ -83,9 +83,9 @@ class Answer:
     """The contents of a DNS response."""
 
     rcode: int = NOERROR
-    records: Sequence[Record] = ()
-    authority: Sequence[Record] = ()
-    additional: Sequence[Record] = ()
+    records: Sequence[ResourceRecord] = ()
+    authority: Sequence[ResourceRecord] = ()
+    additional: Sequence[ResourceRecord] = ()
     authoritative: bool = True
     truncated: bool = False
     authentic: bool = False
@@ -165,7 +165,7 @@ def parse_answer(packet: bytes, query: Query) -> Answer:
         if (name, *struct.unpack_from("!HH", packet, offset)) != (query.name, query.type, query.klass):
             raise FormatError("the response is for another question")
         offset += 4
-        sections: list[list[Record]] = []
+        sections: list[list[ResourceRecord]] = []
         for count in (answers, authority, additional):
             records = []
             for _ in range(count):

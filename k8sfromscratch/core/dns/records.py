@@ -1,6 +1,6 @@
 """Resource records: their types, and their data on the wire and as text (RFC 1035).
 
-The type of `Record.data` depends on the record's type:
+The type of `ResourceRecord.data` depends on the record's type:
 
     A, AAAA            the address as text
     NS, CNAME, PTR     a Name
@@ -84,7 +84,7 @@ class FormatError(ValueError):
 
 
 @dataclass(frozen=True, slots=True)
-class Record:
+class ResourceRecord:
     """One resource record."""
 
     name: Name
@@ -94,7 +94,7 @@ class Record:
     klass: int = IN
 
 
-def write_record(out: bytearray, record: Record, offsets: dict[Name, int]) -> None:
+def write_record(out: bytearray, record: ResourceRecord, offsets: dict[Name, int]) -> None:
     """Appends a record to a message. `offsets` contains the position of each name in the message."""
     write_name(out, record.name, offsets)
     out += struct.pack("!HHIH", record.type, record.klass, record.ttl_s, 0)
@@ -121,7 +121,7 @@ def write_record(out: bytearray, record: Record, offsets: dict[Name, int]) -> No
     struct.pack_into("!H", out, start - 2, len(out) - start)
 
 
-def read_record(packet: bytes, offset: int) -> tuple[Record, int]:
+def read_record(packet: bytes, offset: int) -> tuple[ResourceRecord, int]:
     """Returns the record at an offset, and the offset after it.
 
     Raises FormatError, struct.error or IndexError.
@@ -156,7 +156,7 @@ def read_record(packet: bytes, offset: int) -> tuple[Record, int]:
         if start != end:
             raise FormatError("a record's data has the wrong length")
         data = values[0] if layout == "n" else tuple(values)
-    return Record(decode_labels(labels), kind, ttl & 0x7FFFFFFF, data, klass), end
+    return ResourceRecord(decode_labels(labels), kind, ttl & 0x7FFFFFFF, data, klass), end
 
 
 def decode_labels(labels: list[bytes]) -> Name:
@@ -207,7 +207,7 @@ def read_name(packet: bytes, offset: int) -> tuple[list[bytes], int]:
     raise FormatError("a name of too many parts")
 
 
-def parse_record(text: str) -> Record:
+def parse_record(text: str) -> ResourceRecord:
     """Parses a record in the format of zone files: `www.example.org. 60 IN A 192.0.2.1`.
 
     TTL and class are optional; the defaults are 3600 and IN. Raises ValueError.
@@ -224,7 +224,7 @@ def parse_record(text: str) -> Record:
     if kind is None:
         raise ValueError(f"{text!r} contains no type that is supported")
     try:
-        return Record(parse_name(owner), kind, ttl_s, _parse_data(kind, words), klass)
+        return ResourceRecord(parse_name(owner), kind, ttl_s, _parse_data(kind, words), klass)
     except (ValueError, IndexError) as error:
         raise ValueError(f"{text!r} is not a valid record: {error}") from error
 

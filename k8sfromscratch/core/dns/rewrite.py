@@ -17,7 +17,7 @@ from k8sfromscratch.core.dns.corefile import Directive, Line
 from k8sfromscratch.core.dns.message import Answer, Query
 from k8sfromscratch.core.dns.names import Name, format_name, parse_name
 from k8sfromscratch.core.dns.options import parse_pattern, parse_type
-from k8sfromscratch.core.dns.records import CNAME, DNAME, MX, NS, PTR, SOA, SRV, Record
+from k8sfromscratch.core.dns.records import CNAME, DNAME, MX, NS, PTR, SOA, SRV, ResourceRecord
 
 MATCHES = ("exact", "prefix", "suffix", "substring", "regex")
 TTL_MAX_S = 2**31 - 1
@@ -33,7 +33,7 @@ class AnswerRule:
     is_value: bool
     change: Change
 
-    def apply(self, record: Record) -> Record:
+    def apply(self, record: ResourceRecord) -> ResourceRecord:
         if not self.is_value:
             return replace(record, name=_change_name(record.name, self.change))
         data: Any = record.data
@@ -51,7 +51,7 @@ class TtlRule:
     least_s: int
     most_s: int
 
-    def apply(self, record: Record) -> Record:
+    def apply(self, record: ResourceRecord) -> ResourceRecord:
         return replace(record, ttl_s=min(max(record.ttl_s, self.least_s), self.most_s))
 
 
@@ -123,7 +123,7 @@ def rewrite_query(rules: Sequence[RewriteRule], query: Query) -> tuple[Query, li
 def rewrite_answer(undo: Sequence[AnswerRule | TtlRule], answer: Answer) -> Answer:
     """Applies the rules of `rewrite_query` to the answer."""
 
-    def apply(records: Sequence[Record]) -> list[Record]:
+    def apply(records: Sequence[ResourceRecord]) -> list[ResourceRecord]:
         changed = []
         for record in records:
             for rule in reversed(undo):

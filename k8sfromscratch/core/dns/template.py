@@ -25,7 +25,7 @@ from k8sfromscratch.core.dns.options import (
     take_args,
     unknown_option,
 )
-from k8sfromscratch.core.dns.records import ANY, CLASS_NAMES, CLASSES, TYPE_NAMES, Record, parse_record
+from k8sfromscratch.core.dns.records import ANY, CLASS_NAMES, CLASSES, TYPE_NAMES, ResourceRecord, parse_record
 
 _ACTION = re.compile(r"(\s*\{\{-\s|\{\{)(.*?)(\s-\}\}\s*|\}\})", re.DOTALL)
 _FIELDS = ("Name", "Zone", "Class", "Type", "Remote")
@@ -103,7 +103,7 @@ def _match(template: TemplateSettings, query: Query, zone: Name, remote: str) ->
     return None
 
 
-def _build_record(parts: Sequence[Part], data: MatchedQuery) -> Record:
+def _build_record(parts: Sequence[Part], data: MatchedQuery) -> ResourceRecord:
     return parse_record("".join(part if isinstance(part, str) else part(data) for part in parts))
 
 

@@ -31,7 +31,7 @@ from k8sfromscratch.core.dns.names import (
     parse_name,
     parse_reverse_name,
 )
-from k8sfromscratch.core.dns.records import AAAA, ANY, CNAME, NS, PTR, SOA, SRV, TXT, A, Record
+from k8sfromscratch.core.dns.records import AAAA, ANY, CNAME, NS, PTR, SOA, SRV, TXT, A, ResourceRecord
 from k8sfromscratch.core.network.service_endpoints import list_slice_ports
 from k8sfromscratch.core.selectors.labels import EVERYTHING, Selector
 
@@ -121,7 +121,7 @@ class Zone:
 
     # Lookups. `relative` is the name without the zone. The result is None if the name does not exist.
 
-    def _list_pointers(self, name: Name) -> list[Record] | None:
+    def _list_pointers(self, name: Name) -> list[ResourceRecord] | None:
         address = parse_reverse_name(name)
         if address is None:
             return None
@@ -138,14 +138,14 @@ class Zone:
                 if owner and found is not None:
                     hosts = self._list_hosts([item], found)
                     targets += [(h.label, owner, namespace, "svc", *primary) for h in hosts if h.address == address]
-        return [Record(name, PTR, self.settings.ttl_s, target) for target in dict.fromkeys(targets)] or None
+        return [ResourceRecord(name, PTR, self.settings.ttl_s, target) for target in dict.fromkeys(targets)] or None
 
-    def _lookup(self, relative: Name, zone: Name) -> list[Record] | None:
+    def _lookup(self, relative: Name, zone: Name) -> list[ResourceRecord] | None:
         ttl_s = self.settings.ttl_s
         if not relative:
-            return [self._soa(zone), Record(zone, NS, ttl_s, ("ns", "dns", *zone))]
+            return [self._soa(zone), ResourceRecord(zone, NS, ttl_s, ("ns", "dns", *zone))]
         if relative == ("dns-version",):
-            return [Record((*relative, *zone), TXT, ttl_s, (SCHEMA_VERSION,))]
+            return [ResourceRecord((*relative, *zone), TXT, ttl_s, (SCHEMA_VERSION,))]
         if relative == ("ns", "dns"):
             service = self.objects.service(*DNS_SERVICE)
             return self._list_addresses((*relative, *zone), _list_cluster_ips(service) if service else ())
@@ -161,7 +161,7 @@ class Zone:
         find = self._lookup_service if relative[-1] == "svc" else self._lookup_pod
         return find(relative[:-2], namespace, zone)
 
-    def _lookup_service(self, parts: Name, namespace: str, zone: Name) -> list[Record] | None:
+    def _lookup_service(self, parts: Name, namespace: str, zone: Name) -> list[ResourceRecord] | None:
         name, rest = parts[-1], parts[:-1]
         service = self._find_service(namespace, name)
         if service is None:
@@ -169,7 +169,7 @@ class Zone:
         owner = (name, namespace, "svc", *zone)
         if service["spec"].get("type") == "ExternalName":
             target = _external_name(service)
-            return [Record(owner, CNAME, self.settings.ttl_s, target)] if target and not rest else None
+            return [ResourceRecord(owner, CNAME, self.settings.ttl_s, target)] if target and not rest else None
         is_headless, hosts = service["spec"].get("clusterIP") == "None", list[Host]()
         if rest or is_headless or self.settings.hides_empty_services:
             hosts = self._list_hosts(self.objects.slices(namespace, name), service)
@@ -198,7 +198,7 @@ class Zone:
             queried, [(target, port[2]) for target, _, port in found if port != _NO_PORT]
         )
 
-    def _lookup_pod(self, parts: Name, namespace: str, zone: Name) -> list[Record] | None:
+    def _lookup_pod(self, parts: Name, namespace: str, zone: Name) -> list[ResourceRecord] | None:
         if self.settings.pods == "disabled" or len(parts) != 1:
             return None
         is_ipv4 = parts[0].count("-") == 3 and "--" not in parts[0]
@@ -226,15 +226,17 @@ class Zone:
 
     # Records
 
-    def _list_ports(self, name: Name, targets: Iterable[tuple[Name, int]]) -> list[Record]:
+    def _list_ports(self, name: Name, targets: Iterable[tuple[Name, int]]) -> list[ResourceRecord]:
         """`targets` contains names with a port each."""
         unique = dict.fromkeys(targets)
         weight = max(100 // len(unique), 1) if unique else 0
-        return [Record(name, SRV, self.settings.ttl_s, (0, weight, number, target)) for target, number in unique]
+        return [
+            ResourceRecord(name, SRV, self.settings.ttl_s, (0, weight, number, target)) for target, number in unique
+        ]
 
-    def _list_targets(self, records: Iterable[Record], zone: Name) -> list[Record]:
+    def _list_targets(self, records: Iterable[ResourceRecord], zone: Name) -> list[ResourceRecord]:
         """Returns the addresses of SRV and NS targets, so that the client needs no second query."""
-        extra: dict[tuple[Name, object], Record] = {}
+        extra: dict[tuple[Name, object], ResourceRecord] = {}
         list_hosts = functools.cache(self._list_addresses_by_label)
         for record in records:
             if record.type in (SRV, NS):
@@ -254,14 +256,16 @@ class Zone:
             addresses.setdefault(host.label, []).append(host.address)
         return addresses
 
-    def _list_addresses(self, name: Name, addresses: Iterable[str]) -> list[Record]:
+    def _list_addresses(self, name: Name, addresses: Iterable[str]) -> list[ResourceRecord]:
         ttl_s = self.settings.ttl_s
-        return [Record(name, AAAA if ":" in address else A, ttl_s, address) for address in dict.fromkeys(addresses)]
+        return [
+            ResourceRecord(name, AAAA if ":" in address else A, ttl_s, address) for address in dict.fromkeys(addresses)
+        ]
 
-    def _soa(self, zone: Name) -> Record:
+    def _soa(self, zone: Name) -> ResourceRecord:
         ttl_s = self.settings.ttl_s
         data = (("ns", "dns", *zone), ("hostmaster", *zone), self.serial, 7200, 1800, 86400, ttl_s)
-        return Record(zone, SOA, ttl_s, data)
+        return ResourceRecord(zone, SOA, ttl_s, data)
 
     def _list_hosts(self, slices: Iterable[Object], service: Object) -> list[Host]:
         """Returns one host for each address of a ready endpoint.

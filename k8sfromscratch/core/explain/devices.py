@@ -10,7 +10,7 @@ from k8sfromscratch.core import objects
 from k8sfromscratch.core.dra.claims import find_claim_names
 from k8sfromscratch.core.explain.types import Snapshot, as_sentence
 from k8sfromscratch.core.scheduler.algorithm import Refusal
-from k8sfromscratch.core.scheduler.cluster import Cluster
+from k8sfromscratch.core.scheduler.cluster import ClusterState
 from k8sfromscratch.core.scheduler.device_filters import (
     NOT_ALLOCATED,
     NOT_AVAILABLE,
@@ -24,7 +24,7 @@ from k8sfromscratch.core.scheduler.pod import PodInfo
 CREATION_FAILED = "FailedResourceClaimCreation"
 
 
-def explain_missing_claim(pod: Object, info: PodInfo, cluster: Cluster, snapshot: Snapshot) -> tuple[str, str]:
+def explain_missing_claim(pod: Object, info: PodInfo, cluster: ClusterState, snapshot: Snapshot) -> tuple[str, str]:
     """Returns (cause, remedy) of a problem that no node can solve, or two empty strings."""
     entries = {entry["name"]: entry for entry in objects.spec(pod).get("resourceClaims") or ()}
     for entry, name in find_claim_names(pod).items():
@@ -52,7 +52,7 @@ def explain_missing_claim(pod: Object, info: PodInfo, cluster: Cluster, snapshot
     return problem, f"Run `kubectl describe resourceclaim {info.resource_claims[0].name}`."
 
 
-def describe_device_refusal(pod: PodInfo, cluster: Cluster, refusal: Refusal, subject: str, have: str) -> str:
+def describe_device_refusal(pod: PodInfo, cluster: ClusterState, refusal: Refusal, subject: str, have: str) -> str:
     """Returns a clause such as `all 3 nodes have no free devices for the claim web-gpu-x7k2p`."""
     cause = _find_cause(pod, cluster, refusal)
     if refusal.reason == NOT_AVAILABLE:
@@ -62,13 +62,13 @@ def describe_device_refusal(pod: PodInfo, cluster: Cluster, refusal: Refusal, su
     return f"{subject} {have} no devices for {cause}: {refusal.reason}"
 
 
-def suggest_for_devices(pod: PodInfo, cluster: Cluster, refusal: Refusal) -> str:
+def suggest_for_devices(pod: PodInfo, cluster: ClusterState, refusal: Refusal) -> str:
     if refusal.reason == NOT_AVAILABLE:
         return f"Run the pod on the nodes of these devices, or delete the other pods that use {_find_cause(pod, cluster, refusal)}."
     return "Delete pods that use such devices, or add a node that has them: `kubectl get resourceslices` lists all devices."
 
 
-def _find_cause(pod: PodInfo, cluster: Cluster, refusal: Refusal) -> str:
+def _find_cause(pod: PodInfo, cluster: ClusterState, refusal: Refusal) -> str:
     """Returns the first claim that no refused node can satisfy, or all names if only their combination fails."""
     if not pod.resource_claims:
         return " and ".join(dict.fromkeys(use.resource for use in pod.device_resources))

@@ -36,7 +36,7 @@ from k8sfromscratch.core.explain.devices import describe_device_refusal, explain
 from k8sfromscratch.core.explain.types import NodeResult, Snapshot
 from k8sfromscratch.core.scheduler import scores
 from k8sfromscratch.core.scheduler.algorithm import Refusal, diagnose, feasible_rows
-from k8sfromscratch.core.scheduler.cluster import Cluster
+from k8sfromscratch.core.scheduler.cluster import ClusterState
 from k8sfromscratch.core.scheduler.device_filters import PLUGIN
 from k8sfromscratch.core.scheduler.filters import node_affinity
 from k8sfromscratch.core.scheduler.pod import PodInfo, read_pod
@@ -78,16 +78,16 @@ def place_pod(pod: Object, snapshot: Snapshot) -> Placement:
     return compare_nodes(info, cluster, snapshot)
 
 
-def _suggest_for_claims(pod: PodInfo, cluster: Cluster) -> str:
+def _suggest_for_claims(pod: PodInfo, cluster: ClusterState) -> str:
     missing = [name for name in pod.claims if f"{pod.namespace}/{name}" not in cluster.storage.claims]
     if missing:
         return f"Create the PersistentVolumeClaim {missing[0]}, or correct the pod's volumes."
     return f"Run {' and '.join(f'`kfs why pvc/{name}`' for name in sorted(pod.claims))}."
 
 
-def build_cluster(snapshot: Snapshot) -> Cluster:
+def build_cluster(snapshot: Snapshot) -> ClusterState:
     """Fills the scheduler's arrays with the nodes, pods and storage objects of the snapshot."""
-    cluster = Cluster()
+    cluster = ClusterState()
     for namespace in snapshot.list(NAMESPACES):
         cluster.set_namespace(objects.name(namespace), objects.labels(namespace))
     for node in snapshot.list(NODES):
@@ -120,7 +120,7 @@ def build_cluster(snapshot: Snapshot) -> Cluster:
     return cluster
 
 
-def compare_nodes(pod: PodInfo, cluster: Cluster, snapshot: Snapshot) -> Placement:
+def compare_nodes(pod: PodInfo, cluster: ClusterState, snapshot: Snapshot) -> Placement:
     feasible, refusals = feasible_rows(pod, cluster), diagnose(pod, cluster).refusals
     owners = (obj for r in (SERVICES, REPLICA_SETS, STATEFUL_SETS) for obj in snapshot.list(r, pod.namespace))
     total = scores.total(pod, cluster, feasible, find_default_constraints(pod, owners)) if feasible.any() else None
@@ -141,7 +141,7 @@ def compare_nodes(pod: PodInfo, cluster: Cluster, snapshot: Snapshot) -> Placeme
     return Placement(tuple(results), "; ".join(clauses), _suggest_remedy(pod, cluster, closest))
 
 
-def _find_closest(pod: PodInfo, cluster: Cluster, refusals: Sequence[Refusal]) -> Refusal:
+def _find_closest(pod: PodInfo, cluster: ClusterState, refusals: Sequence[Refusal]) -> Refusal:
     """Returns the problem that the user should solve first.
 
     It belongs to a node that the pod selects by labels, if there is one, and that passed the most filters.
@@ -150,7 +150,7 @@ def _find_closest(pod: PodInfo, cluster: Cluster, refusals: Sequence[Refusal]) -
     return next((refusal for refusal in reversed(refusals) if (refusal.rows & selected).any()), refusals[-1])
 
 
-def _describe_refusal(pod: PodInfo, cluster: Cluster, refusal: Refusal) -> str:
+def _describe_refusal(pod: PodInfo, cluster: ClusterState, refusal: Refusal) -> str:
     """Returns a clause such as `2 of 3 nodes have less than 4 free cpu`."""
     count, total = int(np.count_nonzero(refusal.rows)), len(cluster.row_of)
     subject = "the only node" if total == 1 else f"all {total} nodes" if count == total else f"{count} of {total} nodes"
@@ -195,7 +195,7 @@ def _amount(resource: str, amount: int) -> str:
     return str(amount)
 
 
-def _suggest_remedy(pod: PodInfo, cluster: Cluster, refusal: Refusal) -> str:
+def _suggest_remedy(pod: PodInfo, cluster: ClusterState, refusal: Refusal) -> str:
     """Returns a remedy for the nodes that passed the most filters, which are the last in `refusals`."""
     node = min(name for name, row in cluster.row_of.items() if refusal.rows[row])
     match refusal.plugin:

@@ -20,7 +20,7 @@ from k8sfromscratch.core.kubelet.pressure.signals import is_refused
 from k8sfromscratch.core.kubelet.runtime_state import Ending
 from k8sfromscratch.core.pods.spec import has_strict_groups
 from k8sfromscratch.core.scheduler import filters
-from k8sfromscratch.core.scheduler.cluster import Cluster
+from k8sfromscratch.core.scheduler.cluster import ClusterState
 from k8sfromscratch.core.scheduler.pod import PodInfo, read_pod
 
 OS_LABEL = "kubernetes.io/os"
@@ -73,7 +73,7 @@ def _problems(pod: Object, node: Object, others: Iterable[Object], policy: NodeP
 
 
 def _failed_predicates(pod: Object, node: Object, others: Iterable[Object]) -> Iterator[tuple[str, str]]:
-    cluster = Cluster()
+    cluster = ClusterState()
     cluster.set_node(node)
     name = node["metadata"]["name"]
     for other in others:
@@ -102,7 +102,7 @@ def _without_unknown_resources(pod: PodInfo, node: Object) -> PodInfo:
     return replace(pod, requests=requests)
 
 
-def _shortages(pod: PodInfo, cluster: Cluster) -> Iterator[tuple[str, str]]:
+def _shortages(pod: PodInfo, cluster: ClusterState) -> Iterator[tuple[str, str]]:
     """Yields the resources that the node lacks.
 
     Cpu is in thousandths, memory and storage are in bytes. The number of pods comes first, like in upstream's check.

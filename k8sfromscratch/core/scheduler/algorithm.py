@@ -14,7 +14,7 @@ from dataclasses import dataclass
 import numpy as np
 
 from k8sfromscratch.core.scheduler import device_filters, filters, pod_affinity, scores, topology_spread
-from k8sfromscratch.core.scheduler.cluster import Cluster, Mask
+from k8sfromscratch.core.scheduler.cluster import ClusterState, Mask
 from k8sfromscratch.core.scheduler.device_filters import DeviceCheck, explain_claims, fits_devices, needs_devices
 from k8sfromscratch.core.scheduler.pod import PodInfo, SpreadConstraint
 from k8sfromscratch.core.scheduler.ranking import find_ranking
@@ -26,7 +26,7 @@ class Filter:
     """A filter plugin, or one part of a plugin with its own reason."""
 
     plugin: str
-    mask: Callable[[PodInfo, Cluster], Mask]
+    mask: Callable[[PodInfo, ClusterState], Mask]
     reasons: Reasons
     """Groups the rejected rows by reason."""
     resolvable: bool = False
@@ -41,7 +41,7 @@ def _fixed(text: str) -> Reasons:
     return lambda pod, cluster, refused: ((text, refused),)
 
 
-def _fits(pod: PodInfo, cluster: Cluster) -> Mask:
+def _fits(pod: PodInfo, cluster: ClusterState) -> Mask:
     return cluster.cache.by_row(pod.template, "fits", cluster.rows, lambda rows: filters.fits(pod, cluster, rows))
 
 
@@ -147,7 +147,7 @@ class Unschedulable:
         """The plugins that rejected nodes. The queue retries the pod only after events that these plugins react to."""
         return frozenset(refusal.plugin for refusal in self.refusals)
 
-    def resolvable(self, cluster: Cluster) -> Mask:
+    def resolvable(self, cluster: ClusterState) -> Mask:
         """Returns the rows where evicting pods could make room."""
         return _any_of([refusal for refusal in self.refusals if refusal.resolvable], cluster)
 
@@ -166,7 +166,7 @@ class Unschedulable:
         return f"0/{self.nodes} nodes are available: {', '.join(listed)}."
 
 
-def node_rows(pod: PodInfo, cluster: Cluster) -> Mask:
+def node_rows(pod: PodInfo, cluster: ClusterState) -> Mask:
     """Returns the rows that pass the filters over node objects."""
 
     def compute() -> Mask:
@@ -179,19 +179,19 @@ def node_rows(pod: PodInfo, cluster: Cluster) -> Mask:
     return cluster.cache.by_node(pod.template, "feasible", compute)
 
 
-def feasible_rows(pod: PodInfo, cluster: Cluster) -> Mask:
+def feasible_rows(pod: PodInfo, cluster: ClusterState) -> Mask:
     mask = _rows_without_devices(pod, cluster)
     return fits_devices(pod, cluster, mask) if needs_devices(pod, cluster) else mask
 
 
-def is_feasible(pod: PodInfo, cluster: Cluster, row: int) -> bool:
+def is_feasible(pod: PodInfo, cluster: ClusterState, row: int) -> bool:
     mask = _rows_without_devices(pod, cluster)
     if mask[row] and needs_devices(pod, cluster):
         mask = fits_devices(pod, cluster, np.arange(cluster.rows) == row)
     return bool(mask[row])
 
 
-def _rows_without_devices(pod: PodInfo, cluster: Cluster) -> Mask:
+def _rows_without_devices(pod: PodInfo, cluster: ClusterState) -> Mask:
     """Returns the rows that pass all filters except DynamicResources."""
     mask = node_rows(pod, cluster).copy()
     for check in POD_FILTERS:
@@ -202,7 +202,7 @@ def _rows_without_devices(pod: PodInfo, cluster: Cluster) -> Mask:
 
 def schedule(
     pod: PodInfo,
-    cluster: Cluster,
+    cluster: ClusterState,
     *,
     tie: Callable[[int], int],
     soft_spread: Sequence[SpreadConstraint] = (),
@@ -229,7 +229,7 @@ def schedule(
 
 def compare_all_nodes(
     pod: PodInfo,
-    cluster: Cluster,
+    cluster: ClusterState,
     *,
     tie: Callable[[int], int],
     soft_spread: Sequence[SpreadConstraint] = (),
@@ -257,7 +257,12 @@ def compare_all_nodes(
 
 
 def _place_with_devices(
-    pod: PodInfo, cluster: Cluster, feasible: Mask, ranked: scores.Scores, tie: Callable[[int], int], preferred: str
+    pod: PodInfo,
+    cluster: ClusterState,
+    feasible: Mask,
+    ranked: scores.Scores,
+    tie: Callable[[int], int],
+    preferred: str,
 ) -> Placed | Unschedulable | None:
     """Returns the best feasible node that has the devices for the pod's claims, or None.
 
@@ -288,12 +293,12 @@ def _place_with_devices(
     return Placed(cluster.names[best], len(found))
 
 
-def _refuse_all(cluster: Cluster, plugin: str, problem: str) -> Unschedulable:
+def _refuse_all(cluster: ClusterState, plugin: str, problem: str) -> Unschedulable:
     rejected = Refusal(plugin, problem, cluster.valid[: cluster.rows].copy(), False)
     return Unschedulable(len(cluster.row_of), (rejected,), problem)
 
 
-def diagnose(pod: PodInfo, cluster: Cluster, refused: Sequence[Refusal] = ()) -> Unschedulable:
+def diagnose(pod: PodInfo, cluster: ClusterState, refused: Sequence[Refusal] = ()) -> Unschedulable:
     """Returns why each node was rejected, by the first filter that rejected it. Upstream reports the same filter."""
     left = cluster.valid[: cluster.rows] & ~_any_of(refused, cluster)
     refusals = list(refused)
@@ -312,7 +317,7 @@ def diagnose(pod: PodInfo, cluster: Cluster, refused: Sequence[Refusal] = ()) ->
     return Unschedulable(len(cluster.row_of), refusals)
 
 
-def _any_of(refusals: Sequence[Refusal], cluster: Cluster) -> Mask:
+def _any_of(refusals: Sequence[Refusal], cluster: ClusterState) -> Mask:
     mask = np.zeros(cluster.rows, dtype=np.bool_)
     for refusal in refusals:
         mask |= refusal.rows

@@ -50,7 +50,7 @@ class LabelColumn:
         return number
 
 
-class Cluster:
+class ClusterState:
     """The scheduler's view of the cluster."""
 
     def __init__(self) -> None:

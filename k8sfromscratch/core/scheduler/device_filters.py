@@ -24,7 +24,7 @@ from k8sfromscratch.core.dra.inventory import Inventory
 from k8sfromscratch.core.dra.requests import find_class_names, has_preferences
 from k8sfromscratch.core.dra.results import build_allocation
 from k8sfromscratch.core.scheduler import filters
-from k8sfromscratch.core.scheduler.cluster import Cluster, Mask
+from k8sfromscratch.core.scheduler.cluster import ClusterState, Mask
 from k8sfromscratch.core.scheduler.pod import PodInfo
 
 PLUGIN = "DynamicResources"
@@ -62,7 +62,7 @@ class DeviceReservation:
     """
 
 
-def needs_devices(pod: PodInfo, cluster: Cluster) -> bool:
+def needs_devices(pod: PodInfo, cluster: ClusterState) -> bool:
     """Returns whether the scheduler must find devices for the pod."""
     return bool(pod.resource_claims or (pod.device_resources and filters.device_columns(pod, cluster)))
 
@@ -106,7 +106,7 @@ def explain_claims(pod: PodInfo, inventory: Inventory) -> str:
 class DeviceCheck:
     """Compares the claims of one pod with single nodes. All claims and their classes must exist."""
 
-    def __init__(self, pod: PodInfo, cluster: Cluster) -> None:
+    def __init__(self, pod: PodInfo, cluster: ClusterState) -> None:
         self._cluster, self._inventory = cluster, cluster.devices
         claims = find_claims(pod, self._inventory)
         self._wanted = [claim for claim in claims if not has_allocation(claim)]
@@ -193,13 +193,13 @@ class DeviceCheck:
         return results
 
 
-def find_nodes(claim: Object, cluster: Cluster) -> Mask:
+def find_nodes(claim: Object, cluster: ClusterState) -> Mask:
     """Returns the rows that can use the devices of an allocated claim."""
     selector = claim["status"]["allocation"].get("nodeSelector")
     return np.ones(cluster.rows, dtype=np.bool_) if selector is None else select_nodes(selector, cluster)
 
 
-def select_nodes(selector: Object, cluster: Cluster) -> Mask:
+def select_nodes(selector: Object, cluster: ClusterState) -> Mask:
     """Evaluates a NodeSelector: a node must match one of its terms."""
     rows = np.zeros(cluster.rows, dtype=np.bool_)
     for term in selector.get("nodeSelectorTerms") or ():
@@ -207,7 +207,7 @@ def select_nodes(selector: Object, cluster: Cluster) -> Mask:
     return rows
 
 
-def fits_devices(pod: PodInfo, cluster: Cluster, rows: Mask) -> Mask:
+def fits_devices(pod: PodInfo, cluster: ClusterState, rows: Mask) -> Mask:
     """Returns those of the rows on which all claims of the pod can be satisfied."""
     if explain_claims(pod, cluster.devices):
         return np.zeros(cluster.rows, dtype=np.bool_)
@@ -217,7 +217,7 @@ def fits_devices(pod: PodInfo, cluster: Cluster, rows: Mask) -> Mask:
     return fitting
 
 
-def group_by_reason(pod: PodInfo, cluster: Cluster, rows: Mask) -> dict[str, Mask]:
+def group_by_reason(pod: PodInfo, cluster: ClusterState, rows: Mask) -> dict[str, Mask]:
     """Returns reason -> rows, for those rows that cannot satisfy the pod's claims."""
     if problem := explain_claims(pod, cluster.devices):
         return {problem: rows}
@@ -228,7 +228,7 @@ def group_by_reason(pod: PodInfo, cluster: Cluster, rows: Mask) -> dict[str, Mas
     return groups
 
 
-def reserve_devices(pod: PodInfo, cluster: Cluster, node: str, create_id: Callable[[], str]) -> DeviceReservation:
+def reserve_devices(pod: PodInfo, cluster: ClusterState, node: str, create_id: Callable[[], str]) -> DeviceReservation:
     """Reserves devices for the pod on a node that `DeviceCheck` accepted.
 
     Other pods cannot get them until `Inventory.end_allocation` is called for the claims in `allocations`.
@@ -245,7 +245,7 @@ def reserve_devices(pod: PodInfo, cluster: Cluster, node: str, create_id: Callab
     return DeviceReservation(claims, allocations, build_mappings(pod.device_resources, resources))
 
 
-def find_idle_claim(pod: PodInfo, cluster: Cluster, refusals: Iterable[Refused]) -> Object | None:
+def find_idle_claim(pod: PodInfo, cluster: ClusterState, refusals: Iterable[Refused]) -> Object | None:
     """Returns an allocated claim that keeps the pod away from some nodes, and that no other pod uses.
 
     Without its allocation, the claim can get devices on another node.

@@ -10,7 +10,7 @@ from typing import Any
 import numpy as np
 
 from k8sfromscratch.core.pods.tolerations import tolerates
-from k8sfromscratch.core.scheduler.cluster import UNSCHEDULABLE_TAINT, Cluster, Mask
+from k8sfromscratch.core.scheduler.cluster import UNSCHEDULABLE_TAINT, ClusterState, Mask
 from k8sfromscratch.core.scheduler.domain_counts import Ints
 from k8sfromscratch.core.scheduler.pod import PodInfo
 from k8sfromscratch.core.scheduler.template_cache import Rows
@@ -18,7 +18,7 @@ from k8sfromscratch.core.scheduler.template_cache import Rows
 HARD_EFFECTS = ("NoSchedule", "NoExecute")
 
 
-def untolerated(pod: PodInfo, cluster: Cluster, effects: Sequence[str]) -> list[tuple[tuple[str, str, str], int]]:
+def untolerated(pod: PodInfo, cluster: ClusterState, effects: Sequence[str]) -> list[tuple[tuple[str, str, str], int]]:
     """Returns the taints with these effects that the pod does not tolerate, with their column.
 
     Covers the taints of all nodes.
@@ -30,7 +30,7 @@ def untolerated(pod: PodInfo, cluster: Cluster, effects: Sequence[str]) -> list[
     ]
 
 
-def unschedulable(pod: PodInfo, cluster: Cluster) -> Mask:
+def unschedulable(pod: PodInfo, cluster: ClusterState) -> Mask:
     column = cluster.taint_id.get(UNSCHEDULABLE_TAINT)
     if column is None or any(tolerates(t, UNSCHEDULABLE_TAINT) for t in pod.tolerations):
         return np.ones(cluster.rows, dtype=np.bool_)
@@ -38,13 +38,13 @@ def unschedulable(pod: PodInfo, cluster: Cluster) -> Mask:
     return free
 
 
-def taint_toleration(pod: PodInfo, cluster: Cluster) -> Mask:
+def taint_toleration(pod: PodInfo, cluster: ClusterState) -> Mask:
     columns = [column for _, column in untolerated(pod, cluster, HARD_EFFECTS)]
     tolerated: Mask = np.logical_not(cluster.taints[: cluster.rows, columns].any(axis=1))
     return tolerated
 
 
-def taint_reasons(pod: PodInfo, cluster: Cluster, refused: Mask) -> Iterable[tuple[str, Mask]]:
+def taint_reasons(pod: PodInfo, cluster: ClusterState, refused: Mask) -> Iterable[tuple[str, Mask]]:
     """Groups the nodes by the first taint that the pod does not tolerate."""
     left = refused
     for (key, value, _), column in untolerated(pod, cluster, HARD_EFFECTS):
@@ -53,7 +53,7 @@ def taint_reasons(pod: PodInfo, cluster: Cluster, refused: Mask) -> Iterable[tup
         yield f"node(s) had untolerated taint {{{key}: {value}}}", rows
 
 
-def node_affinity(pod: PodInfo, cluster: Cluster) -> Mask:
+def node_affinity(pod: PodInfo, cluster: ClusterState) -> Mask:
     """Evaluates nodeSelector and the required node affinity.
 
     A node must match the whole selector and at least one term.
@@ -66,19 +66,19 @@ def node_affinity(pod: PodInfo, cluster: Cluster) -> Mask:
     return mask
 
 
-def added_affinity(pod: PodInfo, cluster: Cluster) -> Mask:
+def added_affinity(pod: PodInfo, cluster: ClusterState) -> Mask:
     """Evaluates the node affinity that the profile adds to each pod."""
     return _any_term(cluster, pod.profile.added_node_terms or ())
 
 
-def _any_term(cluster: Cluster, terms: Iterable[Mapping[str, Any]]) -> Mask:
+def _any_term(cluster: ClusterState, terms: Iterable[Mapping[str, Any]]) -> Mask:
     mask = np.zeros(cluster.rows, dtype=np.bool_)
     for term in terms:
         mask |= node_term(cluster, term)
     return mask
 
 
-def node_term(cluster: Cluster, term: Mapping[str, Any]) -> Mask:
+def node_term(cluster: ClusterState, term: Mapping[str, Any]) -> Mask:
     """Evaluates one NodeSelectorTerm. An empty term matches no node."""
     expressions, fields = term.get("matchExpressions") or (), term.get("matchFields") or ()
     if not expressions and not fields:
@@ -94,7 +94,7 @@ def node_term(cluster: Cluster, term: Mapping[str, Any]) -> Mask:
     return mask
 
 
-def expression(cluster: Cluster, key: str, operator: str, values: Sequence[str]) -> Mask:
+def expression(cluster: ClusterState, key: str, operator: str, values: Sequence[str]) -> Mask:
     """Evaluates one node selector requirement.
 
     In contrast to a pod's label selector, it supports Gt and Lt for integers.
@@ -121,7 +121,7 @@ def _compare_integers(text: str, operator: str, values: Sequence[str]) -> bool:
     return have > bound if operator == "Gt" else have < bound
 
 
-def node_name(pod: PodInfo, cluster: Cluster) -> Mask:
+def node_name(pod: PodInfo, cluster: ClusterState) -> Mask:
     mask = np.zeros(cluster.rows, dtype=np.bool_)
     row = cluster.row_of.get(pod.node_name)
     if row is not None:
@@ -129,7 +129,7 @@ def node_name(pod: PodInfo, cluster: Cluster) -> Mask:
     return mask
 
 
-def node_ports(pod: PodInfo, cluster: Cluster) -> Mask:
+def node_ports(pod: PodInfo, cluster: ClusterState) -> Mask:
     """Returns the rows with free host ports for the pod.
 
     A port is in use if another pod uses it on the same address, or if one of the two pods uses it on all addresses.
@@ -142,20 +142,20 @@ def node_ports(pod: PodInfo, cluster: Cluster) -> Mask:
     return mask
 
 
-def fits(pod: PodInfo, cluster: Cluster, rows: Rows) -> Mask:
+def fits(pod: PodInfo, cluster: ClusterState, rows: Rows) -> Mask:
     """Returns the rows with enough free resources. Resources that the pod does not request may be overcommitted."""
     enough: Mask = np.logical_not(_lacking_resources(pod, cluster, rows).any(axis=1))
     return enough
 
 
-def fit_reasons(pod: PodInfo, cluster: Cluster, refused: Mask) -> Iterable[tuple[str, Mask]]:
+def fit_reasons(pod: PodInfo, cluster: ClusterState, refused: Mask) -> Iterable[tuple[str, Mask]]:
     """Groups the nodes by the resources that they lack. A node can be in several groups."""
     lacking = _lacking_resources(pod, cluster, slice(0, cluster.rows))
     for resource, column in cluster.resources.items():
         yield "Too many pods" if resource == "pods" else f"Insufficient {resource}", refused & lacking[:, column]
 
 
-def needed_resources(pod: PodInfo, cluster: Cluster) -> Ints:
+def needed_resources(pod: PodInfo, cluster: ClusterState) -> Ints:
     """Returns what a node must have free, in the order of the resource columns."""
     if "NodeResourcesFit" in pod.profile.unused_filters:
         return np.zeros(len(cluster.resources), dtype=np.int64)
@@ -164,7 +164,7 @@ def needed_resources(pod: PodInfo, cluster: Cluster) -> Ints:
     return cluster.request_vector(pod.requests)
 
 
-def _lacking_resources(pod: PodInfo, cluster: Cluster, rows: Rows) -> Mask:
+def _lacking_resources(pod: PodInfo, cluster: ClusterState, rows: Rows) -> Mask:
     wanted = needed_resources(pod, cluster)
     lacking: Mask = (wanted > cluster.allocatable[rows] - cluster.requested[rows]) & (wanted > 0)
     for column in device_columns(pod, cluster):
@@ -172,7 +172,7 @@ def _lacking_resources(pod: PodInfo, cluster: Cluster, rows: Rows) -> Mask:
     return lacking
 
 
-def device_columns(pod: PodInfo, cluster: Cluster) -> list[int]:
+def device_columns(pod: PodInfo, cluster: ClusterState) -> list[int]:
     """Returns the columns of the pod's resources that DRA drivers provide on nodes which do not report them."""
     names = {use.resource for use in pod.device_resources if cluster.devices.find_class(use.resource)}
     return [cluster.column(name) for name in names]

@@ -18,7 +18,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 
 from k8sfromscratch.core.scheduler.algorithm import Placed, Refusal, Unschedulable, diagnose, schedule
-from k8sfromscratch.core.scheduler.cluster import Cluster
+from k8sfromscratch.core.scheduler.cluster import ClusterState
 from k8sfromscratch.core.scheduler.pod import PodInfo, SpreadConstraint
 from k8sfromscratch.core.scheduler.preemption import NOT_STARTED, Eviction, preempt
 
@@ -35,7 +35,7 @@ class Refused:
 class Nominations:
     """`started_at(pod)` returns a time in RFC 3339, or NOT_STARTED."""
 
-    def __init__(self, cluster: Cluster, started_at: Callable[[PodInfo], str] = lambda pod: NOT_STARTED) -> None:
+    def __init__(self, cluster: ClusterState, started_at: Callable[[PodInfo], str] = lambda pod: NOT_STARTED) -> None:
         self._cluster, self._started_at = cluster, started_at
         self._nominated: dict[str, tuple[PodInfo, str]] = {}
         """Pod's key -> pod and node."""

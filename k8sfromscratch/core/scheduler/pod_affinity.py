@@ -6,7 +6,7 @@ A domain is the set of nodes with the same value of the term's topology key. A n
 import numpy as np
 import numpy.typing as npt
 
-from k8sfromscratch.core.scheduler.cluster import Cluster, Mask
+from k8sfromscratch.core.scheduler.cluster import ClusterState, Mask
 from k8sfromscratch.core.scheduler.pod import PodInfo
 
 AFFINITY_REASON = "node(s) didn't match pod affinity rules"
@@ -14,7 +14,7 @@ ANTI_AFFINITY_REASON = "node(s) didn't match pod anti-affinity rules"
 EXISTING_REASON = "node(s) didn't satisfy existing pods anti-affinity rules"
 
 
-def required_affinity(pod: PodInfo, cluster: Cluster) -> Mask:
+def required_affinity(pod: PodInfo, cluster: ClusterState) -> Mask:
     """Returns the rows whose domains contain a matching pod for each term.
 
     If no pod matches any term anywhere and the pod matches all of its own terms, it is the first of its group. It can
@@ -36,14 +36,14 @@ def required_affinity(pod: PodInfo, cluster: Cluster) -> Mask:
     return mask & has_keys
 
 
-def required_anti_affinity(pod: PodInfo, cluster: Cluster) -> Mask:
+def required_anti_affinity(pod: PodInfo, cluster: ClusterState) -> Mask:
     mask = np.ones(cluster.rows, dtype=np.bool_)
     for term in pod.required_anti_affinity:
         mask &= cluster.selected_in_domain(term) == 0
     return mask
 
 
-def existing_anti_affinity(pod: PodInfo, cluster: Cluster) -> Mask:
+def existing_anti_affinity(pod: PodInfo, cluster: ClusterState) -> Mask:
     """Returns the rows whose domains contain no running pod with an anti-affinity term that matches this pod."""
     mask = np.ones(cluster.rows, dtype=np.bool_)
     for _, pods in cluster.terms_in_domain(cluster.anti_terms, pod.group):
@@ -51,7 +51,7 @@ def existing_anti_affinity(pod: PodInfo, cluster: Cluster) -> Mask:
     return mask
 
 
-def score(pod: PodInfo, cluster: Cluster) -> npt.NDArray[np.float64] | None:
+def score(pod: PodInfo, cluster: ClusterState) -> npt.NDArray[np.float64] | None:
     """Returns the sum of the weights per row, or None if no term applies."""
     weighted = [(term.weight, cluster.selected_in_domain(term)) for term in pod.preferred_affinity]
     if not weighted and pod.profile.ignores_running_preferences:

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 import numpy as np
 
 from k8sfromscratch.core.scheduler.algorithm import Unschedulable, is_feasible, node_rows
-from k8sfromscratch.core.scheduler.cluster import Cluster, Mask
+from k8sfromscratch.core.scheduler.cluster import ClusterState, Mask
 from k8sfromscratch.core.scheduler.device_filters import needs_devices
 from k8sfromscratch.core.scheduler.disruption_budgets import find_protected
 from k8sfromscratch.core.scheduler.filters import device_columns, needed_resources
@@ -33,7 +33,7 @@ class Eviction:
 
 def preempt(
     pod: PodInfo,
-    cluster: Cluster,
+    cluster: ClusterState,
     failure: Unschedulable,
     *,
     tie: Callable[[int], int],
@@ -68,7 +68,7 @@ def preempt(
     return max(evictions, key=lambda eviction: _value(eviction, started_at), default=None)
 
 
-def _fits_without_lower_priorities(pod: PodInfo, cluster: Cluster) -> Mask:
+def _fits_without_lower_priorities(pod: PodInfo, cluster: ClusterState) -> Mask:
     """Returns the rows with enough resources for the pod if all pods of lower priority were evicted."""
     wanted, devices = needed_resources(pod, cluster), device_columns(pod, cluster)  # these can add columns
     free = (cluster.allocatable - cluster.requested)[: cluster.rows]
@@ -83,7 +83,7 @@ def _fits_without_lower_priorities(pod: PodInfo, cluster: Cluster) -> Mask:
     return fitting
 
 
-def _needs_only_resources(pod: PodInfo, cluster: Cluster) -> bool:
+def _needs_only_resources(pod: PodInfo, cluster: ClusterState) -> bool:
     """Returns whether an eviction can help this pod only by freeing resources."""
     if (
         pod.profile.unused_filters
@@ -99,7 +99,9 @@ def _needs_only_resources(pod: PodInfo, cluster: Cluster) -> bool:
     return not cluster.anti_terms.selecting(pod.group, cluster.term_selects)
 
 
-def _find_victims_by_resources(pod: PodInfo, cluster: Cluster, row: int, lower: Sequence[PodInfo]) -> list[PodInfo]:
+def _find_victims_by_resources(
+    pod: PodInfo, cluster: ClusterState, row: int, lower: Sequence[PodInfo]
+) -> list[PodInfo]:
     """Returns the same as `_find_victims`, but only compares resources, which is much faster."""
     free = {}
     for resource, wanted in pod.requests.items():
@@ -116,7 +118,7 @@ def _find_victims_by_resources(pod: PodInfo, cluster: Cluster, row: int, lower: 
     return victims
 
 
-def _find_victims(pod: PodInfo, cluster: Cluster, row: int, lower: Sequence[PodInfo]) -> list[PodInfo]:
+def _find_victims(pod: PodInfo, cluster: ClusterState, row: int, lower: Sequence[PodInfo]) -> list[PodInfo]:
     """Returns the pods of `lower` that must be evicted, or an empty list if evicting all of them does not help."""
     node, removed = cluster.names[row], list(lower)
     for other in lower:

@@ -27,7 +27,7 @@ from typing import Any, TypeAlias
 import numpy as np
 
 from k8sfromscratch.core.scheduler import filters, scores, topology_spread
-from k8sfromscratch.core.scheduler.cluster import Cluster, Mask
+from k8sfromscratch.core.scheduler.cluster import ClusterState, Mask
 from k8sfromscratch.core.scheduler.device_filters import needs_devices
 from k8sfromscratch.core.scheduler.domain_counts import Ints
 from k8sfromscratch.core.scheduler.pod import PodInfo, SpreadConstraint
@@ -53,7 +53,7 @@ class _Spread:
     kind of its nodes.
     """
 
-    def __init__(self, constraint: SpreadConstraint, cluster: Cluster) -> None:
+    def __init__(self, constraint: SpreadConstraint, cluster: ClusterState) -> None:
         self.constraint = constraint
         domains = cluster.domains(constraint.topology_key)
         self.ids: Ints = (
@@ -63,20 +63,20 @@ class _Spread:
         self.weight = 0.0
         self._has_one_node_each = bool(np.bincount(self.ids[self.ids >= 0], minlength=1).max() <= 1)
 
-    def column(self, pod: PodInfo, cluster: Cluster) -> list[int]:
+    def column(self, pod: PodInfo, cluster: ClusterState) -> list[int]:
         """Returns `value` for all rows."""
         if not self._has_one_node_each:
             return self.ids.tolist()
         return np.where(self.ids >= 0, topology_spread.matching(pod, cluster, self.constraint)[self.ids], -1).tolist()
 
-    def value(self, pod: PodInfo, cluster: Cluster, row: int) -> int:
+    def value(self, pod: PodInfo, cluster: ClusterState, row: int) -> int:
         """Returns the part of a node's kind that belongs to this constraint."""
         domain = int(self.ids[row])
         if domain < 0 or not self._has_one_node_each:
             return domain
         return int(topology_spread.matching(pod, cluster, self.constraint)[domain])
 
-    def cost_factors(self, pod: PodInfo, cluster: Cluster) -> tuple[Callable[[int], int], float, int]:
+    def cost_factors(self, pod: PodInfo, cluster: ClusterState) -> tuple[Callable[[int], int], float, int]:
         """Returns the parts of the cost formula `count(value) * factor + summand` for values of at least 0."""
         count_of = int if self._has_one_node_each else topology_spread.matching(pod, cluster, self.constraint).item
         return count_of, self.weight, self.constraint.max_skew - 1
@@ -88,7 +88,9 @@ class Ranking:
     invariant after `update`: each feasible row is in the list of its kind, and no list is empty.
     """
 
-    def __init__(self, pod: PodInfo, cluster: Cluster, allowed: Mask, constraints: Sequence[SpreadConstraint]) -> None:
+    def __init__(
+        self, pod: PodInfo, cluster: ClusterState, allowed: Mask, constraints: Sequence[SpreadConstraint]
+    ) -> None:
         """`allowed` are the rows that pass the filters over node objects."""
         all_rows = slice(0, cluster.rows)
         self._seen = cluster.cache.changes
@@ -113,7 +115,7 @@ class Ranking:
     def is_short(self) -> bool:
         return len(self._rows_of) <= KINDS_MAX
 
-    def update(self, pod: PodInfo, cluster: Cluster) -> bool:
+    def update(self, pod: PodInfo, cluster: ClusterState) -> bool:
         """Updates the nodes whose pods have changed. Returns False if the caller must build a new ranking."""
         changed = cluster.cache.rows_changed_since(self._seen)
         if changed is None:
@@ -132,7 +134,7 @@ class Ranking:
         self._weigh(pod, cluster)
         return np.array_equal(self._of_node_objects, scores.of_node_objects(pod, cluster, self.feasible))
 
-    def select(self, pod: PodInfo, cluster: Cluster, tie: Callable[[int], int]) -> int:
+    def select(self, pod: PodInfo, cluster: ClusterState, tie: Callable[[int], int]) -> int:
         """Returns the row of the best node. At least one must be feasible."""
         spread_scores = self._spread_scores(pod, cluster) if self._spread else [0] * len(self._rows_of)
         ranked = [
@@ -144,7 +146,7 @@ class Ranking:
         count = sum(map(len, best))
         return _nth(best, tie(count) if count > 1 else 0, cluster.rows)
 
-    def _spread_scores(self, pod: PodInfo, cluster: Cluster) -> list[int]:
+    def _spread_scores(self, pod: PodInfo, cluster: ClusterState) -> list[int]:
         """Returns for each kind the score that `scores.total` computes for each node."""
         parts = [(place, *spread.cost_factors(pod, cluster)) for place, spread in enumerate(self._spread, 1)]
         costs: list[int | None] = []
@@ -165,7 +167,7 @@ class Ranking:
             return [0 if cost is None else scores.MAX_SCORE for cost in costs]
         return [0 if cost is None else scores.MAX_SCORE * (high + low - cost) // high for cost in costs]
 
-    def _weigh(self, pod: PodInfo, cluster: Cluster) -> None:
+    def _weigh(self, pod: PodInfo, cluster: ClusterState) -> None:
         """Computes the weight of each spread constraint. Must be called when `feasible` has changed."""
         counted = self.feasible
         if pod.spread:
@@ -174,7 +176,7 @@ class Ranking:
         for spread in self._spread:
             spread.weight = topology_spread.weight(pod, cluster, spread.constraint, counted)
 
-    def _load(self, pod: PodInfo, cluster: Cluster, row: int) -> tuple[bool, float]:
+    def _load(self, pod: PodInfo, cluster: ClusterState, row: int) -> tuple[bool, float]:
         """Returns whether the pod fits, and the resource score. Nodes with the same size and load share the result."""
         load = cluster.allocatable[row].tobytes() + cluster.requested[row].tobytes() + cluster.nonzero[row].tobytes()
         if load not in self._loads:
@@ -214,7 +216,7 @@ class _TemplateState:
 
 
 def find_ranking(
-    pod: PodInfo, cluster: Cluster, allowed: Callable[[], Mask], soft_spread: Sequence[SpreadConstraint]
+    pod: PodInfo, cluster: ClusterState, allowed: Callable[[], Mask], soft_spread: Sequence[SpreadConstraint]
 ) -> Ranking | None:
     """Returns an up-to-date ranking for this pod, or None if all nodes must be compared."""
     if (

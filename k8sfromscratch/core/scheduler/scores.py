@@ -12,7 +12,7 @@ import numpy.typing as npt
 
 from k8sfromscratch.api.pods.extended_resources import is_extended
 from k8sfromscratch.core.scheduler import pod_affinity, storage_scores, topology_spread
-from k8sfromscratch.core.scheduler.cluster import Cluster, Mask
+from k8sfromscratch.core.scheduler.cluster import ClusterState, Mask
 from k8sfromscratch.core.scheduler.domain_counts import Ints
 from k8sfromscratch.core.scheduler.filters import node_term, untolerated
 from k8sfromscratch.core.scheduler.pod import PodInfo, SpreadConstraint
@@ -25,7 +25,7 @@ _IMAGE_MIN_BYTES = 23 * 1024 * 1024
 _IMAGE_MAX_BYTES = 1000 * 1024 * 1024
 
 
-def total(pod: PodInfo, cluster: Cluster, feasible: Mask, soft_spread: Sequence[SpreadConstraint]) -> Scores:
+def total(pod: PodInfo, cluster: ClusterState, feasible: Mask, soft_spread: Sequence[SpreadConstraint]) -> Scores:
     """Returns the weighted sum for each row. Only the values of feasible rows are valid."""
     of_pods: Scores = cluster.cache.by_row(
         pod.template, "resources", cluster.rows, lambda rows: resources(pod, cluster, rows)
@@ -44,7 +44,7 @@ def total(pod: PodInfo, cluster: Cluster, feasible: Mask, soft_spread: Sequence[
     return score
 
 
-def of_node_objects(pod: PodInfo, cluster: Cluster, feasible: Mask) -> Scores:
+def of_node_objects(pod: PodInfo, cluster: ClusterState, feasible: Mask) -> Scores:
     """Returns the part of the sum that depends only on node objects and on the set of feasible nodes."""
     cache, template, weights = cluster.cache, pod.template, pod.profile.weights
     images: Scores = cache.by_node(template, "images", lambda: weights.image_locality * image_locality(pod, cluster))
@@ -58,14 +58,14 @@ def of_node_objects(pod: PodInfo, cluster: Cluster, feasible: Mask) -> Scores:
     return score
 
 
-def resources(pod: PodInfo, cluster: Cluster, rows: Rows) -> Scores:
+def resources(pod: PodInfo, cluster: ClusterState, rows: Rows) -> Scores:
     """Returns the weighted sum of NodeResourcesFit and NodeResourcesBalancedAllocation."""
     weights = pod.profile.weights
     fit = fit_score(pod, cluster, rows)
     return weights.resources_fit * fit + weights.balanced_allocation * balanced_allocation(pod, cluster, rows)
 
 
-def fit_score(pod: PodInfo, cluster: Cluster, rows: Rows) -> Scores:
+def fit_score(pod: PodInfo, cluster: ClusterState, rows: Rows) -> Scores:
     """Scores nodes by the used or free shares of their resources, depending on the profile's strategy."""
     strategy = pod.profile.strategy
     names = _scored_resources(pod, cluster, [name for name, _ in strategy.resources])
@@ -104,7 +104,7 @@ _FIT_STRATEGIES: Mapping[str, Callable[[Ints, Ints], Ints]] = {
 }
 
 
-def balanced_allocation(pod: PodInfo, cluster: Cluster, rows: Rows) -> Scores:
+def balanced_allocation(pod: PodInfo, cluster: ClusterState, rows: Rows) -> Scores:
     """Scores nodes by how much the pod makes the used shares of their resources more similar: from 50 to 100, and 75 if
     nothing changes. A pod without requests changes nothing, and gets 0 everywhere.
     """
@@ -134,12 +134,12 @@ def _balance(used: Ints, capacity: Ints) -> Scores:
     return balance
 
 
-def _scored_resources(pod: PodInfo, cluster: Cluster, names: Sequence[str]) -> list[str]:
+def _scored_resources(pod: PodInfo, cluster: ClusterState, names: Sequence[str]) -> list[str]:
     """Returns the resources that count for this pod: an extended resource only if the pod requests it."""
     return [name for name in names if name in cluster.resources and (pod.requests.get(name) or not is_extended(name))]
 
 
-def _count_disliked_taints(pod: PodInfo, cluster: Cluster) -> Scores | None:
+def _count_disliked_taints(pod: PodInfo, cluster: ClusterState) -> Scores | None:
     """Returns the number of PreferNoSchedule taints per row that the pod does not tolerate, or None if there are no
     such taints.
     """
@@ -148,14 +148,14 @@ def _count_disliked_taints(pod: PodInfo, cluster: Cluster) -> Scores | None:
     return counts if counts.any() else None
 
 
-def _weigh_preferred_nodes(pod: PodInfo, cluster: Cluster) -> Scores:
+def _weigh_preferred_nodes(pod: PodInfo, cluster: ClusterState) -> Scores:
     raw = np.zeros(cluster.rows, dtype=np.float64)
     for preferred in pod.preferred_node_terms:
         raw += int(preferred.get("weight") or 0) * node_term(cluster, preferred.get("preference") or {})
     return raw
 
 
-def image_locality(pod: PodInfo, cluster: Cluster) -> Scores:
+def image_locality(pod: PodInfo, cluster: ClusterState) -> Scores:
     """Returns a score for the size of the pod's images that a node already has.
 
     The size of each image is multiplied by the share of nodes that have it. Otherwise, a single node with all images

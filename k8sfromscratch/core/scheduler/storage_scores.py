@@ -12,7 +12,7 @@ from collections import defaultdict
 import numpy as np
 import numpy.typing as npt
 
-from k8sfromscratch.core.scheduler.cluster import Cluster, Mask
+from k8sfromscratch.core.scheduler.cluster import ClusterState, Mask
 from k8sfromscratch.core.scheduler.pod import PodInfo
 from k8sfromscratch.core.scheduler.volume_filters import find_free_storage, find_volumes
 from k8sfromscratch.core.volumes import fields
@@ -20,7 +20,7 @@ from k8sfromscratch.core.volumes import fields
 Values = npt.NDArray[np.float64]
 
 
-def score(pod: PodInfo, cluster: Cluster) -> Values | None:
+def score(pod: PodInfo, cluster: ClusterState) -> Values | None:
     """Returns the score of each row from 0 to 100, or None if all claims are bound or no size is known."""
     existing, new = _Usage(cluster.rows), _Usage(cluster.rows)
     for claim, volumes in find_volumes(pod, cluster).choices:

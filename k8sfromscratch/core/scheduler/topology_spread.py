@@ -10,7 +10,7 @@ import numpy as np
 import numpy.typing as npt
 
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.core.scheduler.cluster import Cluster, Mask
+from k8sfromscratch.core.scheduler.cluster import ClusterState, Mask
 from k8sfromscratch.core.scheduler.domain_counts import Domains, Ints, selects
 from k8sfromscratch.core.scheduler.filters import node_affinity, taint_toleration
 from k8sfromscratch.core.scheduler.pod import Group, PodInfo, SpreadConstraint, read_spread_constraint
@@ -54,7 +54,7 @@ def selector_of(owner: Object) -> Object | None:
     return {"matchLabels": selector} if is_service else selector
 
 
-def has_labels(pod: PodInfo, cluster: Cluster) -> Mask:
+def has_labels(pod: PodInfo, cluster: ClusterState) -> Mask:
     """Returns the rows that have the topology keys of all hard constraints."""
     mask = np.ones(cluster.rows, dtype=np.bool_)
     for constraint in pod.spread:
@@ -63,7 +63,7 @@ def has_labels(pod: PodInfo, cluster: Cluster) -> Mask:
     return mask
 
 
-def within_skew(pod: PodInfo, cluster: Cluster) -> Mask:
+def within_skew(pod: PodInfo, cluster: ClusterState) -> Mask:
     mask = np.ones(cluster.rows, dtype=np.bool_)
     for constraint in pod.spread:
         if not constraint.hard:
@@ -88,7 +88,7 @@ def within_skew(pod: PodInfo, cluster: Cluster) -> Mask:
 
 
 def score(
-    pod: PodInfo, cluster: Cluster, feasible: Mask, constraints: Sequence[SpreadConstraint], *, require_all: bool
+    pod: PodInfo, cluster: ClusterState, feasible: Mask, constraints: Sequence[SpreadConstraint], *, require_all: bool
 ) -> npt.NDArray[np.float64] | None:
     """Returns the cost per row: the number of matching pods in its domains, weighted by the number of domains.
 
@@ -121,7 +121,7 @@ def score(
     return cost
 
 
-def weight(pod: PodInfo, cluster: Cluster, constraint: SpreadConstraint, counted: Mask) -> float:
+def weight(pod: PodInfo, cluster: ClusterState, constraint: SpreadConstraint, counted: Mask) -> float:
     """Returns the weight of a soft constraint. It grows with the number of domains that contain counted nodes."""
     domains = cluster.domains(constraint.topology_key)
     return (
@@ -131,7 +131,7 @@ def weight(pod: PodInfo, cluster: Cluster, constraint: SpreadConstraint, counted
     )
 
 
-def matching(pod: PodInfo, cluster: Cluster, constraint: SpreadConstraint) -> Ints:
+def matching(pod: PodInfo, cluster: ClusterState, constraint: SpreadConstraint) -> Ints:
     """Returns the number of pods per domain that match a soft topology spread constraint.
 
     The last entry is 0, for nodes without the key.
@@ -149,7 +149,7 @@ class _Eligible(NamedTuple):
     """Ids of the domains with at least one node that counts."""
 
 
-def _eligible(pod: PodInfo, cluster: Cluster, constraint: SpreadConstraint, domains: Domains) -> _Eligible:
+def _eligible(pod: PodInfo, cluster: ClusterState, constraint: SpreadConstraint, domains: Domains) -> _Eligible:
     def compute() -> _Eligible:
         rows = has_labels(pod, cluster) & cluster.valid[: cluster.rows]
         if constraint.honor_affinity:
@@ -168,7 +168,7 @@ def _hard_keys(pod: PodInfo) -> tuple[str, ...]:
     return tuple(constraint.topology_key for constraint in pod.spread if constraint.hard)
 
 
-def _domains_with(pod: PodInfo, cluster: Cluster, topology_key: str, domains: Domains, rows: Mask) -> int:
+def _domains_with(pod: PodInfo, cluster: ClusterState, topology_key: str, domains: Domains, rows: Mask) -> int:
     """Returns the number of domains that contain at least one of these rows.
 
     Caches the last result, since it is usually the same for the next pod of the template.
@@ -180,12 +180,14 @@ def _domains_with(pod: PodInfo, cluster: Cluster, topology_key: str, domains: Do
     return last[topology_key][1]
 
 
-def _inside(cluster: Cluster, constraint: SpreadConstraint) -> Mask:
+def _inside(cluster: ClusterState, constraint: SpreadConstraint) -> Mask:
     domains = cluster.domains(constraint.topology_key)
     return domains.ids[: cluster.rows] >= 0 if domains is not None else np.zeros(cluster.rows, dtype=np.bool_)
 
 
-def _matching(pod: PodInfo, cluster: Cluster, constraint: SpreadConstraint, domains: Domains, detail: Hashable) -> Ints:
+def _matching(
+    pod: PodInfo, cluster: ClusterState, constraint: SpreadConstraint, domains: Domains, detail: Hashable
+) -> Ints:
     """Returns per domain the pods that the constraint selects.
 
     `detail` identifies the nodes that `domains` leaves out.

@@ -24,7 +24,7 @@ import numpy.typing as npt
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.quantity import parse_quantity
 from k8sfromscratch.core.scheduler import filters
-from k8sfromscratch.core.scheduler.cluster import Cluster, Mask
+from k8sfromscratch.core.scheduler.cluster import ClusterState, Mask
 from k8sfromscratch.core.scheduler.domain_counts import Ints
 from k8sfromscratch.core.scheduler.pod import PodInfo
 from k8sfromscratch.core.scheduler.storage import Reservation, Storage
@@ -74,7 +74,7 @@ def _claims(pod: PodInfo, storage: Storage) -> list[Object]:
     return [storage.claims[key] for key in keys if key in storage.claims]
 
 
-def single_pod_claims(pod: PodInfo, cluster: Cluster) -> Mask:
+def single_pod_claims(pod: PodInfo, cluster: ClusterState) -> Mask:
     is_in_use = any(
         SINGLE_POD in fields.access_modes(claim) and cluster.claim_users.get(fields.key_of(claim))
         for claim in _claims(pod, cluster.storage)
@@ -101,7 +101,7 @@ class VolumeSearch:
     """For each claim without a volume: the existing volumes, each with the rows on which the claim gets it."""
 
 
-def find_volumes(pod: PodInfo, cluster: Cluster) -> VolumeSearch:
+def find_volumes(pod: PodInfo, cluster: ClusterState) -> VolumeSearch:
     """Searches the pod's volumes on all nodes. Remembers the last result, since several filters need it."""
     state = (pod.key, pod.uid, cluster.storage.version, cluster.node_version, cluster.rows)
     if cluster.last_volume_search is None or cluster.last_volume_search[0] != state:
@@ -110,7 +110,7 @@ def find_volumes(pod: PodInfo, cluster: Cluster) -> VolumeSearch:
     return result
 
 
-def reserve_volumes(pod: PodInfo, cluster: Cluster, node: str) -> Reservation | None:
+def reserve_volumes(pod: PodInfo, cluster: ClusterState, node: str) -> Reservation | None:
     """Reserves the pod's volumes on a node that passed the filters. Returns None if all of them are bound."""
     row, storage = cluster.row_of[node], cluster.storage
     volumes, new_volumes = [], []
@@ -127,7 +127,7 @@ def reserve_volumes(pod: PodInfo, cluster: Cluster, node: str) -> Reservation | 
     return reservation
 
 
-def is_reached(volume: Object, cluster: Cluster) -> Mask:
+def is_reached(volume: Object, cluster: ClusterState) -> Mask:
     """Returns the rows that the volume's node affinity allows."""
     required = (volume["spec"].get("nodeAffinity") or {}).get("required")
     allowed = np.full(cluster.rows, required is None, dtype=np.bool_)
@@ -136,7 +136,7 @@ def is_reached(volume: Object, cluster: Cluster) -> Mask:
     return allowed
 
 
-def _search(pod: PodInfo, cluster: Cluster) -> VolumeSearch:
+def _search(pod: PodInfo, cluster: ClusterState) -> VolumeSearch:
     exists, reached, found, has_space = np.ones((4, cluster.rows), dtype=np.bool_)
     search = VolumeSearch(exists, reached, found, has_space)
     taken: dict[str, Mask] = {}
@@ -154,7 +154,7 @@ def _search(pod: PodInfo, cluster: Cluster) -> VolumeSearch:
 
 
 def _choose_volumes(
-    claim: Object, cluster: Cluster, search: VolumeSearch, taken: dict[str, Mask]
+    claim: Object, cluster: ClusterState, search: VolumeSearch, taken: dict[str, Mask]
 ) -> list[tuple[Object, Mask]]:
     """Gives the claim a volume on each node, and updates `search` for nodes that have none.
 
@@ -190,7 +190,7 @@ def _choose_volumes(
     return choices
 
 
-def _can_provision(storage_class: Object, cluster: Cluster) -> Mask:
+def _can_provision(storage_class: Object, cluster: ClusterState) -> Mask:
     """Returns the rows on which the class can have new volumes, by `allowedTopologies`."""
     if storage_class.get("provisioner", fields.NO_PROVISIONER) == fields.NO_PROVISIONER:
         return np.zeros(cluster.rows, dtype=np.bool_)
@@ -204,7 +204,7 @@ def _can_provision(storage_class: Object, cluster: Cluster) -> Mask:
     return allowed
 
 
-def find_free_storage(claim: Object, cluster: Cluster) -> npt.NDArray[np.float64] | None:
+def find_free_storage(claim: Object, cluster: ClusterState) -> npt.NDArray[np.float64] | None:
     """Returns the free bytes on each row for new volumes of the claim's class, or NaN if the claim needs more.
 
     Returns None if the driver does not report them. Only CSI drivers with `storageCapacity: true` do.
@@ -224,7 +224,7 @@ def find_free_storage(claim: Object, cluster: Cluster) -> npt.NDArray[np.float64
     return free
 
 
-def _selected_by_labels(selector: Mapping[str, Any] | None, cluster: Cluster) -> Mask:
+def _selected_by_labels(selector: Mapping[str, Any] | None, cluster: ClusterState) -> Mask:
     """Returns the rows that a label selector matches. None matches no node."""
     rows = np.full(cluster.rows, selector is not None, dtype=np.bool_)
     for key, value in ((selector or {}).get("matchLabels") or {}).items():
@@ -238,7 +238,7 @@ def _selected_by_labels(selector: Mapping[str, Any] | None, cluster: Cluster) ->
 # Zones and limits
 
 
-def in_zones_of_volumes(pod: PodInfo, cluster: Cluster) -> Mask:
+def in_zones_of_volumes(pod: PodInfo, cluster: ClusterState) -> Mask:
     """Compares the zone labels of bound volumes with those of the nodes. Nodes without any such label are accepted."""
     accepted = np.ones(cluster.rows, dtype=np.bool_)
     for claim in _claims(pod, cluster.storage):
@@ -258,7 +258,7 @@ def in_zones_of_volumes(pod: PodInfo, cluster: Cluster) -> Mask:
     return accepted | ~has_zone
 
 
-def has_drivers(pod: PodInfo, cluster: Cluster) -> Mask:
+def has_drivers(pod: PodInfo, cluster: ClusterState) -> Mask:
     """Excludes nodes without a CSI driver that sets `preventPodSchedulingIfMissing`."""
     accepted = np.ones(cluster.rows, dtype=np.bool_)
     for driver in _required_drivers(pod, cluster.storage):
@@ -266,7 +266,7 @@ def has_drivers(pod: PodInfo, cluster: Cluster) -> Mask:
     return accepted
 
 
-def missing_driver_reasons(pod: PodInfo, cluster: Cluster, refused: Mask) -> Iterator[tuple[str, Mask]]:
+def missing_driver_reasons(pod: PodInfo, cluster: ClusterState, refused: Mask) -> Iterator[tuple[str, Mask]]:
     left = refused.copy()
     for driver in _required_drivers(pod, cluster.storage):
         missing = left & ~_nodes_with_driver(driver, cluster)
@@ -281,7 +281,7 @@ def _required_drivers(pod: PodInfo, storage: Storage) -> list[str]:
     return [name for name, driver in found.items() if driver["spec"].get("preventPodSchedulingIfMissing")]
 
 
-def _nodes_with_driver(driver: str, cluster: Cluster) -> Mask:
+def _nodes_with_driver(driver: str, cluster: ClusterState) -> Mask:
     rows = np.zeros(cluster.rows, dtype=np.bool_)
     for name, node in cluster.storage.csi_nodes.items():
         if name in cluster.row_of and any(entry["name"] == driver for entry in node["spec"].get("drivers") or ()):
@@ -289,7 +289,7 @@ def _nodes_with_driver(driver: str, cluster: Cluster) -> Mask:
     return rows
 
 
-def below_volume_limits(pod: PodInfo, cluster: Cluster) -> Mask:
+def below_volume_limits(pod: PodInfo, cluster: ClusterState) -> Mask:
     """Compares the number of a CSI driver's volumes on each node with the limit in its CSINode."""
     accepted = np.ones(cluster.rows, dtype=np.bool_)
     by_driver: dict[str, list[str]] = {}
@@ -310,7 +310,7 @@ def _csi_driver(claim: Object, storage: Storage) -> str:
     return str(storage.classes.get(fields.storage_class_of(claim), {}).get("provisioner", ""))
 
 
-def _volume_limits(driver: str, cluster: Cluster) -> Ints | None:
+def _volume_limits(driver: str, cluster: ClusterState) -> Ints | None:
     """Returns the limit of each row, or None if no node has one."""
     limits = np.full(cluster.rows, np.iinfo(np.int64).max, dtype=np.int64)
     is_limited = False
@@ -323,7 +323,7 @@ def _volume_limits(driver: str, cluster: Cluster) -> Ints | None:
     return limits if is_limited else None
 
 
-def _count_volumes(driver: str, new_keys: Sequence[str], cluster: Cluster) -> Ints:
+def _count_volumes(driver: str, new_keys: Sequence[str], cluster: ClusterState) -> Ints:
     """Returns the number of the driver's volumes on each row, with those of the new pod. Pods can share a volume.
 
     A volume also counts while it is being detached after its last pod.
@@ -344,13 +344,13 @@ def _count_volumes(driver: str, new_keys: Sequence[str], cluster: Cluster) -> In
     return counts
 
 
-VolumeMask = Callable[[PodInfo, Cluster], Mask]
-Reasons = Callable[[PodInfo, Cluster, Mask], Iterable[tuple[str, Mask]]]
+VolumeMask = Callable[[PodInfo, ClusterState], Mask]
+Reasons = Callable[[PodInfo, ClusterState, Mask], Iterable[tuple[str, Mask]]]
 """Groups the rejected rows by reason."""
 
 
 def _part(name: str) -> VolumeMask:
-    def mask(pod: PodInfo, cluster: Cluster) -> Mask:
+    def mask(pod: PodInfo, cluster: ClusterState) -> Mask:
         found: Mask = getattr(find_volumes(pod, cluster), name)
         return found
 

@@ -27,7 +27,7 @@ from k8sfromscratch.storage.disk import frames
 from k8sfromscratch.storage.disk.folders import sync_folders
 from k8sfromscratch.storage.disk.frames import HEADER, RECORD, WalError
 
-__all__ = ["Found", "Record", "Wal", "WalError"]
+__all__ = ["Found", "LegacyRecord", "Wal", "WalError"]
 
 SEGMENT_BYTES = 64 * 1024 * 1024
 """The size from which on a new segment is started. The value is etcd's."""
@@ -40,7 +40,7 @@ _RESTART = struct.Struct("<QQ")
 
 
 @dataclass(frozen=True, slots=True)
-class Record:
+class LegacyRecord:
     """A record of a log from a version without Raft."""
 
     index: int
@@ -102,7 +102,7 @@ class Wal:
 
     # Start
 
-    def old_records(self, after: int) -> Iterator[Record]:
+    def old_records(self, after: int) -> Iterator[LegacyRecord]:
         """Yields the records after index `after` of a log without Raft. Must be read to its end. Raises WalError."""
         segments = [(int(path.stem, 16), path) for path in self._old_segments()]
         expected = segments[0][0] if segments else after + 1
@@ -116,7 +116,7 @@ class Wal:
             last = number == len(segments) - 1
             for kind, payload in frames.records(path, frames.form_of(path, last=last), last=last):
                 if expected > after:
-                    yield Record(expected, kind, payload)
+                    yield LegacyRecord(expected, kind, payload)
                 expected += 1
 
     def drop_old(self) -> None:

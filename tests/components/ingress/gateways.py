@@ -15,7 +15,7 @@ from k8sfromscratch.components.ingress.nginx import Nginx
 from k8sfromscratch.core.network.gateway.listeners import Sources
 from k8sfromscratch.core.network.gateway.nginx_servers import build_extension
 from k8sfromscratch.core.network.gateway.routing import GatewayRouting, build_gateway_routing
-from k8sfromscratch.core.network.ingress.cluster import Cluster
+from k8sfromscratch.core.network.ingress.cluster import ObjectLookup
 from k8sfromscratch.core.network.ingress.nginx_config import NginxSettings
 from k8sfromscratch.core.network.ingress.routes import build_routing
 from tests.support.programs.ports import free_port
@@ -124,7 +124,7 @@ class Gateways:
             port = self._applications.servers[name].server_port
             return [{"ports": [{"port": port}], "endpoints": [{"addresses": ["127.0.0.1"]}]}]
 
-        cluster = Cluster(find_service, find_slices, lambda _, name: {"data": (secrets or {}).get(name, {})})
+        cluster = ObjectLookup(find_service, find_slices, lambda _, name: {"data": (secrets or {}).get(name, {})})
         found = build_gateway_routing(
             [gateway], routes, Sources(cluster, grants, lambda namespace: {"name": namespace})
         )

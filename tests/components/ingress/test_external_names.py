@@ -8,7 +8,7 @@ from k8sfromscratch.components.ingress.external_names import ExternalNames
 from k8sfromscratch.core.dns.forwarding import Upstream
 from k8sfromscratch.core.dns.message import NXDOMAIN, SERVFAIL, Answer, build_answer, parse_query
 from k8sfromscratch.core.dns.names import format_name
-from k8sfromscratch.core.dns.records import CNAME, A, Record
+from k8sfromscratch.core.dns.records import CNAME, A, ResourceRecord
 
 
 class DnsServer(asyncio.DatagramProtocol):
@@ -28,8 +28,8 @@ class DnsServer(asyncio.DatagramProtocol):
         self.count += 1
         if name == "silent.test":
             return
-        alias = Record(query.name, CNAME, 3600, ("alias", "test"))
-        found = [Record(("alias", "test"), A, 1, text) for text in self.zone.get(name, ()) if query.type == A]
+        alias = ResourceRecord(query.name, CNAME, 3600, ("alias", "test"))
+        found = [ResourceRecord(("alias", "test"), A, 1, text) for text in self.zone.get(name, ()) if query.type == A]
         answer = Answer(records=[alias, *found]) if name in self.zone else Answer(NXDOMAIN)
         self.transport.sendto(build_answer(query, Answer(SERVFAIL) if self.is_broken else answer, 512), addr)
 

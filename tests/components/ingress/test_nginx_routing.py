@@ -17,7 +17,7 @@ import pytest
 
 from k8sfromscratch.components.ingress.nginx import Nginx
 from k8sfromscratch.components.ingress.secrets import decode_secret
-from k8sfromscratch.core.network.ingress.cluster import Cluster, find_endpoints
+from k8sfromscratch.core.network.ingress.cluster import ObjectLookup, find_endpoints
 from k8sfromscratch.core.network.ingress.nginx_config import NginxSettings
 from k8sfromscratch.core.network.ingress.routes import build_routing
 from tests.support.programs.ports import free_port
@@ -108,7 +108,7 @@ def served(applications: dict[str, int], tmp_path: Path, needs) -> Iterator:
         def find_secret(namespace: str, name: str) -> dict | None:
             return {"data": (secrets or {})[name]} if name in (secrets or {}) else None
 
-        routing = build_routing(ingresses, Cluster(find_service, find_slices, find_secret))
+        routing = build_routing(ingresses, ObjectLookup(find_service, find_slices, find_secret))
         runner.run(nginx.check(routing))
         runner.run(nginx.load(routing))
         problems = {key: [problem.message for problem in found] for key, found in routing.problems.items() if found}
@@ -264,7 +264,7 @@ def test_annotations_of_ingress_nginx(served):
     [("a.example; return 200", "/", "is not a DNS name"), ("a.example", "~ /x", "does not begin with /")],
 )
 def test_an_ingress_with_an_unsafe_rule_is_not_served(host, path, reason):
-    routing = build_routing([ingress("a", host, (path, "Prefix", "web"))], Cluster(*3 * [lambda *_: None]))
+    routing = build_routing([ingress("a", host, (path, "Prefix", "web"))], ObjectLookup(*3 * [lambda *_: None]))
     assert [*routing.hosts] == [""]
     assert reason in routing.problems["default/a"][0].message
 
@@ -309,7 +309,7 @@ def test_names_in_rules_are_quoted(served):
 )
 def test_an_ingress_with_an_unsafe_annotation_is_not_served(annotation, value, reason):
     one = ingress("a", "a.example", ("/", "Prefix", "web"), **{annotation: value})
-    routing = build_routing([one], Cluster(lambda *_: None, lambda *_: (), lambda *_: None))
+    routing = build_routing([one], ObjectLookup(lambda *_: None, lambda *_: (), lambda *_: None))
     assert [*routing.hosts] == [""]
     (problem,) = routing.problems["default/a"]
     assert problem.reason == "Rejected" and reason in problem.message

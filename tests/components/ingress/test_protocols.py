@@ -9,7 +9,7 @@ import grpc
 import grpc.aio
 
 from k8sfromscratch.components.ingress.nginx import Nginx
-from k8sfromscratch.core.network.ingress.cluster import Cluster
+from k8sfromscratch.core.network.ingress.cluster import ObjectLookup
 from k8sfromscratch.core.network.ingress.nginx_config import CERTIFICATE, NginxSettings
 from k8sfromscratch.core.network.ingress.routes import Routing, build_routing
 from tests.support.programs.ports import free_port
@@ -26,7 +26,7 @@ def route(port: int, *hosts: str, **annotations: str) -> Routing:
     ingress = {"metadata": metadata, "spec": {"rules": [{"host": host, "http": {"paths": paths}} for host in hosts]}}
     slices = [{"ports": [{"port": port}], "endpoints": [{"addresses": ["127.0.0.1"]}]}]
     return build_routing(
-        [ingress], Cluster(lambda *_: {"spec": {"ports": [{"port": 80}]}}, lambda *_: slices, lambda *_: None)
+        [ingress], ObjectLookup(lambda *_: {"spec": {"ports": [{"port": 80}]}}, lambda *_: slices, lambda *_: None)
     )
 
 

@@ -12,7 +12,7 @@ from k8sfromscratch.components.log_collector.files import LogFiles, PlainLines, 
 from k8sfromscratch.components.log_collector.pod_metadata import PodMetadata
 from k8sfromscratch.components.log_collector.positions import Positions
 from k8sfromscratch.core.telemetry.log_delivery.formats import build_loki, build_otlp
-from k8sfromscratch.core.telemetry.log_delivery.records import Origin, Record, parse_journal_entry
+from k8sfromscratch.core.telemetry.log_delivery.records import LogEntry, Origin, parse_journal_entry
 
 ORIGIN = Origin("pods", "n1", "default", "web-0", "uid-1", "nginx", "stdout", "web")
 POD: dict[str, Any] = {
@@ -63,7 +63,7 @@ def test_files_of_a_pod_are_read_and_links_are_not_followed(tmp_path: Path) -> N
 
 
 def test_formats() -> None:
-    records = [Record(5, "one", ORIGIN), Record(6, "two", ORIGIN._replace(detail="stderr"))]
+    records = [LogEntry(5, "one", ORIGIN), LogEntry(6, "two", ORIGIN._replace(detail="stderr"))]
     labels = {"job": "pods", "node": "n1", "namespace": "default", "pod": "web-0", "container": "nginx", "app": "web"}
     assert build_loki(records) == {
         "streams": [
@@ -81,7 +81,7 @@ def test_formats() -> None:
 @pytest.mark.parametrize("message", ["ready", [114, 101, 97, 100, 121]])
 def test_journal_entries(message: object) -> None:
     entry = {"__REALTIME_TIMESTAMP": "1767323045000001", "MESSAGE": message, "_SYSTEMD_UNIT": "kubelet.service"}
-    assert parse_journal_entry(entry, "n1") == Record(
+    assert parse_journal_entry(entry, "n1") == LogEntry(
         1767323045000001000, "ready", Origin("journal", "n1", detail="kubelet.service")
     )
 

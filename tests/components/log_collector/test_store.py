@@ -13,7 +13,7 @@ from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.component_base.http.server import serve
 from k8sfromscratch.components.log_collector import store
 from k8sfromscratch.components.log_collector.store import Store
-from k8sfromscratch.core.telemetry.log_delivery.records import Origin, Record
+from k8sfromscratch.core.telemetry.log_delivery.records import LogEntry, Origin
 from tests.support.faults.virtual import run_virtual
 
 
@@ -27,7 +27,7 @@ def test_the_password_in_the_url_is_sent_and_not_logged(caplog: pytest.LogCaptur
     async def main() -> None:
         server = await serve(refuse, host="127.0.0.1", port=0)
         url = f"http://ann:hidden@127.0.0.1:{server.port}/loki/api/v1/push"
-        await Store(url, CollectorRegistry(), is_otlp=False).send([Record(1, "line", Origin("pods", "n1"))])
+        await Store(url, CollectorRegistry(), is_otlp=False).send([LogEntry(1, "line", Origin("pods", "n1"))])
         await server.close()
 
     asyncio.run(main())
@@ -46,7 +46,7 @@ def send(texts: list[str], answer: Callable[[list[str]], Response]) -> tuple[int
     async def main() -> None:
         server = await serve(handle, host="127.0.0.1", port=0)
         target = Store(f"http://127.0.0.1:{server.port}/v1/logs", registry, is_otlp=True)
-        await target.send([Record(number, text, Origin("pods", "n1")) for number, text in enumerate(texts)])
+        await target.send([LogEntry(number, text, Origin("pods", "n1")) for number, text in enumerate(texts)])
         await server.close()
 
     asyncio.run(main())
@@ -111,7 +111,7 @@ def test_refusals_are_reported_once_a_minute(caplog: pytest.LogCaptureFixture) -
         refusing = Store("http://logs/push", CollectorRegistry(), is_otlp=False)
         refusing._post = post
         for _ in range(121):
-            await refusing.send([Record(1, "line", Origin("pods", "n1"))])
+            await refusing.send([LogEntry(1, "line", Origin("pods", "n1"))])
             await asyncio.sleep(1)
 
     run_virtual(main)

@@ -18,7 +18,7 @@ from hypothesis import strategies as st
 
 from k8sfromscratch.core.dns import message as ours
 from k8sfromscratch.core.dns.names import parse_zones
-from k8sfromscratch.core.dns.records import A, FormatError, Record
+from k8sfromscratch.core.dns.records import A, FormatError, ResourceRecord
 from k8sfromscratch.core.dns.zone import ClusterObjects, Zone, ZoneSettings
 from k8sfromscratch.core.selectors.labels import parse as parse_selector
 
@@ -222,7 +222,7 @@ def test_srv_answers_contain_the_addresses_of_their_targets() -> None:
 def test_large_answers_are_truncated_and_have_the_tc_bit() -> None:
     packet = dns.message.make_query("big.cluster.local", "A").to_wire()
     query = ours.parse_query(packet)
-    many = [Record(("big", "cluster", "local"), A, 5, f"10.0.{i}.1") for i in range(60)]
+    many = [ResourceRecord(("big", "cluster", "local"), A, 5, f"10.0.{i}.1") for i in range(60)]
     message = dns.message.from_wire(ours.build_answer(query, ours.Answer(records=many), query.udp_size_bytes))
     assert message.flags & dns.flags.TC
     assert len(texts(message)) == (512 - 12 - 23) // 16  # header, question, and records with a compressed name

@@ -9,7 +9,7 @@ from k8sfromscratch.core.dns.cache import CacheSettings, ResponseCache
 from k8sfromscratch.core.dns.hosts import answer_from_hosts, build_table
 from k8sfromscratch.core.dns.message import NXDOMAIN, SERVFAIL, Answer, Query
 from k8sfromscratch.core.dns.names import format_name, parse_name
-from k8sfromscratch.core.dns.records import CNAME, IN, PTR, SOA, A, Record
+from k8sfromscratch.core.dns.records import CNAME, IN, PTR, SOA, A, ResourceRecord
 from k8sfromscratch.core.dns.rewrite import rewrite_answer, rewrite_query
 from k8sfromscratch.core.dns.settings import Server, read_configuration
 from k8sfromscratch.core.dns.template import answer_from_templates
@@ -57,19 +57,19 @@ def test_names_of_queries(rules: str, name: str, changed: str) -> None:
 def test_names_of_answers(options: str, owner: str, target: str) -> None:
     rules = server(f"rewrite name suffix .shop .svc {options}").rewrites
     changed, undo = rewrite_query(rules, query("a.shop"))
-    answer = rewrite_answer(undo, Answer(records=[Record(changed.name, CNAME, 5, ("b", "svc"))]))
+    answer = rewrite_answer(undo, Answer(records=[ResourceRecord(changed.name, CNAME, 5, ("b", "svc"))]))
     assert (format_name(answer.records[0].name), format_name(answer.records[0].data)) == (owner, target)
 
 
 def test_ttls_of_answers() -> None:
     _, undo = rewrite_query(server("rewrite ttl suffix .example 30-60").rewrites, query("a.example"))
-    records = [Record(("a",), A, ttl_s, "192.0.2.1") for ttl_s in (5, 45, 300)]
+    records = [ResourceRecord(("a",), A, ttl_s, "192.0.2.1") for ttl_s in (5, 45, 300)]
     assert [record.ttl_s for record in rewrite_answer(undo, Answer(records=records)).records] == [30, 45, 60]
 
 
 def test_cached_answers_age_and_expire() -> None:
     cache = ResponseCache(server("cache 20").cache)
-    stored = Answer(records=[Record(("a",), A, 300, "192.0.2.1")])
+    stored = Answer(records=[ResourceRecord(("a",), A, 300, "192.0.2.1")])
     assert cache.put(query("a"), stored, 100.0).records[0].ttl_s == 20
     found = cache.get(query("a"), 105.5)
     assert (found.answer.records[0].ttl_s, found.valid_s, found.kind) == (15, 0.5, "success")
@@ -79,7 +79,7 @@ def test_cached_answers_age_and_expire() -> None:
 @pytest.mark.parametrize("is_authoritative", [True, False])
 def test_cached_answers_are_authoritative(is_authoritative: bool) -> None:
     cache = ResponseCache(CacheSettings())
-    stored = Answer(records=[Record(("a",), A, 300, "192.0.2.1")], authoritative=is_authoritative)
+    stored = Answer(records=[ResourceRecord(("a",), A, 300, "192.0.2.1")], authoritative=is_authoritative)
     assert cache.put(query("a"), stored, 0.0).authoritative == is_authoritative
     assert cache.get(query("a"), 1.0).answer.authoritative
 
@@ -91,24 +91,24 @@ def test_what_is_cached() -> None:
         return cache.get(query(name), 1.0) is not None
 
     settings = server("cache {\n disable denial b.example\n servfail 0\n}").cache
-    soa = Record(("example",), SOA, 60, (("ns",), ("root",), 1, 2, 3, 4, 60))
-    address = Record(("a", "example"), A, 60, "192.0.2.1")
+    soa = ResourceRecord(("example",), SOA, 60, (("ns",), ("root",), 1, 2, 3, 4, 60))
+    address = ResourceRecord(("a", "example"), A, 60, "192.0.2.1")
     assert is_cached(Answer(records=[address]), settings)
     assert is_cached(Answer(NXDOMAIN, authority=[soa]), settings)
     assert not is_cached(Answer(NXDOMAIN, authority=[soa]), settings, "x.b.example")
     assert not is_cached(Answer(NXDOMAIN), settings), "without an SOA record, the time is unknown"
     assert not is_cached(Answer(records=[address], truncated=True), settings)
-    assert not is_cached(Answer(records=[Record(("a",), A, 0, "192.0.2.1")]), settings)
+    assert not is_cached(Answer(records=[ResourceRecord(("a",), A, 0, "192.0.2.1")]), settings)
     assert not is_cached(Answer(SERVFAIL), settings) and is_cached(Answer(SERVFAIL), CacheSettings())
 
 
 def test_stale_answers_and_prefetches() -> None:
     cache = ResponseCache(server("cache 100 {\n serve_stale 1h\n prefetch 3 1m 20%\n success 1\n}").cache)
-    cache.put(query("a"), Answer(records=[Record(("a",), A, 100, "192.0.2.1")]), 0.0)
+    cache.put(query("a"), Answer(records=[ResourceRecord(("a",), A, 100, "192.0.2.1")]), 0.0)
     assert [cache.get(query("a"), now_s).needs_prefetch for now_s in (70, 75, 85, 86)] == [False, False, True, False]
     stale = cache.get(query("a"), 200.0)
     assert stale.is_stale and stale.answer.records[0].ttl_s == 0
-    cache.put(query("b"), Answer(records=[Record(("b",), A, 100, "192.0.2.1")]), 200.0)
+    cache.put(query("b"), Answer(records=[ResourceRecord(("b",), A, 100, "192.0.2.1")]), 200.0)
     assert cache.get(query("a"), 200.0) is None and cache.evictions["success"] == 1
 
 
@@ -139,7 +139,7 @@ def test_templates() -> None:
         }"""
     ).templates
     answer = answer_from_templates(templates, query("ip0aff.example"), "")
-    assert answer.records == [Record(("ip0aff", "example"), A, 60, "10.255.0.1")]
+    assert answer.records == [ResourceRecord(("ip0aff", "example"), A, 60, "10.255.0.1")]
     assert answer.authority[0].data == ("ff", "a", "example")
     assert answer_from_templates(templates, query("x.ads.example"), "").rcode == NXDOMAIN
     assert answer_from_templates(templates, query("x.example"), "") is None

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.core.scheduler.cluster import Cluster
+from k8sfromscratch.core.scheduler.cluster import ClusterState
 from k8sfromscratch.core.scheduler.pod import PodInfo, read_pod
 
 
@@ -20,8 +20,8 @@ class Objects:
             "status": {"allocatable": {"cpu": cpu, "memory": "64Gi", "pods": pods}},
         }
 
-    def cluster(self, *nodes: dict) -> Cluster:
-        cluster = Cluster()
+    def cluster(self, *nodes: dict) -> ClusterState:
+        cluster = ClusterState()
         for each in nodes:
             cluster.set_node(each)
         return cluster

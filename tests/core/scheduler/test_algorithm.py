@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 from k8sfromscratch.core.pods.requests import pod_requests
 from k8sfromscratch.core.pods.tolerations import tolerates
 from k8sfromscratch.core.scheduler.algorithm import Placed, Unschedulable, feasible_rows, schedule
-from k8sfromscratch.core.scheduler.cluster import Cluster
+from k8sfromscratch.core.scheduler.cluster import ClusterState
 from k8sfromscratch.core.scheduler.pod import read_pod
 from k8sfromscratch.core.scheduler.preemption import preempt
 from k8sfromscratch.core.scheduler.topology_spread import default_constraints
@@ -36,15 +36,15 @@ def pod(
     }
 
 
-def cluster(*nodes: dict) -> Cluster:
-    made = Cluster()
+def cluster(*nodes: dict) -> ClusterState:
+    made = ClusterState()
     made.set_namespace("default", {"team": "a"})
     for each in nodes:
         made.set_node(each)
     return made
 
 
-def place(c: Cluster, obj: dict, **kwargs: Any) -> str:
+def place(c: ClusterState, obj: dict, **kwargs: Any) -> str:
     info = read_pod(obj)
     result = schedule(info, c, tie=lambda n: 0, **kwargs)
     assert isinstance(result, Placed), result
@@ -52,13 +52,13 @@ def place(c: Cluster, obj: dict, **kwargs: Any) -> str:
     return result.node
 
 
-def refusal(c: Cluster, obj: dict) -> Unschedulable:
+def refusal(c: ClusterState, obj: dict) -> Unschedulable:
     result = schedule(read_pod(obj), c, tie=lambda n: 0)
     assert isinstance(result, Unschedulable)
     return result
 
 
-def reasons(c: Cluster, failed: Unschedulable) -> dict[str, tuple[str, ...]]:
+def reasons(c: ClusterState, failed: Unschedulable) -> dict[str, tuple[str, ...]]:
     """Returns the reason for each node."""
     return {
         name: tuple(refusal.reason for refusal in failed.refusals if refusal.rows[row])
@@ -294,7 +294,7 @@ steps = st.lists(
 
 @given(steps)
 def test_the_arrays_always_equal_a_new_count(history: list[tuple[str, int, int]]) -> None:
-    c = Cluster()
+    c = ClusterState()
     where: dict[int, int] = {}
     alive: set[int] = set()
     for kind, n, p in history:

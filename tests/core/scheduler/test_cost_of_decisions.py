@@ -5,7 +5,7 @@ from functools import partial
 import pytest
 
 from k8sfromscratch.core.scheduler.algorithm import Placed
-from k8sfromscratch.core.scheduler.cluster import Cluster
+from k8sfromscratch.core.scheduler.cluster import ClusterState
 from k8sfromscratch.core.scheduler.nominations import Nominations, Refused
 from k8sfromscratch.core.scheduler.queue import Queue
 from k8sfromscratch.core.scheduler.topology_spread import default_constraints
@@ -17,14 +17,14 @@ IMAGES = [{"names": ["app:v1"], "sizeBytes": 300_000_000}]
 
 
 @pytest.fixture(scope="module")
-def clusters(objects: Objects) -> dict[int, Cluster]:
+def clusters(objects: Objects) -> dict[int, ClusterState]:
     """Returns clusters whose nodes are full, have the image, and run pods with host ports, affinity and anti-affinity.
 
     The last ten nodes have free resources.
     """
     made = {}
     for size in (FEW, MANY):
-        cluster = made[size] = Cluster()
+        cluster = made[size] = ClusterState()
         for number in range(size):
             is_full = number < size - 10
             node = objects.node(f"n{number}", zone=f"z{number % 3}", labels={"room": "none" if is_full else "some"})
@@ -68,7 +68,7 @@ def _decide(queue: Queue) -> None:
 
 
 @pytest.mark.parametrize("name", DECISIONS)
-def test_a_decision_costs_the_same_on_ten_times_the_nodes(objects: Objects, clusters: dict[int, Cluster], name):
+def test_a_decision_costs_the_same_on_ten_times_the_nodes(objects: Objects, clusters: dict[int, ClusterState], name):
     given, expected = DECISIONS[name]
     given = {"app": "web", **given}
     if given.pop("spread", False):

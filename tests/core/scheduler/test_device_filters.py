@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.core.scheduler.algorithm import Placed, Unschedulable, schedule
-from k8sfromscratch.core.scheduler.cluster import Cluster
+from k8sfromscratch.core.scheduler.cluster import ClusterState
 from k8sfromscratch.core.scheduler.device_filters import find_idle_claim, is_waiting_for_controller, reserve_devices
 from k8sfromscratch.core.scheduler.pod import PodInfo, read_pod
 
@@ -13,9 +13,9 @@ DRIVER = "gpu.example.com"
 
 
 @pytest.fixture
-def cluster() -> Cluster:
+def cluster() -> ClusterState:
     """Nodes a, b and c. The nodes b and c have one device each."""
-    made = Cluster()
+    made = ClusterState()
     for name in ("a", "b", "c"):
         made.set_node({"metadata": {"name": name}, "status": {"allocatable": {"cpu": "4", "pods": "10"}}})
     made.devices.put_class("gpu", {"metadata": {"name": "gpu"}, "spec": {}})
@@ -24,13 +24,13 @@ def cluster() -> Cluster:
     return made
 
 
-def add_slice(cluster: Cluster, node: str, *devices: dict[str, Any]) -> None:
+def add_slice(cluster: ClusterState, node: str, *devices: dict[str, Any]) -> None:
     pool = {"name": node, "generation": 1, "resourceSliceCount": 1}
     spec = {"driver": DRIVER, "nodeName": node, "pool": pool, "devices": list(devices)}
     cluster.devices.put_slice(f"slice-{node}", {"metadata": {"name": f"slice-{node}"}, "spec": spec})
 
 
-def add_claim(cluster: Cluster, name: str, request: dict[str, Any] | None = None, **status: Any) -> dict[str, Any]:
+def add_claim(cluster: ClusterState, name: str, request: dict[str, Any] | None = None, **status: Any) -> dict[str, Any]:
     metadata = {"name": name, "namespace": "default", "uid": name, "resourceVersion": "1"}
     requests = [{"name": "r", **(request or {"exactly": {"deviceClassName": "gpu"}})}]
     claim = {"metadata": metadata, "spec": {"devices": {"requests": requests}}, "status": status}
@@ -44,7 +44,7 @@ def build_pod(name: str, *claims: str, **spec: Any) -> PodInfo:
     return read_pod({"metadata": metadata, "spec": {"containers": [], "resourceClaims": entries, **spec}})
 
 
-def place(cluster: Cluster, pod: PodInfo) -> str:
+def place(cluster: ClusterState, pod: PodInfo) -> str:
     result = schedule(pod, cluster, tie=lambda count: 0)
     assert isinstance(result, Placed), result.message()
     reserve_devices(pod, cluster, result.node, lambda: "share")
@@ -52,7 +52,7 @@ def place(cluster: Cluster, pod: PodInfo) -> str:
     return result.node
 
 
-def explain(cluster: Cluster, pod: PodInfo) -> str:
+def explain(cluster: ClusterState, pod: PodInfo) -> str:
     result = schedule(pod, cluster, tie=lambda count: 0)
     assert isinstance(result, Unschedulable)
     assert result.plugins == {"DynamicResources"}
@@ -60,14 +60,14 @@ def explain(cluster: Cluster, pod: PodInfo) -> str:
     return result.message().removeprefix("0/3 nodes are available: ").removesuffix(".")
 
 
-def test_each_pod_gets_its_own_device(cluster: Cluster) -> None:
+def test_each_pod_gets_its_own_device(cluster: ClusterState) -> None:
     for name in ("one", "two", "three"):
         add_claim(cluster, name)
     assert {place(cluster, build_pod("p", "one")), place(cluster, build_pod("q", "two"))} == {"b", "c"}
     assert explain(cluster, build_pod("r", "three")) == "3 cannot allocate all claims"
 
 
-def test_a_new_device_makes_a_node_feasible(cluster: Cluster) -> None:
+def test_a_new_device_makes_a_node_feasible(cluster: ClusterState) -> None:
     request = {"exactly": {"deviceClassName": "gpu", "count": 2}}
     add_claim(cluster, "two", request)
     assert explain(cluster, build_pod("p", "two")) == "3 cannot allocate all claims"
@@ -75,7 +75,7 @@ def test_a_new_device_makes_a_node_feasible(cluster: Cluster) -> None:
     assert place(cluster, build_pod("p", "two")) == "c"
 
 
-def test_a_reservation_ends_if_the_pod_is_not_bound(cluster: Cluster) -> None:
+def test_a_reservation_ends_if_the_pod_is_not_bound(cluster: ClusterState) -> None:
     pods = []
     for name in ("one", "two", "three"):
         pods.append(build_pod(name, add_claim(cluster, name)["metadata"]["name"]))
@@ -85,7 +85,7 @@ def test_a_reservation_ends_if_the_pod_is_not_bound(cluster: Cluster) -> None:
     assert place(cluster, pods[2]) == node
 
 
-def test_an_allocated_claim_binds_its_pods_to_the_nodes_of_its_devices(cluster: Cluster) -> None:
+def test_an_allocated_claim_binds_its_pods_to_the_nodes_of_its_devices(cluster: ClusterState) -> None:
     own = {"key": "metadata.name", "operator": "In", "values": ["b"]}
     allocation = {
         "devices": {"results": [{"request": "r", "driver": DRIVER, "pool": "b", "device": "gpu-0"}]},
@@ -104,7 +104,7 @@ def test_an_allocated_claim_binds_its_pods_to_the_nodes_of_its_devices(cluster: 
     assert find_idle_claim(elsewhere, cluster, refusals) is claim
 
 
-def test_the_node_with_the_preferred_devices_is_selected(cluster: Cluster) -> None:
+def test_the_node_with_the_preferred_devices_is_selected(cluster: ClusterState) -> None:
     add_slice(cluster, "c", {"name": "gpu-0"}, {"name": "gpu-1"})
     options = [{"name": "two", "deviceClassName": "gpu", "count": 2}, {"name": "one", "deviceClassName": "gpu"}]
     for name in ("first", "second"):
@@ -113,7 +113,7 @@ def test_the_node_with_the_preferred_devices_is_selected(cluster: Cluster) -> No
     assert place(cluster, build_pod("q", "second")) == "b"
 
 
-def test_problems_that_no_node_can_solve(cluster: Cluster) -> None:
+def test_problems_that_no_node_can_solve(cluster: ClusterState) -> None:
     assert explain(cluster, build_pod("p", "gone")) == 'resourceclaim.resource.k8s.io "gone" not found'
     add_claim(cluster, "tpu", {"exactly": {"deviceClassName": "tpu"}})
     assert explain(cluster, build_pod("p", "tpu")) == "request r: device class tpu does not exist"
@@ -127,7 +127,7 @@ def test_problems_that_no_node_can_solve(cluster: Cluster) -> None:
         assert explain(cluster, build_pod("p", "wrong")).startswith("claim default/wrong: selector #0 on device")
 
 
-def test_a_pod_waits_for_the_claim_from_its_template(cluster: Cluster) -> None:
+def test_a_pod_waits_for_the_claim_from_its_template(cluster: ClusterState) -> None:
     entries = [{"name": "gpu", "resourceClaimTemplateName": "t"}]
     pod = {"metadata": {"name": "p", "uid": "p", "namespace": "default"}, "spec": {"resourceClaims": entries}}
     assert read_pod(pod).gated

@@ -3,14 +3,14 @@
 from collections.abc import Mapping
 
 from k8sfromscratch.core.scheduler.algorithm import Unschedulable, schedule
-from k8sfromscratch.core.scheduler.cluster import Cluster
+from k8sfromscratch.core.scheduler.cluster import ClusterState
 from k8sfromscratch.core.scheduler.disruption_budgets import read_budget
 from k8sfromscratch.core.scheduler.pod import PodInfo
 from k8sfromscratch.core.scheduler.preemption import NOT_STARTED, Eviction, preempt
 from tests.core.scheduler.conftest import Objects
 
 
-def evict(cluster: Cluster, pod: PodInfo, started: Mapping[str, str] | None = None) -> Eviction:
+def evict(cluster: ClusterState, pod: PodInfo, started: Mapping[str, str] | None = None) -> Eviction:
     failure = schedule(pod, cluster, tie=lambda n: 0)
     assert isinstance(failure, Unschedulable)
     eviction = preempt(
@@ -24,7 +24,7 @@ def names(eviction: Eviction) -> set[str]:
     return {victim.name for victim in eviction.victims}
 
 
-def add_budget(cluster: Cluster, app: str, allowed: int, disrupted: Mapping[str, str] | None = None) -> None:
+def add_budget(cluster: ClusterState, app: str, allowed: int, disrupted: Mapping[str, str] | None = None) -> None:
     budget = {
         "spec": {"selector": {"matchLabels": {"app": app}} if app else {}},
         "status": {"disruptionsAllowed": allowed, "disruptedPods": disrupted},

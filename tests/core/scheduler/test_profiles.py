@@ -7,7 +7,7 @@ import yaml
 
 from k8sfromscratch.core.configuration import ConfigurationError
 from k8sfromscratch.core.scheduler.algorithm import Placed, schedule
-from k8sfromscratch.core.scheduler.cluster import Cluster
+from k8sfromscratch.core.scheduler.cluster import ClusterState
 from k8sfromscratch.core.scheduler.configuration import KubeSchedulerConfiguration
 from k8sfromscratch.core.scheduler.pod import PodInfo, read_pod
 from k8sfromscratch.core.scheduler.preemption import preempt
@@ -39,14 +39,14 @@ def pod(name: str, profile: Profile = DEFAULT_PROFILE, labels: dict | None = Non
     return read_pod({"metadata": metadata, "spec": {"containers": containers, "priority": priority}}, profile)
 
 
-def cluster(*nodes: dict) -> Cluster:
-    made = Cluster()
+def cluster(*nodes: dict) -> ClusterState:
+    made = ClusterState()
     for each in nodes:
         made.set_node(each)
     return made
 
 
-def place(cluster: Cluster, pod: PodInfo) -> str:
+def place(cluster: ClusterState, pod: PodInfo) -> str:
     """Returns the pod's node, or the message that explains why it has none."""
     result = schedule(pod, cluster, tie=lambda n: 0)
     if not isinstance(result, Placed):

@@ -9,7 +9,7 @@ from hypothesis import given, settings
 
 from k8sfromscratch.core.scheduler import ranking, scores
 from k8sfromscratch.core.scheduler.algorithm import Placed, compare_all_nodes, node_rows, schedule
-from k8sfromscratch.core.scheduler.cluster import Cluster
+from k8sfromscratch.core.scheduler.cluster import ClusterState
 from k8sfromscratch.core.scheduler.topology_spread import default_constraints
 from tests.core.scheduler.conftest import Objects
 
@@ -93,7 +93,7 @@ events = st.one_of(
 @given(st.lists(node_changes, min_size=1, max_size=10), st.lists(events, max_size=25))
 def test_the_ranking_selects_the_node_that_a_comparison_of_all_selects(objects: Objects, nodes, history):
     specs = pod_specs(objects)
-    cluster = Cluster()
+    cluster = ClusterState()
 
     def set_node(number: int, change: dict, has_image: bool = False) -> None:
         node = objects.node(f"n{number}", **change)
@@ -133,7 +133,7 @@ def web_pods(objects, count: int):
     return [objects.pod(f"p{number}", "100m", app="web") for number in range(count)]
 
 
-def zoned_cluster(objects, nodes: int) -> Cluster:
+def zoned_cluster(objects, nodes: int) -> ClusterState:
     return objects.cluster(*(objects.node(f"n{number}", zone=f"z{number % 3}") for number in range(nodes)))
 
 
@@ -169,7 +169,7 @@ def test_no_ranking_is_used_if_there_are_too_many_kinds_of_nodes(
     assert schedule(pod, cluster, tie=lambda n: n - 1, soft_spread=soft_spread) == Placed("n5", 6)
 
 
-def place_two(objects, cluster: Cluster, **spec: Any) -> list[str]:
+def place_two(objects, cluster: ClusterState, **spec: Any) -> list[str]:
     """Returns the nodes of two pods. The first one fills its node."""
     soft_spread = default_constraints({"matchLabels": {"app": "web"}})
     nodes = []

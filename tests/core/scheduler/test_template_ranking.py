@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given, settings
 
 from k8sfromscratch.core.scheduler.algorithm import Placed, Unschedulable, schedule
-from k8sfromscratch.core.scheduler.cluster import Cluster
+from k8sfromscratch.core.scheduler.cluster import ClusterState
 from k8sfromscratch.core.scheduler.topology_spread import default_constraints
 from tests.core.scheduler.conftest import Objects
 
@@ -31,8 +31,8 @@ def spec_of(objects, kind: str) -> dict[str, Any]:
     }.get(kind, {})
 
 
-def rebuilt(nodes: dict[str, dict], placed: dict[str, tuple[Any, str]]) -> Cluster:
-    cluster = Cluster()
+def rebuilt(nodes: dict[str, dict], placed: dict[str, tuple[Any, str]]) -> ClusterState:
+    cluster = ClusterState()
     for node in nodes.values():
         cluster.set_node(node)
     for pod, node_name in placed.values():
@@ -40,7 +40,7 @@ def rebuilt(nodes: dict[str, dict], placed: dict[str, tuple[Any, str]]) -> Clust
     return cluster
 
 
-def decided(pod, cluster: Cluster) -> tuple[set[str], str]:
+def decided(pod, cluster: ClusterState) -> tuple[set[str], str]:
     """Returns all equally good nodes, or the message."""
     soft = () if pod.spread else default_constraints({"matchLabels": pod.labels})
     counts: list[int] = []

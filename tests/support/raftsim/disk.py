@@ -8,7 +8,7 @@ from k8sfromscratch.core.etcd.raft.types import ConfState, Entry, HardState, Sna
 
 
 @dataclass(slots=True)
-class Record:
+class LogFrame:
     """One frame of the log. It survives a crash completely or not at all."""
 
     entries: tuple[Entry, ...] = ()
@@ -20,12 +20,12 @@ class Record:
 class Disk:
     start: Start
     """The state at the beginning of the log."""
-    records: list[Record] = field(default_factory=list)
+    records: list[LogFrame] = field(default_factory=list)
     synced: int = 0
     checkpoint: Snapshot | None = None
     """The file of the state machine, which is replaced atomically."""
 
-    def write(self, record: Record) -> int:
+    def write(self, record: LogFrame) -> int:
         """Writes a record and returns the position to sync up to."""
         self.records.append(record)
         return len(self.records)

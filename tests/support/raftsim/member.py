@@ -11,7 +11,7 @@ from k8sfromscratch.core.etcd.raft.state import Config
 from k8sfromscratch.core.etcd.raft.types import Entry, EntryType, Role, Snapshot
 from k8sfromscratch.storage.engine.state_machine import Kind, StateMachine, read
 from tests.support.raftsim.checks import Checks
-from tests.support.raftsim.disk import Disk, Record
+from tests.support.raftsim.disk import Disk, LogFrame
 
 
 class Member:
@@ -70,7 +70,7 @@ class Member:
             self.node.compact(self.applied)
 
     def write(self, ready: Ready) -> int:
-        return self.disk.write(Record(tuple(ready.entries), ready.hard_state, ready.snapshot))
+        return self.disk.write(LogFrame(tuple(ready.entries), ready.hard_state, ready.snapshot))
 
     def apply(self, entries: Sequence[Entry]) -> None:
         for entry in entries:

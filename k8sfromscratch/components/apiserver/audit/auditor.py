@@ -1,6 +1,6 @@
 """The audit log of an apiserver: a policy, and the backends that receive the events.
 
-    --audit-policy-file ─► Policy ─► Record (one for each request) ─► --audit-log-path             a line of JSON each
+    --audit-policy-file ─► Policy ─► RequestAudit (one for each request) ─► --audit-log-path             a line of JSON each
                                                                   └─► --audit-webhook-config-file  EventLists, sent in batches
 
 A backend that fails never fails a request: the loss is logged and counted in apiserver_audit_error_total.
@@ -18,7 +18,7 @@ from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.configuration_file import decode_yaml, read_content
 from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.components.apiserver.audit.log_file import LogFile
-from k8sfromscratch.components.apiserver.audit.record import Record
+from k8sfromscratch.components.apiserver.audit.record import RequestAudit
 from k8sfromscratch.components.apiserver.audit.webhook import Webhook
 from k8sfromscratch.components.apiserver.config import ApiServerFlags
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
@@ -56,8 +56,8 @@ class Auditor:
     def new_id(self) -> str:
         return self._env.uid()
 
-    def begin(self, request: Request, info: RequestInfo) -> Record:
-        return Record(self, request, info)
+    def begin(self, request: Request, info: RequestInfo) -> RequestAudit:
+        return RequestAudit(self, request, info)
 
     def emit(self, event: dict[str, Any]) -> None:
         self._events.inc()

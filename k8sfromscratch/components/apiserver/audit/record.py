@@ -46,7 +46,7 @@ class Sink(Protocol):
     def emit(self, event: dict[str, Any]) -> None: ...
 
 
-class Record:
+class RequestAudit:
     def __init__(self, auditor: Sink, request: Request, info: RequestInfo) -> None:
         self._auditor, self._request, self._info = auditor, request, info
         self._received = auditor.clock.now()
@@ -213,9 +213,9 @@ class _Followed:
     The end is the last chunk, an error, or the disconnection of the client.
     """
 
-    def __init__(self, chunks: AsyncIterator[bytes], record: Record) -> None:
+    def __init__(self, chunks: AsyncIterator[bytes], record: RequestAudit) -> None:
         self._chunks = chunks
-        self._record: Record | None = record
+        self._record: RequestAudit | None = record
 
     def __aiter__(self) -> "_Followed":
         return self

@@ -27,7 +27,7 @@ from k8sfromscratch.components.kubelet.volumes.nfs_volumes import KIND as NFS
 from k8sfromscratch.components.kubelet.volumes.nfs_volumes import NfsVolumes
 from k8sfromscratch.core.kubelet.containers.environment import ConfigError
 from k8sfromscratch.core.kubelet.volume_plugins import find_plugin
-from k8sfromscratch.core.scheduler.cluster import Cluster
+from k8sfromscratch.core.scheduler.cluster import ClusterState
 from k8sfromscratch.core.scheduler.volume_filters import is_reached
 from k8sfromscratch.core.volumes import fields
 from k8sfromscratch.linux.beneath import Directory
@@ -177,7 +177,7 @@ class PersistentVolumes:
         node = self._node()
         if node is None:
             return
-        cluster = Cluster()
+        cluster = ClusterState()
         cluster.set_node(node)
         if not is_reached(persistent, cluster)[0]:
             name = persistent["metadata"]["name"]

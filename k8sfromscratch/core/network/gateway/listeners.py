@@ -12,7 +12,7 @@ from k8sfromscratch.api.errors import BadRequest
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.core.network.gateway.conditions import Condition
 from k8sfromscratch.core.network.gateway.references import GROUP, Reference, describe_missing_grant, is_permitted
-from k8sfromscratch.core.network.ingress.cluster import Cluster, name_file
+from k8sfromscratch.core.network.ingress.cluster import ObjectLookup, name_file
 from k8sfromscratch.core.network.ingress.routes import HOST
 from k8sfromscratch.core.selectors.labels import matches
 
@@ -26,7 +26,7 @@ KINDS = {HTTP: REQUEST_KINDS, HTTPS: REQUEST_KINDS, TLS: ("TLSRoute",)}
 class Sources:
     """Other objects that Gateways and routes need."""
 
-    cluster: Cluster
+    cluster: ObjectLookup
     grants: Sequence[Object]
     """All ReferenceGrants."""
     namespace_labels: Callable[[str], Mapping[str, str]]

@@ -20,7 +20,7 @@ class MissingPort(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class Cluster:
+class ObjectLookup:
     """Functions that find other objects by namespace and name. They return None for a missing object."""
 
     service: Callable[[str, str], Object | None]
@@ -32,7 +32,7 @@ class Cluster:
     """The IP addresses of an external name. Raises MissingPort if it has none that can be used."""
 
 
-def find_port(cluster: Cluster, namespace: str, name: str, wanted: str | int) -> Mapping[str, Any]:
+def find_port(cluster: ObjectLookup, namespace: str, name: str, wanted: str | int) -> Mapping[str, Any]:
     """Returns the port of a Service that has the name or number `wanted`. Raises MissingPort."""
     service = cluster.service(namespace, name)
     if service is None:
@@ -46,7 +46,7 @@ def find_port(cluster: Cluster, namespace: str, name: str, wanted: str | int) ->
     raise MissingPort(f'the Service "{name}" has no port {wanted}')
 
 
-def find_backends(cluster: Cluster, namespace: str, name: str, port: Mapping[str, Any]) -> tuple[str, ...]:
+def find_backends(cluster: ObjectLookup, namespace: str, name: str, port: Mapping[str, Any]) -> tuple[str, ...]:
     """Returns the endpoints of a Service as `ADDRESS:PORT`, or the addresses of its external name. Raises MissingPort."""
     spec = (cluster.service(namespace, name) or {}).get("spec") or {}
     if spec.get("type") != EXTERNAL_NAME:
@@ -56,7 +56,7 @@ def find_backends(cluster: Cluster, namespace: str, name: str, port: Mapping[str
     return tuple(_join(address, number) for address in cluster.external(spec["externalName"]))
 
 
-def find_servers(cluster: Cluster, namespace: str, name: str, port: Mapping[str, Any]) -> tuple[str, ...]:
+def find_servers(cluster: ObjectLookup, namespace: str, name: str, port: Mapping[str, Any]) -> tuple[str, ...]:
     """Returns the cluster IP of a Service as `ADDRESS:PORT`, or the backends of one without it. Raises MissingPort."""
     address = ((cluster.service(namespace, name) or {}).get("spec") or {}).get("clusterIP") or "None"
     return find_backends(cluster, namespace, name, port) if address == "None" else (_join(address, port["port"]),)

@@ -15,7 +15,7 @@ from typing import Any
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.core.network.ingress.annotations import Invalid, Options, read_options
-from k8sfromscratch.core.network.ingress.cluster import Cluster, MissingPort, find_backends, find_port, name_file
+from k8sfromscratch.core.network.ingress.cluster import MissingPort, ObjectLookup, find_backends, find_port, name_file
 
 EXACT, PREFIX, REGEX = "Exact", "Prefix", "Regex"
 HOST = re.compile(r"(\*\.)?[a-z0-9]([a-z0-9.-]*[a-z0-9])?")
@@ -96,7 +96,7 @@ class Routing:
     extension: Extension = field(default_factory=Extension)
 
 
-def build_routing(ingresses: Iterable[Object], cluster: Cluster) -> Routing:
+def build_routing(ingresses: Iterable[Object], cluster: ObjectLookup) -> Routing:
     """Returns the routing for these Ingresses."""
     routing = Routing(hosts={"": Host("")})
     ordered = sorted(
@@ -128,7 +128,7 @@ def build_routing(ingresses: Iterable[Object], cluster: Cluster) -> Routing:
 class _Reader:
     """Adds one Ingress to the routing."""
 
-    def __init__(self, ingress: Object, cluster: Cluster, routing: Routing, problems: list[Problem]) -> None:
+    def __init__(self, ingress: Object, cluster: ObjectLookup, routing: Routing, problems: list[Problem]) -> None:
         self._namespace, self._spec = ingress["metadata"]["namespace"], ingress.get("spec") or {}
         self._owner = f"{self._namespace}/{ingress['metadata']['name']}"
         self._cluster, self._routing, self._problems = cluster, routing, problems

@@ -3,10 +3,10 @@
 from collections.abc import Sequence
 from typing import Any
 
-from k8sfromscratch.core.telemetry.log_delivery.records import Origin, Record
+from k8sfromscratch.core.telemetry.log_delivery.records import LogEntry, Origin
 
 
-def build_loki(records: Sequence[Record]) -> dict[str, Any]:
+def build_loki(records: Sequence[LogEntry]) -> dict[str, Any]:
     """Returns the body for /loki/api/v1/push. Records of the same origin are one stream."""
     streams: dict[Origin, list[list[str]]] = {}
     for record in records:
@@ -28,9 +28,9 @@ def _build_labels(origin: Origin) -> dict[str, str]:
     return {name: value for name, value in labels.items() if value}
 
 
-def build_otlp(records: Sequence[Record]) -> dict[str, Any]:
+def build_otlp(records: Sequence[LogEntry]) -> dict[str, Any]:
     """Returns an ExportLogsServiceRequest. The attributes have the names of OpenTelemetry's conventions."""
-    by_resource: dict[Origin, list[Record]] = {}
+    by_resource: dict[Origin, list[LogEntry]] = {}
     for record in records:
         by_resource.setdefault(record.origin._replace(detail=""), []).append(record)
     return {
@@ -57,7 +57,7 @@ def _build_resource(origin: Origin) -> list[dict[str, Any]]:
     )
 
 
-def _build_log(record: Record) -> dict[str, Any]:
+def _build_log(record: LogEntry) -> dict[str, Any]:
     detail = {"pods": "log.iostream", "files": "log.file.path", "journal": "systemd.unit"}[record.origin.job]
     return {
         "timeUnixNano": str(record.time_ns),

@@ -29,7 +29,7 @@ class Origin(NamedTuple):
     """The pod's label app.kubernetes.io/name or app."""
 
 
-class Record(NamedTuple):
+class LogEntry(NamedTuple):
     """`time_ns` counts nanoseconds since 1970."""
 
     time_ns: int
@@ -48,7 +48,7 @@ class ContainerLines:
         """Whether no line waits for its next part."""
         return not self._parts
 
-    def parse(self, line: bytes, origin: Origin) -> Record | None:
+    def parse(self, line: bytes, origin: Origin) -> LogEntry | None:
         """Returns the record that ends with this line of the file. Returns None for a part, and for malformed lines."""
         parsed = parse_container_line(line)
         if parsed is None:
@@ -60,12 +60,12 @@ class ContainerLines:
         if tag.startswith("P") and sum(map(len, parts)) < _LINE_BYTES_MAX:
             return None
         del self._parts[stream]
-        return Record(parsed.time_ns, "".join(parts), origin._replace(detail=stream))
+        return LogEntry(parsed.time_ns, "".join(parts), origin._replace(detail=stream))
 
 
-def parse_journal_entry(entry: Mapping[str, Any], node: str) -> Record:
+def parse_journal_entry(entry: Mapping[str, Any], node: str) -> LogEntry:
     """Converts an entry of `journalctl --output=json`. A message that is no text is a list of bytes."""
     message = entry.get("MESSAGE") or ""
     text = bytes(message).decode(errors="replace") if isinstance(message, list) else str(message)
     unit = str(entry.get("_SYSTEMD_UNIT") or entry.get("SYSLOG_IDENTIFIER") or "")
-    return Record(int(entry["__REALTIME_TIMESTAMP"]) * 1000, text, Origin("journal", node, detail=unit))
+    return LogEntry(int(entry["__REALTIME_TIMESTAMP"]) * 1000, text, Origin("journal", node, detail=unit))

@@ -27,7 +27,7 @@ from k8sfromscratch.lab.providers.libvirt import box
 from k8sfromscratch.lab.providers.libvirt import image as vm_image
 from k8sfromscratch.lab.providers.libvirt.host import Host, read_in_chunks, render
 from k8sfromscratch.lab.providers.libvirt.image import VmImage
-from k8sfromscratch.lab.record import LibvirtRecord, MachineRecord, Record
+from k8sfromscratch.lab.record import LabRecord, LibvirtRecord, MachineRecord
 from k8sfromscratch.lab.spec import ClusterSpec, Machine
 from k8sfromscratch.provisioning.errors import MissingTool, NotReady, SpecError
 from k8sfromscratch.provisioning.paths import CACHE_DIR
@@ -84,7 +84,7 @@ class LibvirtProvider(Provider):
 
     def ensure(self, machine: Machine) -> bool:
         made, driver = self._prepare()
-        with Record.locked() as record:
+        with LabRecord.locked() as record:
             record.machines.setdefault(machine.name, MachineRecord(root=self._domain(machine.name)))
         xml = render(
             "domain",
@@ -124,19 +124,19 @@ class LibvirtProvider(Provider):
         self._host.start_pool(self._pool)
         for volume in (f"{name}.qcow2", f"{name}.seed"):
             self._host.remove_volume(self._pool, volume)
-        with Record.locked() as record:
+        with LabRecord.locked() as record:
             record.machines.pop(name, None)
 
     def names(self) -> dict[str, bool]:
-        return {name: self._host.domain_runs(self._domain(name)) for name in Record.load().machines}
+        return {name: self._host.domain_runs(self._domain(name)) for name in LabRecord.load().machines}
 
     def tear_down(self) -> None:
-        with Record.locked() as record:
+        with LabRecord.locked() as record:
             made = record.libvirt
         if made is not None:
             self._host = Host(made.uri)
             self._host.start_pool(made.pool)
-        for name in Record.load().machines:
+        for name in LabRecord.load().machines:
             self.remove(name)
         if made is None:
             return
@@ -145,7 +145,7 @@ class LibvirtProvider(Provider):
         self._host.remove_pool(made.pool)
         if made.network:
             self._host.remove_network(made.network, self.spec.name)
-        with Record.locked() as record:
+        with LabRecord.locked() as record:
             record.libvirt = None
 
     def mac_address(self, machine: Machine) -> str:
@@ -166,7 +166,7 @@ class LibvirtProvider(Provider):
     def _ensure_shared(self, made: VmImage) -> None:
         place = f"{self.spec.libvirt_images}/{self._pool}"
         self._host.check_pool(self._pool, place)
-        with Record.locked() as record:
+        with LabRecord.locked() as record:
             fixed_fields.save(self.spec, record)
             record.libvirt = LibvirtRecord(
                 uri=self.spec.libvirt_uri, network="" if self.spec.libvirt_bridge else self._network, pool=self._pool

@@ -31,7 +31,7 @@ from k8sfromscratch.lab import fixed_fields, keys, network, node_image, seed
 from k8sfromscratch.lab.private import protect_lab
 from k8sfromscratch.lab.providers.base import CONTROL_PLANE_WEIGHT, Provider, answers_ssh
 from k8sfromscratch.lab.providers.nspawn import cgroups, disk, image_store
-from k8sfromscratch.lab.record import LAB_DIR, MachineRecord, Record
+from k8sfromscratch.lab.record import LAB_DIR, LabRecord, MachineRecord
 from k8sfromscratch.lab.spec import ClusterSpec, Machine
 from k8sfromscratch.provisioning.artifacts import build as artifacts
 from k8sfromscratch.provisioning.artifacts import layers
@@ -73,7 +73,7 @@ class NspawnProvider(Provider):
             protect_lab()
             self.image()
             keys.ensure(self.spec)
-            with Record.locked() as record:
+            with LabRecord.locked() as record:
                 fixed_fields.save(self.spec, record)
             network.ensure(self.spec)
             self._prepared = True
@@ -97,21 +97,21 @@ class NspawnProvider(Provider):
 
     def remove(self, name: str) -> None:
         self._end(name, power_off=True)
-        with Record.locked() as record:
+        with LabRecord.locked() as record:
             known = record.machines.get(name)
         if known is not None:
             shutil.rmtree(known.root, ignore_errors=True)
-        with Record.locked() as record:
+        with LabRecord.locked() as record:
             record.machines.pop(name, None)
 
     def path_on_machine(self, file: Path) -> str | None:
         return f"{SHIPPED_INSIDE}/{file.name}" if file.parent == SHIPPED else None
 
     def names(self) -> dict[str, bool]:
-        return {name: self._running(name) for name in Record.load().machines}
+        return {name: self._running(name) for name in LabRecord.load().machines}
 
     def tear_down(self) -> None:
-        for name in Record.load().machines:
+        for name in LabRecord.load().machines:
             self.remove(name)
         network.remove()
         shutil.rmtree(LAB_DIR / "shared", ignore_errors=True)
@@ -126,7 +126,7 @@ class NspawnProvider(Provider):
         """Raises LabError if a lab with the same name from another checkout is running. Both would use the same cgroups
         and bridge, so starting this lab would kill its machines.
         """
-        machines = Record.load().machines
+        machines = LabRecord.load().machines
         for machine in self.spec.machines:
             name = self._full_name(machine)
             ours = machine.name in machines and machines[machine.name].cgroup == name
@@ -142,7 +142,7 @@ class NspawnProvider(Provider):
     def _define(self, machine: Machine) -> None:
         """Creates the machine's own files. The directory has a temporary name until it is complete."""
         place = LAB_DIR / "machines" / machine.name
-        with Record.locked() as record:
+        with LabRecord.locked() as record:
             known = record.machines.setdefault(machine.name, MachineRecord(root=str(place)))
         if place.exists():
             if not known.layers:
@@ -174,7 +174,7 @@ class NspawnProvider(Provider):
             disk.create(fresh, self.spec.disk_gb, store)
             for part in ("upper", "work", "containerd", "docker"):
                 shutil.rmtree(fresh / part)
-        with Record.locked() as record:
+        with LabRecord.locked() as record:
             record.machines[machine.name].layers = [str(tree) for tree in trees]
         fresh.rename(place)
         for tree in trees:
@@ -186,7 +186,7 @@ class NspawnProvider(Provider):
 
     def _start(self, machine: Machine) -> None:
         full_name = self._full_name(machine)
-        with Record.locked() as record:
+        with LabRecord.locked() as record:
             known = record.machines[machine.name]
             known.cgroup = full_name
         cgroups.remove(full_name)
@@ -256,7 +256,7 @@ class NspawnProvider(Provider):
             *joins,
         ]
         pid = int(run([*launcher, *command], env={"PATH": os.environ["PATH"], "LANG": "C.UTF-8"}))
-        with Record.locked() as record:
+        with LabRecord.locked() as record:
             record.machines[machine.name].pid = pid
             record.machines[machine.name].start_time = _start_time(pid)
 
@@ -276,7 +276,7 @@ class NspawnProvider(Provider):
             time.sleep(POLL_S)
 
     def _running(self, name: str) -> bool:
-        known = Record.load().machines.get(name)
+        known = LabRecord.load().machines.get(name)
         return (
             known is not None
             and known.pid is not None
@@ -285,7 +285,7 @@ class NspawnProvider(Provider):
         )
 
     def _end(self, name: str, *, power_off: bool) -> None:
-        with Record.locked() as record:
+        with LabRecord.locked() as record:
             known = record.machines.get(name)
         if known is None:
             return
@@ -300,7 +300,7 @@ class NspawnProvider(Provider):
                 time.sleep(POLL_S)
         if known.cgroup:
             cgroups.remove(known.cgroup)
-        with Record.locked() as record:
+        with LabRecord.locked() as record:
             record.machines[name].pid = record.machines[name].start_time = None
 
 

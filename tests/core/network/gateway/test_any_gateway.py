@@ -10,7 +10,7 @@ from k8sfromscratch.core.network.gateway.nginx_servers import build_extension
 from k8sfromscratch.core.network.gateway.routing import CONTROLLER, build_gateway_routing
 from k8sfromscratch.core.network.gateway.services import plan_services
 from k8sfromscratch.core.network.gateway.statuses import build_class_status, build_gateway_status, build_route_status
-from k8sfromscratch.core.network.ingress.cluster import Cluster
+from k8sfromscratch.core.network.ingress.cluster import ObjectLookup
 from roles.addons.gateway_api import build_definitions
 
 Table = dict[str, Any]
@@ -72,7 +72,7 @@ def test_any_object_gets_a_status(seed: int) -> None:
         return {"kind": kind, "metadata": metadata, **found}
 
     pair = {"data": {"tls.crt": b"certificate", "tls.key": b"key"}}
-    cluster = Cluster(lambda *_: {"spec": {"ports": [{"port": 80}]}}, lambda *_: [], lambda *_: pair)
+    cluster = ObjectLookup(lambda *_: {"spec": {"ports": [{"port": 80}]}}, lambda *_: [], lambda *_: pair)
     sources = Sources(cluster, [build("ReferenceGrant", "a")], lambda _: {})
     routes = [build(kind, name) for kind in ("HTTPRoute", "GRPCRoute", "TLSRoute") for name in "abc"]
     for index, found in enumerate(routes):

@@ -11,7 +11,7 @@ from k8sfromscratch.core.network.gateway.lua_table import encode_lua
 from k8sfromscratch.core.network.gateway.routing import CONTROLLER, GatewayRouting, build_gateway_routing
 from k8sfromscratch.core.network.gateway.services import plan_services, read_ports
 from k8sfromscratch.core.network.gateway.statuses import build_gateway_status, build_route_status
-from k8sfromscratch.core.network.ingress.cluster import Cluster
+from k8sfromscratch.core.network.ingress.cluster import ObjectLookup
 
 Table = dict[str, Any]
 NOW = "2026-01-01T00:00:00Z"
@@ -30,7 +30,9 @@ def sources(*grants: Table) -> Sources:
         port = SERVICES.get(f"{namespace}/{name}")
         return port and {"spec": {"ports": [{"port": 80, **port}]}}
 
-    cluster = Cluster(find_service, lambda *_: [], lambda namespace, name: {"data": SECRETS.get(f"{namespace}/{name}")})
+    cluster = ObjectLookup(
+        find_service, lambda *_: [], lambda namespace, name: {"data": SECRETS.get(f"{namespace}/{name}")}
+    )
     return Sources(cluster, grants, lambda namespace: {"name": namespace})
 
 

@@ -3,7 +3,7 @@
 import pytest
 
 from k8sfromscratch.core.network.gateway.streams import list_shares
-from k8sfromscratch.core.network.ingress.cluster import Cluster, find_servers
+from k8sfromscratch.core.network.ingress.cluster import ObjectLookup, find_servers
 
 SLICE = {"ports": [{"name": "tls", "port": 8443}], "endpoints": [{"addresses": ["10.0.1.2"]}]}
 
@@ -18,7 +18,7 @@ SLICE = {"ports": [{"name": "tls", "port": 8443}], "endpoints": [{"addresses": [
 )
 def test_headless_services_need_their_endpoints(address, servers):
     service = {"spec": {"clusterIP": address}}
-    cluster = Cluster(lambda *_: service, lambda *_: [SLICE], lambda *_: None)
+    cluster = ObjectLookup(lambda *_: service, lambda *_: [SLICE], lambda *_: None)
     assert find_servers(cluster, "default", "web", {"port": 443, "name": "tls"}) == servers
 
 

@@ -16,7 +16,7 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.lab.record import Record
+from k8sfromscratch.lab.record import LabRecord
 from tests.e2e.lab.conftest import Lab, Namespace
 from tests.e2e.lab.csi_example import installed_driver
 from tests.e2e.lab.storage.test_lab_volumes import database
@@ -56,7 +56,7 @@ def checked_mounts() -> Iterator[MountChecker]:
 
     def run() -> None:
         while not is_over.wait(0.05):
-            for name, machine in Record.load().machines.items():
+            for name, machine in LabRecord.load().machines.items():
                 try:
                     if machine.pid is not None:
                         checker.add(name, read_mounts(machine.pid))

@@ -17,7 +17,7 @@ from k8sfromscratch.lab.providers.libvirt import host as libvirt_host
 from k8sfromscratch.lab.providers.libvirt.host import Host, render
 from k8sfromscratch.lab.providers.libvirt.image import VmImage
 from k8sfromscratch.lab.providers.libvirt.provider import LibvirtProvider
-from k8sfromscratch.lab.record import LibvirtRecord, MachineRecord, Record
+from k8sfromscratch.lab.record import LabRecord, LibvirtRecord, MachineRecord
 from k8sfromscratch.lab.spec import ClusterSpec
 from k8sfromscratch.provisioning.errors import CommandFailed, LabError
 
@@ -140,15 +140,15 @@ def there(monkeypatch: pytest.MonkeyPatch) -> Libvirt:
 
 
 @pytest.fixture
-def record(monkeypatch: pytest.MonkeyPatch) -> Record:
-    kept = Record()
+def record(monkeypatch: pytest.MonkeyPatch) -> LabRecord:
+    kept = LabRecord()
 
     @contextmanager
-    def locked(_class: type[Record]) -> Iterator[Record]:
+    def locked(_class: type[LabRecord]) -> Iterator[LabRecord]:
         yield kept
 
-    monkeypatch.setattr(Record, "load", classmethod(lambda cls: kept.model_copy(deep=True)))
-    monkeypatch.setattr(Record, "locked", classmethod(locked))
+    monkeypatch.setattr(LabRecord, "load", classmethod(lambda cls: kept.model_copy(deep=True)))
+    monkeypatch.setattr(LabRecord, "locked", classmethod(locked))
     return kept
 
 
@@ -161,7 +161,7 @@ def network(name: str, lab: str) -> str:
     return render("network", network=name, lab=lab, bridge="kfs-br0", gateway="10.89.0.1", prefix_length=24)
 
 
-def deployed(there: Libvirt, record: Record) -> LibvirtProvider:
+def deployed(there: Libvirt, record: LabRecord) -> LibvirtProvider:
     """A lab `kfs` with one machine."""
     provider = LibvirtProvider(ClusterSpec(provider="libvirt", workers=0))
     record.libvirt = LibvirtRecord(uri="qemu:///system", network="kfs-machines", pool="kfs-machines")
@@ -174,13 +174,13 @@ def deployed(there: Libvirt, record: Record) -> LibvirtProvider:
     return provider
 
 
-def test_everything_that_was_created_is_removed(there: Libvirt, record: Record) -> None:
+def test_everything_that_was_created_is_removed(there: Libvirt, record: LabRecord) -> None:
     deployed(there, record).tear_down()
     assert (there.domains, there.networks, there.pools) == ({}, {}, {})
     assert record.machines == {} and record.libvirt is None
 
 
-def test_a_lab_can_be_removed_after_a_restart_of_the_host(there: Libvirt, record: Record) -> None:
+def test_a_lab_can_be_removed_after_a_restart_of_the_host(there: Libvirt, record: LabRecord) -> None:
     """After a restart, libvirt does not start the pool, and a stopped pool removes nothing."""
     provider = deployed(there, record)
     for thing in (*there.domains.values(), *there.networks.values(), *there.pools.values()):
@@ -191,14 +191,14 @@ def test_a_lab_can_be_removed_after_a_restart_of_the_host(there: Libvirt, record
     assert (there.domains, there.networks, there.pools) == ({}, {}, {})
 
 
-def test_a_surplus_machine_can_be_removed_after_a_restart_of_the_host(there: Libvirt, record: Record) -> None:
+def test_a_surplus_machine_can_be_removed_after_a_restart_of_the_host(there: Libvirt, record: LabRecord) -> None:
     provider = deployed(there, record)
     there.pools["kfs-machines"].active = False
     provider.remove("master-1")
     assert there.domains == {} and there.pools["kfs-machines"].content == {"disk-1"}
 
 
-def test_objects_of_others_are_rejected_and_remain(there: Libvirt, record: Record) -> None:
+def test_objects_of_others_are_rejected_and_remain(there: Libvirt, record: LabRecord) -> None:
     """They are in the record, because entries are written before the object is created."""
     provider = deployed(there, record)
     there.domains["kfs-master-1"].xml = domain("kfs-master-1")
@@ -215,7 +215,7 @@ def test_objects_of_others_are_rejected_and_remain(there: Libvirt, record: Recor
 
 
 def test_a_pool_in_another_directory_is_rejected_before_it_is_recorded(
-    there: Libvirt, record: Record, tmp_path: Path
+    there: Libvirt, record: LabRecord, tmp_path: Path
 ) -> None:
     Thing(there.pools, "<pool type='dir'><name>kfs-machines</name><target><path>/srv/theirs</path></target></pool>")
     provider = LibvirtProvider(ClusterSpec(provider="libvirt"))
@@ -227,21 +227,21 @@ def test_a_pool_in_another_directory_is_rejected_before_it_is_recorded(
         ),
     ):
         provider._ensure_shared(VmImage("tag", tmp_path / "disk"))
-    assert record == Record()
+    assert record == LabRecord()
 
 
-def test_the_labs_own_pool_is_recognized(there: Libvirt, record: Record) -> None:
+def test_the_labs_own_pool_is_recognized(there: Libvirt, record: LabRecord) -> None:
     deployed(there, record)
     Host("qemu:///system").check_pool("kfs-machines", "/var/lib/libvirt//images/kfs-machines/")
 
 
 @pytest.mark.parametrize("uri", ["qemu:///session", "qemu+unix:///session?socket=/run/user/1000/libvirt/sock"])
-def test_a_users_libvirt_needs_a_bridge(record: Record, uri: str) -> None:
+def test_a_users_libvirt_needs_a_bridge(record: LabRecord, uri: str) -> None:
     with pytest.raises(LabError, match="cannot create networks: set LAB_LIBVIRT_BRIDGE to an existing bridge"):
         LibvirtProvider(ClusterSpec(provider="libvirt", libvirt_uri=uri)).prepare()
 
 
-def test_a_master_gets_more_processor_time_if_libvirt_supports_it(there: Libvirt, record: Record) -> None:
+def test_a_master_gets_more_processor_time_if_libvirt_supports_it(there: Libvirt, record: LabRecord) -> None:
     deployed(there, record)
     host = Host("qemu:///system")
     host.multiply_processor_weight("kfs-master-1", 8)
