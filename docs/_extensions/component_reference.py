@@ -19,7 +19,7 @@ from sphinx.application import Sphinx
 from sphinx.util.docutils import SphinxDirective
 
 from k8sfromscratch import components
-from k8sfromscratch.cli.main import build_parser
+from k8sfromscratch.cli.main import COMMANDS, build_parser
 from k8sfromscratch.client import component_metrics
 from k8sfromscratch.component_base.flags import Flags
 from k8sfromscratch.lab.spec import ClusterSpec
@@ -122,7 +122,7 @@ def find_commands(parser: argparse.ArgumentParser) -> Iterator[tuple[str, str, a
 
 def commands_markdown() -> str:
     text = ""
-    for words, description, command in find_commands(build_parser()):
+    for words, description, command in find_commands(build_parser(COMMANDS)):
         formatter = command._get_formatter()
         rows = (
             [

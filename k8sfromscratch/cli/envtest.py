@@ -3,11 +3,23 @@
 import argparse
 import shlex
 import sys
+from pathlib import Path
+
+from k8sfromscratch.embedded.envtest import binaries
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "--dir", type=Path, help="folder to write to, in setup-envtest's layout (default: in the user's data directory)"
+    )
+    parser.add_argument(
+        "--complete",
+        action="store_true",
+        help="kube-apiserver also runs the controllers, the scheduler and a simulated node",
+    )
 
 
 def run(arguments: argparse.Namespace) -> int:
-    from k8sfromscratch.embedded.envtest import binaries
-
     store = arguments.dir or binaries.default_store(complete=arguments.complete)
     try:
         folder = binaries.write_binaries(store, complete=arguments.complete)

@@ -1,31 +1,27 @@
-"""The command line `kfs run`."""
+"""`kfs run`: runs a program in a container of `native_runtime`. Needs only the standard library."""
 
 import argparse
 import os
 import sys
 from pathlib import Path
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from k8sfromscratch.native_runtime.specification import Mount
+from k8sfromscratch.cli import options
+from k8sfromscratch.native_runtime.images import ImageError, ImageStore
+from k8sfromscratch.native_runtime.run import RunError, RunOptions, find_image, run_container
+from k8sfromscratch.native_runtime.specification import Mount
 
-ROOT = Path("/var/lib/kfs/containers")
 NOT_STARTED = 125
 """The exit code with which Docker reports that the container did not start."""
 _UNITS = {"k": 1 << 10, "m": 1 << 20, "g": 1 << 30}
 
 
-def add_parser(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
-    run = commands.add_parser(
-        "run",
-        help="run a program in a container, without a container daemon; needs root",
-        description="Runs a program in a container, and deletes the container when the program ends.",
-    )
-    run.add_argument("-i", "--interactive", action="store_true", help="connect the standard input")
-    run.add_argument("-t", "--tty", action="store_true", help="create a terminal")
-    run.add_argument("--rm", action="store_true", help="as in Docker; every container is deleted at its end anyway")
-    run.add_argument("-e", "--env", action="append", default=[], metavar="NAME[=VALUE]", help="set a variable")
-    run.add_argument(
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.description = "Runs a program in a container, and deletes the container when the program ends."
+    parser.add_argument("-i", "--interactive", action="store_true", help="connect the standard input")
+    parser.add_argument("-t", "--tty", action="store_true", help="create a terminal")
+    parser.add_argument("--rm", action="store_true", help="as in Docker; every container is deleted at its end anyway")
+    parser.add_argument("-e", "--env", action="append", default=[], metavar="NAME[=VALUE]", help="set a variable")
+    parser.add_argument(
         *("-v", "--volume"),
         action="append",
         default=[],
@@ -33,40 +29,29 @@ def add_parser(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") 
         metavar="SOURCE:TARGET[:ro]",
         help="show a file or directory of this machine in the container",
     )
-    run.add_argument("-u", "--user", default="", metavar="USER[:GROUP]", help="user of the program")
-    run.add_argument("-w", "--workdir", default="", metavar="DIR", help="working directory")
-    run.add_argument("-m", "--memory", default=0, type=_size, metavar="SIZE", help="memory limit, such as 64m")
-    run.add_argument(
+    parser.add_argument("-u", "--user", default="", metavar="USER[:GROUP]", help="user of the program")
+    parser.add_argument("-w", "--workdir", default="", metavar="DIR", help="working directory")
+    parser.add_argument("-m", "--memory", default=0, type=_size, metavar="SIZE", help="memory limit, such as 64m")
+    parser.add_argument(
         "--network",
         choices=("host", "none"),
         default="host",
         help="use this machine's network, or only a loopback interface (default: %(default)s)",
     )
-    run.add_argument(
-        "--root", type=Path, default=ROOT, help="directory of images and containers (default: %(default)s)"
-    )
-    run.add_argument("image", metavar="IMAGE", help="name of an image, or an archive from `docker save`")
-    run.add_argument("arguments", nargs=argparse.REMAINDER, metavar="COMMAND", help="default: that of the image")
-
-
-def add_root(command: argparse.ArgumentParser) -> None:
-    command.add_argument(
-        "--root", type=Path, default=ROOT, help="directory of images and containers (default: %(default)s)"
-    )
+    options.add_root(parser)
+    parser.add_argument("image", metavar="IMAGE", help="name of an image, or an archive from `docker save`")
+    parser.add_argument("arguments", nargs=argparse.REMAINDER, metavar="COMMAND", help="default: that of the image")
 
 
 def run(arguments: argparse.Namespace) -> int:
     """Returns the exit code of the program in the container."""
-    from k8sfromscratch.native_runtime.images import ImageError, ImageStore
-    from k8sfromscratch.native_runtime.run import RunError, RunOptions, find_image, run_container
-
     if os.geteuid() != 0:
         print("kfs: containers need root: run the command with sudo", file=sys.stderr)
         return NOT_STARTED
     while (descriptor := os.open(os.devnull, os.O_RDWR)) <= 2:
         pass  # a closed input or output, whose number another file would get
     os.close(descriptor)
-    options = RunOptions(
+    container = RunOptions(
         command=arguments.arguments,
         environment=_variables(arguments.env),
         mounts=arguments.volume,
@@ -78,7 +63,7 @@ def run(arguments: argparse.Namespace) -> int:
         has_stdin=arguments.interactive,
     )
     try:
-        return run_container(arguments.root, find_image(ImageStore(arguments.root), arguments.image), options)
+        return run_container(arguments.root, find_image(ImageStore(arguments.root), arguments.image), container)
     except ImageError as error:
         print(f"kfs: {error}", file=sys.stderr)
     except RunError as error:
@@ -95,9 +80,7 @@ def _variables(entries: list[str]) -> list[str]:
     return [entry if "=" in entry else f"{entry}={os.environ[entry]}" for entry in known]
 
 
-def _mount(text: str) -> "Mount":
-    from k8sfromscratch.native_runtime.specification import Mount
-
+def _mount(text: str) -> Mount:
     source, _, rest = text.partition(":")
     target, _, mode = rest.partition(":")
     if not source or not target.startswith("/") or mode not in ("", "ro", "rw"):

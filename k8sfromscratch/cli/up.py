@@ -6,10 +6,52 @@ import json
 import sys
 import time
 from contextlib import ExitStack
+from ipaddress import ip_address
 from pathlib import Path
+
+from k8sfromscratch.cli import options
 
 STARTED = time.monotonic()
 """Approximate start time of the process."""
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "--data-dir",
+        type=Path,
+        help="directory for the cluster's data and kubeconfig (default: data in memory, deleted at the end)",
+    )
+    parser.add_argument("--host", type=_address, default="127.0.0.1", help="address to serve on (default: %(default)s)")
+    parser.add_argument(
+        "--port",
+        type=options.parse_port,
+        default=0,
+        help="port to serve on (default: that of the data directory, or a free port)",
+    )
+    parser.add_argument(
+        "--nodes", type=_count, help="number of simulated nodes (default: that of the data directory, or 1)"
+    )
+    parser.add_argument(
+        "--runtime",
+        choices=("simulated", "native"),
+        default="simulated",
+        help="how pods run: simulated, or as containers of this machine, which needs root (default: %(default)s)",
+    )
+    options.add_root(parser)
+    parser.add_argument(
+        "--scheduler-config", type=Path, help="KubeSchedulerConfiguration file with profiles (default: upstream's)"
+    )
+    parser.add_argument(
+        "--token", help="bearer token of the administrator (default: that of the data directory, or a random token)"
+    )
+    parser.add_argument(
+        "--authentication-config", default="", help="file with an AuthenticationConfiguration: OIDC issuers of users"
+    )
+    parser.add_argument(
+        "--json",
+        action="store_true",
+        help="when the cluster is ready, print its URL, kubeconfig, token and CA as one line of JSON",
+    )
 
 
 def run(arguments: argparse.Namespace) -> int:
@@ -119,3 +161,16 @@ async def _serve(arguments: argparse.Namespace, folder: Path) -> None:
         importing = asyncio.create_task(import_late_modules(), name="late imports")
         await stop.wait()
         importing.cancel()
+
+
+def _address(text: str) -> str:
+    try:
+        return str(ip_address(text))
+    except ValueError:
+        raise argparse.ArgumentTypeError(f"{text!r} is not an IP address") from None
+
+
+def _count(text: str) -> int:
+    if not text.isdigit() or not 0 <= int(text) <= 256:
+        raise argparse.ArgumentTypeError(f"{text!r} is not a number of nodes from 0 to 256")
+    return int(text)

@@ -68,7 +68,7 @@ def test_a_cluster_can_serve_on_an_ipv6_address(tools: None, tmp_path: Path) -> 
     with kfs_up(tmp_path, "--host=::1") as up:
         assert up.server.startswith("https://[::1]:") and up.run("kubectl", "get", "--raw=/readyz") == "ok"
     with pytest.raises(SystemExit):
-        build_parser().parse_args(["up", "--host=localhost"])
+        build_parser(["up"]).parse_args(["up", "--host=localhost"])
 
 
 def test_json_output_is_one_line_when_the_cluster_is_ready() -> None:
@@ -178,7 +178,7 @@ raise SystemExit(main.main(["up"]))
 
 @pytest.mark.parametrize("command", ["status", "logs"])
 def test_an_interrupt_while_a_command_loads_its_modules_shows_no_traceback(command: str) -> None:
-    module = {"status": "rich.console", "logs": "k8sfromscratch.cli.inspection.dispatch"}[command]
+    module = {"status": "rich.console", "logs": "k8sfromscratch.cli.inspection.logs"}[command]
     program = f"""
 import os, signal, sys
 from k8sfromscratch.cli import main

@@ -22,18 +22,14 @@ import argparse
 import sys
 from pathlib import Path
 
+from k8sfromscratch.cli import options
 
-def add_parser(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
-    console = commands.add_parser("console", help="open a web console for the cluster in the browser")
-    console.add_argument("--port", type=_parse_port, default=0, help="port on 127.0.0.1 (default: a free port)")
-    console.add_argument("--no-browser", action="store_true", help="only print the address")
-    console.add_argument("--context", help="context of the kubeconfig (default: the current one)")
-    console.add_argument(
-        "--kubeconfig",
-        type=Path,
-        help="kubeconfig of the cluster (default: $KUBECONFIG, then the lab's, then ~/.kube/config)",
-    )
-    openid = console.add_argument_group(
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--port", type=options.parse_port, default=0, help="port on 127.0.0.1 (default: a free port)")
+    parser.add_argument("--no-browser", action="store_true", help="only print the address")
+    options.add_context(parser)
+    openid = parser.add_argument_group(
         "OpenID provider", "Users sign in there. The console then uses only the server and the CA of the kubeconfig."
     )
     openid.add_argument(
@@ -73,9 +69,3 @@ def run(arguments: argparse.Namespace) -> int:
         print(f"kfs: {error}", file=sys.stderr)
         return 1
     return 0
-
-
-def _parse_port(text: str) -> int:
-    if not text.isdigit() or int(text) > 65535:
-        raise argparse.ArgumentTypeError(f"{text!r} is not a port")
-    return int(text)

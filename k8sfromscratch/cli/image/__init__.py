@@ -1,1 +1,38 @@
 """`kfs image`: `sources` finds images, `targets` finds nodes, `transfer` copies, and `commands` prints the result."""
+
+import argparse
+import sys
+
+from k8sfromscratch.cli import options
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    options.add_root(parser)
+    actions = parser.add_subparsers(dest="action", required=True, metavar="ACTION")
+    load = actions.add_parser("load", help="copy images to all nodes; only missing layers are sent")
+    load.add_argument(
+        "names",
+        nargs="+",
+        metavar="NAME",
+        help="an image of Docker or Podman, an archive (`docker save`, OCI layout), or - for the standard input",
+    )
+    actions.add_parser("list", help="list the images of all nodes")
+
+
+def run(arguments: argparse.Namespace) -> int:
+    try:
+        from rich.console import Console
+
+        from k8sfromscratch.cli.image import commands, targets
+        from k8sfromscratch.provisioning.errors import LabError
+    except ImportError:
+        print("kfs: the command `image` needs more packages: install k8sfromscratch[lab]", file=sys.stderr)
+        return 2
+    try:
+        nodes = targets.find_targets(arguments.root)
+        if arguments.action == "list":
+            return commands.show_list(nodes, Console())
+        return commands.load(arguments.names, nodes, Console())
+    except LabError as error:
+        print(f"kfs: {error}", file=sys.stderr)
+        return 1

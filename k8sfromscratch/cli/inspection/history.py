@@ -17,11 +17,21 @@ from k8sfromscratch.api.errors import Gone, NotFound
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import SECRETS
 from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.cli.inspection.connection import Connection
+from k8sfromscratch.cli import options
+from k8sfromscratch.cli.inspection.connection import Connection, with_connection
 from k8sfromscratch.client import Client
 from k8sfromscratch.core.explain.object_history import compare_versions, find_authors, find_time, format_briefly
 
 
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("target", metavar="TYPE/NAME", help="the object, such as deployment/web; it may be deleted")
+    parser.add_argument(
+        "--limit", type=options.parse_limit, default=20, help="number of changes (default: %(default)s)"
+    )
+    options.add_namespace(parser)
+
+
+@with_connection
 async def run(connection: Connection, arguments: argparse.Namespace) -> int:
     resource, name, namespace = await connection.resolve(arguments.target)
     past = _Past(connection.client, resource, name, namespace)

@@ -21,7 +21,8 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.regexes import BadPattern, compile_pattern
 from k8sfromscratch.api.registry import NODES, PODS
 from k8sfromscratch.api.times import format_time, parse_duration_s, parse_time
-from k8sfromscratch.cli.inspection.connection import Connection
+from k8sfromscratch.cli import options
+from k8sfromscratch.cli.inspection.connection import Connection, with_connection
 from k8sfromscratch.cli.inspection.errors import InspectionError, describe_error
 from k8sfromscratch.cli.inspection.log_sources import ContainerLog, Extent, JournalLog, LogSource, report
 from k8sfromscratch.client import Informer
@@ -42,6 +43,45 @@ COLORS = (36, 33, 32, 35, 34, 96, 93, 92, 95, 94)
 """ANSI colors of the sources. Red is left out, because it means an error."""
 
 
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "targets",
+        nargs="*",
+        metavar="POD|TYPE/NAME",
+        help="a pod, or a workload or Service with its pods (default: all pods of the namespace)",
+    )
+    parser.add_argument("-l", "--selector", default="", help="labels of the pods, such as app=web")
+    parser.add_argument("-A", "--all-namespaces", action="store_true", help="select pods of all namespaces")
+    parser.add_argument("-c", "--container", help="name of the containers (default: all)")
+    parser.add_argument(
+        "--node",
+        action="append",
+        default=[],
+        metavar="NAME",
+        help="print journals of this node, or of all nodes with `all`; can be repeated",
+    )
+    parser.add_argument(
+        "--unit",
+        action="append",
+        help="service whose journal is printed; can be repeated (default: kubelet,containerd)",
+    )
+    parser.add_argument(
+        "-f", "--follow", action="store_true", help="print new lines too, also of new pods, until Ctrl-C"
+    )
+    parser.add_argument("--since", default="", help="print lines after this time: 5m, or 2026-01-31T12:00:00Z")
+    parser.add_argument(
+        "--tail",
+        type=options.parse_limit,
+        help="last lines of each log, or -1 for all (default: 100, or all with --since or --grep)",
+    )
+    parser.add_argument(
+        "--grep", default="", metavar="REGEX", help="print only matching lines; exit code 1 if there is no such line"
+    )
+    parser.add_argument("--timestamps", action="store_true", help="print the time of each line")
+    options.add_namespace(parser)
+
+
+@with_connection
 async def run(connection: Connection, arguments: argparse.Namespace) -> int:
     """Returns 0, or 1 if a log cannot be read or no line matches --grep."""
     selection = await _Selection.read(connection, arguments)

@@ -41,7 +41,8 @@ from k8sfromscratch.api.registry import (
     STATEFUL_SETS,
 )
 from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.cli.inspection.connection import Connection
+from k8sfromscratch.cli import options
+from k8sfromscratch.cli.inspection.connection import Connection, with_connection
 from k8sfromscratch.cli.inspection.errors import InspectionError
 from k8sfromscratch.cli.inspection.trace_proxy import TraceProxy
 from k8sfromscratch.client import Client, Informer, Informers, TransportError, informer
@@ -77,6 +78,30 @@ POLL_S = 0.05
 OUTAGE_POLL_S = 1.0
 
 
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "words",
+        nargs=argparse.REMAINDER,
+        metavar="COMMAND",
+        help="the command with its arguments, such as kubectl apply -f web.yaml. The options of kfs come before it.",
+    )
+    parser.add_argument(
+        "--timeout",
+        type=float,
+        default=60.0,
+        help="seconds to wait after the command until its objects have finished (default: %(default)g)",
+    )
+    parser.add_argument("--output", type=Path, metavar="FILE", help="write the spans in OpenTelemetry's JSON format")
+    parser.add_argument(
+        "--otlp",
+        default="",
+        metavar="ENDPOINT",
+        help="send the spans to an OpenTelemetry collector, such as localhost:4318",
+    )
+    options.add_namespace(parser)
+
+
+@with_connection
 async def run(connection: Connection, arguments: argparse.Namespace) -> int:
     """Returns the exit code of the command, or 1 if its objects do not finish in time."""
     if not arguments.words:

@@ -18,7 +18,8 @@ from k8sfromscratch.api.encoding import yaml_limits
 from k8sfromscratch.api.errors import BadRequest, Forbidden, Invalid
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import NODES, PODS, RESOURCE_CLAIM_TEMPLATES
-from k8sfromscratch.cli.inspection.connection import Connection
+from k8sfromscratch.cli import options
+from k8sfromscratch.cli.inspection.connection import Connection, with_connection
 from k8sfromscratch.cli.inspection.errors import InspectionError, describe_error
 from k8sfromscratch.cli.inspection.gather import read_snapshot
 from k8sfromscratch.cli.inspection.why import format_nodes
@@ -32,6 +33,14 @@ from k8sfromscratch.core.explain.rejections import explain_rejection
 from k8sfromscratch.core.explain.types import Snapshot, as_sentence
 
 
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "-f", "--filename", required=True, metavar="FILE", help="manifest of pods or workloads, or - for standard input"
+    )
+    options.add_namespace(parser)
+
+
+@with_connection
 async def run(connection: Connection, arguments: argparse.Namespace) -> int:
     """Returns 1 if a pod would not run."""
     pods = read_pods(arguments.filename)

@@ -3,7 +3,8 @@
 import argparse
 from collections.abc import Iterator
 
-from k8sfromscratch.cli.inspection.connection import Connection
+from k8sfromscratch.cli import options
+from k8sfromscratch.cli.inspection.connection import Connection, with_connection
 from k8sfromscratch.cli.inspection.gather import read_snapshot
 from k8sfromscratch.core.explain.answer import explain
 from k8sfromscratch.core.explain.types import Explanation, NodeResult
@@ -12,6 +13,12 @@ NODES_MAX = 20
 """Number of nodes in the table. A large cluster has many equal lines."""
 
 
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("target", metavar="TYPE/NAME", help="the object, such as pod/web-0, service/web or pvc/data")
+    options.add_namespace(parser)
+
+
+@with_connection
 async def run(connection: Connection, arguments: argparse.Namespace) -> int:
     resource, name, namespace = await connection.resolve(arguments.target)
     obj = await connection.client.get(resource, name, namespace)

@@ -1,4 +1,4 @@
-"""`kfs run` on a machine with Debian's kernel, systemd and cgroup v2. The package `container` needs only Python itself."""
+"""`kfs run` on a machine with Debian's kernel, systemd and cgroup v2. The command needs only Python itself."""
 
 import base64
 import io
@@ -14,11 +14,9 @@ from tests.e2e.vm.qemu import VirtualMachine, running
 from tests.support.runtimes.busybox_image import make_busybox_layer
 
 SCRIPT = """
-import argparse, sys
-from k8sfromscratch.cli import run as command
-parser = argparse.ArgumentParser()
-command.add_parser(parser.add_subparsers())
-sys.exit(command.run(parser.parse_args(["run", *sys.argv[1:]])))
+import sys
+from k8sfromscratch.cli.main import main
+sys.exit(main(["run", *sys.argv[1:]]))
 """
 
 
@@ -43,6 +41,8 @@ def _pack_code() -> bytes:
             "api/__init__.py",
             "api/bounded_cache.py",
             "cli/__init__.py",
+            "cli/main.py",
+            "cli/options.py",
             "cli/run.py",
             "core/__init__.py",
             "core/kubelet",
