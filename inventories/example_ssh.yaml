@@ -1,5 +1,5 @@
 # Example for your own machines: copy and change this file, and set KFS_MACHINES to the copy.
-# docs/machines.md describes all fields.
+# docs/howto/clusters/machines.md describes all fields.
 cluster: example
 masters:
   - {name: master-1, address: 192.0.2.11}

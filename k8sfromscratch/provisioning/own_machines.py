@@ -267,7 +267,9 @@ class OwnMachines(BaseModel):
 def load_machines(environ: Mapping[str, str] = os.environ) -> OwnMachines:
     """Reads the file in KFS_MACHINES. It has no side effects, because pyinfra evaluates inventories more than once."""
     if not environ.get(VARIABLE):
-        raise SpecError(f"set {VARIABLE} to the file that lists your machines: docs/machines.md contains an example")
+        raise SpecError(
+            f"set {VARIABLE} to the file that lists your machines: docs/howto/clusters/machines.md contains an example"
+        )
     file = Path(environ[VARIABLE]).expanduser()
     try:
         return OwnMachines.model_validate(yaml_limits.load(file.read_text()))

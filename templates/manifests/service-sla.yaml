@@ -60,7 +60,7 @@ subjects:
 - {kind: ServiceAccount, name: service-sla-controller, namespace: kube-system}
 ---
 # ServiceSLA: a service's agreement about success, latency and cost. The controller manager enforces it as soon as this
-# definition exists. docs/howto/service_sla.md explains the fields.
+# definition exists. docs/howto/workloads/service_sla.md explains the fields.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:

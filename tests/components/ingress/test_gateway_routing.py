@@ -90,7 +90,7 @@ def test_the_most_specific_match_wins(gateways):
 
 
 def test_the_example_of_the_documentation(gateways):
-    text = (Path(__file__).parents[3] / "docs/howto/gateway_api.md").read_text()
+    text = (Path(__file__).parents[3] / "docs/howto/network/gateway_api.md").read_text()
     objects = list(yaml.safe_load_all(text.partition("```yaml\n")[2].partition("```")[0]))
     for item in objects:
         item["metadata"]["namespace"] = "default"

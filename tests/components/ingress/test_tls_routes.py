@@ -162,7 +162,9 @@ def test_requests_and_connections_have_their_own_ports(streams):
 
 
 def test_the_example_of_the_documentation(streams):
-    text = (Path(__file__).parents[3] / "docs/howto/gateway_api.md").read_text().partition("## TLS connections")[2]
+    text = (
+        (Path(__file__).parents[3] / "docs/howto/network/gateway_api.md").read_text().partition("## TLS connections")[2]
+    )
     objects = list(yaml.safe_load_all(text.partition("```yaml\n")[2].partition("```")[0]))
     services = {"vault": "web", "mqtt": "plain"}
     for item in objects:

@@ -1,4 +1,4 @@
-"""Follows docs/machines.md: Debian 13 hosts with SSH and a sudo user become a cluster with the commands on that page.
+"""Follows docs/howto/clusters/machines.md: Debian 13 hosts with SSH and a sudo user become a cluster.
 
 The machines are nspawn containers with this host's kernel. The test is about the release's own programs (systemd,
 Python 3.13, containerd).
@@ -74,7 +74,7 @@ class Own:
 
 def documented(directory: Path) -> str:
     """Returns all commands of the page as one script, changed for these machines."""
-    text = (ROOT / "docs" / "machines.md").read_text()
+    text = (ROOT / "docs/howto/clusters/machines.md").read_text()
     blocks = re.findall(r"^```sh\n(.+?)^```$", text, re.MULTILINE | re.DOTALL)
     assert len(blocks) >= 2
     script = (

@@ -181,7 +181,7 @@ def test_exec_answers_are_selected_by_the_first_words():
 
 
 def test_the_documentation_lists_all_annotations():
-    page = (Path(__file__).parents[4] / "docs/howto/simulated_pods.md").read_text()
+    page = (Path(__file__).parents[4] / "docs/howto/testing/simulated_pods.md").read_text()
     rows = [f"| `{name}` | {s.help} | {f'{s.default} ' if s.default else ''}|" for name, s in SETTINGS.items()]
     assert [line for line in page.splitlines() if line.startswith("| `")] == rows
 

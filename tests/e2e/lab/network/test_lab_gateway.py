@@ -9,7 +9,7 @@ from tests.e2e.lab.conftest import Lab, Namespace, in_url
 from tests.e2e.lab.workloads import service, web
 
 HOST = "web.example"
-PAGE = Path(__file__).parents[4] / "docs/howto/gateway_api.md"
+PAGE = Path(__file__).parents[4] / "docs/howto/network/gateway_api.md"
 
 
 def fetch(address: str, **headers: str) -> tuple[int, str]:
