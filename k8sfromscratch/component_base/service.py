@@ -2,7 +2,7 @@
 
 SIGTERM and SIGINT cancel the component's task and wait until it has ended. A second signal ends the process
 immediately. Exit codes: 0 after a signal, 1 after a failure, 2 for wrong flags (systemd can distinguish them). Errors
-that the user can correct are printed in one line (process.errors). All others are our bugs and are logged with a
+that the user can correct are printed in one line (`errors`). All others are our bugs and are logged with a
 traceback. `component_base.watchdog` ends a process whose event loop stands still.
 """
 

@@ -7,7 +7,7 @@
     POST …/openid/finish   ──►  exchanges the code, and checks the token with the apiserver
     Authorization: Bearer T ──► replaces the session's token T by the ID token, which it renews before it expires
 
-The ID token and the refresh token never leave this process. The page keeps only T.
+The ID token and the refresh token never leave this process. Scripts are easier to attack, so the page keeps only T.
 
 Each step is tied to the tab in which the sign-in began: only this tab knows the secret `attempt`. Other websites can
 therefore not sign the user in as somebody else, and a code is worthless without the tab. An attempt works once.

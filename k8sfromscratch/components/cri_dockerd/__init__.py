@@ -8,4 +8,6 @@
 `docker_config` converts configurations of CRI to those of Docker, and `docker_state` the observed state back. The
 modules `sandboxes`, `containers` and `images` contain the methods of CRI. All state is in Docker, in labels of the
 containers, and in the results of the CNI plugins. The process can therefore end at any time.
+
+It is not a part of the kubelet, because flanneld and `crictl` also need CRI.
 """

@@ -31,8 +31,8 @@ make conformance E2E_TEST=../kubernetes/_output/bin/e2e.test
 .venv/bin/python -m tests.runners.conformance.page .conformance
 ```
 
-Each spec runs in its own process, with a time limit. Failures run once more, alone. The lab cannot pull images, so the
-images of the specs must be imported into containerd on each machine.
+Each spec runs in its own process, with a time limit. Failures run once more, alone. If the lab's machines reach no
+registry, copy the images of the specs to them with `kfs image load`.
 
 ## Results
 

@@ -7,7 +7,8 @@ Watchers share the log and have no queues of their own. A thousand watchers ther
 each event is encoded once. If a watcher is so slow that the log no longer contains its next event, its stream ends, and
 the client lists the objects again.
 
-`feed` fills the caches and waits until they contain a revision. `verbs.watches` sends the events to clients.
+Entries contain encoded JSON, so that reads decode no objects. `feed` fills the caches and waits until they contain a
+revision. `verbs.watches` sends the events to clients.
 """
 
 import asyncio

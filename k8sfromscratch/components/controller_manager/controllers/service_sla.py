@@ -1,5 +1,6 @@
 """Controller for ServiceSLAs: sends requests to the pods of each service, and changes its Deployment if necessary.
 
+It does not read the pods' metrics, because each application names them differently, and many have no metrics.
 ServiceSLA is a custom resource. The controller watches its objects only while the CustomResourceDefinition exists.
 """
 

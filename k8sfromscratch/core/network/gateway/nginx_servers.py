@@ -1,7 +1,7 @@
 """Writes the part of nginx's configuration that serves Gateways. `streams.py` writes its ports for other protocols.
 
 A port for HTTP has its certificates, and no rules. `gateway.lua` selects the rule for each request, so that a change of
-routes needs no reload.
+routes needs no reload. nginx's locations also cannot select among equal paths by headers and query parameters.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

@@ -1,6 +1,7 @@
 """Selects the node that announces a load balancer address on the local network. The state machine of one node.
 
-The holder of an address broadcasts heartbeats, as in VRRP (RFC 5798). The other nodes only listen:
+The holder of an address broadcasts heartbeats, as in VRRP (RFC 5798), because a Lease would need the apiserver for each
+failover. The other nodes only listen:
 
     no heartbeat for SILENCE_S ──► each eligible node waits its own delay ──► the first one takes the address
                                                                               the others hear it and stay silent
