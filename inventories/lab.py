@@ -11,8 +11,8 @@ try:
     _spec = load_spec()
 except SpecError as _error:
     raise SystemExit(str(_error)) from None
-if _spec.provider == "vagrant":
-    raise SystemExit("for Vagrant's machines, use `vagrant up` or inventories/vagrant.py")
+if _commands := _spec.provider_class.own_commands:
+    raise SystemExit(f"with the provider {_spec.provider}, use {_commands}, or {_spec.provider_class.inventory}")
 
 masters = [f"@lab/{machine.name}" for machine in _spec.machines if machine.role == "master"]
 workers = [f"@lab/{machine.name}" for machine in _spec.machines if machine.role == "worker"]

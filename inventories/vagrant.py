@@ -8,6 +8,7 @@ evaluates this file more than once, so it must not have side effects.
 from typing import Any
 
 from k8sfromscratch.lab.providers.vagrant import machines as vagrant
+from k8sfromscratch.lab.providers.vagrant.provider import VagrantProvider
 from k8sfromscratch.lab.spec import load_spec
 from k8sfromscratch.provisioning.errors import LabError
 
@@ -22,6 +23,8 @@ if not _running:
 
 def _host(machine: vagrant.VagrantMachine) -> tuple[str, dict[str, Any]]:
     data = {
+        # The group data is that of the provider in the configuration, which may be another one.
+        **VagrantProvider(_spec).build_host_data(),
         "ssh_hostname": machine.address,
         "ssh_port": machine.port,
         "ssh_user": machine.user,
@@ -31,11 +34,6 @@ def _host(machine: vagrant.VagrantMachine) -> tuple[str, dict[str, Any]]:
         "ssh_look_for_keys": False,
         "node_name": machine.name,
         "node_address": str(_spec.machine(machine.name).address),
-        "pki_directory": str(vagrant.directory() / "pki"),
-        "admin_kubeconfig": str(vagrant.directory() / "admin.kubeconfig"),
-        # KVM may be missing, so health checks and leases get more time.
-        "patience": 6,
-        "node_monitor_grace_period_s": 80.0,
         "_sudo": True,
     }
     # This connector detects machines that end during the deployment, and explains why a machine cannot be reached.

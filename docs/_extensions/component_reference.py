@@ -1,5 +1,5 @@
 """Sphinx directives that generate reference pages from the code: `kfs-commands`, `component-flags`,
-`component-metrics` and `lab-fields`.
+`component-metrics` and `cluster-settings`.
 
 The flags come from the `Flags` classes of the components. The metrics come from the source text, because most
 components create them only when they start.
@@ -9,12 +9,14 @@ import argparse
 import ast
 import importlib
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import ClassVar
 
 from docutils import nodes
+from pydantic.fields import FieldInfo
+from pydantic_core import PydanticUndefined
 from sphinx.application import Sphinx
 from sphinx.util.docutils import SphinxDirective
 
@@ -23,6 +25,8 @@ from k8sfromscratch.cli.main import COMMANDS, build_parser
 from k8sfromscratch.client import component_metrics
 from k8sfromscratch.component_base.flags import Flags
 from k8sfromscratch.lab.spec import ClusterSpec
+from k8sfromscratch.provisioning.own_machines import OwnMachines
+from k8sfromscratch.provisioning.settings import ClusterSettings
 
 COMPONENTS = Path(components.__path__[0])
 METRIC_TYPES = ("counter", "gauge", "histogram")
@@ -163,13 +167,27 @@ def metrics_markdown() -> str:
     )
 
 
-def lab_fields_markdown() -> str:
-    """The fields of the lab's specification with the environment variables that override them."""
+def settings_markdown() -> str:
+    """The settings of every cluster, those of the lab, and those of your own machines, each in a section."""
+    shared = ClusterSettings.model_fields
+    text = f"## Every cluster\n\n{_settings_table(shared, has_variables=True)}"
+    for title, model in (("The lab", ClusterSpec), ("Your own machines", OwnMachines)):
+        own = {name: field for name, field in model.model_fields.items() if name in model.__annotations__}
+        text += f"\n## {title}\n\n{_settings_table(own, has_variables=model is ClusterSpec)}"
+    return text
+
+
+def _settings_table(fields: Mapping[str, FieldInfo], has_variables: bool) -> str:
     rows = (
-        [_code(name), _code(f"LAB_{name.upper()}"), _code(str(field.default)), field.description or ""]
-        for name, field in ClusterSpec.model_fields.items()
+        [
+            _code(name),
+            *([_code(f"LAB_{name.upper()}")] if has_variables else []),
+            "" if field.default in (PydanticUndefined, None, "") else _code(str(field.default)),
+            field.description or "",
+        ]
+        for name, field in fields.items()
     )
-    return _table(("field", "variable", "default", "meaning"), rows)
+    return _table(("field", *(["variable of the lab"] if has_variables else []), "default", "meaning"), rows)
 
 
 def _escape(text: str) -> str:
@@ -189,13 +207,13 @@ class MetricsDirective(GeneratedDirective):
     markdown = staticmethod(metrics_markdown)
 
 
-class LabFieldsDirective(GeneratedDirective):
-    markdown = staticmethod(lab_fields_markdown)
+class SettingsDirective(GeneratedDirective):
+    markdown = staticmethod(settings_markdown)
 
 
 def setup(app: Sphinx) -> dict[str, bool]:
     app.add_directive("kfs-commands", CommandsDirective)
     app.add_directive("component-flags", FlagsDirective)
     app.add_directive("component-metrics", MetricsDirective)
-    app.add_directive("lab-fields", LabFieldsDirective)
+    app.add_directive("cluster-settings", SettingsDirective)
     return {"parallel_read_safe": True, "parallel_write_safe": True}

@@ -19,7 +19,7 @@ from pathlib import Path
 from rich.console import Console
 
 from k8sfromscratch.component_base.interrupts import raise_on_signals
-from k8sfromscratch.lab import fixed_fields, kubectl, node_image
+from k8sfromscratch.lab import fixed_fields, kubectl
 from k8sfromscratch.lab.deployment.events import THIS_HOST, Event
 from k8sfromscratch.lab.deployment.progress import Progress
 from k8sfromscratch.lab.providers.base import Provider
@@ -62,7 +62,7 @@ def up(spec: ClusterSpec) -> int:
             f"Lab {spec.name!r}: {spec.masters} masters, {spec.workers} workers, {spec.provider} machines,"
             f" {spec.runtime}"
         )
-        if spec.provider == "nspawn" and not node_image.path(spec.debian, spec.runtime).exists():
+        if provider.needs_image_build():
             console.print("This run first builds the image of the machines, which takes some minutes.")
         surplus = spec.surplus(provider.names())
         with Progress(_new_log(), console) as shown:
@@ -174,11 +174,9 @@ def status(spec: ClusterSpec) -> int:
     return 0
 
 
-def _reject_vagrant(spec: ClusterSpec) -> ClusterSpec:
-    if spec.provider == "vagrant":
-        raise SpecError(
-            "with the provider vagrant, use `vagrant up` to create the cluster and `vagrant destroy -f` to remove it"
-        )
+def _reject_external_machines(spec: ClusterSpec) -> ClusterSpec:
+    if commands := spec.provider_class.own_commands:
+        raise SpecError(f"with the provider {spec.provider}, use {commands}")
     return spec
 
 
@@ -190,9 +188,9 @@ def main(argv: Sequence[str]) -> int:
     try:
         match list(argv):
             case ["up"]:
-                return up(_reject_vagrant(load_spec()))
+                return up(_reject_external_machines(load_spec()))
             case ["down"]:
-                return down(_reject_vagrant(fixed_fields.load_existing_spec()))
+                return down(_reject_external_machines(fixed_fields.load_existing_spec()))
             case [("kubectl" | "helm") as program]:
                 print(kubectl.ensure(program))
                 return 0

@@ -20,12 +20,6 @@ CLUSTER_FIELDS = ("pod_cidr", "service_cidr", "cluster_domain", "ip_families", "
 """Not in the record if release c1b8014 created the lab. The preflight then compares them with the services on the
 machines.
 """
-LIBVIRT_FIELDS = ("libvirt_uri", "libvirt_bridge", "image", "memory_mb", "cpus")
-"""A started machine always gets a new seed, whose format depends on the type of its image. The other values are part of
-the domain's definition, which does not change.
-"""
-NSPAWN_FIELDS = ("shared_directory", "memory_mb", "disk_gb")
-"""A running machine keeps its mounts and its memory."""
 
 
 def load(record: LabRecord) -> Mapping[str, str]:
@@ -36,21 +30,20 @@ def load(record: LabRecord) -> Mapping[str, str]:
 def load_existing_spec() -> ClusterSpec:
     """Returns the configuration that the existing lab was created with, regardless of the current LAB_* variables.
 
-    Vagrant's machines are not a part of it.
+    Machines that another program creates are not a part of it.
     """
     spec = load_spec()
-    return spec if spec.provider == "vagrant" else load_spec(fixed_fields=load(LabRecord.load()))
+    return spec if spec.provider_class.own_commands else load_spec(fixed_fields=load(LabRecord.load()))
 
 
 def check(spec: ClusterSpec) -> None:
     """Raises SpecError if the lab was created with other values."""
-    made = load(LabRecord.load())
-    for field in dict.fromkeys((*FIELDS, *CLUSTER_FIELDS, *LIBVIRT_FIELDS, *NSPAWN_FIELDS)):
-        wanted = str(getattr(spec, field))
-        if made.get(field, wanted) != wanted:
+    for field, saved in load(LabRecord.load()).items():
+        wanted = str(getattr(spec, field, saved))
+        if wanted != saved:
             variable = f"LAB_{field.upper()}"
             raise SpecError(
-                f"cluster spec: {field}: the existing lab was created with {made[field]!r}, which cannot be"
+                f"cluster spec: {field}: the existing lab was created with {saved!r}, which cannot be"
                 f" changed (got {wanted!r}): restore {variable} or run `make lab-down`; a second lab needs its own"
                 " directory in KFS_LAB_DIR"
             )
@@ -61,7 +54,6 @@ def save(spec: ClusterSpec, record: LabRecord) -> None:
     CLUSTER_FIELDS that are not in the record; the preflight then rejects them.
     """
     known = [field for field in CLUSTER_FIELDS if not record.made_with or field in record.made_with]
-    own = {"libvirt": LIBVIRT_FIELDS, "nspawn": NSPAWN_FIELDS}.get(spec.provider, ())
-    fields = (*FIELDS, *known, *own)
+    fields = (*FIELDS, *known, *spec.provider_class.fixed_fields)
     record.provider = spec.provider
     record.made_with = {field: str(getattr(spec, field)) for field in fields}

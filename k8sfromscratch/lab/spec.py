@@ -6,44 +6,33 @@ whether the address ranges overlap with networks of this host (`network.check_ra
 """
 
 import os
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from difflib import get_close_matches
 from functools import cached_property
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from pathlib import Path
-from typing import Annotated, Any, Literal
+from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 import yaml
-from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationError, field_validator, model_validator
+from pydantic import BaseModel, ConfigDict, Field, ValidationError, field_validator, model_validator
 
 from k8sfromscratch.api.encoding import yaml_limits
+from k8sfromscratch.lab.providers.table import DEFAULT_PROVIDER, PROVIDERS, load_provider_class
 from k8sfromscratch.provisioning.errors import SpecError
-from k8sfromscratch.provisioning.ip_families import (
-    POD_CIDR_IPV6,
-    SERVICE_CIDR_IPV6,
-    IpFamilies,
-    build_cluster_data,
-    check_ipv6_ranges,
-    check_room_for_nodes,
-    select_versions,
-)
+from k8sfromscratch.provisioning.ip_families import select_versions
 from k8sfromscratch.provisioning.paths import ROOT
-from k8sfromscratch.provisioning.registries import check_registries
-from k8sfromscratch.provisioning.settings import (
-    Backend,
-    CgroupDriver,
-    ContainerRuntime,
-    ControlPlane,
-    check_authentication,
-    check_kubelet_flags,
-    check_odd,
-    check_ranges,
-    check_scheduler,
-)
+from k8sfromscratch.provisioning.settings import ClusterSettings, check_odd, check_ranges, describe_problem
+
+if TYPE_CHECKING:
+    from k8sfromscratch.lab.providers.base import Provider
+
+    ProviderName = str
+else:
+    ProviderName = Literal[tuple(PROVIDERS)]
 
 SPEC_FILE = ROOT / "inventories" / "lab.yaml"
 
-CLOSE = 0.8
+TYPO_SIMILARITY = 0.8
 """Similarity of two names, from 0 to 1, at which one is a mistyped other one."""
 
 Role = Literal["master", "worker"]
@@ -73,62 +62,22 @@ def map_to_ipv6(address: IPv4Address) -> IPv6Address:
     return IPv6Address(f"fd00:{first}:{second}:{third}::{last}")
 
 
-class ClusterSpec(BaseModel):
-    model_config = ConfigDict(extra="forbid", frozen=True)
+class ClusterSpec(ClusterSettings):
+    """The settings of every cluster, and those of the lab's machines."""
 
     # Names of network interfaces, 15 characters at most, contain this name.
     name: Annotated[
         str, Field(pattern=r"^[a-z][a-z0-9]{0,7}$", description="prefix of everything that the lab creates on the host")
     ] = "kfs"
     provider: Annotated[
-        Literal["nspawn", "libvirt", "vagrant"],
-        Field(description="what the machines are; `vagrant up` sets vagrant itself"),
-    ] = "nspawn"
+        ProviderName, Field(description=f"what the machines are: {', '.join(PROVIDERS)}; `vagrant up` ignores it")
+    ] = DEFAULT_PROVIDER
     masters: Annotated[int, Field(ge=1, le=9, description="an odd number up to 9")] = 1
     workers: Annotated[int, Field(ge=0, le=90, description="0 to 90")] = 2
-    runtime: Annotated[
-        ContainerRuntime,
-        Field(description="container runtime of the kubelets"),
-    ] = "containerd"
-    cgroup_driver: Annotated[
-        CgroupDriver,
-        Field(description="program that creates the cgroups of pods: the kubelet and the runtime, or systemd"),
-    ] = "cgroupfs"
-    kubelet_flags: Annotated[
-        str,
-        AfterValidator(check_kubelet_flags),
-        Field(description="more flags of all kubelets, such as `--cpu-manager-policy=static --kube-reserved=cpu=200m`"),
-    ] = ""
     debian: Annotated[Literal["bookworm"], Field(description="Debian release of the machines")] = "bookworm"
     machine_cidr: Annotated[
         IPv4Network, Field(description="addresses of the machines: masters from .11, workers from .101, the host .1")
     ] = IPv4Network("10.89.0.0/24")
-    pod_cidr: Annotated[IPv4Network, Field(description="addresses of pods")] = IPv4Network("10.244.0.0/16")
-    service_cidr: Annotated[
-        IPv4Network, Field(description="cluster IPs of Services: `kubernetes` has .1, `kube-dns` has .10")
-    ] = IPv4Network("10.96.0.0/16")
-    backend: Annotated[
-        Backend,
-        Field(
-            description="how packets travel to pods on other machines: vxlan, host-gw (routes) or wireguard (encrypted)"
-        ),
-    ] = "vxlan"
-    direct_routing: Annotated[
-        bool, Field(description="with vxlan: machines in the same network use routes instead of the tunnel")
-    ] = False
-    ip_families: Annotated[
-        IpFamilies,
-        Field(description="`ipv4`, `ipv6`, or `ipv4,ipv6` for dual stack: addresses of pods, Services and nodes"),
-    ] = "ipv4"
-    pod_cidr_ipv6: Annotated[IPv6Network, Field(description="IPv6 addresses of pods")] = POD_CIDR_IPV6
-    service_cidr_ipv6: Annotated[IPv6Network, Field(description="IPv6 cluster IPs of Services")] = SERVICE_CIDR_IPV6
-    node_port_range: Annotated[
-        str, Field(pattern=r"^\d{1,5}-\d{1,5}$", description="ports of Services of type NodePort")
-    ] = "30000-32767"
-    control_plane: Annotated[
-        ControlPlane,
-        Field(description="single: apiserver, controller manager and scheduler of a master run in one process"),
-    ] = "separate"
     load_balancer_addresses: Annotated[
         str,
         Field(
@@ -138,62 +87,6 @@ class ClusterSpec(BaseModel):
             )
         ),
     ] = "auto"
-    shutdown_grace_s: Annotated[
-        float,
-        Field(
-            ge=0,
-            description="seconds in which all pods of a machine end before it stops; if 0, they run until the end",
-        ),
-    ] = 0.0
-    metrics_address: Annotated[
-        IPv4Address,
-        Field(
-            description=(
-                "address on which scheduler and controller manager serve /metrics; 0.0.0.0 if another machine reads"
-                " them"
-            )
-        ),
-    ] = IPv4Address("127.0.0.1")
-    history_minutes: Annotated[
-        int, Field(ge=1, description="time for which etcd keeps earlier versions of objects, for `kfs history`")
-    ] = 5
-    log_endpoint: Annotated[
-        str,
-        Field(
-            pattern=r"^(https?://[^/]+/.+)?$",
-            description="URL of Loki's push API or of an OpenTelemetry collector, which receives the logs of all nodes",
-        ),
-    ] = ""
-    monitoring: Annotated[
-        bool, Field(description="run Prometheus, which reads the metrics of all components, pods and Services")
-    ] = False
-    monitoring_disk_gb: Annotated[
-        int,
-        Field(ge=0, le=1000, description="persistent volume of Prometheus; with 0, its data are deleted with its pod"),
-    ] = 0
-    authentication_config: Annotated[
-        str,
-        AfterValidator(check_authentication),
-        Field(description="file with an AuthenticationConfiguration, so that users sign in with an OIDC issuer"),
-    ] = ""
-    scheduler_config: Annotated[
-        str,
-        AfterValidator(check_scheduler),
-        Field(description="file with a KubeSchedulerConfiguration, whose profiles decide how pods are placed"),
-    ] = ""
-    registry: Annotated[
-        bool,
-        Field(description="run a registry for images on the first master, port 5000, to which this host can push"),
-    ] = False
-    registries: Annotated[
-        str,
-        AfterValidator(check_registries),
-        Field(
-            description=(
-                "directory with mirrors and certificates of registries, in the format of containerd's /etc/containerd/certs.d"
-            )
-        ),
-    ] = ""
     shared_directory: Annotated[
         str,
         Field(
@@ -202,7 +95,7 @@ class ClusterSpec(BaseModel):
         ),
     ] = ""
     memory_mb: Annotated[
-        int, Field(ge=512, description="memory of each machine, which its kubelet reports as capacity")
+        int, Field(ge=512, le=1 << 20, description="memory of each machine, which its kubelet reports as capacity")
     ] = 2048
     disk_gb: Annotated[
         int,
@@ -219,7 +112,7 @@ class ClusterSpec(BaseModel):
         int, Field(ge=1, le=64, description="processors of each virtual machine; nspawn machines share the host's")
     ] = 2
     driver: Annotated[
-        Literal["auto", "kvm", "qemu"],
+        Literal["kvm", "qemu", "auto"],
         Field(description="virtualization of virtual machines; qemu emulates the processor"),
     ] = "auto"
     image: Annotated[
@@ -239,26 +132,27 @@ class ClusterSpec(BaseModel):
     libvirt_images: Annotated[
         str, Field(pattern=r"^/", description="directory for disks, readable for the host's QEMU")
     ] = "/var/lib/libvirt/images"
-    cluster_domain: Annotated[
-        str, Field(pattern=r"^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$", description="domain of Services in DNS")
-    ] = "cluster.local"
+    box: Annotated[str, Field(description="Vagrant's box; `make box` builds another one")] = "debian/bookworm64"
+    management_cidr: Annotated[IPv4Network, Field(description="network between Vagrant and its machines")] = (
+        IPv4Network("192.168.121.0/24")
+    )
 
     @field_validator("masters")
     @classmethod
-    def _odd(cls, masters: int) -> int:
+    def _check_masters(cls, masters: int) -> int:
         check_odd(masters)
         return masters
 
     @field_validator("machine_cidr")
     @classmethod
-    def _room_for_machines(cls, network: IPv4Network) -> IPv4Network:
+    def _check_machine_cidr(cls, network: IPv4Network) -> IPv4Network:
         if network.prefixlen > 24:
             raise ValueError("a /24 or larger is needed, because machines have fixed addresses in it")
         return network
 
     @field_validator("disk_gb")
     @classmethod
-    def _room_on_disk(cls, disk_gb: int) -> int:
+    def _check_disk_size(cls, disk_gb: int) -> int:
         # The preflight requires 1500 MB, but a lab that exists already cannot change the size.
         if disk_gb == 1:
             raise ValueError("a machine needs at least 2 GB; with 0, machines share the host's disk")
@@ -266,40 +160,35 @@ class ClusterSpec(BaseModel):
 
     @field_validator("load_balancer_addresses")
     @classmethod
-    def _ranges(cls, ranges: str) -> str:
+    def _check_load_balancer_addresses(cls, ranges: str) -> str:
         return ranges if ranges == "auto" else check_ranges(ranges)
 
-    @field_validator("service_cidr", "pod_cidr")
-    @classmethod
-    def _room_in_cluster(cls, network: IPv4Network) -> IPv4Network:
-        if network.prefixlen > 20:
-            raise ValueError("a /20 or larger is needed")
-        return network
-
     @model_validator(mode="after")
-    def _disjoint(self) -> "ClusterSpec":
-        ranges = [("machine_cidr", self.machine_cidr), ("pod_cidr", self.pod_cidr), ("service_cidr", self.service_cidr)]
-        for place, (name, network) in enumerate(ranges):
-            for other_name, other in ranges[place + 1 :]:
-                if network.overlaps(other):
-                    raise ValueError(f"{name} {network} and {other_name} {other} overlap")
-        check_room_for_nodes(self.ip_families, self.pod_cidr, self.pod_cidr_ipv6, self.masters + self.workers)
+    def _check_machines(self) -> "ClusterSpec":
+        for name, network in (("pod_cidr", self.pod_cidr), ("service_cidr", self.service_cidr)):
+            if self.machine_cidr.overlaps(network):
+                raise ValueError(f"machine_cidr {self.machine_cidr} and {name} {network} overlap")
+        self.check_room_for_nodes(self.masters + self.workers)
         if self.has_ipv6:
-            if self.provider != "nspawn":
+            if not self.provider_class.supports_ipv6:
                 raise ValueError(
                     f"ip_families {self.ip_families} is not supported for {self.provider} machines of the lab, only for"
-                    " nspawn and for your own machines"
+                    f" {_join_providers(lambda provider: provider.supports_ipv6)} and for your own machines"
                 )
-            check_ipv6_ranges(self.pod_cidr_ipv6, self.service_cidr_ipv6)
             for name, taken in (("pod_cidr_ipv6", self.pod_cidr_ipv6), ("service_cidr_ipv6", self.service_cidr_ipv6)):
                 if taken.overlaps(self.machine_cidr_ipv6):
                     raise ValueError(f"{name} {taken} contains the machines' IPv6 addresses {self.machine_cidr_ipv6}")
-        if self.shared_directory and self.provider != "nspawn":
-            raise ValueError(f"shared_directory is not supported for {self.provider} machines, only for nspawn")
-        low, high = map(int, self.node_port_range.split("-"))
-        if not 1 <= low <= high <= 65535:
-            raise ValueError(f"node_port_range {self.node_port_range} is not a range of ports")
+        if self.shared_directory and not self.provider_class.supports_shared_directory:
+            raise ValueError(
+                f"shared_directory is not supported for {self.provider} machines, only for"
+                f" {_join_providers(lambda provider: provider.supports_shared_directory)}"
+            )
         return self
+
+    @property
+    def provider_class(self) -> "type[Provider]":
+        """The class of the provider, whose attributes are the traits of its machines."""
+        return load_provider_class(self.provider)
 
     @cached_property
     def machines(self) -> tuple[Machine, ...]:
@@ -339,10 +228,6 @@ class ClusterSpec(BaseModel):
         return found
 
     @property
-    def has_ipv6(self) -> bool:
-        return "ipv6" in self.ip_families
-
-    @property
     def machine_cidr_ipv6(self) -> IPv6Network:
         """IPv6 addresses of the machines and this host. They depend on `machine_cidr`, so labs do not overlap."""
         return IPv6Network((map_to_ipv6(self.machine_cidr.network_address), 64), strict=False)
@@ -371,28 +256,33 @@ class ClusterSpec(BaseModel):
         """Address of the apiserver: the first master."""
         return self.machines[0].address
 
-    @property
-    def cluster_data(self) -> Mapping[str, str]:
-        """Settings of the roles that depend on the IP families."""
-        return build_cluster_data(
-            self.ip_families, (self.pod_cidr, self.pod_cidr_ipv6), (self.service_cidr, self.service_cidr_ipv6)
-        )
-
-    @property
-    def api_service_address(self) -> str:
-        """Cluster IP of the Service `kubernetes`, the first address of the range."""
-        return self.cluster_data["api_service_address"]
-
     def node_addresses(self, machine: Machine) -> list[str]:
         """Returns the addresses of a machine that Kubernetes uses, one of each IP family."""
         return select_versions(self.ip_families, str(machine.address), str(machine.address_ipv6))
 
 
+def _join_providers(has_trait: "Callable[[type[Provider]], bool]") -> str:
+    return ", ".join(name for name in PROVIDERS if has_trait(load_provider_class(name)))
+
+
+def explain_problem(problem: Any, origin: Mapping[str, str]) -> str:
+    """Returns a message such as `workers: Input should be a valid integer, … (got 'two', from LAB_WORKERS)`.
+
+    `problem` is an error of pydantic. `origin` contains the file or variable that each field comes from.
+    """
+    field = ".".join(map(str, problem["loc"]))
+    source = f" (got {problem['input']!r}, from {origin.get(field, 'the defaults')})" if field else ""
+    return f"cluster spec: {describe_problem(problem)}{source}"
+
+
 def load_spec(
-    file: Path = SPEC_FILE, environ: Mapping[str, str] = os.environ, fixed_fields: Mapping[str, str] | None = None
+    file: Path = SPEC_FILE,
+    environ: Mapping[str, str] = os.environ,
+    fixed_fields: Mapping[str, str] | None = None,
+    explain: Callable[[Any, Mapping[str, str]], str] = explain_problem,
 ) -> ClusterSpec:
     """Reads the configuration file. `LAB_*` variables override its values, and `fixed_fields` overrides both.
-    Has no side effects.
+    Has no side effects. Raises SpecError with the message of `explain` for each invalid value.
     """
     try:
         values: Any = yaml_limits.load(file.read_text()) if file.exists() else {}
@@ -415,21 +305,16 @@ def load_spec(
     try:
         return ClusterSpec.model_validate(values)
     except ValidationError as error:
-        raise SpecError("\n".join(_explain(problem, origin) for problem in error.errors())) from error
+        raise SpecError("\n".join(explain(problem, origin) for problem in error.errors())) from error
 
 
 def _check_names(environ: Mapping[str, str]) -> None:
     """Raises SpecError for a variable such as LAB_MEMORY, which is almost that of a field. Others belong to other tools."""
     known = [f"LAB_{field.upper()}" for field in ClusterSpec.model_fields]
     for name in environ:
-        if name.startswith("LAB_") and name not in known and (close := get_close_matches(name, known, 1, CLOSE)):
+        if (
+            name.startswith("LAB_")
+            and name not in known
+            and (close := get_close_matches(name, known, 1, TYPO_SIMILARITY))
+        ):
             raise SpecError(f"the variable {name} has no effect: do you mean {close[0]}?")
-
-
-def _explain(problem: Any, origin: Mapping[str, str]) -> str:
-    """Returns a message such as `workers: Input should be a valid integer, … (got 'two', from LAB_WORKERS)`."""
-    message = str(problem["msg"]).removeprefix("Value error, ")
-    field = ".".join(map(str, problem["loc"]))
-    if not field:
-        return f"cluster spec: {message}"
-    return f"cluster spec: {field}: {message} (got {problem['input']!r}, from {origin.get(field, 'the defaults')})"

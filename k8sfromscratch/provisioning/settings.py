@@ -1,16 +1,42 @@
-"""Types and checks of the settings that every cluster has, in the lab and on your own machines."""
+"""The settings that every cluster has, in the lab and on your own machines, and the data that the roles get from them.
+
+    inventories/lab.yaml, LAB_* ─► ClusterSpec ─┐
+                                                ├─► ClusterSettings.build_host_data ─► host.data ─► roles
+    the file in KFS_MACHINES ────► OwnMachines ─┘
+
+To add a setting, add a field to `ClusterSettings` and read it in a role with `get_setting`. Both files then accept it,
+it has a variable LAB_*, and the reference page lists it.
+"""
 
 import shlex
+from ipaddress import IPv4Address, IPv4Network, IPv6Network
 from pathlib import Path
-from typing import Literal
+from typing import Annotated, Any, Literal, Self
+
+from pydantic import AfterValidator, BaseModel, ConfigDict, Field, field_validator, model_validator
 
 from k8sfromscratch.core.configuration_model import ConfigurationModel
 from k8sfromscratch.core.network.load_balancers.address_pools import parse_range
+from k8sfromscratch.provisioning.ip_families import (
+    NODE_MASK_SIZES,
+    POD_CIDR_IPV6,
+    SERVICE_CIDR_IPV6,
+    IpFamilies,
+    Network,
+    check_ipv6_ranges,
+    select_versions,
+)
+from k8sfromscratch.provisioning.registries import check_registries
 
-ControlPlane = Literal["separate", "single"]
-ContainerRuntime = Literal["containerd", "docker"]
-Backend = Literal["vxlan", "host-gw", "wireguard"]
-CgroupDriver = Literal["cgroupfs", "systemd"]
+NODE_MONITOR_GRACE_PERIOD_S = 40.0
+"""Time without a heartbeat after which a node of usual speed is not ready."""
+
+
+def describe_problem(problem: Any) -> str:
+    """Returns the field, if it has one, and the message of an error of pydantic."""
+    field = ".".join(map(str, problem["loc"]))
+    message = str(problem["msg"]).removeprefix("Value error, ")
+    return f"{field}: {message}" if field else message
 
 
 def check_odd(masters: int) -> None:
@@ -74,3 +100,203 @@ def _check_file(path: str, model: type[ConfigurationModel]) -> str:
     file = Path(path).expanduser().absolute()
     model.parse(decode_yaml(read_content(file)))
     return str(file)
+
+
+class ClusterSettings(BaseModel):
+    """Settings of a cluster that do not depend on where its machines come from. Files are those of the control host."""
+
+    model_config = ConfigDict(extra="forbid", frozen=True)
+
+    runtime: Annotated[
+        Literal["containerd", "docker"],
+        Field(serialization_alias="container_runtime", description="container runtime of the kubelets"),
+    ] = "containerd"
+    cgroup_driver: Annotated[
+        Literal["cgroupfs", "systemd"],
+        Field(description="cgroupfs, or systemd for slices as cgroups of pods; drain the nodes before you change it"),
+    ] = "cgroupfs"
+    kubelet_flags: Annotated[
+        str,
+        AfterValidator(check_kubelet_flags),
+        Field(description="more flags of all kubelets, such as `--cpu-manager-policy=static --kube-reserved=cpu=200m`"),
+    ] = ""
+    pod_cidr: Annotated[IPv4Network, Field(description="addresses of pods")] = IPv4Network("10.244.0.0/16")
+    service_cidr: Annotated[
+        IPv4Network, Field(description="cluster IPs of Services: `kubernetes` has .1, `kube-dns` has .10")
+    ] = IPv4Network("10.96.0.0/16")
+    ip_families: Annotated[
+        IpFamilies,
+        Field(description="`ipv4`, `ipv6`, or `ipv4,ipv6` for dual stack: addresses of pods, Services and nodes"),
+    ] = "ipv4"
+    pod_cidr_ipv6: Annotated[IPv6Network, Field(description="IPv6 addresses of pods")] = POD_CIDR_IPV6
+    service_cidr_ipv6: Annotated[IPv6Network, Field(description="IPv6 cluster IPs of Services")] = SERVICE_CIDR_IPV6
+    node_port_range: Annotated[
+        str, Field(pattern=r"^\d{1,5}-\d{1,5}$", description="ports of Services of type NodePort")
+    ] = "30000-32767"
+    cluster_domain: Annotated[
+        str, Field(pattern=r"^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$", description="domain of Services in DNS")
+    ] = "cluster.local"
+    backend: Annotated[
+        Literal["vxlan", "host-gw", "wireguard"],
+        Field(
+            description="how packets travel to pods on other machines: vxlan, host-gw (routes) or wireguard (encrypted)"
+        ),
+    ] = "vxlan"
+    direct_routing: Annotated[
+        bool, Field(description="with vxlan: machines in the same network use routes instead of the tunnel")
+    ] = False
+    control_plane: Annotated[
+        Literal["separate", "single"],
+        Field(description="single: apiserver, controller manager and scheduler of a master run in one process"),
+    ] = "separate"
+    load_balancer_addresses: Annotated[
+        str,
+        Field(
+            description="free addresses of the machines' network for Services of type LoadBalancer; if empty, they get none"
+        ),
+    ] = ""
+    shutdown_grace_s: Annotated[
+        float,
+        Field(
+            ge=0,
+            description="seconds in which all pods of a machine end before it stops; if 0, they run until the end",
+        ),
+    ] = 0.0
+    metrics_address: Annotated[
+        IPv4Address,
+        Field(
+            description=(
+                "address on which scheduler and controller manager serve /metrics; 0.0.0.0 if another machine reads"
+                " them"
+            )
+        ),
+    ] = IPv4Address("127.0.0.1")
+    history_minutes: Annotated[
+        int, Field(ge=1, description="time for which etcd keeps earlier versions of objects, for `kfs history`")
+    ] = 5
+    log_endpoint: Annotated[
+        str,
+        Field(
+            pattern=r"^(https?://[^/]+/.+)?$",
+            description="URL of Loki's push API or of an OpenTelemetry collector, which receives the logs of all nodes",
+        ),
+    ] = ""
+    monitoring: Annotated[
+        bool, Field(description="run Prometheus, which reads the metrics of all components, pods and Services")
+    ] = False
+    monitoring_disk_gb: Annotated[
+        int,
+        Field(ge=0, description="persistent volume of Prometheus; with 0, its data are deleted with its pod"),
+    ] = 0
+    authentication_config: Annotated[
+        str,
+        AfterValidator(check_authentication),
+        Field(description="file with an AuthenticationConfiguration, so that users sign in with an OIDC issuer"),
+    ] = ""
+    scheduler_config: Annotated[
+        str,
+        AfterValidator(check_scheduler),
+        Field(description="file with a KubeSchedulerConfiguration, whose profiles decide how pods are placed"),
+    ] = ""
+    registry: Annotated[
+        bool,
+        Field(description="run a registry for images on the first master, port 5000, to which this host can push"),
+    ] = False
+    registries: Annotated[
+        str,
+        AfterValidator(check_registries),
+        Field(
+            description=(
+                "directory with mirrors and certificates of registries, in the format of containerd's /etc/containerd/certs.d"
+            )
+        ),
+    ] = ""
+
+    @field_validator("service_cidr", "pod_cidr")
+    @classmethod
+    def _check_size(cls, network: IPv4Network) -> IPv4Network:
+        if network.prefixlen > 20:
+            raise ValueError(f"{network} is too small: a /20 or larger is needed")
+        return network
+
+    @field_validator("load_balancer_addresses")
+    @classmethod
+    def _check_load_balancer_addresses(cls, ranges: str) -> str:
+        return check_ranges(ranges)
+
+    @model_validator(mode="after")
+    def _check_ranges(self) -> Self:
+        if self.pod_cidr.overlaps(self.service_cidr):
+            raise ValueError(f"pod_cidr {self.pod_cidr} and service_cidr {self.service_cidr} overlap")
+        if self.has_ipv6:
+            check_ipv6_ranges(self.pod_cidr_ipv6, self.service_cidr_ipv6)
+        low, high = map(int, self.node_port_range.split("-"))
+        if not 1 <= low <= high <= 65535:
+            raise ValueError(f"node_port_range {self.node_port_range} is not a range of ports")
+        return self
+
+    def check_room_for_nodes(self, nodes: int) -> None:
+        """Raises ValueError if a range of pods has no room for the ranges of all nodes."""
+        for name in select_versions(self.ip_families, "pod_cidr", "pod_cidr_ipv6"):
+            network: Network = getattr(self, name)
+            mask_size = NODE_MASK_SIZES[network.version]
+            if 2.0 ** (mask_size - network.prefixlen) < nodes:
+                raise ValueError(f"{name} {network} is too small: each of the {nodes} nodes needs a /{mask_size}")
+
+    @property
+    def has_ipv6(self) -> bool:
+        return "ipv6" in self.ip_families
+
+    @property
+    def service_ranges(self) -> list[Network]:
+        """The range of Services of each IP family."""
+        return select_versions(self.ip_families, self.service_cidr, self.service_cidr_ipv6)
+
+    @property
+    def api_service_address(self) -> str:
+        """Cluster IP of the Service `kubernetes`, the first address of the range."""
+        return str(self.service_ranges[0].network_address + 1)
+
+    @property
+    def load_balancer_ranges(self) -> str:
+        """Addresses of Services of type LoadBalancer, in the format of `check_ranges`."""
+        return self.load_balancer_addresses
+
+    def dump_settings(self) -> dict[str, Any]:
+        """Returns the fields of `ClusterSettings` as JSON values, by the names that the roles read.
+
+        `pod_cidr` and `service_cidr` contain the range of each IP family, separated by commas.
+        """
+        fields = ClusterSettings.model_fields.keys() - {"ip_families", "pod_cidr_ipv6", "service_cidr_ipv6"}
+        return self.model_dump(mode="json", include=fields, by_alias=True) | {
+            "pod_cidr": ",".join(select_versions(self.ip_families, str(self.pod_cidr), str(self.pod_cidr_ipv6))),
+            "service_cidr": ",".join(map(str, self.service_ranges)),
+            "load_balancer_addresses": self.load_balancer_ranges,
+        }
+
+    def build_host_data(
+        self,
+        name: str,
+        api_address: IPv4Address,
+        directory: Path,
+        *,
+        patience: float = 1,
+        node_monitor_grace_period_s: float = NODE_MONITOR_GRACE_PERIOD_S,
+        shares_disk: bool = False,
+    ) -> dict[str, Any]:
+        """Returns the data that each host of the cluster `name` has. The inventory adds the node's name and addresses.
+
+        The deployment writes the certificates and the kubeconfig to `directory`. `patience` multiplies the time limits
+        of health checks. `shares_disk` is true if others can fill the machines' disk.
+        """
+        return self.dump_settings() | {
+            "cluster_name": name,
+            "api_address": str(api_address),
+            "api_service_address": self.api_service_address,
+            "dns_address": str(self.service_ranges[0].network_address + 10),
+            "pki_directory": str(directory / "pki"),
+            "admin_kubeconfig": str(directory / "admin.kubeconfig"),
+            "patience": patience,
+            "node_monitor_grace_period_s": node_monitor_grace_period_s,
+            "shares_disk": shares_disk,
+        }

@@ -18,7 +18,7 @@ from pyinfra.context import host
 
 from k8sfromscratch.components.dns.config import build_corefile
 from roles.addons.gateway_api import build_definitions
-from roles.lib.cluster import masters, node_of
+from roles.lib.cluster import get_setting, masters, node_of
 from roles.lib.commands import File
 from roles.lib.component import PYTHON
 from roles.lib.files import control_host_file, files, render
@@ -86,7 +86,7 @@ def build_monitoring(image: str) -> str:
         image=image,
         configuration=configuration,
         configuration_hash=sha256(configuration.encode()).hexdigest()[:16],
-        disk_gb=getattr(host.data, "monitoring_disk_gb", None) or 0,
+        disk_gb=get_setting("monitoring_disk_gb"),
     )
 
 

@@ -15,7 +15,7 @@ from pyinfra.api.operation import operation
 from pyinfra.context import host
 
 from k8sfromscratch.provisioning.artifacts.environment import VENV, Environment
-from roles.lib.cluster import node_of
+from roles.lib.cluster import get_setting, node_of
 from roles.lib.commands import PUBLIC, File, Steps
 from roles.lib.facts import MissingModules, MissingPackages, MissingUsers, Texts
 from roles.lib.files import files
@@ -54,7 +54,7 @@ def list_packages() -> tuple[str, ...]:
 
 
 def _uses_wireguard() -> bool:
-    return getattr(host.data, "backend", None) == "wireguard"
+    return get_setting("backend") == "wireguard"
 
 
 @deploy("Base")

@@ -5,7 +5,6 @@ By default, each is a service with its own user, which can read only its own key
 """
 
 from pyinfra.api.deploy import deploy
-from pyinfra.context import host
 
 from k8sfromscratch.embedded.control_plane.config import APISERVER, CONTROLLER_MANAGER, SCHEDULER
 from roles.control_plane.flags import (
@@ -16,6 +15,7 @@ from roles.control_plane.flags import (
     scheduler_argv,
     scheduler_files,
 )
+from roles.lib.cluster import get_setting
 from roles.lib.component import component_unit
 from roles.lib.files import files
 from roles.lib.services import answers, healthy, removed_services, services
@@ -24,7 +24,7 @@ from roles.pki import REMOTE, authority, kubeconfig, signing_authority, trusted_
 
 @deploy("Control plane")
 def control_plane(wheel: str) -> None:
-    is_single = getattr(host.data, "control_plane", None) == "single"
+    is_single = get_setting("control_plane") == "single"
     own = apiserver_files(APISERVER)
     manager_user, scheduler_user = (APISERVER, APISERVER) if is_single else (CONTROLLER_MANAGER, SCHEDULER)
     manager_config = kubeconfig(

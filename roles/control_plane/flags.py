@@ -8,7 +8,7 @@ from pyinfra.context import host
 from k8sfromscratch.components.apiserver.config import ApiServerFlags
 from k8sfromscratch.components.controller_manager.config import ControllerManagerFlags
 from k8sfromscratch.components.scheduler.config import SchedulerFlags
-from roles.lib.cluster import is_monitored, masters, node_of
+from roles.lib.cluster import get_setting, is_monitored, masters, node_of
 from roles.lib.commands import File
 from roles.lib.files import render
 from roles.pki import REMOTE, certificate, encryption_configuration, service_account_keys, trusted_authorities
@@ -46,7 +46,7 @@ def _authentication_config() -> str:
 
     Returns "" if users sign in with certificates and tokens only.
     """
-    return getattr(host.data, "authentication_config", None) or ""
+    return get_setting("authentication_config")
 
 
 def apiserver_argv() -> list[str]:
@@ -66,7 +66,7 @@ def apiserver_argv() -> list[str]:
         kubelet_client_certificate=f"{REMOTE}/apiserver-kubelet-client.crt",
         kubelet_client_key=f"{REMOTE}/apiserver-kubelet-client.key",
         kubelet_preferred_address_types=["InternalIP", "Hostname"],
-        etcd_compaction_interval=60 * (getattr(host.data, "history_minutes", None) or 5),
+        etcd_compaction_interval=60 * get_setting("history_minutes"),
         service_account_issuer=[f"https://kubernetes.default.svc.{host.data.cluster_domain}"],
         service_account_key_file=[f"{REMOTE}/sa.pub"],
         service_account_signing_key_file=f"{REMOTE}/sa.key",
@@ -115,7 +115,7 @@ def controller_manager_argv(config: File) -> list[str]:
 
 def scheduler_files(owner: str) -> list[File]:
     """Returns the KubeSchedulerConfiguration if the cluster has one. The setting is a path on the control host."""
-    config = getattr(host.data, "scheduler_config", None)
+    config = get_setting("scheduler_config")
     return [File(SCHEDULER_CONFIGURATION, Path(config).read_text(), owner=owner, group=owner)] if config else []
 
 
@@ -126,7 +126,7 @@ def scheduler_argv(config: File) -> list[str]:
 
 def _secure_port() -> dict[str, Any]:
     """Returns the flags for /metrics. Users authenticate with a certificate of the cluster's CAs or with a token."""
-    address = getattr(host.data, "metrics_address", None) or "127.0.0.1"
+    address = get_setting("metrics_address")
     return {
         "bind_address": "0.0.0.0" if is_monitored() else address,
         "client_ca_file": f"{REMOTE}/trusted-ca.crt",

@@ -1,14 +1,24 @@
-"""Information about the cluster for the roles: groups of the inventory, name and address of each host, and the URL of
-an apiserver.
+"""Information about the cluster for the roles: settings, groups of the inventory, name and address of each host, and
+the URL of an apiserver.
 """
 
 from dataclasses import dataclass
+from typing import Any
 
 from pyinfra.api.host import Host
 from pyinfra.context import host, inventory, state
 
+from k8sfromscratch.provisioning.settings import ClusterSettings
+
 API_PORT = 6443
 BALANCER_PORT = 6444
+_DEFAULTS = ClusterSettings().dump_settings()
+
+
+def get_setting(name: str) -> Any:
+    """Returns a setting of the current host, or the default in `ClusterSettings` if the inventory has no value."""
+    default, value = _DEFAULTS[name], getattr(host.data, name, None)
+    return default if value is None else value
 
 
 @dataclass(frozen=True)
@@ -58,7 +68,7 @@ def balanced() -> bool:
 
 def is_monitored() -> bool:
     """Returns whether Prometheus runs in the cluster. All components then serve their metrics to other machines."""
-    return bool(getattr(host.data, "monitoring", False))
+    return bool(get_setting("monitoring"))
 
 
 def api_server() -> str:

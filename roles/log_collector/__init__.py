@@ -4,7 +4,7 @@ from pyinfra.api.deploy import deploy
 from pyinfra.context import host
 
 from k8sfromscratch.components.log_collector.config import LogCollectorFlags
-from roles.lib.cluster import node_of
+from roles.lib.cluster import get_setting, node_of
 from roles.lib.component import component_unit
 from roles.lib.services import removed_services, services
 from roles.pki import authority, kubeconfig
@@ -14,7 +14,7 @@ UNIT = "log-collector.service"
 
 @deploy("Log collector")
 def log_collector(wheel: str) -> None:
-    endpoint = getattr(host.data, "log_endpoint", None) or ""
+    endpoint = get_setting("log_endpoint")
     if not endpoint:
         removed_services(name="No log collector", units=[UNIT])
         return

@@ -18,7 +18,7 @@ from k8sfromscratch.components.cri_dockerd.config import DockerFlags
 from k8sfromscratch.components.flannel.config import FlannelFlags
 from k8sfromscratch.components.kubelet.config import KubeletFlags
 from k8sfromscratch.components.proxy.config import ProxyFlags
-from roles.lib.cluster import API_PORT, BALANCER_PORT, balanced, is_monitored, masters, node_of
+from roles.lib.cluster import API_PORT, BALANCER_PORT, balanced, get_setting, is_monitored, masters, node_of
 from roles.lib.component import component_unit
 from roles.lib.files import files
 from roles.lib.services import answers, healthy, services
@@ -71,8 +71,8 @@ def node(wheel: str) -> None:
         public_ip=me.find_ip(4),
         public_ipv6=me.find_ip(6),
         cluster_cidr=host.data.pod_cidr.split(","),
-        backend=getattr(host.data, "backend", None) or "vxlan",
-        direct_routing=bool(getattr(host.data, "direct_routing", False)),
+        backend=get_setting("backend"),
+        direct_routing=bool(get_setting("direct_routing")),
         **runtime,
     )
     services(
@@ -131,7 +131,7 @@ def _kubelet_flags(kubeconfig_path: str, runtime: Mapping[str, str]) -> KubeletF
         pod_manifest_path="/etc/kubernetes/manifests",
         authentication_token_webhook=True,
         pod_max_pids=POD_PIDS_MAX,
-        cgroup_driver=getattr(host.data, "cgroup_driver", None) or "cgroupfs",
+        cgroup_driver=get_setting("cgroup_driver"),
         seccomp_default=True,
         enable_system_log_query=True,
         # Only the client certificate: upstream has no controller that approves requests for serving certificates. The
@@ -142,7 +142,7 @@ def _kubelet_flags(kubeconfig_path: str, runtime: Mapping[str, str]) -> KubeletF
         **runtime,
         **_pressure_flags(),
     )
-    return KubeletFlags.parse([*flags.argv(), *shlex.split(getattr(host.data, "kubelet_flags", None) or "")])
+    return KubeletFlags.parse([*flags.argv(), *shlex.split(get_setting("kubelet_flags"))])
 
 
 def _pressure_flags() -> dict[str, Any]:

@@ -24,7 +24,7 @@ from pyinfra.api.exceptions import PyinfraError
 from pyinfra.context import host
 
 from k8sfromscratch.provisioning.permissions import make_private
-from roles.lib.cluster import API_PORT, Node, api_server, masters, nodes
+from roles.lib.cluster import API_PORT, Node, api_server, get_setting, masters, nodes
 from roles.lib.commands import PUBLIC, File
 from roles.lib.files import files, render
 from roles.pki.identity import AUTHORITIES
@@ -177,7 +177,7 @@ def wanted() -> dict[str, Any]:
     for node in nodes():
         certificates.append(_client(f"kubelet-{node.name}", f"system:node:{node.name}", "system:nodes"))
         certificates.append(_server(f"kubelet-server-{node.name}", node, common_name=f"system:node:{node.name}"))
-    if getattr(host.data, "registry", None):
+    if get_setting("registry"):
         certificates.append(_server("registry", masters()[0], common_name="registry"))
     return {
         "authorities": [{"name": name, "common_name": common_name} for name, common_name in AUTHORITIES.items()],

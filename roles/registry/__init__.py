@@ -10,7 +10,7 @@ from pyinfra.api.deploy import deploy
 from pyinfra.context import host
 
 from roles.base import packages
-from roles.lib.cluster import masters, node_of
+from roles.lib.cluster import get_setting, masters, node_of
 from roles.lib.commands import File
 from roles.lib.files import files, render
 from roles.lib.services import healthy, removed_services, services, unit
@@ -21,7 +21,7 @@ USER, UNIT = "docker-registry", "docker-registry.service"
 
 
 def has_registry() -> bool:
-    return bool(getattr(host.data, "registry", None))
+    return bool(get_setting("registry"))
 
 
 def registry_address() -> str:

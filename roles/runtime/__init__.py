@@ -14,6 +14,7 @@ from pyinfra.api.operation import operation
 from pyinfra.context import host
 
 from roles.base import packages
+from roles.lib.cluster import get_setting
 from roles.lib.commands import File, Steps
 from roles.lib.facts import ContainerdImages
 from roles.lib.files import files, private_files, render
@@ -52,11 +53,11 @@ def configuration(patience: float, registries: str = CERTIFICATES, cgroup_driver
 
 
 def _find_cgroup_driver() -> str:
-    return getattr(host.data, "cgroup_driver", None) or "cgroupfs"
+    return get_setting("cgroup_driver")
 
 
 def uses_docker() -> bool:
-    return getattr(host.data, "container_runtime", None) == "docker"
+    return get_setting("container_runtime") == "docker"
 
 
 def runtime_packages(release: str = "") -> tuple[str, ...]:

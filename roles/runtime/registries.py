@@ -8,9 +8,8 @@ import hashlib
 from functools import cache
 from pathlib import Path
 
-from pyinfra.context import host
-
 from k8sfromscratch.provisioning.registries import DockerRegistries, convert_for_docker, read_registries
+from roles.lib.cluster import get_setting
 from roles.lib.commands import File
 from roles.pki import authority
 from roles.registry import REGISTRY_PORT, has_registry, registry_address
@@ -39,7 +38,7 @@ def docker_registries() -> tuple[tuple[str, ...], list[File]]:
 
 def _read_files() -> dict[str, str]:
     own = {f"{registry_address()}:{REGISTRY_PORT}/ca.crt": authority().content} if has_registry() else {}
-    return {**_read_users_files(getattr(host.data, "registries", None) or ""), **own}
+    return {**_read_users_files(get_setting("registries")), **own}
 
 
 @cache

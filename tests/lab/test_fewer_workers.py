@@ -32,6 +32,9 @@ class Machines:
         self.fails = ""
         """kubectl command that fails."""
 
+    def needs_image_build(self) -> bool:
+        return False
+
     def names(self) -> dict[str, bool]:
         return {name: name not in self.stopped for name in self.record.machines}
 

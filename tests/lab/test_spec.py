@@ -129,6 +129,6 @@ def test_the_families_select_the_addresses_of_pods_services_and_nodes(
     families: str, pods: str, first: str, balanced: str, addresses: list[str]
 ) -> None:
     spec = ClusterSpec.model_validate({"ip_families": families})
-    assert (spec.cluster_data["pod_cidr"], spec.api_service_address) == (pods, first)
+    assert (spec.dump_settings()["pod_cidr"], spec.api_service_address) == (pods, first)
     assert spec.load_balancer_ranges == balanced
     assert spec.node_addresses(spec.machines[0]) == addresses

@@ -91,7 +91,7 @@ def test_hosts_override_all_group_data_of_the_lab(tmp_path: Path) -> None:
             "pod_cidr 192.0.0.0/16 contains machines: master-1 (192.0.2.11), worker-1 (192.0.2.21)",
         ),
         ({"service_cidr": "10.244.64.0/20"}, "pod_cidr 10.244.0.0/16 and service_cidr 10.244.64.0/20 overlap"),
-        ({"service_cidr": "10.96.0.0/24"}, "service_cidr 10.96.0.0/24 is too small"),
+        ({"service_cidr": "10.96.0.0/24"}, "service_cidr: 10.96.0.0/24 is too small"),
         ({"node_port_range": "40000-30000"}, "node_port_range 40000-30000 is not a range of ports"),
         ({"ssh": {"user": "admin", "sudo": "perhaps"}}, "ssh of master-1: sudo: Input should be a valid boolean"),
         ({"ssh": {"username": "admin"}}, "ssh of master-1: username: Extra inputs are not permitted"),

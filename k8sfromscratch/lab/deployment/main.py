@@ -34,8 +34,8 @@ from pyinfra_cli.util import load_deploy_file
 from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.lab.deployment.lanes import Lanes, is_connected, report_unreadable
 from k8sfromscratch.lab.deployment.events import CONNECT_REMEDY, THIS_HOST, Event, EventWriter, fatal, remedy_for
-from k8sfromscratch.lab.record import LAB_DIR
 from k8sfromscratch.provisioning.paths import ROOT
+from k8sfromscratch.lab.providers.table import provider_for
 from k8sfromscratch.lab.spec import load_spec
 
 
@@ -58,7 +58,8 @@ def provision(inventory_file: str, event_writer: EventWriter) -> int:
 
 def _deploy(state: State, event_writer: EventWriter) -> int:
     state.set_stage(StateStage.Connect)
-    early = [gevent.spawn(_make_certificates, state, event_writer)] if _is_new_lab() else []
+    # If a machine may exist, no key may be created until the preflight has read it.
+    early = [gevent.spawn(_make_certificates, state, event_writer)] if provider_for(load_spec()).is_new() else []
     gevent.joinall([gevent.spawn(_connect, host, event_writer) for host in state.inventory], raise_error=True)
     gevent.joinall(early, raise_error=True)
     for host in state.inventory:
@@ -105,13 +106,6 @@ def _connect(host: Host, event_writer: EventWriter) -> None:
         )
     else:
         event_writer.begin_phase(name, "Look")
-
-
-def _is_new_lab() -> bool:
-    """Returns whether no machine exists yet. Otherwise no key may be created until the preflight has read the machines.
-    The disks of virtual machines can outlive the lab's directory.
-    """
-    return load_spec().provider == "nspawn" and not any((LAB_DIR / "machines").glob("*"))
 
 
 def _make_certificates(state: State, event_writer: EventWriter) -> None:

@@ -9,11 +9,12 @@ import socket
 from abc import ABC, abstractmethod
 from dataclasses import dataclass
 from pathlib import Path
-from typing import ClassVar
+from typing import Any, ClassVar
 
 from k8sfromscratch.lab import keys
 from k8sfromscratch.lab.record import LAB_DIR
 from k8sfromscratch.lab.spec import ClusterSpec, Machine
+from k8sfromscratch.provisioning.settings import NODE_MONITOR_GRACE_PERIOD_S
 
 CONTROL_PLANE_WEIGHT = 8
 """Processor weight of a master compared with a worker on a busy host. With equal weights, etcd and the apiserver would
@@ -45,16 +46,55 @@ class Access:
 
 
 class Provider(ABC):
+    """Creates machines of one type. The class attributes are their traits; the defaults are those of virtual machines."""
+
     inventory: ClassVar[str] = "inventories/lab.py"
     """pyinfra's inventory of the machines."""
+    own_commands: ClassVar[str] = ""
+    """If another program creates and removes the machines: how to use it. The lab's record does not contain them."""
+    fixed_fields: ClassVar[tuple[str, ...]] = ()
+    """Fields of the configuration that cannot change while the machines exist, besides those in `lab.fixed_fields`."""
+    supports_ipv6: ClassVar[bool] = False
+    supports_shared_directory: ClassVar[bool] = False
+    # Virtual machines may run without KVM and are then ten times slower. Health checks get six times as much time, and
+    # leases twice as much.
+    patience: ClassVar[int] = 6
+    node_monitor_grace_period_s: ClassVar[float] = 2 * NODE_MONITOR_GRACE_PERIOD_S
 
     def __init__(self, spec: ClusterSpec) -> None:
         self.spec = spec
 
     @property
+    def directory(self) -> Path:
+        """The directory to which the deployment writes the certificates and the administrator's kubeconfig."""
+        return LAB_DIR
+
+    @property
     def kubeconfig(self) -> Path:
-        """The administrator's kubeconfig, which the deployment writes."""
-        return LAB_DIR / "admin.kubeconfig"
+        return self.directory / "admin.kubeconfig"
+
+    def build_host_data(self) -> dict[str, Any]:
+        """Returns the data that the roles read for each machine."""
+        return self.spec.build_host_data(
+            self.spec.name,
+            self.spec.api_address,
+            self.directory,
+            patience=self.patience,
+            node_monitor_grace_period_s=self.node_monitor_grace_period_s,
+            shares_disk=self.shares_disk(),
+        )
+
+    def shares_disk(self) -> bool:
+        """Returns whether the machines use the disk of this host, which others can fill."""
+        return False
+
+    def needs_image_build(self) -> bool:
+        """Returns True if it is certain that `prepare` builds the image of the machines, which takes minutes."""
+        return False
+
+    def is_new(self) -> bool:
+        """Returns True if it is certain that no machine exists. Disks can outlive the lab's directory."""
+        return False
 
     def access(self, machine: Machine) -> Access:
         return Access(str(machine.address), keys.KEY_FILE, keys.KNOWN_HOSTS)

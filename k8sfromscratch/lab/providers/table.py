@@ -1,17 +1,28 @@
-"""The table of all providers, by the name that the lab's configuration uses."""
+"""The table of all providers. To add one, write a subclass of `base.Provider` in a new folder, and list it here.
 
-from k8sfromscratch.lab.providers.base import Provider
-from k8sfromscratch.lab.providers.libvirt.provider import LibvirtProvider
-from k8sfromscratch.lab.providers.nspawn.provider import NspawnProvider
-from k8sfromscratch.lab.providers.vagrant.provider import VagrantProvider
-from k8sfromscratch.lab.spec import ClusterSpec
+The configuration accepts the names in this table, and the providers import the configuration. The table therefore
+contains the paths of the classes, and a provider is imported when it is first used.
+"""
 
-PROVIDERS: dict[str, type[Provider]] = {
-    "nspawn": NspawnProvider,
-    "libvirt": LibvirtProvider,
-    "vagrant": VagrantProvider,
+from pkgutil import resolve_name
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from k8sfromscratch.lab.providers.base import Provider
+    from k8sfromscratch.lab.spec import ClusterSpec
+
+PROVIDERS = {
+    "nspawn": "k8sfromscratch.lab.providers.nspawn.provider:NspawnProvider",
+    "libvirt": "k8sfromscratch.lab.providers.libvirt.provider:LibvirtProvider",
+    "vagrant": "k8sfromscratch.lab.providers.vagrant.provider:VagrantProvider",
 }
+DEFAULT_PROVIDER = "nspawn"
 
 
-def provider_for(spec: ClusterSpec) -> Provider:
-    return PROVIDERS[spec.provider](spec)
+def load_provider_class(name: str) -> "type[Provider]":
+    provider_class: type[Provider] = resolve_name(PROVIDERS[name])
+    return provider_class
+
+
+def provider_for(spec: "ClusterSpec") -> "Provider":
+    return spec.provider_class(spec)

@@ -55,7 +55,7 @@ class Lab:
     def __init__(self, provider: Provider, program: Path) -> None:
         self.provider = provider
         self.spec = provider.spec
-        self.patience = 1 if self.spec.provider == "nspawn" else 6
+        self.patience = provider.patience
         self.masters = [machine.name for machine in self.spec.machines if machine.role == "master"]
         self.workers = [machine.name for machine in self.spec.machines if machine.role == "worker"]
         self._kubectl = [str(program), f"--kubeconfig={provider.kubeconfig}"]

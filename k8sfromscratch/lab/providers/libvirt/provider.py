@@ -52,6 +52,10 @@ MACHINE_BYTES = 1536 << 20
 
 
 class LibvirtProvider(Provider):
+    # A started machine always gets a new seed, whose format depends on the type of its image. The other values are part
+    # of the domain's definition, which does not change.
+    fixed_fields = ("libvirt_uri", "libvirt_bridge", "image", "memory_mb", "cpus")
+
     def __init__(self, spec: ClusterSpec) -> None:
         super().__init__(spec)
         self._preparing = threading.Lock()
@@ -73,7 +77,7 @@ class LibvirtProvider(Provider):
                         " to an existing bridge"
                     )
                 self._host.capabilities()
-                network.check_ranges(self.spec)
+                network.check_ranges(self.spec, self._leads_to_machines)
                 made = vm_image.ensure(self.spec.image, self.spec.debian)
                 protect_lab()
                 keys.ensure(self.spec)
@@ -81,6 +85,10 @@ class LibvirtProvider(Provider):
                 self._ensure_shared(made)
                 self._prepared = (made, driver)
             return self._prepared
+
+    def _leads_to_machines(self, device: str | None) -> bool:
+        """With an existing bridge or a remote host, this host already has a route to the machines."""
+        return urlsplit(self.spec.libvirt_uri).hostname is not None or device == self.spec.libvirt_bridge
 
     def ensure(self, machine: Machine) -> bool:
         made, driver = self._prepare()

@@ -67,9 +67,7 @@ def is_shared(spec: ClusterSpec, lab_dir: Path = LAB_DIR) -> bool:
     """Returns whether the lab's machines share the disk of this host."""
     # Unlike Path.is_dir, os.path.isdir accepts that the machines belong to another user.
     machines = [lab_dir / "machines" / machine.name for machine in spec.machines]
-    return spec.provider == "nspawn" and (
-        spec.disk_gb == 0 or any(os.path.isdir(machine) and not has_disk(machine) for machine in machines)
-    )
+    return spec.disk_gb == 0 or any(os.path.isdir(machine) and not has_disk(machine) for machine in machines)
 
 
 def mount_words(machine: Path) -> list[str]:

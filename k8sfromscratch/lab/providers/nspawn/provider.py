@@ -37,6 +37,7 @@ from k8sfromscratch.provisioning.artifacts import build as artifacts
 from k8sfromscratch.provisioning.artifacts import layers
 from k8sfromscratch.provisioning.artifacts.environment import SHIPPED
 from k8sfromscratch.provisioning.errors import LabError, MissingTool, NotReady
+from k8sfromscratch.provisioning.settings import NODE_MONITOR_GRACE_PERIOD_S
 from k8sfromscratch.provisioning.shell import attempt, run
 
 BOOT_TIMEOUT_S = 60
@@ -55,10 +56,26 @@ SHARED_INSIDE = "/mnt/shared"
 
 
 class NspawnProvider(Provider):
+    # A running machine keeps its mounts and its memory.
+    fixed_fields = ("shared_directory", "memory_mb", "disk_gb")
+    supports_ipv6 = True
+    supports_shared_directory = True
+    patience = 1
+    node_monitor_grace_period_s = NODE_MONITOR_GRACE_PERIOD_S
+
     def __init__(self, spec: ClusterSpec) -> None:
         super().__init__(spec)
         self._preparing = threading.Lock()
         self._prepared = False
+
+    def shares_disk(self) -> bool:
+        return disk.is_shared(self.spec)
+
+    def needs_image_build(self) -> bool:
+        return not node_image.path(self.spec.debian, self.spec.runtime).exists()
+
+    def is_new(self) -> bool:
+        return not any((LAB_DIR / "machines").glob("*"))
 
     def prepare(self) -> None:
         with self._preparing:

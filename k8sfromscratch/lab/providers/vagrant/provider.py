@@ -23,10 +23,11 @@ POLL_S = 0.5
 
 class VagrantProvider(Provider):
     inventory = "inventories/vagrant.py"
+    own_commands = "`vagrant up` to create the cluster and `vagrant destroy -f` to remove it"
 
     @property
-    def kubeconfig(self) -> Path:
-        return vagrant.directory() / "admin.kubeconfig"
+    def directory(self) -> Path:
+        return vagrant.directory()
 
     def access(self, machine: Machine) -> Access:
         for found in vagrant.machines():

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.lab.providers.nspawn import disk
+from k8sfromscratch.lab.providers.table import provider_for
 from k8sfromscratch.lab.spec import ClusterSpec
 from k8sfromscratch.provisioning.errors import MissingTool
 
@@ -50,7 +51,7 @@ def test_a_host_without_loop_devices_is_reported_with_the_setting(
 def test_machines_of_an_earlier_version_share_the_hosts_disk(tmp_path: Path) -> None:
     assert not disk.is_shared(ClusterSpec(), tmp_path)
     assert disk.is_shared(ClusterSpec(disk_gb=0), tmp_path)
-    assert not disk.is_shared(ClusterSpec(disk_gb=0, provider="libvirt"), tmp_path)
+    assert not provider_for(ClusterSpec(disk_gb=0, provider="libvirt")).shares_disk()
     machine = make_machine(tmp_path)
     assert disk.is_shared(ClusterSpec(), tmp_path)
     (machine / disk.FILE).touch()

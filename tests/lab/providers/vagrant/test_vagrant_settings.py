@@ -1,0 +1,53 @@
+"""The Vagrantfile gets its settings from Python."""
+
+import json
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from k8sfromscratch.lab.providers.vagrant.settings import build_settings
+from k8sfromscratch.lab.spec import load_spec
+
+
+def run_settings(**variables: str) -> subprocess.CompletedProcess[str]:
+    kept = {name: value for name, value in os.environ.items() if not name.startswith("LAB_")}
+    command = [sys.executable, "-m", "k8sfromscratch.lab.providers.vagrant.settings"]
+    return subprocess.run(command, env=kept | variables, capture_output=True, text=True, timeout=120, check=False)
+
+
+def test_the_variables_configure_the_machines() -> None:
+    variables = {"LAB_WORKERS": "1", "LAB_MACHINE_CIDR": "10.70.0.0/23", "LAB_MANAGEMENT_CIDR": "10.71.0.0/24"}
+    assert json.loads(run_settings(**variables, LAB_BOX="mine", LAB_DRIVER="qemu").stdout) == {
+        "name": "kfs",
+        "box": "mine",
+        "driver": "qemu",
+        "memory_mb": 2048,
+        "cpus": 2,
+        "management_cidr": "10.71.0.0/24",
+        "netmask": "255.255.254.0",
+        "machines": [
+            {"name": "master-1", "role": "master", "address": "10.70.0.11", "weight": 8},
+            {"name": "worker-1", "role": "worker", "address": "10.70.0.101", "weight": 1},
+        ],
+    }
+
+
+@pytest.mark.parametrize(
+    ("driver", "has_kvm", "expected"),
+    [("qemu", True, "qemu"), ("kvm", False, "kvm"), ("auto", True, "kvm"), ("auto", False, "qemu")],
+)
+def test_the_driver_in_the_file_applies(tmp_path: Path, driver: str, has_kvm: bool, expected: str) -> None:
+    (tmp_path / "lab.yaml").write_text(f"driver: {driver}")
+    assert build_settings(load_spec(tmp_path / "lab.yaml", {}), has_kvm)["driver"] == expected
+
+
+def test_each_invalid_value_is_reported() -> None:
+    result = run_settings(LAB_DRIVER="xen", LAB_WORKERS="many", LAB_MACHINE_CIDR="10.88.77/24", LAB_MASTERS="2")
+    assert (result.returncode, result.stdout) == (1, "")
+    assert 'LAB_DRIVER: "xen" is neither kvm nor qemu nor auto' in result.stderr
+    assert 'LAB_WORKERS: "many" is not a number from 0 to 90' in result.stderr
+    assert 'LAB_MACHINE_CIDR: "10.88.77/24" is not a range of addresses' in result.stderr
+    assert "masters: 2 masters tolerate no more failures than 1" in result.stderr

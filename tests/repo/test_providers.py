@@ -1,0 +1,21 @@
+"""Providers know their own traits, so that a new provider needs no change in other code."""
+
+import ast
+from pathlib import Path
+
+from k8sfromscratch.lab.providers.table import PROVIDERS
+
+ROOT = Path(__file__).resolve().parents[2]
+
+
+def test_only_providers_contain_the_names_of_providers() -> None:
+    folders = ("k8sfromscratch/lab", "k8sfromscratch/provisioning", "k8sfromscratch/cli", "roles", "inventories")
+    files = [ROOT / "deploy.py", *(file for folder in folders for file in (ROOT / folder).rglob("*.py"))]
+    found = [
+        f"{file.relative_to(ROOT)}:{node.lineno}"
+        for file in files
+        if not file.is_relative_to(ROOT / "k8sfromscratch/lab/providers")
+        for node in ast.walk(ast.parse(file.read_text()))
+        if isinstance(node, ast.Constant) and node.value in PROVIDERS
+    ]
+    assert found == [], "add a trait to `Provider`, and read that"
