@@ -8,12 +8,14 @@ The API requires neither `type` nor `status`, so clients can store conditions wi
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
+from k8sfromscratch.api.objects import status_of
+
 Condition = dict[str, Any]
 
 
 def conditions_of(obj: Mapping[str, Any]) -> list[Condition]:
     """Returns the object's `status.conditions`, or an empty list."""
-    return (obj.get("status") or {}).get("conditions") or []
+    return status_of(obj).get("conditions") or []
 
 
 def conditions_by_type(conditions: Iterable[Condition]) -> dict[str, Condition]:

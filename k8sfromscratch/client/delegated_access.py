@@ -17,7 +17,7 @@ from cryptography.x509.oid import NameOID
 
 from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.api.errors import ApiError, Forbidden, InternalError, Unauthorized
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, status_of
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import SUBJECT_ACCESS_REVIEWS, TOKEN_REVIEWS
 from k8sfromscratch.api.resource import Resource
@@ -68,7 +68,7 @@ class DelegatedAccess:
         user = self._users.get(token)
         if user is None:
             body = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": {"token": token}}
-            status = (await self._ask(TOKEN_REVIEWS, body)).get("status") or {}
+            status = status_of(await self._ask(TOKEN_REVIEWS, body))
             if not status.get("authenticated"):
                 raise Unauthorized(status.get("error") or "the token is not valid")
             found = status.get("user") or {}
@@ -85,7 +85,7 @@ class DelegatedAccess:
         if problem is None:
             spec = {"user": user.name, "groups": list(user.groups), "uid": user.uid, **attributes}
             body = {"apiVersion": "authorization.k8s.io/v1", "kind": "SubjectAccessReview", "spec": spec}
-            status = (await self._ask(SUBJECT_ACCESS_REVIEWS, body)).get("status") or {}
+            status = status_of(await self._ask(SUBJECT_ACCESS_REVIEWS, body))
             problem = "" if status.get("allowed") else status.get("reason") or "not allowed by the apiserver"
             self._problems.put(key, problem, self._lifetimes.denied_s if problem else self._lifetimes.allowed_s)
         return problem

@@ -19,7 +19,7 @@ from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any
 
 from k8sfromscratch.api.errors import AlreadyExists, ApiError, Conflict, NotFound
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, spec_of
 from k8sfromscratch.api.registry import LEASES
 from k8sfromscratch.api.times import format_micro_time
 from k8sfromscratch.client.lease_fence import FencedTransport, LeaseFence
@@ -180,7 +180,7 @@ class LeaderElector:
         if self._env.clock.boottime() - asked_at > self._renew_deadline_s:
             return False  # this process was paused during the request, so the response is outdated
         now = self._env.clock.monotonic()
-        spec = lease.get("spec") or {}
+        spec = spec_of(lease)
         if self._observed != spec:
             self._observed, self._observed_at = spec, now
         holder = spec.get("holderIdentity") or ""
@@ -228,7 +228,7 @@ class LeaderElector:
         try:
             async with asyncio.timeout(RELEASE_S):
                 lease = await self._client.get(LEASES, self._name, self._namespace)
-                spec = lease.get("spec") or {}
+                spec = spec_of(lease)
                 if spec.get("holderIdentity") == self._identity:
                     now = format_micro_time(self._env.clock.now())
                     given_back = {"holderIdentity": "", "leaseDurationSeconds": 1, "renewTime": now}

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable
 import orjson
 
 from k8sfromscratch.api.errors import from_status
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, metadata_of
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client.rest import Client
 
@@ -77,7 +77,7 @@ def _parse(document: Object) -> Iterable[Resource]:
         for version in group["versions"]:
             for entry in version.get("resources") or ():
                 yield Resource(
-                    group=(group.get("metadata") or {}).get("name") or "",
+                    group=metadata_of(group).get("name") or "",
                     version=version["version"],
                     kind=entry["responseKind"]["kind"],
                     plural=entry["resource"],

@@ -14,7 +14,7 @@ from urllib.parse import quote
 import orjson
 
 from k8sfromscratch.api.errors import ApiError, BadRequest, Gone, from_status
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, metadata_of
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client.transport import NotConnected, Query, Reply, Transport, TransportError
@@ -146,7 +146,7 @@ class Client:
         subresource: str | None = None,
         dry_run: bool = False,
     ) -> Object:
-        namespace = namespace if namespace is not None else (obj.get("metadata") or {}).get("namespace")
+        namespace = namespace if namespace is not None else metadata_of(obj).get("namespace")
         return await self._call(
             "POST", _path(res, namespace, name, subresource), [("dryRun", "All")] if dry_run else [], orjson.dumps(obj)
         )

@@ -14,6 +14,8 @@ from contextlib import contextmanager, suppress
 from functools import cache
 from pathlib import Path
 
+from k8sfromscratch.linux.kernel_tables import read_mounts
+
 PREFIX = "kfs-"
 LOCK = "process.lock"
 
@@ -56,7 +58,8 @@ def _delete_if_left(lock: Path) -> None:
 
 
 def _has_mounts(folder: Path) -> bool:
-    mounts = Path("/proc/self/mountinfo")
-    return mounts.exists() and any(
-        line.split(b" ")[4].startswith(bytes(folder) + b"/") for line in mounts.read_bytes().split(b"\n") if line
-    )
+    path = folder.resolve()
+    try:
+        return any(Path(mount.point).is_relative_to(path) for mount in read_mounts())
+    except FileNotFoundError:  # only Linux has the table
+        return False

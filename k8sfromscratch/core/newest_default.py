@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Sequence
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of
 
 
 def find_newest_default(classes: Iterable[Object], marks: Sequence[str]) -> Object | None:
@@ -12,11 +12,7 @@ def find_newest_default(classes: Iterable[Object], marks: Sequence[str]) -> Obje
 
     `marks` are annotations that mark a default class with the value "true".
     """
-    marked = [
-        class_
-        for class_ in classes
-        if any((class_["metadata"].get("annotations") or {}).get(mark) == "true" for mark in marks)
-    ]
+    marked = [class_ for class_ in classes if any(annotations_of(class_).get(mark) == "true" for mark in marks)]
     marked.sort(key=lambda class_: str(class_["metadata"]["name"]))
     # This sort is stable: classes of the same age stay sorted by name.
     marked.sort(key=lambda class_: str(class_["metadata"].get("creationTimestamp") or ""), reverse=True)

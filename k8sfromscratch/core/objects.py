@@ -5,7 +5,8 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from k8sfromscratch.api.conditions import condition_of, is_condition_true
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, controller_of, is_deleting, metadata_of, spec_of, status_of
+from k8sfromscratch.api.pods.spec import is_terminal
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.times import parse_optional_time, parse_time, seconds_until
 from k8sfromscratch.core.patch.values import copy_object
@@ -24,40 +25,14 @@ def uid(obj: Mapping[str, Any]) -> str:
     return obj["metadata"].get("uid", "")
 
 
-def key(obj: Mapping[str, Any]) -> str:
-    """Returns `namespace/name`, or only the name for a cluster-scoped object."""
-    space = namespace(obj)
-    return f"{space}/{name(obj)}" if space else name(obj)
-
-
-def labels(obj: Mapping[str, Any]) -> dict[str, str]:
-    return obj["metadata"].get("labels") or {}
-
-
 def selector(owner: Mapping[str, Any]) -> dict[str, Any]:
     """Returns the selector as a LabelSelector. A ReplicationController has an older form that contains only labels."""
-    stated = spec(owner).get("selector") or {}
+    stated = spec_of(owner).get("selector") or {}
     return {"matchLabels": stated} if owner.get("kind") == "ReplicationController" else stated
-
-
-def annotations(obj: Mapping[str, Any]) -> dict[str, str]:
-    return obj["metadata"].get("annotations") or {}
 
 
 def finalizers(obj: Mapping[str, Any]) -> list[str]:
     return obj["metadata"].get("finalizers") or []
-
-
-def spec(obj: Mapping[str, Any]) -> dict[str, Any]:
-    return obj.get("spec") or {}
-
-
-def status(obj: Mapping[str, Any]) -> dict[str, Any]:
-    return obj.get("status") or {}
-
-
-def is_deleting(obj: Mapping[str, Any]) -> bool:
-    return bool(obj["metadata"].get("deletionTimestamp"))
 
 
 def created_at(obj: Mapping[str, Any]) -> str:
@@ -88,11 +63,6 @@ def owner_references(obj: Mapping[str, Any]) -> list[dict[str, Any]]:
     return obj["metadata"].get("ownerReferences") or []
 
 
-def controller_of(obj: Mapping[str, Any]) -> dict[str, Any] | None:
-    """Returns the owner reference with `controller: true`, or None. An object has at most one."""
-    return next((ref for ref in owner_references(obj) if ref.get("controller")), None)
-
-
 def is_controlled_by(obj: Mapping[str, Any], owner: Mapping[str, Any]) -> bool:
     ref = controller_of(obj)
     return ref is not None and ref["uid"] == uid(owner)
@@ -111,13 +81,13 @@ def controller_reference(resource: Resource, owner: Mapping[str, Any]) -> dict[s
 
 def pod_from_template(template: Mapping[str, Any], resource: Resource, owner: Mapping[str, Any]) -> Object:
     """Builds the pod of a workload controller. The apiserver generates the end of its name."""
-    wanted = template.get("metadata") or {}
+    wanted = metadata_of(template)
     metadata: dict[str, Any] = {"generateName": f"{name(owner)}-", "namespace": namespace(owner)}
     metadata |= copy_object(
         {part: wanted[part] for part in ("labels", "annotations", "finalizers") if wanted.get(part)}
     )
     metadata["ownerReferences"] = [controller_reference(resource, owner)]
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": copy_object(template.get("spec") or {})}
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": copy_object(spec_of(template))}
 
 
 # Pods.
@@ -125,7 +95,7 @@ def pod_from_template(template: Mapping[str, Any], resource: Resource, owner: Ma
 
 def ended_at(pod: Object, now: datetime) -> datetime:
     """Returns when the last container ended. For a pod that never ran, returns when it was deleted or created."""
-    statuses = status(pod).get("containerStatuses") or ()
+    statuses = status_of(pod).get("containerStatuses") or ()
     ends = [s["state"]["terminated"].get("finishedAt") for s in statuses if (s.get("state") or {}).get("terminated")]
     known = [parse_time(end) for end in ends if end]
     return (
@@ -137,7 +107,7 @@ def ended_at(pod: Object, now: datetime) -> datetime:
 
 def is_pod_active(pod: Mapping[str, Any]) -> bool:
     """Returns whether the pod counts as a replica: it has not finished and is not being deleted."""
-    return status(pod).get("phase") not in ("Succeeded", "Failed") and not is_deleting(pod)
+    return not is_terminal(pod) and not is_deleting(pod)
 
 
 def is_pod_ready(pod: Mapping[str, Any]) -> bool:

@@ -14,7 +14,7 @@ import ipaddress
 from collections.abc import Iterable
 
 from k8sfromscratch.api.conditions import is_condition_true
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, spec_of
 
 Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 Address = ipaddress.IPv4Address | ipaddress.IPv6Address
@@ -35,7 +35,7 @@ def parse_networks(service_cidr: Object) -> list[Network]:
     Omits values that are no ranges: releases before the validation of ServiceCIDRs stored them.
     """
     networks: list[Network] = []
-    for text in (service_cidr.get("spec") or {}).get("cidrs") or ():
+    for text in spec_of(service_cidr).get("cidrs") or ():
         try:
             networks.append(ipaddress.ip_network(text))
         except ValueError:
@@ -50,9 +50,7 @@ def list_networks(service_cidrs: Iterable[Object]) -> tuple[Network, ...]:
 
 def list_open_networks(service_cidrs: Iterable[Object]) -> tuple[Network, ...]:
     """Returns the ranges from which new Services get addresses, without duplicates."""
-    return list_networks(
-        one for one in service_cidrs if is_condition_true(one, READY) and not one["metadata"].get("deletionTimestamp")
-    )
+    return list_networks(one for one in service_cidrs if is_condition_true(one, READY) and not is_deleting(one))
 
 
 def has_address(network: Network, address: Address) -> bool:

@@ -36,6 +36,7 @@ from k8sfromscratch.components.proxy.config import ProxyFlags
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from k8sfromscratch.core.kubelet.containers.cgroup_tree import list_possible_groups
 from k8sfromscratch.core.kubelet.containers.names import ClusterDns
+from k8sfromscratch.core.network.service_endpoints import SERVICE_NAME_LABEL
 from k8sfromscratch.embedded.keys import KUBECONFIG, Keys
 from k8sfromscratch.embedded.plugin_chains import remove_unused_chains
 from k8sfromscratch.embedded.system_workloads import DNS_ADDRESS, build_service, create_missing, list_shared_objects
@@ -163,7 +164,7 @@ async def create_native_objects(client: Client) -> None:
     metadata = {
         "name": "kube-dns",
         "namespace": "kube-system",
-        "labels": {"kubernetes.io/service-name": "kube-dns", "endpointslice.kubernetes.io/managed-by": "kfs"},
+        "labels": {SERVICE_NAME_LABEL: "kube-dns", "endpointslice.kubernetes.io/managed-by": "kfs"},
     }
     ports = [{"name": name, "port": DNS_PORT, "protocol": kind} for name, kind in (("dns", "UDP"), ("dns-tcp", "TCP"))]
     body = {"metadata": metadata, "addressType": "IPv4", "endpoints": [{"addresses": [ADDRESS]}], "ports": ports}

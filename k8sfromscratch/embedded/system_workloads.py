@@ -19,10 +19,10 @@ from k8sfromscratch.api.registry import (
     STORAGE_CLASSES,
 )
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.api.volume_fields import DEFAULT_CLASS, LOCAL_PROVISIONER, WAIT_FOR_FIRST_CONSUMER
 from k8sfromscratch.client import Client
 from k8sfromscratch.core.dns.default import build_corefile
 from k8sfromscratch.core.telemetry.metrics.objects import GROUP, VERSIONS
-from k8sfromscratch.core.volumes.fields import DEFAULT_CLASS, LOCAL_PROVISIONER, WAIT_FOR_FIRST_CONSUMER
 
 NAMESPACE = "kube-system"
 DNS_ADDRESS = "10.96.0.10"

@@ -4,13 +4,13 @@ import asyncio
 from ipaddress import IPv4Network
 from typing import TYPE_CHECKING
 
+from k8sfromscratch.api.volume_fields import LOCAL_PROVISIONER
 from k8sfromscratch.client import Client, DirectTransport
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Handler
 from k8sfromscratch.component_base.tls.contexts import TlsFiles
 from k8sfromscratch.components.kubelet.pods.disconnected import DisconnectedNodes
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
-from k8sfromscratch.core.volumes.fields import LOCAL_PROVISIONER
 
 if TYPE_CHECKING:
     from k8sfromscratch.components.scheduler.loop import SchedulerOptions

@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from functools import cache
 from pathlib import Path
 
-from k8sfromscratch.linux.kernel_tables import read_lines
+from k8sfromscratch.linux.kernel_tables import read_mounts
 
 CPU_PERIOD_US = 100_000
 _UNLIMITED_V1 = 1 << 62
@@ -153,9 +153,4 @@ def _list_mounts() -> list[tuple[str, str, list[str]]]:
 
     They are mounted when the machine boots, so this reads them once. The table of mounts grows with each pod.
     """
-    lines = [line.split(" ") for line in read_lines("/proc/self/mounts")]
-    return [
-        (mount_point, kind, options.split(","))
-        for _, mount_point, kind, options, *_ in lines
-        if kind in ("cgroup", "cgroup2")
-    ]
+    return [(mount.point, mount.kind, mount.options) for mount in read_mounts() if mount.kind in ("cgroup", "cgroup2")]

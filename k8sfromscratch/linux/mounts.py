@@ -14,7 +14,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from k8sfromscratch.linux.beneath import Directory
-from k8sfromscratch.linux.kernel_tables import read_lines
+from k8sfromscratch.linux.kernel_tables import read_mounts
 
 _MS_RDONLY, _MS_NOSUID, _MS_NODEV, _MS_NOEXEC, _MS_BIND, _MS_REC = 1 << 0, 1 << 1, 1 << 2, 1 << 3, 1 << 12, 1 << 14
 _MS_PRIVATE, _MS_SLAVE, _MS_SHARED = 1 << 18, 1 << 19, 1 << 20
@@ -132,7 +132,7 @@ def unmount_below(directory: Directory) -> None:
 def mount_points(below: Path) -> list[Path]:
     """Returns every mount point at or below a path. A mount point comes before those below it."""
     root = str(below.resolve())
-    found = [point for point in _table() if point == root or point.startswith(root + "/")]
+    found = [mount.point for mount in read_mounts() if mount.point == root or mount.point.startswith(root + "/")]
     return [Path(point) for point in sorted(found, key=len)]
 
 
@@ -148,14 +148,3 @@ def _check(result: int, target: int) -> None:
     if result != 0:
         number = ctypes.get_errno()
         raise OSError(number, os.strerror(number), os.readlink(_path(target)).decode(errors="replace"))
-
-
-def _table() -> list[str]:
-    return [_unescape(line.split(" ")[4]) for line in read_lines("/proc/self/mountinfo")]
-
-
-def _unescape(field: str) -> str:
-    """Decodes a path of the mount table, in which spaces, tabs, newlines and backslashes are octal numbers."""
-    for code in ("040", "011", "012", "134"):
-        field = field.replace("\\" + code, chr(int(code, 8)))
-    return field

@@ -7,8 +7,9 @@ import pytest
 
 from k8sfromscratch.api import registry as r
 from k8sfromscratch.api.columns import find_columns, format_cells, format_rows
-from k8sfromscratch.api.columns.text import format_duration, format_selector
+from k8sfromscratch.api.columns.text import format_duration
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.api.selectors.labels import format_selector
 
 NOW = datetime(2026, 1, 2, 12, 0, 0, tzinfo=UTC)
 

@@ -10,7 +10,7 @@ from typing import Any
 from k8sfromscratch.api.columns.text import NONE, UNKNOWN, UNSET, format_age, format_duration, format_time_since
 from k8sfromscratch.api.conditions import condition_of, conditions_by_type, conditions_of, find_condition
 from k8sfromscratch.api.nodes import node_addresses
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, labels_of, spec_of, status_of
 
 _ROLE_LABEL = "node-role.kubernetes.io/"
 _OLD_ROLE_LABEL = "kubernetes.io/role"
@@ -25,13 +25,13 @@ def format_name_and_creation(obj: Object, now: datetime) -> list[Any]:
 
 
 def format_node(obj: Object, now: datetime) -> list[Any]:
-    status = obj.get("status") or {}
+    status = status_of(obj)
     info = status.get("nodeInfo") or {}
     addresses = node_addresses(obj)
     return [
         obj["metadata"]["name"],
         _format_node_status(obj),
-        ",".join(_list_roles(obj["metadata"].get("labels") or {})) or NONE,
+        ",".join(_list_roles(labels_of(obj))) or NONE,
         format_age(obj, now),
         info.get("kubeletVersion", ""),
         addresses.get("InternalIP", [NONE])[0],
@@ -51,7 +51,7 @@ def _format_kernel(info: Mapping[str, Any]) -> str:
 def _format_node_status(obj: Object) -> str:
     ready = condition_of(obj, "Ready")
     text = "Unknown" if ready is None else "Ready" if ready.get("status") == "True" else "NotReady"
-    return text + (",SchedulingDisabled" if (obj.get("spec") or {}).get("unschedulable") else "")
+    return text + (",SchedulingDisabled" if spec_of(obj).get("unschedulable") else "")
 
 
 def _list_roles(labels: Mapping[str, str]) -> list[str]:
@@ -62,7 +62,7 @@ def _list_roles(labels: Mapping[str, str]) -> list[str]:
 
 
 def format_namespace(obj: Object, now: datetime) -> list[Any]:
-    return [obj["metadata"]["name"], (obj.get("status") or {}).get("phase", ""), format_age(obj, now)]
+    return [obj["metadata"]["name"], status_of(obj).get("phase", ""), format_age(obj, now)]
 
 
 def format_config_map(obj: Object, now: datetime) -> list[Any]:
@@ -82,7 +82,7 @@ def format_service_account(obj: Object, now: datetime) -> list[Any]:
 
 
 def format_lease(obj: Object, now: datetime) -> list[Any]:
-    return [obj["metadata"]["name"], (obj.get("spec") or {}).get("holderIdentity", ""), format_age(obj, now)]
+    return [obj["metadata"]["name"], spec_of(obj).get("holderIdentity", ""), format_age(obj, now)]
 
 
 def format_priority_class(obj: Object, now: datetime) -> list[Any]:
@@ -96,7 +96,7 @@ def format_priority_class(obj: Object, now: datetime) -> list[Any]:
 
 
 def format_resource_quota(obj: Object, now: datetime) -> list[Any]:
-    status = obj.get("status") or {}
+    status = status_of(obj)
     hard, used = status.get("hard") or {}, status.get("used") or {}
     texts = {name: f"{name}: {used.get(name, '0')}/{hard[name]}" for name in sorted(hard)}
     limits = [text for name, text in texts.items() if name.startswith("limits.")]
@@ -182,7 +182,7 @@ def format_role_binding(obj: Object, now: datetime) -> list[Any]:
 
 
 def format_certificate_signing_request(obj: Object, now: datetime) -> list[Any]:
-    spec, status = obj.get("spec") or {}, obj.get("status") or {}
+    spec, status = spec_of(obj), status_of(obj)
     kinds = conditions_by_type(conditions_of(obj))
     text = "Denied" if "Denied" in kinds else "Approved" if "Approved" in kinds else "Pending"
     text += ",Failed" if "Failed" in kinds else ""
@@ -209,7 +209,7 @@ def build_policy_formatter(counted: str) -> Callable[[Object, datetime], list[An
     """Returns a function that formats admission policies. One column is the number of items in the field `counted`."""
 
     def format_policy(obj: Object, now: datetime) -> list[Any]:
-        spec = obj.get("spec") or {}
+        spec = spec_of(obj)
         kind = spec.get("paramKind")
         return [
             obj["metadata"]["name"],
@@ -222,7 +222,7 @@ def build_policy_formatter(counted: str) -> Callable[[Object, datetime], list[An
 
 
 def format_admission_policy_binding(obj: Object, now: datetime) -> list[Any]:
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     ref = spec.get("paramRef")
     parameters = UNSET
     if ref:
@@ -231,7 +231,7 @@ def format_admission_policy_binding(obj: Object, now: datetime) -> list[Any]:
 
 
 def format_api_service(obj: Object, now: datetime) -> list[Any]:
-    service = (obj.get("spec") or {}).get("service")
+    service = spec_of(obj).get("service")
     available = condition_of(obj, "Available")
     text = "Unknown"
     if available is not None:
@@ -253,7 +253,7 @@ def format_runtime_class(obj: Object, now: datetime) -> list[Any]:
 
 
 def format_flow_schema(obj: Object, now: datetime) -> list[Any]:
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     dangling = condition_of(obj, "Dangling")
     return [
         obj["metadata"]["name"],
@@ -266,7 +266,7 @@ def format_flow_schema(obj: Object, now: datetime) -> list[Any]:
 
 
 def format_priority_level_configuration(obj: Object, now: datetime) -> list[Any]:
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     configuration = spec.get("limited") or spec.get("exempt") or {}
     queuing = (configuration.get("limitResponse") or {}).get("queuing") or {}
     counts = [str(queuing.get(key, NONE)) for key in ("queues", "handSize", "queueLengthLimit")]
@@ -280,9 +280,9 @@ def format_priority_level_configuration(obj: Object, now: datetime) -> list[Any]
 
 
 def format_resource_claim(obj: Object, now: datetime) -> list[Any]:
-    status = obj.get("status") or {}
+    status = status_of(obj)
     states = [
-        *(["deleted"] if obj["metadata"].get("deletionTimestamp") else []),
+        *(["deleted"] if is_deleting(obj) else []),
         *(["allocated"] if status.get("allocation") else []),
         *(["reserved"] if status.get("reservedFor") else []),
     ]
@@ -290,7 +290,7 @@ def format_resource_claim(obj: Object, now: datetime) -> list[Any]:
 
 
 def format_resource_slice(obj: Object, now: datetime) -> list[Any]:
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     return [
         obj["metadata"]["name"],
         spec.get("nodeName") or UNSET,
@@ -302,7 +302,7 @@ def format_resource_slice(obj: Object, now: datetime) -> list[Any]:
 
 def format_custom_resource_definition(obj: Object, now: datetime) -> list[Any]:
     """Formats a CustomResourceDefinition. The column Versions contains only served versions."""
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     names = spec.get("names") or {}
     versions = sorted(
         version.get("name", "") + ("(storage)" if version.get("storage") else "")

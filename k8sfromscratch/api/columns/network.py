@@ -11,17 +11,17 @@ from k8sfromscratch.api.columns.text import (
     UNSET,
     format_age,
     format_labels,
-    format_selector,
+    format_selector_cell,
     shorten_list,
 )
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, spec_of, status_of
 
 _SHOWN_MAX = 3
 _DEFAULT_CLASS = "ingressclass.kubernetes.io/is-default-class"
 
 
 def format_service(obj: Object, now: datetime) -> list[Any]:
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     cluster_ips = spec.get("clusterIPs") or ([spec["clusterIP"]] if spec.get("clusterIP") else [])
     return [
         obj["metadata"]["name"],
@@ -40,7 +40,7 @@ def _format_service_port(port: Mapping[str, Any]) -> str:
 
 
 def _format_external_ip(obj: Object) -> str:
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     external_ips = spec.get("externalIPs") or []
     match spec.get("type"):
         case "ClusterIP" | "NodePort":
@@ -54,7 +54,7 @@ def _format_external_ip(obj: Object) -> str:
 
 
 def _list_load_balancer_addresses(obj: Object) -> list[str]:
-    ingress: Iterable[Mapping[str, Any]] = ((obj.get("status") or {}).get("loadBalancer") or {}).get("ingress") or ()
+    ingress: Iterable[Mapping[str, Any]] = (status_of(obj).get("loadBalancer") or {}).get("ingress") or ()
     return sorted({entry.get("ip") or entry.get("hostname") or "" for entry in ingress} - {""})
 
 
@@ -86,7 +86,7 @@ def format_endpoint_slice(obj: Object, now: datetime) -> list[Any]:
 
 
 def format_ingress(obj: Object, now: datetime) -> list[Any]:
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     hosts = [rule["host"] for rule in spec.get("rules") or () if rule.get("host")]
     return [
         obj["metadata"]["name"],
@@ -99,26 +99,26 @@ def format_ingress(obj: Object, now: datetime) -> list[Any]:
 
 
 def format_ingress_class(obj: Object, now: datetime) -> list[Any]:
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     reference = spec.get("parameters")
     parameters = NONE
     if reference:
         group = f".{reference['apiGroup']}" if reference.get("apiGroup") else ""
         parameters = f"{reference.get('kind', '')}{group}/{reference.get('name', '')}"
-    is_default = (obj["metadata"].get("annotations") or {}).get(_DEFAULT_CLASS) == "true"
+    is_default = annotations_of(obj).get(_DEFAULT_CLASS) == "true"
     name = obj["metadata"]["name"] + (" (default)" if is_default else "")
     return [name, spec.get("controller", ""), parameters, format_age(obj, now)]
 
 
 def format_network_policy(obj: Object, now: datetime) -> list[Any]:
-    return [obj["metadata"]["name"], format_selector((obj.get("spec") or {}).get("podSelector")), format_age(obj, now)]
+    return [obj["metadata"]["name"], format_selector_cell(spec_of(obj).get("podSelector")), format_age(obj, now)]
 
 
 def format_service_cidr(obj: Object, now: datetime) -> list[Any]:
-    return [obj["metadata"]["name"], ",".join((obj.get("spec") or {}).get("cidrs") or ()), format_age(obj, now)]
+    return [obj["metadata"]["name"], ",".join(spec_of(obj).get("cidrs") or ()), format_age(obj, now)]
 
 
 def format_ip_address(obj: Object, now: datetime) -> list[Any]:
-    ref = (obj.get("spec") or {}).get("parentRef") or {}
+    ref = spec_of(obj).get("parentRef") or {}
     kind = f"{ref.get('resource', '')}{'.' + ref['group'] if ref.get('group') else ''}"
     return [obj["metadata"]["name"], "/".join(part for part in (kind, ref.get("namespace"), ref.get("name")) if part)]

@@ -16,7 +16,8 @@ from typing import Any
 
 from k8sfromscratch.api.columns.text import NONE, format_age, format_time_since
 from k8sfromscratch.api.conditions import condition_of, is_condition_true
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, spec_of, status_of
+from k8sfromscratch.api.pods.spec import is_terminal, sidecars
 
 _NODE_LOST = "NodeLost"
 
@@ -41,7 +42,7 @@ class _Restarts:
 
 
 def format_pod(pod: Object, now: datetime) -> list[Any]:
-    spec, status = pod.get("spec") or {}, pod.get("status") or {}
+    spec, status = spec_of(pod), status_of(pod)
     ready, total, reason, restarts = _summarize(pod)
     ips = status.get("podIPs") or []
     return [
@@ -59,19 +60,15 @@ def format_pod(pod: Object, now: datetime) -> list[Any]:
 
 def _summarize(pod: Object) -> tuple[int, int, str, _Restarts]:
     """Returns (number of ready containers, number of all containers, STATUS, restarts)."""
-    spec, status = pod.get("spec") or {}, pod.get("status") or {}
-    sidecars = {
-        container.get("name")
-        for container in spec.get("initContainers") or ()
-        if container.get("restartPolicy") == "Always"
-    }
-    total = len(spec.get("containers") or ()) + len(sidecars)
+    spec, status = spec_of(pod), status_of(pod)
+    sidecar_names = {container.get("name") for container in sidecars(pod)}
+    total = len(spec.get("containers") or ()) + len(sidecar_names)
     reason = status.get("reason") or status.get("phase") or ""
     if (condition_of(pod, "PodScheduled") or {}).get("reason") == "SchedulingGated":
         reason = "SchedulingGated"
 
     ready, init_status, init_restarts, sidecar_restarts = _summarize_init_containers(
-        status, sidecars, len(spec.get("initContainers") or ())
+        status, sidecar_names, len(spec.get("initContainers") or ())
     )
     reason = init_status or reason
     restarts = init_restarts
@@ -91,16 +88,16 @@ def _summarize(pod: Object) -> tuple[int, int, str, _Restarts]:
         if reason == "Completed" and is_running:
             reason = "Running" if is_condition_true(pod, "Ready") else "NotReady"
 
-    if pod["metadata"].get("deletionTimestamp"):
+    if is_deleting(pod):
         if status.get("reason") == _NODE_LOST:
             reason = "Unknown"
-        elif status.get("phase") not in ("Succeeded", "Failed"):
+        elif not is_terminal(pod):
             reason = "Terminating"
     return ready, total, reason, restarts
 
 
 def _summarize_init_containers(
-    status: Mapping[str, Any], sidecars: set[str | None], total: int
+    status: Mapping[str, Any], sidecar_names: set[str | None], total: int
 ) -> tuple[int, str, _Restarts, _Restarts]:
     """Examines the init containers up to the first one that is not done.
 
@@ -112,7 +109,7 @@ def _summarize_init_containers(
         all_restarts.add(container)
         state = container.get("state") or {}
         terminated = state.get("terminated")
-        is_sidecar = container.get("name") in sidecars
+        is_sidecar = container.get("name") in sidecar_names
         if is_sidecar:
             sidecar_restarts.add(container)
         if terminated is not None and terminated.get("exitCode", 0) == 0:

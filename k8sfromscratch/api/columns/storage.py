@@ -5,11 +5,10 @@ from datetime import datetime
 from typing import Any
 
 from k8sfromscratch.api.columns.text import UNSET, format_age
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, spec_of, status_of
+from k8sfromscratch.api.volume_fields import DEFAULT_CLASS, storage_class_of
 
 _MODES = {"ReadWriteOnce": "RWO", "ReadOnlyMany": "ROX", "ReadWriteMany": "RWX", "ReadWriteOncePod": "RWOP"}
-_DEFAULT_CLASS = ("storageclass.kubernetes.io/is-default-class", "storageclass.beta.kubernetes.io/is-default-class")
-_CLASS_ANNOTATION = "volume.beta.kubernetes.io/storage-class"
 
 
 def _format_access_modes(modes: Iterable[str] | None) -> str:
@@ -18,16 +17,11 @@ def _format_access_modes(modes: Iterable[str] | None) -> str:
 
 
 def _format_phase(obj: Object) -> str:
-    return "Terminating" if obj["metadata"].get("deletionTimestamp") else (obj.get("status") or {}).get("phase", "")
-
-
-def _find_class(obj: Object) -> str:
-    annotated = (obj["metadata"].get("annotations") or {}).get(_CLASS_ANNOTATION)
-    return annotated if annotated is not None else (obj.get("spec") or {}).get("storageClassName", "")
+    return "Terminating" if is_deleting(obj) else status_of(obj).get("phase", "")
 
 
 def format_persistent_volume(obj: Object, now: datetime) -> list[Any]:
-    spec, status = obj.get("spec") or {}, obj.get("status") or {}
+    spec, status = spec_of(obj), status_of(obj)
     claim = spec.get("claimRef") or {}
     return [
         obj["metadata"]["name"],
@@ -36,7 +30,7 @@ def format_persistent_volume(obj: Object, now: datetime) -> list[Any]:
         spec.get("persistentVolumeReclaimPolicy", ""),
         _format_phase(obj),
         f"{claim.get('namespace', '')}/{claim.get('name', '')}" if claim else "",
-        _find_class(obj),
+        storage_class_of(obj),
         spec.get("volumeAttributesClassName") or UNSET,
         status.get("reason", ""),
         format_age(obj, now),
@@ -45,7 +39,7 @@ def format_persistent_volume(obj: Object, now: datetime) -> list[Any]:
 
 
 def format_persistent_volume_claim(obj: Object, now: datetime) -> list[Any]:
-    spec, status = obj.get("spec") or {}, obj.get("status") or {}
+    spec, status = spec_of(obj), status_of(obj)
     bound = bool(spec.get("volumeName"))
     return [
         obj["metadata"]["name"],
@@ -53,7 +47,7 @@ def format_persistent_volume_claim(obj: Object, now: datetime) -> list[Any]:
         spec.get("volumeName", ""),
         (status.get("capacity") or {}).get("storage", "0") if bound else "",
         _format_access_modes(status.get("accessModes")) if bound else "",
-        _find_class(obj),
+        storage_class_of(obj),
         spec.get("volumeAttributesClassName") or UNSET,
         format_age(obj, now),
         spec.get("volumeMode") or UNSET,
@@ -76,8 +70,8 @@ def format_storage_class(obj: Object, now: datetime) -> list[Any]:
 
 
 def _is_default(obj: Object) -> bool:
-    annotations = obj["metadata"].get("annotations") or {}
-    return any(annotations.get(key) == "true" for key in _DEFAULT_CLASS)
+    annotations = annotations_of(obj)
+    return any(annotations.get(key) == "true" for key in DEFAULT_CLASS)
 
 
 def _format_storage_class(obj: Object, now: datetime, is_default: bool) -> list[Any]:
@@ -96,7 +90,7 @@ def format_volume_attributes_class(obj: Object, now: datetime) -> list[Any]:
 
 
 def format_volume_attachment(obj: Object, now: datetime) -> list[Any]:
-    spec, status = obj.get("spec") or {}, obj.get("status") or {}
+    spec, status = spec_of(obj), status_of(obj)
     volume = (spec.get("source") or {}).get("persistentVolumeName", "")
     return [
         obj["metadata"]["name"],
@@ -109,7 +103,7 @@ def format_volume_attachment(obj: Object, now: datetime) -> list[Any]:
 
 
 def format_csi_driver(obj: Object, now: datetime) -> list[Any]:
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     audiences = ",".join(request.get("audience", "") for request in spec.get("tokenRequests") or ()) or UNSET
     return [
         obj["metadata"]["name"],
@@ -124,7 +118,7 @@ def format_csi_driver(obj: Object, now: datetime) -> list[Any]:
 
 
 def format_csi_node(obj: Object, now: datetime) -> list[Any]:
-    return [obj["metadata"]["name"], len((obj.get("spec") or {}).get("drivers") or ()), format_age(obj, now)]
+    return [obj["metadata"]["name"], len(spec_of(obj).get("drivers") or ()), format_age(obj, now)]
 
 
 def format_csi_storage_capacity(obj: Object, now: datetime) -> list[Any]:

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 from typing import Any
 
+from k8sfromscratch.api.selectors.labels import format_selector
 from k8sfromscratch.api.times import parse_time
 
 NONE = "<none>"
@@ -57,20 +58,8 @@ def format_labels(labels: Mapping[str, str] | None) -> str:
     return ",".join(f"{key}={value}" for key, value in sorted((labels or {}).items())) or NONE
 
 
-def format_selector(selector: Mapping[str, Any] | None) -> str:
-    """Formats a metav1.LabelSelector as text: `app=web,tier in (a,b)`."""
-    selector = selector or {}
-    terms = [(key, f"{key}={value}") for key, value in (selector.get("matchLabels") or {}).items()]
-    for expression in selector.get("matchExpressions") or ():
-        key, values = expression.get("key", ""), ",".join(sorted(expression.get("values") or ()))
-        text = {
-            "In": f"{key} in ({values})",
-            "NotIn": f"{key} notin ({values})",
-            "Exists": key,
-            "DoesNotExist": f"!{key}",
-        }
-        terms.append((key, text.get(expression.get("operator"), "")))
-    return ",".join(text for _, text in sorted(terms)) or NONE
+def format_selector_cell(selector: Mapping[str, Any] | None) -> str:
+    return format_selector(selector or {}) or NONE
 
 
 def shorten_list(items: Sequence[str], shown_max: int, empty: str, separator: str = ",", count: int = 0) -> str:

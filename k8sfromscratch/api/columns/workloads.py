@@ -11,21 +11,21 @@ from k8sfromscratch.api.columns.text import (
     format_containers,
     format_duration,
     format_labels,
-    format_selector,
+    format_selector_cell,
     format_time_since,
 )
 from k8sfromscratch.api.conditions import is_condition_true
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, controller_of, is_deleting, metadata_of, spec_of, status_of
 from k8sfromscratch.api.times import parse_time
 
 
 def _get_template_spec(obj: Object) -> Object:
-    spec: Object = ((obj.get("spec") or {}).get("template") or {}).get("spec") or {}
+    spec: Object = spec_of(spec_of(obj).get("template") or {})
     return spec
 
 
 def format_deployment(obj: Object, now: datetime) -> list[Any]:
-    spec, status = obj.get("spec") or {}, obj.get("status") or {}
+    spec, status = spec_of(obj), status_of(obj)
     return [
         obj["metadata"]["name"],
         f"{status.get('readyReplicas', 0)}/{spec.get('replicas', 0)}",
@@ -33,31 +33,31 @@ def format_deployment(obj: Object, now: datetime) -> list[Any]:
         status.get("availableReplicas", 0),
         format_age(obj, now),
         *format_containers(_get_template_spec(obj)),
-        format_selector(spec.get("selector")),
+        format_selector_cell(spec.get("selector")),
     ]
 
 
 def format_replica_set(obj: Object, now: datetime) -> list[Any]:
-    spec, status = obj.get("spec") or {}, obj.get("status") or {}
+    spec, status = spec_of(obj), status_of(obj)
     counts = [spec.get("replicas", 0), status.get("replicas", 0), status.get("readyReplicas", 0)]
     return [
         obj["metadata"]["name"],
         *counts,
         format_age(obj, now),
         *format_containers(_get_template_spec(obj)),
-        format_selector(spec.get("selector")),
+        format_selector_cell(spec.get("selector")),
     ]
 
 
 def format_replication_controller(obj: Object, now: datetime) -> list[Any]:
     return [
-        *format_replica_set({**obj, "spec": {**(obj.get("spec") or {}), "selector": {}}}, now)[:-1],
-        format_labels((obj.get("spec") or {}).get("selector")),
+        *format_replica_set({**obj, "spec": {**spec_of(obj), "selector": {}}}, now)[:-1],
+        format_labels(spec_of(obj).get("selector")),
     ]
 
 
 def format_daemon_set(obj: Object, now: datetime) -> list[Any]:
-    status = obj.get("status") or {}
+    status = status_of(obj)
     counters = (
         "desiredNumberScheduled",
         "currentNumberScheduled",
@@ -71,18 +71,18 @@ def format_daemon_set(obj: Object, now: datetime) -> list[Any]:
         format_labels(_get_template_spec(obj).get("nodeSelector")),
         format_age(obj, now),
         *format_containers(_get_template_spec(obj)),
-        format_selector((obj.get("spec") or {}).get("selector")),
+        format_selector_cell(spec_of(obj).get("selector")),
     ]
 
 
 def format_stateful_set(obj: Object, now: datetime) -> list[Any]:
-    spec, status = obj.get("spec") or {}, obj.get("status") or {}
+    spec, status = spec_of(obj), status_of(obj)
     ready = f"{status.get('readyReplicas', 0)}/{spec.get('replicas', 0)}"
     return [obj["metadata"]["name"], ready, format_age(obj, now), *format_containers(_get_template_spec(obj))]
 
 
 def format_job(obj: Object, now: datetime) -> list[Any]:
-    spec, status = obj.get("spec") or {}, obj.get("status") or {}
+    spec, status = spec_of(obj), status_of(obj)
     succeeded, parallelism = status.get("succeeded", 0), spec.get("parallelism", 0)
     if "completions" in spec:
         completions = f"{succeeded}/{spec['completions']}"
@@ -99,7 +99,7 @@ def format_job(obj: Object, now: datetime) -> list[Any]:
         took,
         format_age(obj, now),
         *format_containers(_get_template_spec(obj)),
-        format_selector(spec.get("selector")),
+        format_selector_cell(spec.get("selector")),
     ]
 
 
@@ -107,7 +107,7 @@ def _format_job_status(obj: Object) -> str:
     for kind in ("Complete", "Failed"):
         if is_condition_true(obj, kind):
             return kind
-    if obj["metadata"].get("deletionTimestamp"):
+    if is_deleting(obj):
         return "Terminating"
     return next(
         (kind for kind in ("Suspended", "FailureTarget", "SuccessCriteriaMet") if is_condition_true(obj, kind)),
@@ -116,8 +116,8 @@ def _format_job_status(obj: Object) -> str:
 
 
 def format_cron_job(obj: Object, now: datetime) -> list[Any]:
-    spec, status = obj.get("spec") or {}, obj.get("status") or {}
-    job_spec = (spec.get("jobTemplate") or {}).get("spec") or {}
+    spec, status = spec_of(obj), status_of(obj)
+    job_spec = spec_of(spec.get("jobTemplate") or {})
     last = status.get("lastScheduleTime")
     return [
         obj["metadata"]["name"],
@@ -127,15 +127,13 @@ def format_cron_job(obj: Object, now: datetime) -> list[Any]:
         len(status.get("active") or ()),
         format_time_since(last, now) if last else NONE,
         format_age(obj, now),
-        *format_containers((job_spec.get("template") or {}).get("spec") or {}),
-        format_selector(job_spec.get("selector")),
+        *format_containers(spec_of(job_spec.get("template") or {})),
+        format_selector_cell(job_spec.get("selector")),
     ]
 
 
 def format_controller_revision(obj: Object, now: datetime) -> list[Any]:
-    owner = next(
-        (reference for reference in obj["metadata"].get("ownerReferences") or () if reference.get("controller")), None
-    )
+    owner = controller_of(obj)
     controller = NONE
     if owner is not None:
         group, _, version = owner.get("apiVersion", "").rpartition("/")
@@ -151,22 +149,22 @@ def format_pod_template(obj: Object, now: datetime) -> list[Any]:
     template = obj.get("template") or {}
     return [
         obj["metadata"]["name"],
-        *format_containers(template.get("spec") or {}),
-        format_labels((template.get("metadata") or {}).get("labels")),
+        *format_containers(spec_of(template)),
+        format_labels(metadata_of(template).get("labels")),
     ]
 
 
 def format_scale(obj: Object, now: datetime) -> list[Any]:
     return [
         obj["metadata"]["name"],
-        (obj.get("spec") or {}).get("replicas", 0),
-        (obj.get("status") or {}).get("replicas", 0),
+        spec_of(obj).get("replicas", 0),
+        status_of(obj).get("replicas", 0),
         format_age(obj, now),
     ]
 
 
 def format_pod_disruption_budget(obj: Object, now: datetime) -> list[Any]:
-    spec, status = obj.get("spec") or {}, obj.get("status") or {}
+    spec, status = spec_of(obj), status_of(obj)
     bounds = [str(spec.get(key, "N/A")) for key in ("minAvailable", "maxUnavailable")]
     return [obj["metadata"]["name"], *bounds, status.get("disruptionsAllowed", 0), format_age(obj, now)]
 
@@ -177,7 +175,7 @@ _METRICS_SHOWN_MAX = 2
 
 
 def format_horizontal_pod_autoscaler(obj: Object, now: datetime) -> list[Any]:
-    spec, status = obj.get("spec") or {}, obj.get("status") or {}
+    spec, status = spec_of(obj), status_of(obj)
     current = status.get("currentMetrics") or []
     targets = [
         _format_target(metric, current[i] if i < len(current) else {})
@@ -187,7 +185,7 @@ def format_horizontal_pod_autoscaler(obj: Object, now: datetime) -> list[Any]:
 
 
 def format_horizontal_pod_autoscaler_v1(obj: Object, now: datetime) -> list[Any]:
-    spec, status = obj.get("spec") or {}, obj.get("status") or {}
+    spec, status = spec_of(obj), status_of(obj)
     target_percent, current_percent = (
         spec.get("targetCPUUtilizationPercentage"),
         status.get("currentCPUUtilizationPercentage"),
@@ -197,7 +195,7 @@ def format_horizontal_pod_autoscaler_v1(obj: Object, now: datetime) -> list[Any]
 
 
 def _format_autoscaler(obj: Object, targets: str) -> list[Any]:
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     ref = spec.get("scaleTargetRef") or {}
     return [
         obj["metadata"]["name"],

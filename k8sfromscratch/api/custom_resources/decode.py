@@ -14,7 +14,7 @@ from k8sfromscratch.api.custom_resources import embedded as structural_embedded
 from k8sfromscratch.api.custom_resources.structural import StructuralSchema
 from k8sfromscratch.api.encoding.json_body import convert_go_numbers
 from k8sfromscratch.api.errors import BadRequest
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, metadata_of
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.schema.decode import (
     OBJECT_META,
@@ -46,7 +46,7 @@ def check(
     check_kind(value, resource.api_version, resource.kind)
     prefix = f"{resource.kind} in version {_quote(resource.version)} cannot be handled as a {resource.kind}"
     try:
-        metadata, unknown = _decode_metadata(value.get("metadata") or {}, "metadata")
+        metadata, unknown = _decode_metadata(metadata_of(value), "metadata")
         obj: Object = {
             **convert_go_numbers(value),
             "apiVersion": resource.api_version,

@@ -17,7 +17,7 @@ from k8sfromscratch.api.custom_resources.jsonpath import parse_field_names
 from k8sfromscratch.api.custom_resources.rules import validate_schema
 from k8sfromscratch.api.errors import Cause
 from k8sfromscratch.api.identity import find_first_positions, subtract
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, metadata_of, spec_of, status_of
 from k8sfromscratch.api.validation.field import (
     check_enum,
     check_immutable,
@@ -39,7 +39,7 @@ _NO_DOT = "must be a simple json path starting with ."
 
 
 def validate_definition(new: Object, old: Object | None = None) -> list[Cause]:
-    spec = new.get("spec") or {}
+    spec = spec_of(new)
     causes = (
         _validate_name(new, spec)
         + _validate_group(new, spec, old)
@@ -62,10 +62,10 @@ def validate_definition(new: Object, old: Object | None = None) -> list[Cause]:
 
 def validate_stored_versions(definition: Object) -> list[Cause]:
     """Validates `status.storedVersions`. Clients can remove versions from it, but cannot add unknown ones."""
-    stored = (definition.get("status") or {}).get("storedVersions") or []
+    stored = status_of(definition).get("storedVersions") or []
     if not stored:
         return [invalid("status.storedVersions", stored, "must have at least one stored version")]
-    versions = {version.get("name"): version for version in (definition.get("spec") or {}).get("versions") or ()}
+    versions = {version.get("name"): version for version in spec_of(definition).get("versions") or ()}
     causes = [
         invalid(f"status.storedVersions[{index}]", name, "must appear in spec.versions")
         for index, name in enumerate(stored)
@@ -79,7 +79,7 @@ def validate_stored_versions(definition: Object) -> list[Cause]:
 
 def _validate_name(new: Object, spec: Object) -> list[Cause]:
     name, expected = (
-        (new.get("metadata") or {}).get("name", ""),
+        metadata_of(new).get("name", ""),
         f"{(spec.get('names') or {}).get('plural', '')}.{spec.get('group', '')}",
     )
     return [] if name == expected else [invalid("metadata.name", name, 'must be spec.names.plural+"."+spec.group')]
@@ -96,7 +96,7 @@ def _validate_group(new: Object, spec: Object, old: Object | None) -> list[Cause
     if protected and old is None:
         at, text = (
             f"metadata.annotations[{_APPROVAL}]",
-            ((new.get("metadata") or {}).get("annotations") or {}).get(_APPROVAL, ""),
+            annotations_of(new).get(_APPROVAL, ""),
         )
         more = "see https://github.com/kubernetes/enhancements/pull/1111"
         if not text:
@@ -303,7 +303,7 @@ def _find_schema(schema: Mapping[str, Any], steps: Sequence[str]) -> Mapping[str
 
 
 def _validate_update(spec: Object, new: Object, old: Object) -> list[Cause]:
-    old_spec = old.get("spec") or {}
+    old_spec = spec_of(old)
     causes = check_immutable("spec.group", spec.get("group"), old_spec.get("group"))
     new_names, old_names = spec.get("names") or {}, old_spec.get("names") or {}
     causes += check_immutable("spec.names.plural", new_names.get("plural"), old_names.get("plural"))
@@ -311,7 +311,7 @@ def _validate_update(spec: Object, new: Object, old: Object) -> list[Cause]:
         causes += check_immutable("spec.scope", spec.get("scope"), old_spec.get("scope"))
         causes += check_immutable("spec.names.kind", new_names.get("kind"), old_names.get("kind"))
     version_names = {version.get("name") for version in spec.get("versions") or ()}
-    for index, name in enumerate((new.get("status") or {}).get("storedVersions") or ()):
+    for index, name in enumerate(status_of(new).get("storedVersions") or ()):
         if name not in version_names:
             detail = (
                 f"missing from spec.versions; {name} was previously a storage version, and must remain in spec.versions"

@@ -3,7 +3,7 @@
 from base64 import b64encode
 
 from k8sfromscratch.api.defaults.fill import get_or_create, iterate_objects, set_if_absent, set_if_empty
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, spec_of, status_of
 
 RBAC_GROUP = "rbac.authorization.k8s.io"
 WEBHOOK_TIMEOUT_S = 10
@@ -22,13 +22,13 @@ def set_namespace_defaults(obj: Object) -> None:
 
 
 def set_node_defaults(obj: Object) -> None:
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     ranges, first = spec.get("podCIDRs") or [], spec.get("podCIDR")
     if first and ranges[:1] != [first]:
         spec["podCIDRs"] = [first]
     elif ranges:
         spec["podCIDR"] = ranges[0]
-    status = obj.get("status") or {}
+    status = status_of(obj)
     if status.get("capacity"):
         set_if_absent(status, allocatable=dict(status["capacity"]))
 
@@ -42,7 +42,7 @@ def set_secret_defaults(obj: Object) -> None:
 
 
 def set_limit_range_defaults(obj: Object) -> None:
-    for item in iterate_objects(obj.get("spec") or {}, "limits"):
+    for item in iterate_objects(spec_of(obj), "limits"):
         if item.get("type") != "Container":
             continue
         defaults = get_or_create(item, "default")
@@ -142,7 +142,7 @@ def set_pod_certificate_request_defaults(obj: Object) -> None:
 
 
 def set_api_service_defaults(obj: Object) -> None:
-    _set_service_port(obj.get("spec") or {})
+    _set_service_port(spec_of(obj))
 
 
 # -- fairness and devices
@@ -164,11 +164,11 @@ def set_priority_level_configuration_defaults(obj: Object) -> None:
 
 
 def set_resource_claim_defaults(obj: Object) -> None:
-    _set_device_request_defaults(obj.get("spec") or {})
+    _set_device_request_defaults(spec_of(obj))
 
 
 def set_resource_claim_template_defaults(obj: Object) -> None:
-    _set_device_request_defaults((obj.get("spec") or {}).get("spec") or {})
+    _set_device_request_defaults(spec_of(spec_of(obj)))
 
 
 def _set_device_request_defaults(spec: Object) -> None:

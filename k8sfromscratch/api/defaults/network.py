@@ -4,7 +4,7 @@ The allocators of the apiserver set cluster IPs and IP families.
 """
 
 from k8sfromscratch.api.defaults.fill import get_or_create, iterate_objects, set_if_absent, set_if_empty
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, spec_of
 
 SESSION_TIMEOUT_S = 3 * 3600
 
@@ -45,7 +45,7 @@ def set_endpoint_slice_defaults(obj: Object) -> None:
 
 
 def set_ingress_class_defaults(obj: Object) -> None:
-    parameters = (obj.get("spec") or {}).get("parameters")
+    parameters = spec_of(obj).get("parameters")
     if parameters:
         set_if_absent(parameters, scope="Cluster")
 

@@ -4,13 +4,12 @@ Templates (of Deployments, Jobs and others) get only the defaults of the pod's s
 controller creates the pod.
 """
 
-from decimal import Decimal
-
 from k8sfromscratch.api.bounded_cache import cached
 from k8sfromscratch.api.defaults import volumes
 from k8sfromscratch.api.defaults.fill import get_or_create, iterate_objects, set_if_absent, set_if_empty
 from k8sfromscratch.api.defaults.images import choose_pull_policy
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, status_of
+from k8sfromscratch.api.pods.resources import sum_container_requests
 from k8sfromscratch.api.quantity import Form, canonicalize_quantity, format_quantity, parse_quantity
 from k8sfromscratch.api.schema.known_specs import KnownSpecs, encode_spec
 
@@ -29,7 +28,7 @@ def set_pod_defaults(obj: Object) -> None:
         _KNOWN.store(key, obj["spec"])
     else:
         obj["spec"] = spec
-    _complete_pod_addresses(obj.get("status") or {})
+    _complete_pod_addresses(status_of(obj))
 
 
 def _complete_spec(spec: Object) -> None:
@@ -170,21 +169,3 @@ def _set_pod_requests(spec: Object) -> None:
             get_or_create(resources, "requests")[name] = canonicalize_quantity(format_quantity(total, form))
         elif name in limits:
             get_or_create(resources, "requests")[name] = limits[name]
-
-
-def sum_container_requests(spec: Object, name: str) -> Decimal | None:
-    """Returns the largest amount of a resource that containers request at the same time, or None without requests.
-
-    An init container runs together with the sidecars that precede it.
-    """
-    running, peak, is_requested = Decimal(0), Decimal(0), False
-    for key in ("initContainers", "containers"):
-        for container in spec.get(key) or ():
-            amount = ((container.get("resources") or {}).get("requests") or {}).get(name)
-            if amount is None:
-                continue
-            is_requested, total = True, running + parse_quantity(amount)
-            peak = max(peak, total)
-            if key == "containers" or container.get("restartPolicy") == "Always":
-                running = total
-    return peak if is_requested else None

@@ -2,7 +2,7 @@
 
 from k8sfromscratch.api.defaults import pods, volumes
 from k8sfromscratch.api.defaults.fill import get_or_create, iterate_objects, set_if_absent, set_if_empty
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, metadata_of
 
 REVISION_HISTORY_LIMIT = 10
 PROGRESS_DEADLINE_S = 600
@@ -32,7 +32,7 @@ def set_replication_controller_defaults(obj: Object) -> None:
     spec = get_or_create(obj, "spec")
     if spec.get("template") is not None:
         pods.set_pod_template_defaults(spec)
-    labels = ((spec.get("template") or {}).get("metadata") or {}).get("labels")
+    labels = metadata_of(spec.get("template") or {}).get("labels")
     if labels:
         set_if_empty(spec, selector=dict(labels))
         set_if_empty(get_or_create(obj, "metadata"), labels=dict(labels))
@@ -82,7 +82,7 @@ def set_job_defaults(obj: Object) -> None:
         podReplacementPolicy="Failed" if "podFailurePolicy" in spec else "TerminatingOrFailed",
     )
     _set_failure_policy_defaults(spec)
-    labels = (spec["template"].get("metadata") or {}).get("labels")
+    labels = metadata_of(spec["template"]).get("labels")
     if labels:
         set_if_empty(get_or_create(obj, "metadata"), labels=dict(labels))
 

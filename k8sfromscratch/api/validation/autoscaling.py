@@ -8,7 +8,7 @@ from typing import Any
 
 from k8sfromscratch.api import names
 from k8sfromscratch.api.errors import Cause
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, spec_of
 from k8sfromscratch.api.quantity import parse_quantity
 from k8sfromscratch.api.validation.field import (
     NOT_NEGATIVE,
@@ -30,19 +30,19 @@ POLICY_TYPES = ("Percent", "Pods")
 
 def validate_horizontal_pod_autoscaler(obj: Object) -> list[Cause]:
     """Validates a new autoscaler."""
-    reference = (obj.get("spec") or {}).get("scaleTargetRef") or {}
+    reference = spec_of(obj).get("scaleTargetRef") or {}
     return _validate_spec(obj, _check_target_version(reference))
 
 
 def validate_horizontal_pod_autoscaler_update(new: Object, old: Object) -> list[Cause]:
     """Validates an update. An apiVersion of the target that an older release accepted remains valid."""
-    present, before = ((obj.get("spec") or {}).get("scaleTargetRef") or {} for obj in (new, old))
+    present, before = (spec_of(obj).get("scaleTargetRef") or {} for obj in (new, old))
     is_same = all(present.get(key) == before.get(key) for key in ("apiVersion", "kind"))
     return _validate_spec(new, [] if is_same else _check_target_version(present))
 
 
 def _validate_spec(obj: Object, target_causes: list[Cause]) -> list[Cause]:
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     causes: list[Cause] = []
     replicas_min, replicas_max = spec.get("minReplicas"), spec.get("maxReplicas", 0)
     if replicas_min is not None and replicas_min < 0:

@@ -12,7 +12,7 @@ from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 
 from k8sfromscratch.api import names
 from k8sfromscratch.api.errors import Cause
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, spec_of
 from k8sfromscratch.api.validation.field import (
     check_immutable,
     find_duplicates,
@@ -33,7 +33,7 @@ _PEM_TYPE = re.compile(rb"-----BEGIN ([^-\n]+)-----")
 
 
 def validate_certificate_signing_request(obj: Object) -> list[Cause]:
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     causes = _validate_request(spec.get("request") or "", "spec.request")
     usages = spec.get("usages") or []
     if not usages:

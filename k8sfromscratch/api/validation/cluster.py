@@ -10,7 +10,7 @@ import orjson
 
 from k8sfromscratch.api import names
 from k8sfromscratch.api.errors import Cause
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, metadata_of, spec_of
 from k8sfromscratch.api.validation.containers import validate_resources
 from k8sfromscratch.api.validation.field import (
     NOT_NEGATIVE,
@@ -100,7 +100,7 @@ def validate_secret(obj: Object) -> list[Cause]:
                 causes += [required("data[username]"), required("data[password]")]
         case "kubernetes.io/service-account-token":
             key = "kubernetes.io/service-account.name"
-            if not ((obj.get("metadata") or {}).get("annotations") or {}).get(key):
+            if not annotations_of(obj).get(key):
                 causes.append(required(f"metadata.annotations[{key}]"))
     return causes
 
@@ -123,7 +123,7 @@ def validate_secret_update(new: Object, old: Object) -> list[Cause]:
 
 def validate_namespace(obj: Object) -> list[Cause]:
     causes: list[Cause] = []
-    for name in (obj.get("spec") or {}).get("finalizers") or ():
+    for name in spec_of(obj).get("finalizers") or ():
         path = "spec.finalizers"
         causes += check_string(path, name, names.check_qualified_name)
         if "/" not in name and name not in ("kubernetes", "orphan", "foregroundDeletion"):
@@ -132,7 +132,7 @@ def validate_namespace(obj: Object) -> list[Cause]:
 
 
 def validate_node(obj: Object) -> list[Cause]:
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     # Taints are in the spec, but the path in upstream's causes is this one.
     causes = validate_taints(spec, "metadata")
     blocks = spec.get("podCIDRs") or ([spec["podCIDR"]] if spec.get("podCIDR") else [])
@@ -146,7 +146,7 @@ def validate_node(obj: Object) -> list[Cause]:
 
 def validate_node_update(new: Object, old: Object) -> list[Cause]:
     causes = validate_node(new)
-    new_spec, old_spec = new.get("spec") or {}, old.get("spec") or {}
+    new_spec, old_spec = spec_of(new), spec_of(old)
     for key, path in (("podCIDRs", "spec.podCIDRs"), ("providerID", "spec.providerID")):
         if old_spec.get(key) and new_spec.get(key) != old_spec[key]:
             name = "podCIDR" if key == "podCIDRs" else key
@@ -155,7 +155,7 @@ def validate_node_update(new: Object, old: Object) -> list[Cause]:
 
 
 def validate_lease(obj: Object) -> list[Cause]:
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     causes: list[Cause] = []
     if spec.get("leaseDurationSeconds", 1) <= 0:
         causes.append(invalid("spec.leaseDurationSeconds", spec["leaseDurationSeconds"], "must be greater than 0"))
@@ -273,7 +273,7 @@ def _check_same_role(new: Object, old: Object) -> list[Cause]:
 
 
 def validate_priority_class(obj: Object) -> list[Cause]:
-    name, value = (obj.get("metadata") or {}).get("name", ""), obj.get("value", 0)
+    name, value = metadata_of(obj).get("name", ""), obj.get("value", 0)
     causes: list[Cause] = []
     if name.startswith("system-"):
         if _SYSTEM_PRIORITIES.get(name) != value:
@@ -313,9 +313,9 @@ def validate_runtime_class_update(new: Object, old: Object) -> list[Cause]:
 
 
 def validate_api_service(obj: Object) -> list[Cause]:
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     name, expected_name = (
-        (obj.get("metadata") or {}).get("name", ""),
+        metadata_of(obj).get("name", ""),
         f"{spec.get('version', '')}.{spec.get('group', '')}",
     )
     causes: list[Cause] = []
@@ -346,7 +346,7 @@ def validate_api_service(obj: Object) -> list[Cause]:
 
 
 def validate_storage_version_migration(obj: Object) -> list[Cause]:
-    resource = (obj.get("spec") or {}).get("resource") or {}
+    resource = spec_of(obj).get("resource") or {}
     return [] if resource.get("resource") else [required("spec.resource.resource", "resource is required")]
 
 
@@ -355,7 +355,7 @@ def validate_storage_version_migration_update(new: Object, old: Object) -> list[
 
 
 def validate_device_taint_rule(obj: Object) -> list[Cause]:
-    taint = (obj.get("spec") or {}).get("taint") or {}
+    taint = spec_of(obj).get("taint") or {}
     causes = check_required_string("spec.taint.key", taint.get("key"), names.check_qualified_name)
     causes += check_string("spec.taint.value", taint.get("value") or "", names.check_label_value)
     return causes + check_enum("spec.taint.effect", taint.get("effect"), ("NoExecute", "NoSchedule", "None"))

@@ -9,6 +9,7 @@ from typing import Any
 from k8sfromscratch.api import names
 from k8sfromscratch.api.errors import Cause
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods.spec import is_sidecar
 from k8sfromscratch.api.quantity import parse_quantity
 from k8sfromscratch.api.validation.field import (
     NOT_NEGATIVE,
@@ -103,7 +104,7 @@ def validate_init_containers(spec: Object, path: str, volumes: Volumes) -> list[
     for at, container in iterate_items(spec, "initContainers", path):
         causes += _validate_container(container, at, volumes)
         causes += validate_restart_policy(container, at)
-        if container.get("restartPolicy") == "Always":
+        if is_sidecar(container):
             causes += _validate_probes(container, at) + _validate_lifecycle(container, at, spec)
             continue
         only = "may not be set for init containers without restartPolicy=Always"

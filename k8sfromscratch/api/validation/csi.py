@@ -5,7 +5,7 @@ Source: pkg/apis/storage/validation.
 
 from k8sfromscratch.api import names
 from k8sfromscratch.api.errors import Cause
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, spec_of
 from k8sfromscratch.api.validation.field import (
     check_immutable,
     check_not_negative,
@@ -27,7 +27,7 @@ _FIXED_DRIVER_FIELDS = {"attachRequired": "attachedRequired", "volumeLifecycleMo
 
 
 def validate_csi_driver(obj: Object) -> list[Cause]:
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     modes = spec.get("volumeLifecycleModes") or ()
     causes = [not_supported("spec.volumeLifecycleModes", mode, _MODES) for mode in modes if mode not in _MODES]
     causes += check_optional_enum(
@@ -52,7 +52,7 @@ def _validate_token_requests(spec: Object) -> list[Cause]:
 
 
 def validate_csi_driver_update(new: Object, old: Object) -> list[Cause]:
-    new_spec, old_spec = new.get("spec") or {}, old.get("spec") or {}
+    new_spec, old_spec = spec_of(new), spec_of(old)
     causes = validate_csi_driver(new)
     for key, shown in _FIXED_DRIVER_FIELDS.items():
         causes += check_immutable(f"spec.{shown}", new_spec.get(key), old_spec.get(key))
@@ -60,7 +60,7 @@ def validate_csi_driver_update(new: Object, old: Object) -> list[Cause]:
 
 
 def validate_csi_node(obj: Object) -> list[Cause]:
-    drivers = list(iterate_items(obj.get("spec") or {}, "drivers", "spec"))
+    drivers = list(iterate_items(spec_of(obj), "drivers", "spec"))
     causes = [required(f"{at}.{key}") for at, driver in drivers for key in ("name", "nodeID") if not driver.get(key)]
     for at, driver in drivers:
         causes += check_optional_string(f"{at}.name", driver.get("name", "").lower() or None, names.check_dns_subdomain)
@@ -71,7 +71,7 @@ def validate_csi_node(obj: Object) -> list[Cause]:
 
 
 def validate_volume_attachment(obj: Object) -> list[Cause]:
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     causes: list[Cause] = [] if spec.get("attacher") else [required("spec.attacher")]
     causes += check_string("spec.attacher", spec.get("attacher", "").lower(), names.check_dns_subdomain)
     causes += check_string("spec.nodeName", spec.get("nodeName", ""), names.check_dns_subdomain)

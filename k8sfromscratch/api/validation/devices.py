@@ -9,8 +9,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from k8sfromscratch.api import names
 from k8sfromscratch.api.errors import Cause
 from k8sfromscratch.api.identity import subtract
-from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.pods.extended_resources import is_extended
+from k8sfromscratch.api.objects import Object, is_deleting, spec_of, status_of
+from k8sfromscratch.api.pods.resources import is_extended
 from k8sfromscratch.api.quantity import parse_quantity
 from k8sfromscratch.api.validation.field import (
     check_immutable,
@@ -48,7 +48,7 @@ _NAME_HINT = "must be the name of a request in the claim or the name of a reques
 
 
 def validate_resource_claim(obj: Object) -> list[Cause]:
-    return _validate_claim_spec(obj.get("spec") or {}, "spec")
+    return _validate_claim_spec(spec_of(obj), "spec")
 
 
 def validate_resource_claim_update(new: Object, old: Object) -> list[Cause]:
@@ -56,12 +56,12 @@ def validate_resource_claim_update(new: Object, old: Object) -> list[Cause]:
 
 
 def validate_resource_claim_template(obj: Object) -> list[Cause]:
-    return _validate_claim_spec((obj.get("spec") or {}).get("spec") or {}, "spec.spec")
+    return _validate_claim_spec(spec_of(spec_of(obj)), "spec.spec")
 
 
 def validate_resource_claim_status(new: Object, old: Object) -> list[Cause]:
     """Checks what must always hold: only an allocated claim has users, and an allocation does not change."""
-    status, old_status = new.get("status") or {}, old.get("status") or {}
+    status, old_status = status_of(new), status_of(old)
     users, allocation = status.get("reservedFor") or (), status.get("allocation")
     causes = _check_size("status.reservedFor", users, CONSUMERS_MAX)
     causes += find_duplicates(
@@ -69,12 +69,12 @@ def validate_resource_claim_status(new: Object, old: Object) -> list[Cause]:
     )
     if users and allocation is None:
         causes.append(forbidden("status.reservedFor", "may not be specified when `allocated` is not set"))
-    elif (new.get("metadata") or {}).get("deletionTimestamp") and subtract(users, old_status.get("reservedFor") or ()):
+    elif is_deleting(new) and subtract(users, old_status.get("reservedFor") or ()):
         reason = "new entries may not be added while `deallocationRequested` or `deletionTimestamp` are set"
         causes.append(forbidden("status.reservedFor", reason))
     if allocation is not None and old_status.get("allocation") is not None:
         return causes + check_immutable("status.allocation", allocation, old_status["allocation"])
-    devices, known = (allocation or {}).get("devices") or {}, _list_request_names(new.get("spec") or {})
+    devices, known = (allocation or {}).get("devices") or {}, _list_request_names(spec_of(new))
     path = "status.allocation.devices"
     causes += _check_size(f"{path}.results", devices.get("results") or (), RESULTS_MAX)
     for at, result in iterate_items(devices, "results", path):
@@ -200,7 +200,7 @@ def _check_driver(name: str) -> list[str]:
 
 
 def validate_device_class(obj: Object) -> list[Cause]:
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     causes = _validate_selectors(spec, "spec") + _check_size("spec.config", spec.get("config") or (), CONFIG_MAX)
     for at, config in iterate_items(spec, "config", "spec"):
         causes += _validate_configuration(config, at)
@@ -211,7 +211,7 @@ def validate_device_class(obj: Object) -> list[Cause]:
 
 
 def validate_resource_slice(obj: Object) -> list[Cause]:
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     causes = check_required_string("spec.driver", spec.get("driver"), _check_driver)
     causes += _validate_pool(spec.get("pool") or {}) + _validate_placement(spec)
     if spec.get("sharedCounters") and spec.get("devices"):
@@ -233,7 +233,7 @@ def _validate_counters(counter_set: Object, path: str, name_key: str) -> list[Ca
 
 
 def validate_resource_slice_update(new: Object, old: Object) -> list[Cause]:
-    spec, old_spec = new.get("spec") or {}, old.get("spec") or {}
+    spec, old_spec = spec_of(new), spec_of(old)
     causes = validate_resource_slice(new)
     pool, old_pool = spec.get("pool") or {}, old_spec.get("pool") or {}
     causes += check_immutable("spec.pool.name", pool.get("name"), old_pool.get("name"))

@@ -7,7 +7,7 @@ Source: pkg/apis/core/validation/events.go.
 
 from k8sfromscratch.api import names
 from k8sfromscratch.api.errors import Cause
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, metadata_of
 from k8sfromscratch.api.validation.field import check_immutable, check_string, invalid, required
 
 _TEXT_LENGTH_MAX = 128
@@ -30,7 +30,7 @@ _UNCHANGING = {
 
 def validate_event(obj: Object, controller_path: str = "reportingComponent") -> list[Cause]:
     """Validates an Event of v1. An Event with `eventTime` is from a new client, and needs more fields."""
-    event_namespace = (obj.get("metadata") or {}).get("namespace") or ""
+    event_namespace = metadata_of(obj).get("namespace") or ""
     object_namespace = (obj.get("involvedObject") or {}).get("namespace") or ""
     # Events about cluster-scoped objects are in the default namespace.
     is_cluster_scoped = not object_namespace and event_namespace in ("", "default", "kube-system")

@@ -8,7 +8,7 @@ import math
 
 from k8sfromscratch.api import names
 from k8sfromscratch.api.errors import Cause
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, metadata_of, spec_of
 from k8sfromscratch.api.validation.field import (
     check_optional_enum,
     check_required_keys,
@@ -36,7 +36,7 @@ _VERBS = ("create", "delete", "deletecollection", "get", "list", "patch", "proxy
 
 
 def validate_flow_schema(obj: Object) -> list[Cause]:
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     causes = _validate_precedence(spec.get("matchingPrecedence", 0), _is_named_exempt(obj))
     if "distinguisherMethod" in spec and (method := spec["distinguisherMethod"].get("type", "")) not in _METHODS:
         causes.append(not_supported("spec.distinguisherMethod.type", {"Type": method}, _METHODS))
@@ -51,7 +51,7 @@ def validate_flow_schema(obj: Object) -> list[Cause]:
 
 
 def _is_named_exempt(obj: Object) -> bool:
-    return (obj.get("metadata") or {}).get("name") == _EXEMPT
+    return metadata_of(obj).get("name") == _EXEMPT
 
 
 def _validate_precedence(precedence: int, is_exempt: bool) -> list[Cause]:
@@ -164,7 +164,7 @@ def _find_url_problem(url: str) -> str:
 
 
 def validate_priority_level(obj: Object) -> list[Cause]:
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     kind, causes = spec.get("type", ""), []
     if _is_named_exempt(obj) != (kind == "Exempt"):
         causes.append(invalid("spec.type", kind, "must be 'Exempt' if and only if `name` is 'exempt'"))

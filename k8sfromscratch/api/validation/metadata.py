@@ -8,7 +8,7 @@ from typing import Any
 
 from k8sfromscratch.api import names
 from k8sfromscratch.api.errors import Cause
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, metadata_of
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.validation.field import (
     Check,
@@ -45,7 +45,7 @@ _FREE_FINALIZERS = frozenset({"admissionregistration.k8s.io", "apiextensions.k8s
 
 def validate_metadata(resource: Resource, obj: Object, name_check: Check | None = None) -> list[Cause]:
     """Validates the metadata of a new object. `name_check` replaces the check for the names of the kind."""
-    meta = obj.get("metadata") or {}
+    meta = metadata_of(obj)
     causes = _validate_name(name_check or _NAMES.get(resource.group_resource, names.check_dns_subdomain), meta)
     if resource.namespaced:
         namespace = meta.get("namespace") or ""
@@ -62,7 +62,7 @@ def validate_metadata(resource: Resource, obj: Object, name_check: Check | None 
 
 
 def validate_metadata_update(resource: Resource, new_obj: Object, old_obj: Object) -> list[Cause]:
-    new, old = new_obj.get("metadata") or {}, old_obj.get("metadata") or {}
+    new, old = metadata_of(new_obj), metadata_of(old_obj)
     causes = _validate_mutable_fields(resource, new)
     for key in ("name", "namespace", "uid", "creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds"):
         causes += check_immutable(f"metadata.{key}", new.get(key), old.get(key))

@@ -9,7 +9,7 @@ from typing import Any
 
 from k8sfromscratch.api import names
 from k8sfromscratch.api.errors import Cause
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, spec_of
 from k8sfromscratch.api.validation.containers import PROTOCOLS, validate_port_number, validate_port_reference
 from k8sfromscratch.api.validation.field import (
     check_enum,
@@ -45,7 +45,7 @@ def validate_service(obj: Object) -> list[Cause]:
 
 
 def _validate_service_spec(obj: Object) -> list[Cause]:
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     kind = spec.get("type", "")
     causes = check_enum("spec.type", kind, _TYPES)
     causes += _validate_service_ports(spec, kind) + validate_labels(spec.get("selector"), "spec.selector")
@@ -208,7 +208,7 @@ def validate_service_update(new: Object, old: Object) -> list[Cause]:
     second ones can be added and removed. Headless Services can change their families.
     """
     causes = _validate_service_spec(new) + _check_host_bits(new, old)
-    new_spec, old_spec = new.get("spec") or {}, old.get("spec") or {}
+    new_spec, old_spec = spec_of(new), spec_of(old)
     if "ExternalName" not in (new_spec.get("type"), old_spec.get("type")):
         first, first_before = (
             spec.get("clusterIP") or next(iter(spec.get("clusterIPs") or ()), "") for spec in (new_spec, old_spec)
@@ -312,8 +312,8 @@ def validate_endpoint_slice_update(new: Object, old: Object) -> list[Cause]:
 
 def validate_ingress(obj: Object) -> list[Cause]:
     causes = _validate_ingress_spec(obj)
-    annotated = ((obj.get("metadata") or {}).get("annotations") or {}).get("kubernetes.io/ingress.class")
-    if annotated is not None and (obj.get("spec") or {}).get("ingressClassName", annotated) != annotated:
+    annotated = annotations_of(obj).get("kubernetes.io/ingress.class")
+    if annotated is not None and spec_of(obj).get("ingressClassName", annotated) != annotated:
         detail = "must match `ingressClassName` when both are specified"
         causes.append(invalid("annotations.kubernetes.io/ingress.class", annotated, detail))
     return causes
@@ -325,7 +325,7 @@ def validate_ingress_update(new: Object, old: Object) -> list[Cause]:
 
 
 def _validate_ingress_spec(obj: Object) -> list[Cause]:
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     causes: list[Cause] = []
     if not spec.get("rules") and "defaultBackend" not in spec:
         causes.append(invalid("spec", spec, "either `defaultBackend` or `rules` must be specified"))
@@ -405,7 +405,7 @@ def _validate_typed_reference(reference: Object, path: str) -> list[Cause]:
 
 
 def validate_ingress_class(obj: Object) -> list[Cause]:
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     causes = check_required_string("spec.controller", spec.get("controller"), names.check_domain_prefixed_path)
     if "parameters" in spec:
         parameters, at = spec["parameters"], "spec.parameters"
@@ -417,7 +417,7 @@ def validate_ingress_class(obj: Object) -> list[Cause]:
 
 def validate_ingress_class_update(new: Object, old: Object) -> list[Cause]:
     return validate_ingress_class(new) + check_immutable(
-        "spec.controller", (new.get("spec") or {}).get("controller"), (old.get("spec") or {}).get("controller")
+        "spec.controller", spec_of(new).get("controller"), spec_of(old).get("controller")
     )
 
 
@@ -445,7 +445,7 @@ def _check_host_bits(obj: Object, old: Object | None = None) -> list[Cause]:
 
 def _iterate_blocks(obj: Object) -> Iterator[tuple[str, str]]:
     """Yields the address ranges of a Service or a NetworkPolicy with their paths."""
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     for index, block in enumerate(spec.get("loadBalancerSourceRanges") or ()):
         yield f"spec.loadBalancerSourceRanges[{index}]", block.strip()
     for key, peers in (("ingress", "from"), ("egress", "to")):
@@ -458,7 +458,7 @@ def _iterate_blocks(obj: Object) -> Iterator[tuple[str, str]]:
 
 
 def _validate_policy_spec(obj: Object) -> list[Cause]:
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     causes = validate_label_selector(spec.get("podSelector"), "spec.podSelector")
     for key, peers in (("ingress", "from"), ("egress", "to")):
         for at, rule in iterate_items(spec, key, "spec"):

@@ -13,7 +13,7 @@ from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
 
 from k8sfromscratch.api import names
 from k8sfromscratch.api.errors import Cause
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, metadata_of, spec_of
 from k8sfromscratch.api.validation.certificates import validate_signer_name
 from k8sfromscratch.api.validation.field import check_immutable, check_string, invalid, required, too_long
 from k8sfromscratch.api.validation.metadata import validate_annotations
@@ -32,22 +32,20 @@ _PEM_BLOCK = re.compile(
 
 
 def validate_cluster_trust_bundle(obj: Object) -> list[Cause]:
-    return _validate_names(obj) + _validate_trust_anchors(
-        (obj.get("spec") or {}).get("trustBundle") or "", "spec.trustBundle"
-    )
+    return _validate_names(obj) + _validate_trust_anchors(spec_of(obj).get("trustBundle") or "", "spec.trustBundle")
 
 
 def validate_cluster_trust_bundle_update(new: Object, old: Object) -> list[Cause]:
     """Parses only changed trust anchors. Stored ones therefore remain valid if a later release parses more strictly."""
-    new_spec, old_spec = new.get("spec") or {}, old.get("spec") or {}
+    new_spec, old_spec = spec_of(new), spec_of(old)
     is_changed = new_spec.get("trustBundle") != old_spec.get("trustBundle")
     causes = validate_cluster_trust_bundle(new) if is_changed else _validate_names(new)
     return causes + check_immutable("spec.signerName", new_spec.get("signerName"), old_spec.get("signerName"))
 
 
 def _validate_names(bundle: Object) -> list[Cause]:
-    signer = (bundle.get("spec") or {}).get("signerName") or ""
-    name = (bundle.get("metadata") or {}).get("name") or ""
+    signer = spec_of(bundle).get("signerName") or ""
+    name = metadata_of(bundle).get("name") or ""
     causes = [invalid("metadata.name", name, message) for message in _find_name_problems(name, signer)]
     return causes + (validate_signer_name(signer, "spec.signerName") if signer else [])
 
@@ -107,7 +105,7 @@ def _is_authority(certificate: x509.Certificate) -> bool:
 
 
 def validate_pod_certificate_request(obj: Object) -> list[Cause]:
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     signer = spec.get("signerName") or ""
     causes = validate_signer_name(signer, "spec.signerName")
     causes += validate_annotations(spec.get("unverifiedUserAnnotations"), "spec.unverifiedUserAnnotations")

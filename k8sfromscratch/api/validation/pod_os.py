@@ -2,6 +2,7 @@
 
 from k8sfromscratch.api.errors import Cause
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods.spec import CONTAINER_FIELDS
 from k8sfromscratch.api.validation.field import forbidden, iterate_items, not_supported, required
 
 _LINUX_SHARED = ("appArmorProfile", "seLinuxOptions", "seccompProfile", "runAsUser", "runAsGroup")
@@ -42,7 +43,7 @@ def _forbid_in_contexts(
 ) -> list[Cause]:
     """Rejects these keys in the security contexts of the pod and of its containers."""
     owners = [(path, spec, pod_keys)]
-    for kind in ("initContainers", "containers", "ephemeralContainers"):
+    for kind in CONTAINER_FIELDS:
         owners += [(at, container, container_keys) for at, container in iterate_items(spec, kind, path)]
     return [
         forbidden(f"{at}.securityContext.{key}", detail)

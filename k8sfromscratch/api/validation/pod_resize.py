@@ -8,8 +8,9 @@ from collections.abc import Mapping
 from typing import Any
 
 from k8sfromscratch.api.errors import Cause
-from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.pods.qos import compute_qos_class
+from k8sfromscratch.api.objects import Object, status_of
+from k8sfromscratch.api.pods.resources import compute_qos_class
+from k8sfromscratch.api.pods.spec import is_sidecar
 from k8sfromscratch.api.pods.static_pods import is_mirror_pod
 from k8sfromscratch.api.quantity import parse_quantity
 from k8sfromscratch.api.validation.field import (
@@ -56,7 +57,7 @@ def validate_pod_resize(new: Object, old: Object) -> list[Cause]:
     causes: list[Cause] = []
     if (status.get("qosClass") or compute_qos_class(old)) != compute_qos_class(new):
         detail = "Pod QOS Class may not change as a result of resizing"
-        causes.append(invalid("spec", (new.get("status") or {}).get("qosClass", ""), detail))
+        causes.append(invalid("spec", status_of(new).get("qosClass", ""), detail))
     if not _is_supported(status):
         causes.append(forbidden("spec", "Pod running on node without support for resize"))
     causes += _validate_pod_resources(wanted, present)
@@ -120,7 +121,7 @@ def _validate_container(new: Object, old: Object, path: str, *, is_init: bool) -
             return [forbidden("spec", "only cpu and memory resources are mutable")]
         return [forbidden(path, "only cpu and memory resources for init or sidecar containers are mutable")]
     restarts = any(p.get("restartPolicy") == "RestartContainer" for p in new.get("resizePolicy") or ())
-    if is_init and new.get("restartPolicy") != "Always" and restarts:
+    if is_init and not is_sidecar(new) and restarts:
         detail = "non-sidecar init containers with a resize policy of RestartContainer cannot be resized"
         return [forbidden(path, detail)]
     return []

@@ -1,8 +1,8 @@
 """Validates the requests and limits of a whole pod (KEP-2837) against those of its containers."""
 
-from k8sfromscratch.api.defaults.pods import sum_container_requests
 from k8sfromscratch.api.errors import Cause
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods.resources import amounts_of, is_pod_level, sum_container_requests
 from k8sfromscratch.api.quantity import format_quantity, parse_quantity
 from k8sfromscratch.api.validation.containers import validate_resources
 from k8sfromscratch.api.validation.field import invalid, not_supported
@@ -16,7 +16,7 @@ def validate_pod_resources(spec: Object, path: str) -> list[Cause]:
         not_supported(f"{path}.{key}[{name}]", name, ("cpu", "hugepages-", "memory"))
         for key in ("limits", "requests")
         for name in resources.get(key) or ()
-        if name not in ("cpu", "memory") and not name.startswith("hugepages-")
+        if not is_pod_level(name)
     ]
     return causes + _check_requests(spec, path) + _check_limits(spec, path)
 
@@ -41,6 +41,6 @@ def _check_limits(spec: Object, path: str) -> list[Cause]:
             f"must be less than or equal to pod limits of {limits[name]}",
         )
         for index, container in enumerate(spec.get("containers") or ())
-        for name, amount in ((container.get("resources") or {}).get("limits") or {}).items()
+        for name, amount in amounts_of(container, "limits").items()
         if name in limits and parse_quantity(amount) > parse_quantity(limits[name])
     ]

@@ -8,7 +8,7 @@ import re
 from k8sfromscratch.api import names
 from k8sfromscratch.api.errors import Cause
 from k8sfromscratch.api.identity import subtract
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, metadata_of, spec_of, status_of
 from k8sfromscratch.api.pods.static_pods import MIRROR_ANNOTATION, is_mirror_pod
 from k8sfromscratch.api.result_cache import ResultCache
 from k8sfromscratch.api.validation import containers as c
@@ -52,13 +52,13 @@ TAINT_EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
 
 
 def validate_pod(obj: Object) -> list[Cause]:
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     causes = validate_pod_spec(spec, "spec")
     if spec.get("ephemeralContainers"):
         causes.append(forbidden("spec.ephemeralContainers", "cannot be set on create"))
     if spec.get("nodeName") and spec.get("schedulingGates"):
         causes.append(forbidden("spec.nodeName", "cannot be set until all schedulingGates have been cleared"))
-    meta = obj.get("metadata") or {}
+    meta = metadata_of(obj)
     causes += _validate_mirror_node(meta, spec)
     return causes + _validate_deletion_cost(meta, "metadata")
 
@@ -71,12 +71,12 @@ def _validate_deletion_cost(meta: Object, path: str) -> list[Cause]:
 
 
 def validate_pod_template(template: Object, path: str) -> list[Cause]:
-    meta = template.get("metadata") or {}
+    meta = metadata_of(template)
     causes = validate_labels(meta.get("labels"), f"{path}.labels") + validate_annotations(
         meta.get("annotations"), f"{path}.annotations"
     )
-    causes += validate_pod_spec(template.get("spec") or {}, f"{path}.spec")
-    if (template.get("spec") or {}).get("ephemeralContainers"):
+    causes += validate_pod_spec(spec_of(template), f"{path}.spec")
+    if spec_of(template).get("ephemeralContainers"):
         causes.append(forbidden(f"{path}.spec.ephemeralContainers", "ephemeral containers not allowed in pod template"))
     return causes
 
@@ -363,30 +363,28 @@ def _validate_mirror_node(meta: Object, spec: Object) -> list[Cause]:
 
 
 def _validate_mirror_update(new: Object, old: Object) -> list[Cause]:
-    value, before = (
-        ((pod.get("metadata") or {}).get("annotations") or {}).get(MIRROR_ANNOTATION) for pod in (new, old)
-    )
+    value, before = (annotations_of(pod).get(MIRROR_ANNOTATION) for pod in (new, old))
     if value == before:
         return []
     change = "add" if before is None else "remove or update"
     cause = forbidden(f"metadata.annotations[{MIRROR_ANNOTATION}]", f"may not {change} mirror pod annotation")
-    return [cause, *_validate_mirror_node(new.get("metadata") or {}, new.get("spec") or {})]
+    return [cause, *_validate_mirror_node(metadata_of(new), spec_of(new))]
 
 
 def _validate_changed_pod(new: Object, old: Object, subresource: str) -> list[Cause]:
     match subresource:
         case "":
-            causes = _validate_deletion_cost(new.get("metadata") or {}, "metadata")
-            return causes + _validate_spec_update(new.get("spec") or {}, old.get("spec") or {})
+            causes = _validate_deletion_cost(metadata_of(new), "metadata")
+            return causes + _validate_spec_update(spec_of(new), spec_of(old))
         case "ephemeralcontainers":
             if is_mirror_pod(old):
                 return [forbidden(NO_FIELD, "static pods do not support ephemeral containers")]
-            return _validate_ephemeral_update(new.get("spec") or {}, old.get("spec") or {})
+            return _validate_ephemeral_update(spec_of(new), spec_of(old))
         case "resize":
-            return validate_pod_spec(new.get("spec") or {}, "spec") + validate_pod_resize(new, old)
+            return validate_pod_spec(spec_of(new), "spec") + validate_pod_resize(new, old)
         case "status":
-            stored = set(_validate_addresses(old.get("status") or {}))
-            return [cause for cause in _validate_addresses(new.get("status") or {}) if cause not in stored]
+            stored = set(_validate_addresses(status_of(old)))
+            return [cause for cause in _validate_addresses(status_of(new)) if cause not in stored]
         case _:
             return []
 

@@ -7,7 +7,7 @@ import re
 
 from k8sfromscratch.api.errors import Cause
 from k8sfromscratch.api.names import check_dns_1035_label, check_dns_subdomain, check_qualified_name
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, metadata_of, spec_of
 from k8sfromscratch.api.validation.field import (
     check_enum,
     check_optional_enum,
@@ -36,13 +36,13 @@ _TWICE = (
 
 
 def validate_validating_admission_policy(obj: Object) -> list[Cause]:
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     causes = _validate_policy(spec)
     if not spec.get("validations") and not spec.get("auditAnnotations"):
         causes += [required(f"spec.{key}", _NOTHING_ASKED) for key in ("validations", "auditAnnotations")]
     for at, validation in iterate_items(spec, "validations", "spec"):
         causes += _validate_validation(validation, at)
-    return causes + _validate_annotations(spec, (obj.get("metadata") or {}).get("name") or "")
+    return causes + _validate_annotations(spec, metadata_of(obj).get("name") or "")
 
 
 def _validate_annotations(spec: Object, policy: str) -> list[Cause]:
@@ -66,7 +66,7 @@ def _validate_annotations(spec: Object, policy: str) -> list[Cause]:
 
 
 def validate_mutating_admission_policy(obj: Object) -> list[Cause]:
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     causes = _validate_policy(spec)
     for at, matched in iterate_items(spec.get("matchConstraints") or {}, "resourceRules", "spec.matchConstraints"):
         if "DELETE" in (matched.get("operations") or ()):
@@ -132,7 +132,7 @@ def _check_kind(kind: str) -> list[str]:
 
 
 def validate_mutating_admission_policy_binding(obj: Object) -> list[Cause]:
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     causes = check_required_string("spec.policyName", spec.get("policyName"), check_dns_subdomain)
     reference = spec.get("paramRef")
     if reference is not None:
@@ -143,7 +143,7 @@ def validate_mutating_admission_policy_binding(obj: Object) -> list[Cause]:
 
 
 def validate_validating_admission_policy_binding(obj: Object) -> list[Cause]:
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     causes = validate_mutating_admission_policy_binding(obj)
     actions = spec.get("validationActions") or []
     if not actions:

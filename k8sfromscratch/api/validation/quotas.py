@@ -7,7 +7,7 @@ from collections.abc import Iterable
 
 from k8sfromscratch.api import names
 from k8sfromscratch.api.errors import Cause
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, spec_of
 from k8sfromscratch.api.quantity import parse_quantity
 from k8sfromscratch.api.validation.containers import COUNTED_RESOURCES, QUOTA_RESOURCES, validate_resource_amount
 from k8sfromscratch.api.validation.field import (
@@ -47,7 +47,7 @@ _SCOPE_FAULTS_MAX = 16
 
 
 def validate_resource_quota(obj: Object) -> list[Cause]:
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     hard = spec.get("hard") or {}
     causes: list[Cause] = []
     for name, amount in hard.items():
@@ -103,13 +103,13 @@ def _has_scope(scope: str, name: str) -> bool:
 
 def validate_resource_quota_update(new: Object, old: Object) -> list[Cause]:
     return validate_resource_quota(new) + check_immutable(
-        "spec.scopes", (new.get("spec") or {}).get("scopes"), (old.get("spec") or {}).get("scopes")
+        "spec.scopes", spec_of(new).get("scopes"), spec_of(old).get("scopes")
     )
 
 
 def validate_limit_range(obj: Object) -> list[Cause]:
     causes: list[Cause] = []
-    limits = list(iterate_items(obj.get("spec") or {}, "limits", "spec"))
+    limits = list(iterate_items(spec_of(obj), "limits", "spec"))
     for at, item in limits:
         kind = item.get("type", "")
         causes += check_string(f"{at}.type", kind, names.check_qualified_name)

@@ -10,6 +10,7 @@ from typing import Any
 from k8sfromscratch.api import names
 from k8sfromscratch.api.errors import Cause
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods.spec import CONTAINER_FIELDS
 from k8sfromscratch.api.validation.field import (
     check_enum,
     check_optional_enum,
@@ -91,7 +92,7 @@ def _check_sysctl_namespace(name: str, path: str, spec: Object) -> list[Cause]:
 def _validate_user_namespace(spec: Object, path: str) -> list[Cause]:
     """An unmasked /proc is safe only in a user namespace. Devices are not available in one."""
     causes = []
-    for key in ("initContainers", "containers", "ephemeralContainers"):
+    for key in CONTAINER_FIELDS:
         for at, container in iterate_items(spec, key, path):
             if spec.get("hostUsers") is False:
                 if container.get("volumeDevices"):

@@ -1,4 +1,4 @@
-"""Validates label selectors and node selectors, and matches label selectors with labels."""
+"""Validates label selectors and node selectors."""
 
 from collections.abc import Iterator, Mapping
 from typing import Any
@@ -37,30 +37,6 @@ def _validate_expression(expression: Mapping[str, Any], at: str, *, can_compare:
         case operator:
             yield invalid(f"{at}.operator", operator, "not a valid selector operator")
     yield from check_string(f"{at}.key", expression.get("key", ""), names.check_qualified_name)
-
-
-def is_empty(selector: Mapping[str, Any]) -> bool:
-    return not selector.get("matchLabels") and not selector.get("matchExpressions")
-
-
-def matches(selector: Mapping[str, Any], labels: Mapping[str, str]) -> bool:
-    """Returns whether a valid selector matches these labels."""
-    if any(labels.get(key) != value for key, value in (selector.get("matchLabels") or {}).items()):
-        return False
-    return all(
-        _matches_expression(expression, labels.get(expression.get("key", "")))
-        for expression in selector.get("matchExpressions") or ()
-    )
-
-
-def _matches_expression(expression: Mapping[str, Any], value: str | None) -> bool:
-    values = expression.get("values") or ()
-    return {
-        "In": value is not None and value in values,
-        "NotIn": value is None or value not in values,
-        "Exists": value is not None,
-        "DoesNotExist": value is None,
-    }.get(expression.get("operator", ""), False)
 
 
 def validate_node_selector(selector: Object, path: str) -> list[Cause]:

@@ -5,7 +5,7 @@ Source: ValidateServiceCIDR, ValidateIPAddress and related functions in pkg/apis
 
 from k8sfromscratch.api import names
 from k8sfromscratch.api.errors import Cause
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, spec_of
 from k8sfromscratch.api.validation.field import (
     IMMUTABLE,
     check_immutable,
@@ -50,11 +50,11 @@ def validate_service_cidr_update(new: Object, old: Object) -> list[Cause]:
 
 
 def _read_cidrs(obj: Object) -> list[str]:
-    return (obj.get("spec") or {}).get("cidrs") or []
+    return spec_of(obj).get("cidrs") or []
 
 
 def validate_ip_address(obj: Object) -> list[Cause]:
-    parent, path = (obj.get("spec") or {}).get("parentRef"), "spec.parentRef"
+    parent, path = spec_of(obj).get("parentRef"), "spec.parentRef"
     if parent is None:
         return [required(path)]
     causes = check_string(f"{path}.group", parent["group"], names.check_dns_subdomain) if parent.get("group") else []
@@ -66,5 +66,5 @@ def validate_ip_address(obj: Object) -> list[Cause]:
 
 
 def validate_ip_address_update(new: Object, old: Object) -> list[Cause]:
-    parents = ((obj.get("spec") or {}).get("parentRef") for obj in (new, old))
+    parents = (spec_of(obj).get("parentRef") for obj in (new, old))
     return check_immutable("spec.parentRef", *parents)

@@ -8,7 +8,8 @@ from typing import Any
 
 from k8sfromscratch.api import names
 from k8sfromscratch.api.errors import Cause
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, metadata_of, spec_of, status_of
+from k8sfromscratch.api.pods.resources import amounts_of
 from k8sfromscratch.api.quantity import parse_quantity
 from k8sfromscratch.api.validation import projections
 from k8sfromscratch.api.validation.containers import (
@@ -121,13 +122,13 @@ def validate_source(volume: Mapping[str, Any], path: str) -> list[Cause]:
 
 
 def _validate_claim_template(template: Object, path: str) -> list[Cause]:
-    meta, at = template.get("metadata") or {}, f"{path}.metadata"
+    meta, at = metadata_of(template), f"{path}.metadata"
     causes = validate_labels(meta.get("labels"), f"{at}.labels")
     causes += validate_annotations(meta.get("annotations"), f"{at}.annotations")
     causes += [
         forbidden(f"{at}.{key}", "cannot be set") for key in meta if meta[key] and key not in ("labels", "annotations")
     ]
-    return causes + validate_claim_spec(template.get("spec") or {}, f"{path}.spec")
+    return causes + validate_claim_spec(spec_of(template), f"{path}.spec")
 
 
 def _validate_file_path(path: str, value: str) -> list[Cause]:
@@ -273,7 +274,7 @@ def _validate_positive_storage(amount: str | None, path: str) -> list[Cause]:
 
 
 def validate_persistent_volume(obj: Object) -> list[Cause]:
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     causes = _validate_access_modes(spec, "spec", "")
     capacity = spec.get("capacity") or {}
     if not capacity:
@@ -327,27 +328,23 @@ def _validate_csi_volume(spec: Object) -> list[Cause]:
 
 def validate_persistent_volume_update(new: Object, old: Object) -> list[Cause]:
     def get_source(obj: Object) -> Object:
-        return {key: value for key, value in (obj.get("spec") or {}).items() if key not in _PV_FIELDS}
+        return {key: value for key, value in spec_of(obj).items() if key not in _PV_FIELDS}
 
     causes = validate_persistent_volume(new)
     if get_source(new) != get_source(old):
         causes.append(
             forbidden("spec.persistentvolumesource", "spec.persistentvolumesource is immutable after creation")
         )
-    return causes + check_immutable(
-        "volumeMode", (new.get("spec") or {}).get("volumeMode"), (old.get("spec") or {}).get("volumeMode")
-    )
+    return causes + check_immutable("volumeMode", spec_of(new).get("volumeMode"), spec_of(old).get("volumeMode"))
 
 
 def validate_persistent_volume_claim(obj: Object) -> list[Cause]:
-    return validate_claim_spec(obj.get("spec") or {}, "spec")
+    return validate_claim_spec(spec_of(obj), "spec")
 
 
 def validate_claim_spec(spec: Object, path: str) -> list[Cause]:
     causes = _validate_access_modes(spec, path, "at least 1 access mode is required")
-    causes += _validate_positive_storage(
-        ((spec.get("resources") or {}).get("requests") or {}).get("storage"), f"{path}.resources[storage]"
-    )
+    causes += _validate_positive_storage(amounts_of(spec, "requests").get("storage"), f"{path}.resources[storage]")
     if spec.get("storageClassName"):
         causes += check_string(f"{path}.storageClassName", spec["storageClassName"], names.check_dns_subdomain)
     causes += validate_label_selector(spec.get("selector"), f"{path}.selector")
@@ -382,18 +379,18 @@ def _validate_data_source(source: Object, path: str) -> list[Cause]:
 def validate_persistent_volume_claim_update(new: Object, old: Object) -> list[Cause]:
     causes = validate_persistent_volume_claim(new)
 
-    is_bound = (new.get("status") or {}).get("phase") == "Bound"
+    is_bound = status_of(new).get("phase") == "Bound"
 
     def remove_mutable(obj: Object) -> Object:
-        spec = dict(obj.get("spec") or {})
+        spec = dict(spec_of(obj))
         if is_bound:
             spec["resources"] = {
                 key: value for key, value in (spec.get("resources") or {}).items() if key != "requests"
             }
             spec.pop("volumeAttributesClassName", None)
-        if not (old.get("spec") or {}).get("volumeName"):
+        if not spec_of(old).get("volumeName"):
             spec.pop("volumeName", None)
-        if not (old.get("spec") or {}).get("storageClassName"):
+        if not spec_of(old).get("storageClassName"):
             # A default class can be added to a claim that has no class (KEP-3333).
             spec.pop("storageClassName", None)
         return spec
@@ -404,10 +401,10 @@ def validate_persistent_volume_claim_update(new: Object, old: Object) -> list[Ca
         )
         causes.append(forbidden("spec", detail))
     requested, present = (
-        ((obj.get("spec") or {}).get("resources") or {}).get("requests", {}).get("storage") for obj in (new, old)
+        (spec_of(obj).get("resources") or {}).get("requests", {}).get("storage") for obj in (new, old)
     )
     if requested and present and parse_quantity(requested) < parse_quantity(present):
-        capacity = ((old.get("status") or {}).get("capacity") or {}).get("storage", "0")
+        capacity = (status_of(old).get("capacity") or {}).get("storage", "0")
         if parse_quantity(requested) < parse_quantity(capacity):
             causes.append(forbidden("spec.resources.requests.storage", "field can not be less than status.capacity"))
     return causes

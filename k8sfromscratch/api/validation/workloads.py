@@ -1,22 +1,20 @@
 """Validates controllers of pods: selectors, templates, update strategies, and the fields that updates can change.
 
-Source: pkg/apis/apps/validation, batch/validation, policy/validation.
+Source: pkg/apis/apps/validation, policy/validation.
 """
 
 from collections.abc import Mapping
 from typing import Any
 
-from k8sfromscratch.api import cron, names
+from k8sfromscratch.api import names
 from k8sfromscratch.api.errors import Cause
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, labels_of, metadata_of, spec_of
+from k8sfromscratch.api.selectors.labels import is_empty, matches
 from k8sfromscratch.api.validation.field import (
-    IMMUTABLE,
     NOT_NEGATIVE,
-    check_enum,
     check_immutable,
     check_not_negative,
     check_optional_enum,
-    check_required_string,
     check_string,
     forbidden,
     invalid,
@@ -24,22 +22,17 @@ from k8sfromscratch.api.validation.field import (
     not_supported,
     required,
 )
-from k8sfromscratch.api.validation.job_policies import validate_job_policies
 from k8sfromscratch.api.validation.metadata import validate_labels
 from k8sfromscratch.api.validation.pods import validate_pod_template
-from k8sfromscratch.api.validation.selectors import is_empty, matches, validate_label_selector
+from k8sfromscratch.api.validation.selectors import validate_label_selector
 from k8sfromscratch.api.validation.volumes import validate_claim_spec
-
-INDEXED_PARALLELISM_MAX = 100_000
-CRON_JOB_NAME_LENGTH_MAX = 52
-"""The name of a Job can have 63 characters. CronJobs append 11 characters with the scheduled time."""
 
 
 def _validate_selected_template(spec: Object, kind: str) -> list[Cause]:
     """Validates the selector and the template of a Deployment, ReplicaSet, DaemonSet or StatefulSet."""
     causes: list[Cause] = []
     selector = spec.get("selector")
-    template_labels = ((spec.get("template") or {}).get("metadata") or {}).get("labels") or {}
+    template_labels = labels_of(spec.get("template") or {})
     if selector is None:
         # A missing selector matches nothing, so it does not match the template either.
         causes.append(required("spec.selector"))
@@ -62,7 +55,7 @@ def _validate_selected_template(spec: Object, kind: str) -> list[Cause]:
 
 def _validate_restarting_template(spec: Object, kind: str) -> list[Cause]:
     template = spec.get("template") or {}
-    pod_spec = template.get("spec") or {}
+    pod_spec = spec_of(template)
     causes = validate_pod_template(template, "spec.template")
     if pod_spec.get("restartPolicy", "Always") != "Always":
         causes.append(not_supported("spec.template.spec.restartPolicy", pod_spec["restartPolicy"], ("Always",)))
@@ -74,7 +67,7 @@ def _validate_restarting_template(spec: Object, kind: str) -> list[Cause]:
 
 
 def validate_deployment(obj: Object) -> list[Cause]:
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     causes = check_not_negative(
         spec, "spec", "replicas", "minReadySeconds", "revisionHistoryLimit", "progressDeadlineSeconds"
     )
@@ -126,9 +119,7 @@ def _is_zero(value: int | str) -> bool:
 
 
 def validate_selector_update(new: Object, old: Object) -> list[Cause]:
-    return check_immutable(
-        "spec.selector", (new.get("spec") or {}).get("selector"), (old.get("spec") or {}).get("selector")
-    )
+    return check_immutable("spec.selector", spec_of(new).get("selector"), spec_of(old).get("selector"))
 
 
 def validate_deployment_update(new: Object, old: Object) -> list[Cause]:
@@ -136,7 +127,7 @@ def validate_deployment_update(new: Object, old: Object) -> list[Cause]:
 
 
 def validate_replica_set(obj: Object) -> list[Cause]:
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     return check_not_negative(spec, "spec", "replicas", "minReadySeconds") + _validate_selected_template(
         spec, "replicaset"
     )
@@ -147,10 +138,10 @@ def validate_replica_set_update(new: Object, old: Object) -> list[Cause]:
 
 
 def validate_replication_controller(obj: Object) -> list[Cause]:
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     causes = check_not_negative(spec, "spec", "replicas", "minReadySeconds")
     selector = spec.get("selector") or {}
-    template_labels = ((spec.get("template") or {}).get("metadata") or {}).get("labels") or {}
+    template_labels = labels_of(spec.get("template") or {})
     if not selector:
         causes.append(required("spec.selector"))
     elif "template" not in spec:
@@ -164,7 +155,7 @@ def validate_replication_controller(obj: Object) -> list[Cause]:
 
 
 def validate_daemon_set(obj: Object) -> list[Cause]:
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     causes = _validate_selected_template(spec, "daemonset") + check_not_negative(
         spec, "spec", "minReadySeconds", "revisionHistoryLimit"
     )
@@ -195,7 +186,7 @@ def validate_daemon_set_update(new: Object, old: Object) -> list[Cause]:
 
 
 def validate_stateful_set(obj: Object) -> list[Cause]:
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     causes = check_not_negative(spec, "spec", "replicas", "minReadySeconds")
     causes += check_not_negative(spec.get("ordinals") or {}, "spec.ordinals", "start")
     if spec.get("serviceName"):
@@ -231,17 +222,17 @@ def validate_stateful_set(obj: Object) -> list[Cause]:
     # Containers can mount the claims that the controller creates for each pod.
     template = spec.get("template") or {}
     claims = [
-        {"name": (item.get("metadata") or {}).get("name", ""), "persistentVolumeClaim": {"claimName": "claim"}}
+        {"name": metadata_of(item).get("name", ""), "persistentVolumeClaim": {"claimName": "claim"}}
         for item in spec.get("volumeClaimTemplates") or ()
     ]
     if claims:
-        pod_spec = template.get("spec") or {}
+        pod_spec = spec_of(template)
         claim_names = {item["name"] for item in claims}
         volumes = [item for item in pod_spec.get("volumes") or () if item.get("name") not in claim_names]
         template = {**template, "spec": {**pod_spec, "volumes": [*volumes, *claims]}}
     causes += _validate_selected_template({**spec, "template": template}, "statefulset")
     for at, claim in iterate_items(spec, "volumeClaimTemplates", "spec"):
-        causes += validate_claim_spec(claim.get("spec") or {}, f"{at}.spec")
+        causes += validate_claim_spec(spec_of(claim), f"{at}.spec")
     return causes
 
 
@@ -258,8 +249,7 @@ _STATEFUL_SET_MAY_CHANGE = (
 
 def validate_stateful_set_update(new: Object, old: Object) -> list[Cause]:
     fixed = [
-        {key: value for key, value in (obj.get("spec") or {}).items() if key not in _STATEFUL_SET_MAY_CHANGE}
-        for obj in (new, old)
+        {key: value for key, value in spec_of(obj).items() if key not in _STATEFUL_SET_MAY_CHANGE} for obj in (new, old)
     ]
     causes = validate_stateful_set(new)
     if fixed[0] != fixed[1]:
@@ -272,146 +262,11 @@ def validate_stateful_set_update(new: Object, old: Object) -> list[Cause]:
     return causes
 
 
-# -- jobs
-
-
-def validate_job(obj: Object) -> list[Cause]:
-    spec = obj.get("spec") or {}
-    causes = validate_job_spec(spec, "spec")
-    selector = spec.get("selector")
-    if selector is None:
-        if spec.get("manualSelector"):
-            causes.append(required("spec.selector"))
-        return causes
-    causes += validate_label_selector(selector, "spec.selector")
-    template_labels = ((spec.get("template") or {}).get("metadata") or {}).get("labels") or {}
-    if not matches(selector, template_labels):
-        causes.append(
-            invalid("spec.template.metadata.labels", template_labels, "`selector` does not match template `labels`")
-        )
-    return causes
-
-
-def validate_job_spec(spec: Object, path: str) -> list[Cause]:
-    counts = (
-        "parallelism",
-        "completions",
-        "activeDeadlineSeconds",
-        "backoffLimit",
-        "ttlSecondsAfterFinished",
-        "backoffLimitPerIndex",
-        "maxFailedIndexes",
-    )
-    causes = check_not_negative(spec, path, *counts)
-    mode = spec.get("completionMode")
-    causes += check_optional_enum(f"{path}.completionMode", mode, ("NonIndexed", "Indexed"))
-    if mode == "Indexed" and "completions" not in spec:
-        causes.append(required(f"{path}.completions", "when completion mode is Indexed"))
-    if mode == "Indexed" and spec.get("parallelism", 0) > INDEXED_PARALLELISM_MAX:
-        detail = f"must be less than or equal to {INDEXED_PARALLELISM_MAX} when completion mode is Indexed"
-        causes.append(invalid(f"{path}.parallelism", spec["parallelism"], detail))
-    replacements = ("Failed",) if "podFailurePolicy" in spec else ("Failed", "TerminatingOrFailed")
-    causes += check_optional_enum(f"{path}.podReplacementPolicy", spec.get("podReplacementPolicy"), replacements)
-    if "managedBy" in spec:
-        causes += check_required_string(f"{path}.managedBy", spec["managedBy"], names.check_domain_prefixed_path)
-    if mode != "Indexed" and "backoffLimitPerIndex" in spec:
-        causes.append(
-            invalid(f"{path}.backoffLimitPerIndex", spec["backoffLimitPerIndex"], "requires indexed completion mode")
-        )
-    causes += validate_pod_template(spec.get("template") or {}, f"{path}.template")
-    policy = ((spec.get("template") or {}).get("spec") or {}).get("restartPolicy", "Always")
-    if policy == "Always":
-        causes.append(required(f"{path}.template.spec.restartPolicy", 'valid values: "OnFailure", "Never"'))
-    return causes + validate_job_policies(spec, path)
-
-
-def validate_job_update(new: Object, old: Object) -> list[Cause]:
-    causes = validate_job(new)
-    new_spec, old_spec = new.get("spec") or {}, old.get("spec") or {}
-    for key in ("selector", "completionMode", "podFailurePolicy", "backoffLimitPerIndex", "managedBy", "successPolicy"):
-        causes += check_immutable(f"spec.{key}", new_spec.get(key), old_spec.get(key))
-    elastic = new_spec.get("completionMode") == "Indexed" and new_spec.get("completions") == new_spec.get("parallelism")
-    if not elastic:
-        causes += check_immutable("spec.completions", new_spec.get("completions"), old_spec.get("completions"))
-    can_change = _can_change_template(old_spec, old.get("status") or {})
-    if _get_immutable_template(new_spec, can_change) != _get_immutable_template(old_spec, can_change):
-        causes.append(invalid("spec.template", new_spec.get("template"), IMMUTABLE))
-    return causes
-
-
-_SCHEDULING_FIELDS = frozenset({"nodeSelector", "affinity", "tolerations", "schedulingGates"})
-
-
-def _can_change_template(spec: Object, status: Object) -> bool:
-    """Returns whether clients can change the node selection and the resources of a Job's pods (KEP-2926, KEP-5440).
-
-    This is only possible while the Job is suspended.
-    """
-    is_suspended = any(
-        condition.get("type") == "Suspended" and condition.get("status") == "True"
-        for condition in status.get("conditions") or ()
-    )
-    return bool(spec.get("suspend")) and (is_suspended or "startTime" not in status) and not status.get("active")
-
-
-def _get_immutable_template(spec: Object, can_change: bool) -> Any:
-    """Returns the part of the pod template that no update can change."""
-    template = spec.get("template") or {}
-    if not can_change:
-        return template
-    pod_spec = {key: value for key, value in (template.get("spec") or {}).items() if key not in _SCHEDULING_FIELDS}
-    for key in ("containers", "initContainers"):
-        if key in pod_spec:
-            pod_spec[key] = [
-                {name: value for name, value in container.items() if name != "resources"} for container in pod_spec[key]
-            ]
-    meta = {
-        key: value for key, value in (template.get("metadata") or {}).items() if key not in ("labels", "annotations")
-    }
-    return {**template, "metadata": meta, "spec": pod_spec}
-
-
-def validate_cron_job(obj: Object) -> list[Cause]:
-    name = (obj.get("metadata") or {}).get("name") or ""
-    causes: list[Cause] = []
-    if len(name) > CRON_JOB_NAME_LENGTH_MAX:
-        causes.append(invalid("metadata.name", name, f"must be no more than {CRON_JOB_NAME_LENGTH_MAX} characters"))
-    spec = obj.get("spec") or {}
-    schedule = spec.get("schedule", "")
-    if not schedule:
-        causes.append(required("spec.schedule"))
-    elif "TZ" in schedule:
-        causes.append(
-            invalid("spec.schedule", schedule, "cannot use TZ or CRON_TZ in schedule, use timeZone field instead")
-        )
-    else:
-        try:
-            cron.parse_schedule(schedule)
-        except cron.InvalidSchedule as error:
-            causes.append(invalid("spec.schedule", schedule, str(error)))
-    zone = spec.get("timeZone")
-    if zone is not None and (message := cron.find_time_zone_error(zone)) is not None:
-        causes.append(invalid("spec.timeZone", zone, message))
-    causes += check_enum("spec.concurrencyPolicy", spec.get("concurrencyPolicy"), ("Allow", "Forbid", "Replace"))
-    causes += check_not_negative(
-        spec, "spec", "startingDeadlineSeconds", "successfulJobsHistoryLimit", "failedJobsHistoryLimit"
-    )
-    job_spec = (spec.get("jobTemplate") or {}).get("spec") or {}
-    causes += validate_job_spec(job_spec, "spec.jobTemplate.spec")
-    if "selector" in job_spec:
-        causes.append(
-            invalid("spec.jobTemplate.spec.selector", job_spec["selector"], "`selector` will be auto-generated")
-        )
-    if job_spec.get("manualSelector"):
-        causes += check_optional_enum("spec.jobTemplate.spec.manualSelector", "true", ("nil", "false"))
-    return causes
-
-
 # -- sizes and disruptions
 
 
 def validate_pod_disruption_budget(obj: Object) -> list[Cause]:
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     causes: list[Cause] = []
     if "minAvailable" in spec and "maxUnavailable" in spec:
         causes.append(invalid("spec", spec, "minAvailable and maxUnavailable cannot be both set"))

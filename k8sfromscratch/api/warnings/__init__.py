@@ -13,7 +13,7 @@ Source: WarningsOnCreate and WarningsOnUpdate of upstream's strategies; the depr
 from collections.abc import Callable, Mapping
 
 from k8sfromscratch.api import registry as r
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, metadata_of
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.validation.metadata import STANDARD_FINALIZERS
 from k8sfromscratch.api.warnings import kinds
@@ -99,7 +99,7 @@ def check_update(resource: Resource, new: Object, old: Object) -> list[str]:
 
 def check_custom_resource(new: Object, old: Object | None) -> list[str]:
     """Warns about finalizers without a domain: two controllers could use the same name."""
-    old_finalizers = (old or {}).get("metadata", {}).get("finalizers") or ()
+    old_finalizers = metadata_of(old or {}).get("finalizers") or ()
     added = sorted(set(new["metadata"].get("finalizers") or ()).difference(old_finalizers))
     return [
         f'metadata.finalizers: "{name}": prefer a domain-qualified finalizer name{" including a path (/)" * ("." in name)}'

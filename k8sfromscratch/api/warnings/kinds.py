@@ -7,7 +7,8 @@ similar files.
 from collections.abc import Callable, Iterator
 
 from k8sfromscratch.api import names
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, spec_of
+from k8sfromscratch.api.volume_fields import CLASS
 from k8sfromscratch.api.warnings.pods import (
     DEPRECATED_NODE_LABELS,
     check_node_selector_terms,
@@ -16,7 +17,6 @@ from k8sfromscratch.api.warnings.pods import (
 )
 
 _POD_NAMES = "this is used in Pod names and hostnames"
-_STORAGE_CLASS = "volume.beta.kubernetes.io/storage-class"
 
 
 def check_pod(obj: Object) -> list[str]:
@@ -39,7 +39,7 @@ def check_changed_workload(obj: Object) -> list[str]:
 def check_stateful_set(obj: Object) -> list[str]:
     warnings = check_changed_workload(obj)
     for index, claim in enumerate(obj["spec"].get("volumeClaimTemplates") or ()):
-        warnings += _check_claim(claim.get("spec") or {}, f"spec.volumeClaimTemplates[{index}]")
+        warnings += _check_claim(spec_of(claim), f"spec.volumeClaimTemplates[{index}]")
     if obj["spec"].get("revisionHistoryLimit", 0) < 0:
         warnings.append(
             "spec.revisionHistoryLimit: a negative value retains all historical revisions; a value >= 0 is recommended"
@@ -60,7 +60,7 @@ def check_service(obj: Object) -> list[str]:
     spec = obj["spec"]
     headless = spec.get("type") == "ClusterIP" and spec.get("clusterIP") == "None"
     warnings = []
-    if "service.kubernetes.io/topology-aware-hints" in (obj["metadata"].get("annotations") or {}):
+    if "service.kubernetes.io/topology-aware-hints" in annotations_of(obj):
         warnings.append(
             "annotation service.kubernetes.io/topology-aware-hints is deprecated, please use"
             " service.kubernetes.io/topology-mode instead"
@@ -85,14 +85,14 @@ def check_service(obj: Object) -> list[str]:
 
 
 def check_ingress(obj: Object) -> list[str]:
-    if "kubernetes.io/ingress.class" in (obj["metadata"].get("annotations") or {}):
+    if "kubernetes.io/ingress.class" in annotations_of(obj):
         return ["annotation \"kubernetes.io/ingress.class\" is deprecated, please use 'spec.ingressClassName' instead"]
     return []
 
 
 def check_service_account(obj: Object) -> list[str]:
     key = "kubernetes.io/enforce-mountable-secrets"
-    if key in (obj["metadata"].get("annotations") or {}):
+    if key in annotations_of(obj):
         return [
             f"metadata.annotations[{key}]: deprecated in v1.32+; prefer separate namespaces to isolate access to"
             " mounted secrets"
@@ -140,7 +140,7 @@ def check_runtime_class(obj: Object) -> list[str]:
 
 
 def check_node(obj: Object) -> list[str]:
-    if (obj.get("spec") or {}).get("externalID"):
+    if spec_of(obj).get("externalID"):
         return ["spec.externalID: this field is deprecated, and is unused by Kubernetes"]
     return []
 
@@ -178,10 +178,8 @@ def _check_hostname(obj: Object, why: str) -> list[str]:
 
 
 def _check_storage_class(obj: Object) -> list[str]:
-    if _STORAGE_CLASS in (obj["metadata"].get("annotations") or {}):
-        return [
-            f'metadata.annotations[{_STORAGE_CLASS}]: deprecated since v1.8; use "storageClassName" attribute instead'
-        ]
+    if CLASS in annotations_of(obj):
+        return [f'metadata.annotations[{CLASS}]: deprecated since v1.8; use "storageClassName" attribute instead']
     return []
 
 

@@ -5,7 +5,8 @@ Source: pkg/api/pod/warnings.go, pkg/api/node/util.go.
 
 from collections.abc import Iterator
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, spec_of
+from k8sfromscratch.api.pods.spec import CONTAINER_FIELDS
 from k8sfromscratch.api.quantity import parse_cpu_m
 from k8sfromscratch.api.result_cache import ResultCache
 
@@ -49,8 +50,8 @@ _COMPARED_PORTS_MAX = 16
 
 def check_pod_spec(template: Object, at: str = "") -> list[str]:
     """Returns warnings for a Pod, or for the pod template at the path `at`."""
-    annotations = (template.get("metadata") or {}).get("annotations") or {}
-    return list(_find_problems((template.get("spec") or {}, annotations), at))
+    annotations = annotations_of(template)
+    return list(_find_problems((spec_of(template), annotations), at))
 
 
 def _list_problems(parts: tuple[Object, dict[str, str]], at: str) -> list[str]:
@@ -170,7 +171,7 @@ def _check_duplicates(spec: Object) -> Iterator[str]:
 
 
 def _iterate_containers(spec: Object) -> Iterator[tuple[str, Object]]:
-    for field in ("initContainers", "containers", "ephemeralContainers"):
+    for field in CONTAINER_FIELDS:
         for index, container in enumerate(spec.get(field) or ()):
             yield f"spec.{field}[{index}]", container
 

@@ -13,6 +13,7 @@ from typing import Protocol
 
 from k8sfromscratch.api.errors import ApiError, BadRequest, NotFound
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods.spec import is_terminal
 from k8sfromscratch.api.registry import NODES, PODS
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.cli.inspection.errors import InspectionError
@@ -100,7 +101,7 @@ class ContainerLog:
                 pod = await self._find_pod()
                 if pod is None:
                     return
-                has_ended = pod.get("status", {}).get("phase") in ("Succeeded", "Failed")
+                has_ended = is_terminal(pod)
                 restarts = find_container_status(pod, self.container).get("restartCount", 0)
                 async for line in self._read_ended_run(restarts):
                     yield line

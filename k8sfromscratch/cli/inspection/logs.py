@@ -17,9 +17,11 @@ from collections.abc import AsyncIterator, Iterator, Sequence
 from datetime import UTC, datetime, timedelta
 
 from k8sfromscratch.api.errors import ApiError
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, labels_of, spec_of
+from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.regexes import BadPattern, compile_pattern
 from k8sfromscratch.api.registry import NODES, PODS
+from k8sfromscratch.api.selectors.labels import Selector, normalize, parse_object
 from k8sfromscratch.api.times import format_time, parse_duration_s, parse_time
 from k8sfromscratch.cli import options
 from k8sfromscratch.cli.inspection.connection import Connection, with_connection
@@ -29,8 +31,6 @@ from k8sfromscratch.client import Informer
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.core.kubelet.lifecycle.container_status import find_container_status
-from k8sfromscratch.core.pods import spec
-from k8sfromscratch.core.selectors.labels import Selector, parse_object
 from k8sfromscratch.core.telemetry.log_lines import NS, Line
 
 SOURCES_MAX = 200
@@ -162,17 +162,15 @@ class _Selection:
         for target in arguments.targets:
             if not _is_pod(target):
                 resource, name, namespace = await connection.resolve(target)
-                stated = (await connection.client.get(resource, name, namespace)).get("spec", {}).get("selector")
-                if stated and not {"matchLabels", "matchExpressions"} & set(stated):
-                    stated = {"matchLabels": stated}
-                selector = parse_object(stated) if stated else None
+                stated = spec_of(await connection.client.get(resource, name, namespace)).get("selector")
+                selector = parse_object(normalize(stated)) if stated else None
                 if selector is None:
                     raise InspectionError(f"{target} selects no pods: name a pod, a workload or a Service")
                 selectors.append(selector)
         return cls(connection, arguments, selectors)
 
     def matches(self, pod: Object) -> bool:
-        labels = pod["metadata"].get("labels") or {}
+        labels = labels_of(pod)
         if not self._names and not self._selectors:
             return True
         return pod["metadata"]["name"] in self._names or any(selector.matches(labels) for selector in self._selectors)

@@ -16,7 +16,7 @@ import yaml
 
 from k8sfromscratch.api.encoding import yaml_limits
 from k8sfromscratch.api.errors import BadRequest, Forbidden, Invalid
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, metadata_of, spec_of, status_of
 from k8sfromscratch.api.registry import NODES, PODS, RESOURCE_CLAIM_TEMPLATES
 from k8sfromscratch.cli import options
 from k8sfromscratch.cli.inspection.connection import Connection, with_connection
@@ -80,9 +80,9 @@ async def _add_claims(connection: Connection, pod: Object, snapshot: Snapshot) -
         if isinstance(step, Create):
             claim = await connection.client.create(step.resource, step.object, dry_run=True)
             known[step.resource] = [*known.get(step.resource, ()), claim]
-            if entry := (claim["metadata"].get("annotations") or {}).get(POD_CLAIM_ANNOTATION):
+            if entry := annotations_of(claim).get(POD_CLAIM_ANNOTATION):
                 statuses.append({"name": entry, "resourceClaimName": objects.name(claim)})
-    status = {**objects.status(pod), "resourceClaimStatuses": statuses}
+    status = {**status_of(pod), "resourceClaimStatuses": statuses}
     return {**pod, "status": status}, replace(snapshot, objects=known)
 
 
@@ -109,7 +109,7 @@ def _find_pods(document: Object) -> Iterator[Object]:
         for item in document.get("items") or ():
             yield from _find_pods(item)
         return
-    metadata, spec = document.get("metadata") or {}, document.get("spec") or {}
+    metadata, spec = metadata_of(document), spec_of(document)
     if document.get("kind") == "Pod":
         yield {**document, "metadata": {"name": "pod", **metadata}}
         return
@@ -126,7 +126,7 @@ def _find_pods(document: Object) -> Iterator[Object]:
         yield {
             "apiVersion": "v1",
             "kind": "Pod",
-            "metadata": {**(template.get("metadata") or {}), **names},
+            "metadata": {**metadata_of(template), **names},
             "spec": {**template["spec"], "volumes": volumes},
         }
 

@@ -21,7 +21,7 @@ from cryptography import x509
 from k8sfromscratch.api.conditions import condition_of, is_condition_true
 from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.nodes import node_addresses
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, spec_of, status_of
 from k8sfromscratch.api.registry import DEPLOYMENTS, LEASES, NODES, PODS
 from k8sfromscratch.cli.status import store
 from k8sfromscratch.cli.status.store import Certificate, Member, days
@@ -185,7 +185,7 @@ def _components(
         found.append(Component("container runtime", _versions(node.runtime for node in nodes), ready, len(nodes)))
     for addon in addons:
         image = addon["spec"]["template"]["spec"]["containers"][0].get("image", "")
-        well, wanted = (addon.get("status") or {}).get("readyReplicas") or 0, addon["spec"].get("replicas", 1)
+        well, wanted = status_of(addon).get("readyReplicas") or 0, addon["spec"].get("replicas", 1)
         found.append(Component(addon["metadata"]["name"], image.rpartition("/")[2].rpartition(":")[2], well, wanted))
     return found
 
@@ -226,7 +226,7 @@ async def _serving_certificate(server: str) -> x509.Certificate | None:
 
 
 def _node(node: Object, pods: Sequence[Object]) -> Node:
-    metadata, status = node["metadata"], node.get("status") or {}
+    metadata, status = node["metadata"], status_of(node)
     ready = condition_of(node, "Ready") or {"status": "Unknown", "message": "the kubelet has not reported"}
     info = status.get("nodeInfo") or {}
     return Node(
@@ -234,17 +234,17 @@ def _node(node: Object, pods: Sequence[Object]) -> Node:
         tuple(sorted(label.removeprefix(_ROLE) for label in metadata.get("labels") or {} if label.startswith(_ROLE))),
         ready["status"],
         "" if ready["status"] == "True" else str(ready.get("message") or ready.get("reason") or ""),
-        not (node.get("spec") or {}).get("unschedulable", False),
+        not spec_of(node).get("unschedulable", False),
         str(info.get("kubeletVersion", "")),
         str(info.get("containerRuntimeVersion", "")),
         next(iter(node_addresses(node).get("InternalIP", ())), ""),
-        sum(1 for pod in pods if (pod.get("spec") or {}).get("nodeName") == metadata["name"]),
+        sum(1 for pod in pods if spec_of(pod).get("nodeName") == metadata["name"]),
         str(info.get("kubeProxyVersion", "")),
     )
 
 
 def _leader(lease: Object, now: datetime) -> Leader:
-    spec = lease.get("spec") or {}
+    spec = spec_of(lease)
     renewed = spec.get("renewTime")
     ago_s = (now - datetime.fromisoformat(renewed).astimezone(UTC)).total_seconds() if renewed else float("inf")
     return Leader(
@@ -266,8 +266,8 @@ def _state(pod: Object) -> str:
     """Returns the most specific state: Terminating, the reason why a container waits, the pod's reason, or its
     phase.
     """
-    status = pod.get("status") or {}
-    if pod["metadata"].get("deletionTimestamp"):
+    status = status_of(pod)
+    if is_deleting(pod):
         return "Terminating"
     for container in [*(status.get("initContainerStatuses") or []), *(status.get("containerStatuses") or [])]:
         state = container.get("state") or {}

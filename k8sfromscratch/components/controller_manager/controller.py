@@ -13,8 +13,10 @@ from typing import Any
 
 from prometheus_client import CollectorRegistry
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api import volume_fields
+from k8sfromscratch.api.objects import Object, annotations_of, controller_of, is_deleting, key_of, labels_of, spec_of
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.api.selectors.labels import matches
 from k8sfromscratch.client import Client, Informer, Informers
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.controller_manager.options import Options
@@ -24,8 +26,7 @@ from k8sfromscratch.core.controllers.plan import Plan
 from k8sfromscratch.core.controllers.workloads import replica_counts
 from k8sfromscratch.core.dra.claims import list_created_claims, list_devices, uses_claims
 from k8sfromscratch.core.dra.pools import PoolId
-from k8sfromscratch.core.selectors.labels import matches
-from k8sfromscratch.core.volumes import fields
+from k8sfromscratch.core.network.service_endpoints import find_service_keys
 
 Planner = Callable[[str, datetime], Awaitable[Plan]]
 KeysOf = Callable[[Object | None, Object | None], Iterable[str]]
@@ -127,7 +128,7 @@ def orphans_of(namespace: str) -> str:
 
 
 def _by_controller(obj: Object) -> Iterable[str]:
-    reference = objects.controller_of(obj)
+    reference = controller_of(obj)
     return (reference["uid"],) if reference is not None else (orphans_of(objects.namespace(obj)),)
 
 
@@ -139,7 +140,7 @@ def of_label(namespace: str, name: str, value: str) -> str:
 def _by_label(obj: Object) -> Iterable[str]:
     namespace = objects.namespace(obj)
     if obj["kind"] == "Pod":
-        return [of_label(namespace, name, value) for name, value in objects.labels(obj).items()]
+        return [of_label(namespace, name, value) for name, value in labels_of(obj).items()]
     if obj["kind"] not in ("Service", "PodDisruptionBudget"):
         return ()
     if required := _list_required_labels(obj):
@@ -149,7 +150,7 @@ def _by_label(obj: Object) -> Iterable[str]:
 
 def _list_required_labels(obj: Object) -> list[str]:
     """Returns the index values of the labels that a Service or PodDisruptionBudget requires of each of its pods."""
-    selector = objects.spec(obj).get("selector") or {}
+    selector = spec_of(obj).get("selector") or {}
     labels = selector if obj["kind"] == "Service" else selector.get("matchLabels") or {}
     return [of_label(objects.namespace(obj), *label) for label in labels.items()]
 
@@ -170,13 +171,8 @@ def find_possible_selectors(informer: Informer, pod: Object) -> list[Object]:
 
 
 def _by_node(obj: Object) -> Iterable[str]:
-    node_name = objects.spec(obj).get("nodeName")
+    node_name = spec_of(obj).get("nodeName")
     return (node_name,) if node_name else ()
-
-
-def _by_service(obj: Object) -> Iterable[str]:
-    service = objects.labels(obj).get("kubernetes.io/service-name")
-    return (f"{objects.namespace(obj)}/{service}",) if service else ()
 
 
 def _by_job(obj: Object) -> Iterable[str]:
@@ -187,8 +183,8 @@ def _by_job(obj: Object) -> Iterable[str]:
 
 def _by_claim(obj: Object) -> Iterable[str]:
     if obj["kind"] == "Pod":
-        return [f"{objects.namespace(obj)}/{name}" for name in fields.claim_names(obj)]
-    reference = fields.claim_ref(obj) if obj["kind"] == "PersistentVolume" else None
+        return [f"{objects.namespace(obj)}/{name}" for name in volume_fields.claim_names(obj)]
+    reference = volume_fields.claim_ref(obj) if obj["kind"] == "PersistentVolume" else None
     return (f"{reference.get('namespace')}/{reference.get('name')}",) if reference is not None else ()
 
 
@@ -200,7 +196,7 @@ def of_template(key: str) -> str:
 def _by_resource_claim(obj: Object) -> Iterable[str]:
     if obj["kind"] != "Pod" or not uses_claims(obj):
         return ()
-    namespace, entries = objects.namespace(obj), objects.spec(obj).get("resourceClaims") or ()
+    namespace, entries = objects.namespace(obj), spec_of(obj).get("resourceClaims") or ()
     templates = {entry["resourceClaimTemplateName"] for entry in entries if entry.get("resourceClaimTemplateName")}
     return [
         *{f"{namespace}/{name}" for name in list_created_claims(obj)},
@@ -220,16 +216,16 @@ def _by_device_pool(obj: Object) -> Iterable[str]:
 
 
 def _by_volume(obj: Object) -> Iterable[str]:
-    source = objects.spec(obj).get("source") if obj["kind"] == "VolumeAttachment" else None
+    source = spec_of(obj).get("source") if obj["kind"] == "VolumeAttachment" else None
     return (source["persistentVolumeName"],) if source and source.get("persistentVolumeName") else ()
 
 
 def _by_class_if_unbound(obj: Object) -> Iterable[str]:
     if obj["kind"] == "PersistentVolume":
-        is_unbound = fields.claim_ref(obj) is None
+        is_unbound = volume_fields.claim_ref(obj) is None
     else:
-        is_unbound = obj["kind"] == "PersistentVolumeClaim" and fields.BIND_COMPLETED not in fields.annotations(obj)
-    return (fields.storage_class_of(obj),) if is_unbound else ()
+        is_unbound = obj["kind"] == "PersistentVolumeClaim" and volume_fields.BIND_COMPLETED not in annotations_of(obj)
+    return (volume_fields.storage_class_of(obj),) if is_unbound else ()
 
 
 INDEXERS: Mapping[str, Callable[[Object], Iterable[str]]] = {
@@ -237,7 +233,7 @@ INDEXERS: Mapping[str, Callable[[Object], Iterable[str]]] = {
     BY_CONTROLLER: _by_controller,
     BY_LABEL: _by_label,
     BY_NODE: _by_node,
-    BY_SERVICE: _by_service,
+    BY_SERVICE: find_service_keys,
     BY_JOB: _by_job,
     BY_REPLICA_STATE: replica_counts.index_values,
     BY_CLAIM: _by_claim,
@@ -253,7 +249,7 @@ INDEXERS: Mapping[str, Callable[[Object], Iterable[str]]] = {
 
 def own_key(old: Object | None, new: Object | None) -> Iterable[str]:
     present = new if new is not None else old
-    return (objects.key(present),) if present is not None else ()
+    return (key_of(present),) if present is not None else ()
 
 
 def dependent_keys(resource: Resource, owners: Informer) -> KeysOf:
@@ -267,16 +263,14 @@ def dependent_keys(resource: Resource, owners: Informer) -> KeysOf:
         for obj in (old, new):
             if obj is None:
                 continue
-            reference = objects.controller_of(obj)
+            reference = controller_of(obj)
             if reference is not None:
                 if reference["kind"] == resource.kind and reference["apiVersion"] == resource.api_version:
                     keys.append(f"{objects.namespace(obj)}/{reference['name']}")
-            elif obj is new and not objects.is_deleting(obj):
+            elif obj is new and not is_deleting(obj):
                 owners_in_namespace = owners.store.by_index(BY_NAMESPACE, objects.namespace(obj))
                 keys += [
-                    objects.key(owner)
-                    for owner in owners_in_namespace
-                    if matches(objects.selector(owner), objects.labels(obj))
+                    key_of(owner) for owner in owners_in_namespace if matches(objects.selector(owner), labels_of(obj))
                 ]
         return dict.fromkeys(keys)
 

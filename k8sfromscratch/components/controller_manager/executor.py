@@ -10,7 +10,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from k8sfromscratch.api.errors import ApiError
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, metadata_of
 from k8sfromscratch.client import Client, EventRecorder
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.core import objects
@@ -104,7 +104,7 @@ class Executor:
         except (ApiError, TransportError) as error:
             causes.append(error)
             return
-        if objects.uid(live) != step.uid or objects.is_deleting(live):
+        if objects.uid(live) != step.uid or is_deleting(live):
             raise _Stop(
                 f"{step.resource.group_resource} {step.namespace}/{step.name} was deleted, the cache is not up to date"
             )
@@ -148,7 +148,7 @@ class Executor:
             causes.append(error)
             return
         self.written(step, answer)
-        name = step.name if isinstance(step, Delete) else (answer.get("metadata") or {}).get("name", "")
+        name = step.name if isinstance(step, Delete) else metadata_of(answer).get("name", "")
         self._note(step.done, name=name)
         if isinstance(step, Update) and step.then is not None:
             await self._write(step.then(answer), causes)

@@ -12,10 +12,10 @@ from urllib.parse import quote
 
 from k8sfromscratch.api.errors import ApiError, NotFound
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.selectors.labels import format_selector
 from k8sfromscratch.client import Client, TransportError
 from k8sfromscratch.client.transport import Query
 from k8sfromscratch.components.controller_manager.discovery import find_by_kind, get_document
-from k8sfromscratch.core.apiserver.verbs.scale import format_selector
 from k8sfromscratch.core.controllers.autoscaling.proposals import Answer
 from k8sfromscratch.core.controllers.autoscaling.types import MetricUnavailable
 

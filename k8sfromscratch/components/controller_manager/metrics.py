@@ -7,8 +7,7 @@ from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
 from prometheus_client.core import GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
-from k8sfromscratch.api.objects import Object
-from k8sfromscratch.core import objects
+from k8sfromscratch.api.objects import Object, annotations_of
 from k8sfromscratch.core.dra.claims import POD_CLAIM_ANNOTATION, has_admin_access, has_allocation, label_creation
 from k8sfromscratch.core.dra.extended import ANNOTATION as EXTENDED_ANNOTATION
 
@@ -70,7 +69,7 @@ class ClaimMetrics(Collector):
 
 
 def _label_claim(claim: Object) -> tuple[str, str, str]:
-    annotations = objects.annotations(claim)
+    annotations = annotations_of(claim)
     is_extended = annotations.get(EXTENDED_ANNOTATION) == "true"
     source = (
         "extended_resource" if is_extended else "resource_claim_template" if POD_CLAIM_ANNOTATION in annotations else ""

@@ -12,7 +12,7 @@ Versions are numbers that increase over all objects of a store (KEP-5504), and a
 
 from collections.abc import Callable, Iterable
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, key_of
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client import Informer
@@ -56,7 +56,7 @@ class ReadYourWrites:
                 self._expected.setdefault(key, []).append(_Expected(write.resource, name, write.uid, None, until))
             return
         version = int(answer["metadata"]["resourceVersion"])
-        expected = _Expected(write.resource, objects.key(answer), objects.uid(answer), version, until)
+        expected = _Expected(write.resource, key_of(answer), objects.uid(answer), version, until)
         self._expected.setdefault(key, []).append(expected)
 
     def settled(self, key: str) -> bool:
@@ -76,5 +76,5 @@ class ReadYourWrites:
         informer = self._informers[expected.resource]
         present = informer.store.get(expected.key)
         if expected.version is None:
-            return present is None or objects.uid(present) != expected.uid or objects.is_deleting(present)
+            return present is None or objects.uid(present) != expected.uid or is_deleting(present)
         return int(informer.resource_version or 0) >= expected.version

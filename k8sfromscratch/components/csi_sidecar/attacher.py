@@ -6,12 +6,12 @@
 If the driver cannot attach volumes, each one counts as attached at once.
 """
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, status_of
 from k8sfromscratch.api.registry import CSI_NODES, PERSISTENT_VOLUMES, VOLUME_ATTACHMENTS
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.client.finalizers import add_finalizer, remove_finalizer
 from k8sfromscratch.components.csi_sidecar.context import Context, create_worker
-from k8sfromscratch.core.volumes import csi, fields
+from k8sfromscratch.core.volumes import csi
 from k8sfromscratch.core.volumes.csi_provisioning import ParameterError
 from k8sfromscratch.node_interfaces.csi.driver import DriverError
 
@@ -42,7 +42,7 @@ class Attacher:
             self._worker.queue.add(f"volume/{old['spec']['source'].get('persistentVolumeName', '')}")
 
     def _on_volume(self, old: Object | None, new: Object | None) -> None:
-        if new is not None and new["metadata"].get("deletionTimestamp"):
+        if new is not None and is_deleting(new):
             self._worker.queue.add(f"volume/{new['metadata']['name']}")
 
     async def _sync(self, key: str) -> None:
@@ -53,8 +53,8 @@ class Attacher:
         attachment = self._attachments.store.get(name)
         if attachment is None:
             return
-        is_attached = (attachment.get("status") or {}).get("attached")
-        if attachment["metadata"].get("deletionTimestamp"):
+        is_attached = status_of(attachment).get("attached")
+        if is_deleting(attachment):
             if self._finalizer in (attachment["metadata"].get("finalizers") or ()):
                 await self._try(attachment, "detachError")
         elif not is_attached:
@@ -64,7 +64,7 @@ class Attacher:
         """Lets a deleted volume go after its last VolumeAttachment."""
         volume = self._volumes.store.get(name)
         users = {found["spec"]["source"].get("persistentVolumeName") for found in self._attachments.store.list()}
-        if volume is not None and volume["metadata"].get("deletionTimestamp") and name not in users:
+        if volume is not None and is_deleting(volume) and name not in users:
             await remove_finalizer(self._context.client, PERSISTENT_VOLUMES, volume, self._finalizer)
 
     async def _try(self, attachment: Object, error_field: str) -> None:
@@ -84,7 +84,7 @@ class Attacher:
             await self._write_status(attachment, {"attached": True})
             return
         volume = self._find_volume(attachment)
-        if volume["metadata"].get("deletionTimestamp"):
+        if is_deleting(volume):
             raise ParameterError(f'PersistentVolume "{volume["metadata"]["name"]}" is marked for deletion')
         source, node_id = volume["spec"]["csi"], self._find_node_id(attachment)
         await add_finalizer(context.client, PERSISTENT_VOLUMES, volume, self._finalizer)
@@ -129,12 +129,12 @@ class Attacher:
         node_name, driver = attachment["spec"]["nodeName"], self._context.features.name
         csi_node = self._csi_nodes.store.get(node_name) or {"spec": {}}
         entry = next((found for found in csi_node["spec"].get("drivers") or () if found["name"] == driver), None)
-        known = fields.annotations(attachment).get(NODE_ID)
+        known = annotations_of(attachment).get(NODE_ID)
         if entry is None and known is None:
             raise ParameterError(f"CSINode {node_name} does not contain driver {driver}")
         return str(entry["nodeID"]) if entry is not None else str(known)
 
     async def _write_status(self, attachment: Object, status: Object) -> None:
-        status = {"attached": False, **(attachment.get("status") or {}), **status}
+        status = {"attached": False, **status_of(attachment), **status}
         name = attachment["metadata"]["name"]
         await self._context.client.patch(VOLUME_ATTACHMENTS, name, {"status": status}, subresource="status")

@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 
 from k8sfromscratch.api.errors import NotFound
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, status_of
 from k8sfromscratch.api.registry import (
     NODES,
     PERSISTENT_VOLUME_CLAIMS,
@@ -118,7 +118,7 @@ def has_new_request(old: Object | None, new: Object, *status_fields: str) -> boo
 
 
 def _list_requests(obj: Object, status_fields: Sequence[str]) -> list[object]:
-    status = obj.get("status") or {}
+    status = status_of(obj)
     return [obj["spec"], obj["metadata"].get("deletionTimestamp"), *(status.get(name) for name in status_fields)]
 
 

@@ -1,10 +1,10 @@
 """Changes volumes whose claims select another VolumeAttributesClass. `core.volumes.modification` describes the steps."""
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, key_of
 from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES
 from k8sfromscratch.client import split_key
 from k8sfromscratch.components.csi_sidecar.context import Context, create_worker, has_new_request
-from k8sfromscratch.core.volumes import fields, modification
+from k8sfromscratch.core.volumes import modification
 from k8sfromscratch.core.volumes.csi_provisioning import ParameterError
 from k8sfromscratch.node_interfaces.csi.driver import DriverError
 
@@ -24,7 +24,7 @@ class Modifier:
     def _on_claim(self, old: Object | None, new: Object | None) -> None:
         is_new = new is not None and has_new_request(old, new, "phase", "currentVolumeAttributesClassName")
         if new is not None and is_new and modification.find_target(new):
-            self._worker.queue.add(fields.key_of(new))
+            self._worker.queue.add(key_of(new))
 
     async def _sync(self, key: str) -> None:
         context, (namespace, name) = self._context, split_key(key)

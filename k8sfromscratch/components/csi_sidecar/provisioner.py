@@ -15,8 +15,9 @@ A volume whose claim is gone is then deleted like any other.
 import logging
 from typing import Any
 
+from k8sfromscratch.api import volume_fields
 from k8sfromscratch.api.errors import AlreadyExists, ApiError, NotFound
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, key_of, spec_of, status_of
 from k8sfromscratch.api.registry import (
     CSI_NODES,
     NODES,
@@ -28,7 +29,7 @@ from k8sfromscratch.client import TransportError
 from k8sfromscratch.client.finalizers import add_finalizer, remove_finalizer
 from k8sfromscratch.components.csi_sidecar.context import Context, create_worker, has_new_request
 from k8sfromscratch.components.csi_sidecar.snapshot_kinds import CONTENTS, SNAPSHOTS
-from k8sfromscratch.core.volumes import csi_provisioning, fields
+from k8sfromscratch.core.volumes import csi_provisioning
 from k8sfromscratch.core.volumes.csi_provisioning import CreatedVolume, ParameterError, Topology
 from k8sfromscratch.core.volumes.provisioning import FINALIZER, must_create, must_delete, volume_name
 from k8sfromscratch.node_interfaces.csi.driver import DriverError
@@ -55,14 +56,14 @@ class Provisioner:
 
     def _on_claim(self, old: Object | None, new: Object | None) -> None:
         claim = new or old or {}
-        annotations = fields.annotations(claim)
-        is_ours = any(annotations.get(key) == self._context.features.name for key in fields.PROVISIONERS)
-        is_new = new is None or has_new_request(old, new) or fields.annotations(old or {}) != annotations
+        annotations = annotations_of(claim)
+        is_ours = any(annotations.get(key) == self._context.features.name for key in volume_fields.PROVISIONERS)
+        is_new = new is None or has_new_request(old, new) or annotations_of(old or {}) != annotations
         if is_ours and is_new:
             self._worker.queue.add(volume_name(claim))
 
     def _on_volume(self, old: Object | None, new: Object | None) -> None:
-        if new is not None and fields.annotations(new).get(fields.PROVISIONED_BY) == self._context.features.name:
+        if new is not None and annotations_of(new).get(volume_fields.PROVISIONED_BY) == self._context.features.name:
             self._worker.queue.add(new["metadata"]["name"])
 
     async def _sync(self, name: str) -> None:
@@ -75,12 +76,12 @@ class Provisioner:
             if must_delete(volume, driver) and await self._context.is_responsible(volume):
                 await self._delete(volume)
             return
-        storage_class = self._classes.store.get(fields.storage_class_of(claim)) if claim is not None else None
+        storage_class = self._classes.store.get(volume_fields.storage_class_of(claim)) if claim is not None else None
         if claim is None or not (is_started or must_create(claim, storage_class, driver)):
             return
         if storage_class is None:
             text = (
-                f'storageclass.storage.k8s.io "{fields.storage_class_of(claim)}" not found: it was deleted while the'
+                f'storageclass.storage.k8s.io "{volume_fields.storage_class_of(claim)}" not found: it was deleted while the'
                 " driver created the volume. Create it again, so that the volume is found"
             )
             self._context.events.event(claim, "Warning", "ProvisioningFailed", text)
@@ -94,7 +95,7 @@ class Provisioner:
             self._context.events.event(claim, "Normal", "Provisioning", text)
             return
         node_name = self._context.node_name
-        selected = fields.annotations(claim).get(fields.SELECTED_NODE)
+        selected = annotations_of(claim).get(volume_fields.SELECTED_NODE)
         if node_name and selected is None:
             await self._write_node(claim, node_name)  # the first node that succeeds creates the volume
         elif not node_name or selected == node_name:
@@ -103,25 +104,25 @@ class Provisioner:
     def _is_on_this_node(self, claim: Object) -> bool:
         """Returns whether this process creates the volume of a claim whose creation has started."""
         node_name = self._context.node_name
-        return not node_name or fields.annotations(claim).get(fields.SELECTED_NODE) == node_name
+        return not node_name or annotations_of(claim).get(volume_fields.SELECTED_NODE) == node_name
 
     async def _write_node(self, claim: Object, node_name: str) -> None:
         """Selects a node for the claim. Raises Conflict if the claim has changed."""
-        annotations = {**fields.annotations(claim), fields.SELECTED_NODE: node_name}
+        annotations = {**annotations_of(claim), volume_fields.SELECTED_NODE: node_name}
         changed = {**claim, "metadata": {**claim["metadata"], "annotations": annotations}}
         await self._context.client.update(PERSISTENT_VOLUME_CLAIMS, changed)
 
     async def _release_node(self, claim: Object) -> None:
         """Removes the selected node. The scheduler, or the sidecar of another node, then selects one."""
         metadata = claim["metadata"]
-        patch = {"metadata": {"uid": metadata["uid"], "annotations": {fields.SELECTED_NODE: None}}}
+        patch = {"metadata": {"uid": metadata["uid"], "annotations": {volume_fields.SELECTED_NODE: None}}}
         await self._context.client.patch(PERSISTENT_VOLUME_CLAIMS, metadata["name"], patch, metadata["namespace"])
 
     # Creating
 
     async def _create(self, claim: Object, storage_class: Object) -> None:
         name, class_name, events = volume_name(claim), storage_class["metadata"]["name"], self._context.events
-        text = f'External provisioner is provisioning volume for claim "{fields.key_of(claim)}"'
+        text = f'External provisioner is provisioning volume for claim "{key_of(claim)}"'
         events.event(claim, "Normal", "Provisioning", text)
         try:
             created = await self._call_driver(claim, storage_class)
@@ -136,7 +137,7 @@ class Provisioner:
             events.event(claim, "Warning", "ProvisioningFailed", text)
             if isinstance(error, DriverError) and (error.is_exhausted or not error.is_uncertain):
                 await self._finish(claim)
-                if error.is_exhausted and fields.SELECTED_NODE in fields.annotations(claim):
+                if error.is_exhausted and volume_fields.SELECTED_NODE in annotations_of(claim):
                     await self._release_node(claim)
             raise
         await self._finish(claim)
@@ -169,7 +170,7 @@ class Provisioner:
             return None
         return csi_provisioning.choose_topology(
             self._context.features.name,
-            fields.annotations(claim).get(fields.SELECTED_NODE, ""),
+            annotations_of(claim).get(volume_fields.SELECTED_NODE, ""),
             {node["metadata"]["name"]: node for node in self._nodes.store.list()},
             self._csi_nodes.store.list(),
             storage_class,
@@ -189,12 +190,12 @@ class Provisioner:
         if kind == "PersistentVolumeClaim":
             original = await client.get(PERSISTENT_VOLUME_CLAIMS, name, namespace)
             volume = self._volumes.store.get(original["spec"].get("volumeName") or "")
-            found = ((volume or {}).get("spec") or {}).get("csi") or {}
-            if not fields.is_fully_bound(original) or found.get("driver") != self._context.features.name:
+            found = spec_of(volume or {}).get("csi") or {}
+            if not volume_fields.is_fully_bound(original) or found.get("driver") != self._context.features.name:
                 raise ParameterError(f"claim {name} in dataSource is not bound to a volume of this driver")
             return {"volume": {"volume_id": found["volumeHandle"]}}
         snapshot = await client.get(SNAPSHOTS, name, namespace)
-        status = snapshot.get("status") or {}
+        status = status_of(snapshot)
         if not status.get("readyToUse"):
             raise ParameterError(f"snapshot {name} is not Ready")
         content = await client.get(CONTENTS, status["boundVolumeSnapshotContentName"])

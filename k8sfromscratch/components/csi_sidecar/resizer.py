@@ -1,11 +1,12 @@
 """Extends the storage of claims that request more than they have. `core.volumes.expansion` describes the steps."""
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api import volume_fields
+from k8sfromscratch.api.objects import Object, annotations_of, key_of, status_of
 from k8sfromscratch.api.quantity import parse_bytes
 from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES
 from k8sfromscratch.client import split_key
 from k8sfromscratch.components.csi_sidecar.context import Context, create_worker, has_new_request
-from k8sfromscratch.core.volumes import csi, expansion, fields
+from k8sfromscratch.core.volumes import csi, expansion
 from k8sfromscratch.core.volumes.csi_provisioning import format_bytes
 from k8sfromscratch.node_interfaces.csi.driver import DriverError
 from k8sfromscratch.node_interfaces.csi.messages import messages
@@ -30,7 +31,7 @@ class Resizer:
             return
         volume = self._volumes.store.get(new["spec"].get("volumeName") or "")
         if expansion.needs_controller(new) or (volume is not None and expansion.has_obsolete_size(new, volume)):
-            self._worker.queue.add(fields.key_of(new))
+            self._worker.queue.add(key_of(new))
 
     async def _sync(self, key: str) -> None:
         context, (namespace, name) = self._context, split_key(key)
@@ -41,7 +42,7 @@ class Resizer:
         if volume is None or not await self._context.is_responsible(volume):
             return
         if expansion.has_obsolete_size(claim, volume):
-            removal = {"metadata": {"annotations": {fields.SIZE_BEFORE_EXPANSION: None}}}
+            removal = {"metadata": {"annotations": {volume_fields.SIZE_BEFORE_EXPANSION: None}}}
             volume = await self._patch_volume(volume, removal)
         if not expansion.needs_controller(claim):
             return
@@ -50,7 +51,7 @@ class Resizer:
         if not can_expand and _NODE_EXPANDS not in features.node:
             return
         size = str(claim["spec"]["resources"]["requests"]["storage"])
-        is_new = ((claim.get("status") or {}).get("allocatedResources") or {}).get("storage") != size
+        is_new = (status_of(claim).get("allocatedResources") or {}).get("storage") != size
         started = expansion.begin(claim, expansion.CONTROLLER_RESIZES, context.now(), size=size if is_new else None)
         claim = await context.write_status(claim, started)
         context.events.event(
@@ -68,9 +69,9 @@ class Resizer:
         size = size if size_bytes == parse_bytes(size) else format_bytes(size_bytes)
         if size_bytes > parse_bytes(str(volume["spec"]["capacity"]["storage"])):
             patch: Object = {"spec": {"capacity": {"storage": size}}}
-            if needs_node and fields.SIZE_BEFORE_EXPANSION not in fields.annotations(volume):
+            if needs_node and volume_fields.SIZE_BEFORE_EXPANSION not in annotations_of(volume):
                 before = claim["status"]["capacity"]["storage"]
-                patch["metadata"] = {"annotations": {fields.SIZE_BEFORE_EXPANSION: before}}
+                patch["metadata"] = {"annotations": {volume_fields.SIZE_BEFORE_EXPANSION: before}}
             await self._patch_volume(volume, patch)
         if needs_node:
             await context.write_status(claim, expansion.wait_for_node(claim, context.now()))

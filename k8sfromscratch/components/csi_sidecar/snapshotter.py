@@ -8,7 +8,7 @@ import asyncio
 import logging
 
 from k8sfromscratch.api.errors import AlreadyExists, ApiError, NotFound
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, key_of, status_of
 from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.times import format_time
@@ -16,7 +16,7 @@ from k8sfromscratch.client import Informers, TransportError
 from k8sfromscratch.client.finalizers import add_finalizer, remove_finalizer
 from k8sfromscratch.components.csi_sidecar.context import Context, create_worker, has_new_request
 from k8sfromscratch.components.csi_sidecar.snapshot_kinds import CLASSES, CONTENTS, SNAPSHOTS
-from k8sfromscratch.core.volumes import csi_provisioning, fields, snapshots
+from k8sfromscratch.core.volumes import csi_provisioning, snapshots
 from k8sfromscratch.core.volumes.csi_provisioning import ParameterError
 from k8sfromscratch.node_interfaces.csi.driver import DriverError
 
@@ -65,7 +65,7 @@ class Snapshotter:
 
     def _on_snapshot(self, old: Object | None, new: Object | None) -> None:
         if new is not None:
-            self._worker.queue.add(f"snapshot/{fields.key_of(new)}")
+            self._worker.queue.add(f"snapshot/{key_of(new)}")
 
     def _on_content(self, old: Object | None, new: Object | None) -> None:
         content = new or old or {}
@@ -78,13 +78,13 @@ class Snapshotter:
     def _on_class(self, old: Object | None, new: Object | None) -> None:
         """A snapshot can exist before its class."""
         for snapshot in self._snapshots.store.list():
-            self._worker.queue.add(f"snapshot/{fields.key_of(snapshot)}")
+            self._worker.queue.add(f"snapshot/{key_of(snapshot)}")
 
     def _on_claim(self, old: Object | None, new: Object | None) -> None:
         """A snapshot can exist before its claim has a volume."""
         if new is not None and new["spec"].get("volumeName") and not (old or {"spec": {}})["spec"].get("volumeName"):
-            for snapshot in self._snapshots.store.by_index(_BY_CLAIM, fields.key_of(new)):
-                self._worker.queue.add(f"snapshot/{fields.key_of(snapshot)}")
+            for snapshot in self._snapshots.store.by_index(_BY_CLAIM, key_of(new)):
+                self._worker.queue.add(f"snapshot/{key_of(snapshot)}")
 
     async def _sync(self, key: str) -> None:
         kind, _, name = key.partition("/")
@@ -94,7 +94,7 @@ class Snapshotter:
                 await self._sync_content(content)
             return
         snapshot = self._snapshots.store.get(name)
-        if snapshot is not None and snapshot["metadata"].get("deletionTimestamp"):
+        if snapshot is not None and is_deleting(snapshot):
             await self._release(snapshot)
         elif snapshot is not None:
             await self._sync_snapshot(snapshot)
@@ -114,12 +114,12 @@ class Snapshotter:
         if not snapshots.is_bound(content, snapshot):
             raise ParameterError(f"VolumeSnapshotContent {content['metadata']['name']} belongs to another snapshot")
         status = snapshots.build_snapshot_status(content)
-        before = snapshot.get("status") or {}
+        before = status_of(snapshot)
         if status != before:
             patch = {"status": {**dict.fromkeys(before), **status}}
             await self._patch(SNAPSHOTS, snapshot, patch)
             if status["readyToUse"] and not before.get("readyToUse"):
-                text = f"Snapshot {fields.key_of(snapshot)} is ready to use."
+                text = f"Snapshot {key_of(snapshot)} is ready to use."
                 self._context.events.event(snapshot, "Normal", "SnapshotReady", text)
 
     async def _create_content(self, snapshot: Object) -> None:
@@ -141,12 +141,12 @@ class Snapshotter:
             await context.client.create(CONTENTS, content)
         except AlreadyExists:
             return
-        text = f"Waiting for a snapshot {fields.key_of(snapshot)} to be created by the CSI driver."
+        text = f"Waiting for a snapshot {key_of(snapshot)} to be created by the CSI driver."
         context.events.event(snapshot, "Normal", "CreatingSnapshot", text)
 
     async def _release(self, snapshot: Object) -> None:
         """Deletes the content if its policy is Delete, and then lets the snapshot go."""
-        name = (snapshot.get("status") or {}).get("boundVolumeSnapshotContentName") or snapshots.content_name(snapshot)
+        name = status_of(snapshot).get("boundVolumeSnapshotContentName") or snapshots.content_name(snapshot)
         content = self._contents.store.get(name)
         if content is not None and content["spec"]["driver"] != self._context.features.name:
             return
@@ -155,7 +155,7 @@ class Snapshotter:
             and content["spec"]["deletionPolicy"] == "Delete"
             and snapshots.is_bound(content, snapshot)
         ):
-            if not content["metadata"].get("deletionTimestamp"):
+            if not is_deleting(content):
                 await self._context.client.delete(CONTENTS, name, uid=content["metadata"]["uid"])
             return
         await remove_finalizer(self._context.client, SNAPSHOTS, snapshot, snapshots.SNAPSHOT_FINALIZER)
@@ -163,11 +163,11 @@ class Snapshotter:
     # Contents
 
     async def _sync_content(self, content: Object) -> None:
-        status, name = content.get("status") or {}, content["metadata"]["name"]
+        status, name = status_of(content), content["metadata"]["name"]
         if not await self._is_responsible(content):
             return
         try:
-            if content["metadata"].get("deletionTimestamp"):
+            if is_deleting(content):
                 await self._delete(content)
             elif not status.get("readyToUse"):
                 status = await self._create(content)
@@ -210,7 +210,7 @@ class Snapshotter:
 
     async def _delete(self, content: Object) -> None:
         if content["spec"]["deletionPolicy"] == "Delete":
-            handle = (content.get("status") or {}).get("snapshotHandle") or await self._find_handle(content)
+            handle = status_of(content).get("snapshotHandle") or await self._find_handle(content)
             if handle:
                 secrets = await self._context.read_secret(snapshots.find_secret(content))
                 await self._context.driver.call("Controller", "DeleteSnapshot", snapshot_id=handle, secrets=secrets)

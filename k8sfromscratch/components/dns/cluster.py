@@ -3,10 +3,11 @@
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, status_of
 from k8sfromscratch.api.registry import ENDPOINT_SLICES, NAMESPACES, PODS, SERVICES
 from k8sfromscratch.client import Informer, Informers
-from k8sfromscratch.core.dns.zone import SERVICE_NAME_LABEL, ClusterObjects
+from k8sfromscratch.core.dns.zone import ClusterObjects, list_cluster_ips
+from k8sfromscratch.core.network.service_endpoints import find_service_keys
 
 
 class ClusterCaches:
@@ -15,8 +16,8 @@ class ClusterCaches:
     def __init__(self, informers: Informers, on_change: Callable[[], None]) -> None:
         """Calls `on_change` after each change that can change an answer."""
         self._informers, self._on_change = informers, on_change
-        services = informers.get(SERVICES, indexers={"ip": _cluster_ips})
-        slices = informers.get(ENDPOINT_SLICES, indexers={"service": _service_key, "address": _addresses})
+        services = informers.get(SERVICES, indexers={"ip": list_cluster_ips})
+        slices = informers.get(ENDPOINT_SLICES, indexers={"service": find_service_keys, "address": _addresses})
         namespaces = informers.get(NAMESPACES)
         self._required = [services, slices, namespaces]
         for informer in self._required:
@@ -44,16 +45,6 @@ class ClusterCaches:
         self._on_change()
 
 
-def _cluster_ips(service: dict[str, Any]) -> list[str]:
-    spec = service["spec"]
-    return [ip for ip in spec.get("clusterIPs") or [spec.get("clusterIP")] if ip and ip != "None"]
-
-
-def _service_key(item: dict[str, Any]) -> list[str]:
-    owner = (item["metadata"].get("labels") or {}).get(SERVICE_NAME_LABEL)
-    return [f"{item['metadata']['namespace']}/{owner}"] if owner else []
-
-
 def _addresses(item: dict[str, Any]) -> Iterator[str]:
     return (address for endpoint in item.get("endpoints") or () for address in endpoint.get("addresses") or ())
 
@@ -64,4 +55,4 @@ def _pod_addresses(pod: dict[str, Any]) -> Iterator[str]:
 
 def _without_details(pod: Object) -> Object:
     metadata = {key: pod["metadata"].get(key) for key in ("namespace", "name", "uid", "resourceVersion")}
-    return {"metadata": metadata, "status": {"podIPs": (pod.get("status") or {}).get("podIPs")}}
+    return {"metadata": metadata, "status": {"podIPs": status_of(pod).get("podIPs")}}

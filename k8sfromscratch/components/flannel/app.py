@@ -21,6 +21,7 @@ from pyroute2.netlink.exceptions import NetlinkError
 
 from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.nodes import node_addresses
+from k8sfromscratch.api.objects import annotations_of
 from k8sfromscratch.api.registry import NODES
 from k8sfromscratch.client import Client, Informers, KubeconfigError, client_from_kubeconfig
 from k8sfromscratch.client.transport import TransportError
@@ -139,7 +140,7 @@ class Flannel:
         raise OSError(f"node {self._flags.node_name} has no IPv{family.version} InternalIP yet; {flag} can name it")
 
     async def _publish(self, own_node: Mapping[str, Any], annotations: Mapping[str, str]) -> None:
-        held = own_node["metadata"].get("annotations") or {}
+        held = annotations_of(own_node)
         if any(held.get(key) != value for key, value in annotations.items()):
             await self._writer.patch(NODES, self._flags.node_name, {"metadata": {"annotations": dict(annotations)}})
             log.info("published the tunnel endpoint: %s", dict(annotations))

@@ -17,7 +17,7 @@ from pathlib import Path
 
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, labels_of, spec_of
 from k8sfromscratch.api.registry import NAMESPACES, NETWORK_POLICIES, NODES, PODS
 from k8sfromscratch.client import Informers
 from k8sfromscratch.client.store import object_key
@@ -170,7 +170,7 @@ class PolicyEnforcer:
 
     def _on_node(self, old: Object | None, new: Object | None) -> None:
         if (new or old or {})["metadata"]["name"] == self._node_name:
-            spec = (new or {}).get("spec") or {}
+            spec = spec_of(new or {})
             ranges = tuple(spec.get("podCIDRs") or filter(None, [spec.get("podCIDR")]))
             if ranges != self._ranges:
                 self._ranges = ranges
@@ -179,7 +179,7 @@ class PolicyEnforcer:
     def _on_namespace(self, old: Object | None, new: Object | None) -> None:
         self._namespaces.pop((new or old or {})["metadata"]["name"], None)
         if new is not None:
-            self._namespaces[new["metadata"]["name"]] = new["metadata"].get("labels") or {}
+            self._namespaces[new["metadata"]["name"]] = labels_of(new)
         self._changed.set()
 
     def _on_pod(self, old: Object | None, new: Object | None) -> None:

@@ -16,7 +16,7 @@ import aiohttp
 from prometheus_client import CollectorRegistry, Counter, Gauge
 
 from k8sfromscratch.api.errors import ApiError
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, labels_of, status_of
 from k8sfromscratch.api.registry import ENDPOINT_SLICES, INGRESS_CLASSES, INGRESSES, NODES, SECRETS, SERVICES
 from k8sfromscratch.client import Client, Informers
 from k8sfromscratch.client.store import object_key
@@ -46,6 +46,7 @@ from k8sfromscratch.core.network.ingress.classes import select_ingresses
 from k8sfromscratch.core.network.ingress.cluster import EXTERNAL_NAME, MissingPort, ObjectLookup
 from k8sfromscratch.core.network.ingress.external import is_external, list_networks, shrink_node
 from k8sfromscratch.core.network.ingress.routes import REJECTED, Problem, Routing, build_routing
+from k8sfromscratch.core.network.service_endpoints import find_service_keys
 from k8sfromscratch.linux.command import CommandError
 
 log = logging.getLogger(__name__)
@@ -54,7 +55,6 @@ COLLECT_S = 0.1
 """Time for which changes are collected, because nginx needs new workers for each configuration."""
 RETRY_S = 1.0
 """Time until a failed update is repeated, and until the end of nginx is noticed."""
-SERVICE_LABEL = "kubernetes.io/service-name"
 
 
 class IngressController:
@@ -69,7 +69,7 @@ class IngressController:
         self._classes = self.informers.get(INGRESS_CLASSES)
         self._services = self.informers.get(SERVICES, indexers={"address": _cluster_ips_of})
         self._nodes = self.informers.get(NODES, transform=shrink_node)
-        self._slices = self.informers.get(ENDPOINT_SLICES, indexers={"service": _service_of})
+        self._slices = self.informers.get(ENDPOINT_SLICES, indexers={"service": find_service_keys})
         self._secrets = self.informers.get(SECRETS, transform=decode_secret)
         self._changed = asyncio.Event()
         for informer in (self._ingresses, self._classes, self._services, self._slices, self._secrets):
@@ -191,7 +191,7 @@ class IngressController:
 
         def rank(item: Object) -> tuple[bool, bool]:
             """A canary has no effect without its main Ingress. A new object must not displace one that works."""
-            return is_canary(item["metadata"].get("annotations") or {}), identify(item) not in self._working
+            return is_canary(annotations_of(item)), identify(item) not in self._working
 
         await search(sorted(objects, key=rank))
         return rejected
@@ -250,7 +250,7 @@ class IngressController:
             for item in self._services.store.list()
             if front is not None
             and item["metadata"]["namespace"] == front["metadata"]["namespace"]
-            and LABELS.items() <= (item["metadata"].get("labels") or {}).items()
+            and LABELS.items() <= labels_of(item).items()
         ]
         self._gateway_reporter.publish(
             GatewayReport(
@@ -268,15 +268,9 @@ class IngressController:
         if not self._flags.publish_service:
             return None
         service = self._services.store.get(self._flags.publish_service) or {}
-        listed = ((service.get("status") or {}).get("loadBalancer") or {}).get("ingress") or []
+        listed = (status_of(service).get("loadBalancer") or {}).get("ingress") or []
         return [{key: item[key] for key in ("ip", "hostname") if item.get(key)} for item in listed]
 
 
 def _cluster_ips_of(service: Object) -> Iterable[str]:
     return service["spec"].get("clusterIPs") or ()
-
-
-def _service_of(endpoint_slice: Object) -> Iterable[str]:
-    meta = endpoint_slice["metadata"]
-    name = (meta.get("labels") or {}).get(SERVICE_LABEL)
-    return (f"{meta['namespace']}/{name}",) if name else ()

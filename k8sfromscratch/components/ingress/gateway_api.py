@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 import orjson
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, labels_of
 from k8sfromscratch.api.registry import NAMESPACES
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client import Client, Informer, Informers
@@ -48,7 +48,7 @@ class GatewayApi:
 
     def labels_of(self, namespace: str) -> dict[str, str]:
         found = self._informers[NAMESPACES].store.get(namespace) or {"metadata": {}}
-        return found["metadata"].get("labels") or {}
+        return labels_of(found)
 
     async def wait_synced(self) -> None:
         """Returns when all objects are known, or after SYNC_S, because Ingresses must not wait for Gateways longer."""

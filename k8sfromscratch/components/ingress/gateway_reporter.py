@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from functools import partial
 
 from k8sfromscratch.api.errors import AlreadyExists, ApiError, Conflict, NotFound
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, status_of
 from k8sfromscratch.api.registry import SERVICES
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.times import format_time
@@ -135,7 +135,7 @@ async def _write_services(client: Client, report: GatewayReport, front: Object) 
 
 async def _write_status(client: Client, resource: Resource, obj: Object, status: Object) -> None:
     """Writes the status if it differs. Raises Conflict if the object has changed."""
-    present = obj.get("status") or {}
+    present = status_of(obj)
     if all(present.get(key) == value for key, value in status.items()):
         return
     meta = obj["metadata"]

@@ -6,7 +6,7 @@ import logging
 from collections.abc import Mapping, Sequence
 
 from k8sfromscratch.api.errors import ApiError, NotFound
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, status_of
 from k8sfromscratch.api.registry import INGRESSES
 from k8sfromscratch.client import Client, EventRecorder
 from k8sfromscratch.client.store import object_key
@@ -81,7 +81,7 @@ class IngressReporter:
         for ingress in self._ingresses:
             is_rejected = any(problem.reason == REJECTED for problem in self._problems.get(object_key(ingress), ()))
             wanted = [] if is_rejected else self._addresses
-            present = ((ingress.get("status") or {}).get("loadBalancer") or {}).get("ingress") or []
+            present = (status_of(ingress).get("loadBalancer") or {}).get("ingress") or []
             if present != wanted:
                 meta, patch = ingress["metadata"], {"status": {"loadBalancer": {"ingress": wanted or None}}}
                 with contextlib.suppress(NotFound):  # the Ingress was deleted

@@ -10,13 +10,13 @@ from typing import TYPE_CHECKING
 
 from prometheus_client import CollectorRegistry
 
+from k8sfromscratch.api.volume_fields import LOCAL_PROVISIONER
 from k8sfromscratch.client import Client, client_for_addon
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.server import serve
 from k8sfromscratch.component_base.telemetry.health import health_handler
 from k8sfromscratch.components.local_volumes.backend import Directories, SimulatedDirectories
 from k8sfromscratch.components.local_volumes.provisioner import Provisioner
-from k8sfromscratch.core.volumes.fields import LOCAL_PROVISIONER
 
 if TYPE_CHECKING:
     from k8sfromscratch.components.local_volumes.config import ProvisionerFlags

@@ -2,8 +2,8 @@
 
 from pydantic import Field
 
+from k8sfromscratch.api.volume_fields import LOCAL_PROVISIONER
 from k8sfromscratch.component_base.flags import Flags
-from k8sfromscratch.core.volumes.fields import LOCAL_PROVISIONER
 
 
 class ProvisionerFlags(Flags):

@@ -13,14 +13,14 @@ import logging
 
 from prometheus_client import CollectorRegistry, Counter
 
+from k8sfromscratch.api import volume_fields
 from k8sfromscratch.api.errors import AlreadyExists, ApiError, NotFound
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, key_of
 from k8sfromscratch.api.registry import NODES, PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, STORAGE_CLASSES
 from k8sfromscratch.client import Client, EventRecorder, Informers, KeyWorker
 from k8sfromscratch.client.finalizers import remove_finalizer
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.local_volumes.backend import Backend
-from k8sfromscratch.core.volumes import fields
 from k8sfromscratch.core.volumes.provisioning import (
     FINALIZER,
     Action,
@@ -80,17 +80,17 @@ class Provisioner:
 
     def _on_claim(self, old: Object | None, new: Object | None) -> None:
         claim = new or old or {}
-        if any(fields.annotations(claim).get(key) == self._name for key in fields.PROVISIONERS):
+        if any(annotations_of(claim).get(key) == self._name for key in volume_fields.PROVISIONERS):
             self._worker.queue.add(volume_name(claim))
 
     def _on_volume(self, old: Object | None, new: Object | None) -> None:
-        if new is not None and fields.annotations(new).get(fields.PROVISIONED_BY) == self._name:
+        if new is not None and annotations_of(new).get(volume_fields.PROVISIONED_BY) == self._name:
             self._worker.queue.add(new["metadata"]["name"])
 
     async def _sync(self, name: str) -> None:
         volume = self._volumes.store.get(name)
         claim = next(iter(self._claims.store.by_index("volume", name)), None)
-        storage_class = self._classes.store.get(fields.storage_class_of(claim)) if claim is not None else None
+        storage_class = self._classes.store.get(volume_fields.storage_class_of(claim)) if claim is not None else None
         action = decide(volume, claim, storage_class, self._name, self._backend.nodes)
         if action is Action.CREATE and claim is not None and storage_class is not None:
             await self._create(name, claim, storage_class)
@@ -126,15 +126,15 @@ class Provisioner:
 
     async def _write_node(self, claim: Object, node: str | None) -> None:
         """Writes the selected node on the claim, or removes it. Raises Conflict if the claim has changed."""
-        annotations = {key: value for key, value in fields.annotations(claim).items() if key != fields.SELECTED_NODE}
+        annotations = {key: value for key, value in annotations_of(claim).items() if key != volume_fields.SELECTED_NODE}
         if node is not None:
-            annotations[fields.SELECTED_NODE] = node
+            annotations[volume_fields.SELECTED_NODE] = node
         changed = {**claim, "metadata": {**claim["metadata"], "annotations": annotations}}
         await self._client.update(PERSISTENT_VOLUME_CLAIMS, changed)
 
     async def _create(self, name: str, claim: Object, storage_class: Object) -> None:
-        node_name, class_name = fields.annotations(claim)[fields.SELECTED_NODE], storage_class["metadata"]["name"]
-        text = f'External provisioner is provisioning volume for claim "{fields.key_of(claim)}"'
+        node_name, class_name = annotations_of(claim)[volume_fields.SELECTED_NODE], storage_class["metadata"]["name"]
+        text = f'External provisioner is provisioning volume for claim "{key_of(claim)}"'
         self._events.event(claim, "Normal", "Provisioning", text)
         try:
             if problem := explain_unsupported(claim, storage_class):
@@ -150,7 +150,7 @@ class Provisioner:
             self._events.event(claim, "Warning", "ProvisioningFailed", text)
             # After other errors of the apiserver, the volume may exist. It is bound only if the claim keeps this node.
             has_no_volume = isinstance(error, NotFound) or not isinstance(error, ApiError)
-            if has_no_volume and fields.is_binding_delayed(storage_class):
+            if has_no_volume and volume_fields.is_binding_delayed(storage_class):
                 await self._write_node(claim, None)  # the scheduler selects a node again
             raise
         self._results["created"].labels(class_name).inc()
@@ -159,7 +159,7 @@ class Provisioner:
     # Deleting
 
     async def _delete(self, name: str, volume: Object) -> None:
-        class_name = fields.storage_class_of(volume)
+        class_name = volume_fields.storage_class_of(volume)
         try:
             await self._backend.delete(name)
         except OSError as error:

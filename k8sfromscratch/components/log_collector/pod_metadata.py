@@ -3,7 +3,7 @@
 The collector also works without the apiserver. Records then have no application label.
 """
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, labels_of
 from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.client import Informers
 from k8sfromscratch.core.telemetry.log_delivery.records import Origin
@@ -28,7 +28,7 @@ class PodMetadata:
 
     def build_origin(self, job: str, namespace: str, pod: str, uid: str, container: str) -> Origin:
         obj = self.find(uid)
-        labels = {} if obj is None else obj["metadata"].get("labels") or {}
+        labels = {} if obj is None else labels_of(obj)
         app = next((labels[name] for name in APP_LABELS if labels.get(name)), "")
         return Origin(job, self._node, namespace, pod, uid, container, app=app)
 

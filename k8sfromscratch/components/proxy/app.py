@@ -14,7 +14,7 @@ import logging
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
 
 from k8sfromscratch.api.nodes import node_addresses
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, labels_of
 from k8sfromscratch.api.registry import ENDPOINT_SLICES, NODES, SERVICE_CIDRS, SERVICES
 from k8sfromscratch.client import Client, Informers, KubeconfigError, client_from_kubeconfig
 from k8sfromscratch.client.component_metrics import measure_requests, register_component
@@ -116,7 +116,7 @@ class Proxy:
         node = self._nodes.store.get(self._flags.hostname_override)
         node_ips = await self._find_node_ips(node)
         services = self._services.store.list()
-        zone = ((node or {}).get("metadata", {}).get("labels") or {}).get(ZONE_LABEL, "")
+        zone = labels_of(node or {}).get(ZONE_LABEL, "")
         ranges = (cidr for each in self._service_cidrs.store.list() for cidr in each["spec"]["cidrs"])
         cidrs = sorted({str(parse_network(cidr, strict=False)) for cidr in ranges})
         for rules in self._rules:

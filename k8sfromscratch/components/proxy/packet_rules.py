@@ -17,7 +17,8 @@ from k8sfromscratch.core.network.families import get_version
 from k8sfromscratch.core.network.nft_parts import TableParts
 from k8sfromscratch.core.network.nft_table import create_transaction
 from k8sfromscratch.core.network.proxy.rules import TABLE, ProxySettings, build_node_part, build_part, build_rules
-from k8sfromscratch.core.network.proxy.services import ServicePort, build_service_ports, find_service_keys
+from k8sfromscratch.core.network.proxy.services import ServicePort, build_service_ports
+from k8sfromscratch.core.network.service_endpoints import find_service_keys
 from k8sfromscratch.linux.command import CommandError, run_command
 from k8sfromscratch.linux.conntrack import remove_stale_flows
 

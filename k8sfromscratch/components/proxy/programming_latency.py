@@ -8,7 +8,7 @@ from datetime import datetime
 
 from prometheus_client import CollectorRegistry, Histogram
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of
 from k8sfromscratch.api.times import parse_time
 from k8sfromscratch.component_base.clock import Clock
 
@@ -51,4 +51,4 @@ class ProgrammingLatency:
 
 
 def _read_trigger(obj: Object | None) -> str:
-    return "" if obj is None else (obj["metadata"].get("annotations") or {}).get(_TRIGGER, "")
+    return "" if obj is None else annotations_of(obj).get(_TRIGGER, "")

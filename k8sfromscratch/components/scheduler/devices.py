@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 
 from k8sfromscratch.api.errors import ApiError, Conflict
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, key_of, status_of
 from k8sfromscratch.api.registry import DEVICE_CLASSES, DEVICE_TAINT_RULES, PODS, RESOURCE_CLAIMS, RESOURCE_SLICES
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.times import format_time
@@ -92,7 +92,7 @@ class DeviceBinder:
         is_freed = old is not None and has_allocation(old) and (claim is None or not has_allocation(claim))
         if is_freed or (old is not None and claim is None and find_pod(old)):
             self._on_change(None)
-        elif claim is not None and (old is None or objects.status(old) != objects.status(claim)):
+        elif claim is not None and (old is None or status_of(old) != status_of(claim)):
             self._on_change(key)
 
     async def bind(self, pod: PodInfo, reservation: DeviceReservation) -> list[Object]:
@@ -105,7 +105,7 @@ class DeviceBinder:
                     claim = created = await self._create(claim)
                 if allocation is not None or not is_reserved_for(claim, pod.uid):
                     claim = await self._reserve(claim, pod, allocation)
-                    self._store(objects.key(claim), claim)
+                    self._store(key_of(claim), claim)
                 written.append(claim)
             if created is not None:
                 await self._record(pod, created, reservation.mappings)
@@ -120,7 +120,7 @@ class DeviceBinder:
         deadline = self._clock.monotonic() + pod.profile.device_timeout_s
         try:
             for claim in claims:
-                key = objects.key(claim)
+                key = key_of(claim)
                 while key not in self._devices.claims or not binding.is_attached(self._devices.claims[key]):
                     if self._clock.monotonic() >= deadline:
                         raise binding.BindingFailed(f"claim {objects.name(claim)} binding timeout")
@@ -135,9 +135,9 @@ class DeviceBinder:
         try:
             present = await self._client.get(RESOURCE_CLAIMS, objects.name(claim), objects.namespace(claim))
         except (ApiError, TransportError) as error:
-            log.warning("reading %s: %s", objects.key(claim), error)
+            log.warning("reading %s: %s", key_of(claim), error)
             return
-        if not objects.status(present).get("reservedFor"):
+        if not status_of(present).get("reservedFor"):
             await self.release(present)
 
     def cancel(self, reservation: DeviceReservation) -> None:
@@ -155,7 +155,7 @@ class DeviceBinder:
             self._count_creation(claim, False)
             raise
         self._count_creation(claim, True)
-        self._store(objects.key(created), created)
+        self._store(key_of(created), created)
         return created
 
     async def _record(self, pod: PodInfo, claim: Object, mappings: Sequence[Object]) -> None:
@@ -166,12 +166,12 @@ class DeviceBinder:
 
     async def _reserve(self, claim: Object, pod: PodInfo, allocation: Object | None) -> Object:
         """Writes the claim. Returns the stored object."""
-        key, namespace, name = objects.key(claim), objects.namespace(claim), objects.name(claim)
+        key, namespace, name = key_of(claim), objects.namespace(claim), objects.name(claim)
         present = claim
 
         async def attempt() -> Object:
             nonlocal present
-            if objects.is_deleting(present) or objects.uid(present) != objects.uid(claim):
+            if is_deleting(present) or objects.uid(present) != objects.uid(claim):
                 raise DevicesNotReserved(f"claim {key} got deleted in the meantime")
             if allocation is not None and has_allocation(present):
                 raise DevicesNotReserved(f"claim {key} got allocated elsewhere in the meantime")
@@ -180,7 +180,7 @@ class DeviceBinder:
                     changed = objects.copy_with(present)
                     changed["metadata"]["finalizers"] = [*objects.finalizers(present), FINALIZER]
                     present = await self._client.update(RESOURCE_CLAIMS, changed)
-                status = {**objects.status(present)}
+                status = {**status_of(present)}
                 if allocation is not None:
                     status["allocation"] = {**allocation, "allocationTimestamp": format_time(self._clock.now())}
                 if not is_reserved_for(present, pod.uid):
@@ -210,7 +210,7 @@ class DeviceBinder:
                     subresource="status",
                 )
             except (ApiError, TransportError) as error:
-                log.warning("removing the reservation of %s for %s: %s", objects.key(claim), pod.key, error)
+                log.warning("removing the reservation of %s for %s: %s", key_of(claim), pod.key, error)
 
     async def release(self, claim: Object) -> None:
         """Removes the allocation of an idle claim, so that the claim can get devices on another node.
@@ -221,16 +221,14 @@ class DeviceBinder:
             await self._delete(claim)
             return
         status = {
-            key: value
-            for key, value in objects.status(claim).items()
-            if key not in ("allocation", "devices", "reservedFor")
+            key: value for key, value in status_of(claim).items() if key not in ("allocation", "devices", "reservedFor")
         }
         try:
             changed = await self._client.update(RESOURCE_CLAIMS, {**claim, "status": status}, subresource="status")
         except (ApiError, TransportError) as error:
-            log.warning("removing the allocation of %s: %s", objects.key(claim), error)
+            log.warning("removing the allocation of %s: %s", key_of(claim), error)
         else:
-            self._store(objects.key(claim), changed)
+            self._store(key_of(claim), changed)
 
     async def _delete(self, claim: Object) -> None:
         changed = objects.copy_with(claim)
@@ -239,4 +237,4 @@ class DeviceBinder:
             await self._client.update(RESOURCE_CLAIMS, changed)
             await self._client.delete(RESOURCE_CLAIMS, objects.name(claim), objects.namespace(claim))
         except (ApiError, TransportError) as error:
-            log.warning("deleting %s: %s", objects.key(claim), error)
+            log.warning("deleting %s: %s", key_of(claim), error)

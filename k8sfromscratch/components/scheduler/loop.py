@@ -18,8 +18,9 @@ from dataclasses import dataclass
 from typing import Any
 
 from k8sfromscratch.api.errors import ApiError, NotFound
-from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.pods.reserved_requests import build_reserved_spec
+from k8sfromscratch.api.objects import Object, is_deleting, labels_of, status_of
+from k8sfromscratch.api.pods.resources import build_reserved_spec
+from k8sfromscratch.api.pods.spec import is_terminal
 from k8sfromscratch.api.registry import (
     NAMESPACES,
     NODES,
@@ -167,7 +168,7 @@ class Scheduler:
 
     def _on_namespace(self, old: Object | None, new: Object | None) -> None:
         if new is not None:
-            self.cluster.set_namespace(new["metadata"]["name"], new["metadata"].get("labels") or {})
+            self.cluster.set_namespace(new["metadata"]["name"], labels_of(new))
         elif old is not None:
             self.cluster.set_namespace(old["metadata"]["name"], None)
 
@@ -179,7 +180,7 @@ class Scheduler:
 
     def _started_at(self, pod: PodInfo) -> str:
         shown = self._pods.store.get(pod.key) or {}
-        return (shown.get("status") or {}).get("startTime") or NOT_STARTED
+        return status_of(shown).get("startTime") or NOT_STARTED
 
     def _on_storage(self, claim: str | None) -> None:
         """Handles a change that concerns the pods with this claim, or all pods with claims if `claim` is None."""
@@ -199,7 +200,7 @@ class Scheduler:
         shown = new if new is not None else old
         assert shown is not None, "a change has an old or a new object"
         key = f"{shown['metadata']['namespace']}/{shown['metadata']['name']}"
-        if new is None or (new.get("status") or {}).get("phase") in ("Succeeded", "Failed"):
+        if new is None or is_terminal(new):
             self._forget(key)
         elif new["spec"].get("nodeName"):
             if self._is_as_assumed(key, old, new):
@@ -213,9 +214,9 @@ class Scheduler:
                 or _relevant_fields(old) != _relevant_fields(new)
             ):
                 self._count_pod(read_pod(new), new["spec"]["nodeName"])
-        elif (profile := self._profiles.get(new["spec"].get("schedulerName", DEFAULT_NAME))) is None or new[
-            "metadata"
-        ].get("deletionTimestamp"):
+        elif (profile := self._profiles.get(new["spec"].get("schedulerName", DEFAULT_NAME))) is None or is_deleting(
+            new
+        ):
             self.queue.remove(key)
             self.nominations.remove(key)
         elif key not in self.assumed and (old is None or _relevant_fields(old) != _relevant_fields(new)):
@@ -450,7 +451,7 @@ class Scheduler:
         status: Object = {"conditions": [condition]}
         shown = self._pods.store.get(pod.key)
         node = self.nominations.node_of(pod.key)
-        if node or (shown is not None and (shown.get("status") or {}).get("nominatedNodeName")):
+        if node or (shown is not None and status_of(shown).get("nominatedNodeName")):
             status["nominatedNodeName"] = node or None
         try:
             await self._client.patch(
@@ -518,7 +519,7 @@ class Scheduler:
 
 def _relevant_fields(pod: Object) -> tuple[Any, ...]:
     metadata = pod["metadata"]
-    claims = (pod.get("status") or {}).get("resourceClaimStatuses")
+    claims = status_of(pod).get("resourceClaimStatuses")
     return metadata["uid"], metadata.get("labels"), build_reserved_spec(pod), metadata.get("deletionTimestamp"), claims
 
 

@@ -12,8 +12,9 @@ import asyncio
 from collections.abc import Callable, Mapping
 from functools import partial
 
+from k8sfromscratch.api import volume_fields
 from k8sfromscratch.api.errors import ApiError
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, key_of
 from k8sfromscratch.api.registry import (
     CSI_DRIVERS,
     CSI_NODES,
@@ -29,7 +30,6 @@ from k8sfromscratch.core.scheduler.cluster import ClusterState
 from k8sfromscratch.core.scheduler.pod import PodInfo
 from k8sfromscratch.core.scheduler.storage import Reservation
 from k8sfromscratch.core.scheduler.volume_filters import is_reached
-from k8sfromscratch.core.volumes import fields
 from k8sfromscratch.core.volumes.binding import bind_volume
 
 
@@ -72,7 +72,7 @@ class VolumeBinder:
             if new is None:  # the node can attach another volume
                 self._on_change(None)
         elif new is not None:
-            self._on_change(fields.key_of(new) if objects is storage.claims else _claim_of_volume(new))
+            self._on_change(key_of(new) if objects is storage.claims else _claim_of_volume(new))
         if objects is storage.claims or objects is storage.volumes:
             self.check_again()
 
@@ -116,7 +116,7 @@ class VolumeBinder:
 
         async def attempt() -> int:
             present = await self._client.get(PERSISTENT_VOLUMES, name)
-            if fields.claim_ref(present) is not None and not fields.is_reserved_for(present, claim):
+            if volume_fields.claim_ref(present) is not None and not volume_fields.is_reserved_for(present, claim):
                 raise VolumesNotBound(f'pv "{name}" is bound to another claim')
             if (bound := bind_volume(present, claim)) is not None:
                 present = await self._client.update(PERSISTENT_VOLUMES, bound)
@@ -130,9 +130,9 @@ class VolumeBinder:
 
         async def attempt() -> int:
             present = await self._client.get(PERSISTENT_VOLUME_CLAIMS, metadata["name"], metadata["namespace"])
-            annotations = fields.annotations(present)
-            if annotations.get(fields.SELECTED_NODE) != node and not fields.is_fully_bound(present):
-                changed = {**annotations, fields.SELECTED_NODE: node}
+            annotations = annotations_of(present)
+            if annotations.get(volume_fields.SELECTED_NODE) != node and not volume_fields.is_fully_bound(present):
+                changed = {**annotations, volume_fields.SELECTED_NODE: node}
                 present = {**present, "metadata": {**present["metadata"], "annotations": changed}}
                 present = await self._client.update(PERSISTENT_VOLUME_CLAIMS, present)
             return int(present["metadata"]["resourceVersion"])
@@ -150,7 +150,7 @@ class VolumeBinder:
             name = object_key(volume)
             present = self._cluster.storage.volumes.get(name)
             is_current = present is None or int(present["metadata"]["resourceVersion"]) >= written[name]
-            if is_current and (present is None or fields.claim_ref(present) is None):
+            if is_current and (present is None or volume_fields.claim_ref(present) is None):
                 raise VolumesNotBound(f'ClaimRef got reset for pv "{name}"')
         are_bound = [
             self._is_claim_bound(claim, reservation.node, written.get(object_key(claim)))
@@ -160,7 +160,7 @@ class VolumeBinder:
 
     def _is_claim_bound(self, claim: Object, node: str, version: int | None) -> bool:
         storage, name = self._cluster.storage, claim["metadata"]["name"]
-        present = storage.claims.get(fields.key_of(claim))
+        present = storage.claims.get(key_of(claim))
         if present is None or present["metadata"]["uid"] != claim["metadata"]["uid"]:
             raise VolumesNotBound(f'persistentvolumeclaim "{name}" not found')
         if version is not None and int(present["metadata"]["resourceVersion"]) < version:
@@ -172,14 +172,14 @@ class VolumeBinder:
         if volume is not None and not is_reached(volume, self._cluster)[row]:
             volume_name = volume["metadata"]["name"]
             raise VolumesNotBound(f'pv "{volume_name}" node affinity doesn\'t match node "{node}"')
-        if fields.is_fully_bound(present):
+        if volume_fields.is_fully_bound(present):
             return volume is not None
-        if version is not None and fields.annotations(present).get(fields.SELECTED_NODE) != node:
+        if version is not None and annotations_of(present).get(volume_fields.SELECTED_NODE) != node:
             raise VolumesNotBound(f'provisioning failed for PVC "{name}"')
         return False
 
 
 def _claim_of_volume(obj: Object) -> str | None:
     """Returns the key of the claim that has the volume, or None for a free volume or another object."""
-    reference = fields.claim_ref(obj) if obj["kind"] == "PersistentVolume" else None
+    reference = volume_fields.claim_ref(obj) if obj["kind"] == "PersistentVolume" else None
     return f"{reference.get('namespace')}/{reference.get('name')}" if reference is not None else None

@@ -12,6 +12,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from k8sfromscratch.api.objects import metadata_of
 from k8sfromscratch.core.cel.schema import escape_property
 
 REQUEST_BYTES_MAX = 3 * 1024 * 1024
@@ -103,7 +104,7 @@ def _find_object_bounds(schema: Mapping[str, Any], is_resource: bool) -> Bounds 
         return Bounds(count_max, 2, elements=values, is_map=True)
     properties: dict[str, Any] = dict(schema.get("properties") or {})
     if is_resource:
-        own = (properties.get("metadata") or {}).get("properties") or {}
+        own = metadata_of(properties).get("properties") or {}
         names = {key: _limit_name(own.get(key) or {}) for key in ("name", "generateName")}
         metadata = {"type": "object", "properties": names}
         properties |= {"apiVersion": {"type": "string"}, "kind": {"type": "string"}, "metadata": metadata}

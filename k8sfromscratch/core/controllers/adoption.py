@@ -12,12 +12,12 @@ object.
 
 from collections.abc import Callable, Iterable
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, controller_of, is_deleting, labels_of
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.api.selectors.labels import matches
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.plan import Confirm, Patch, Step
-from k8sfromscratch.core.selectors.labels import matches
 
 
 @record
@@ -46,19 +46,19 @@ def claim(
     steps: list[Step] = []
     confirmed = False
     for obj in candidates:
-        controller = objects.controller_of(obj)
-        fits = matches(selector, objects.labels(obj))
+        controller = controller_of(obj)
+        fits = matches(selector, labels_of(obj))
         if controller is not None:
             if controller["uid"] != objects.uid(owner):
                 continue
             if fits:
                 mine.append(obj)
-            elif not objects.is_deleting(owner):
+            elif not is_deleting(owner):
                 kept = [ref for ref in objects.owner_references(obj) if ref["uid"] != objects.uid(owner)]
                 steps.append(
                     _owners_patch(resource, obj, kept, [name for name in objects.finalizers(obj) if name != finalizer])
                 )
-        elif fits and adoptable(obj) and not objects.is_deleting(owner) and not objects.is_deleting(obj):
+        elif fits and adoptable(obj) and not is_deleting(owner) and not is_deleting(obj):
             if not confirmed:
                 steps.append(Confirm(owner_resource, objects.namespace(owner), objects.name(owner), objects.uid(owner)))
                 confirmed = True

@@ -18,7 +18,7 @@ from collections import OrderedDict
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.core import objects
@@ -101,7 +101,7 @@ def node_of(resource: Resource, obj: Object) -> Node:
         resource_version=metadata.get("resourceVersion", ""),
         owners=tuple(objects.owner_references(obj)),
         finalizers=tuple(objects.finalizers(obj)),
-        deleting=objects.is_deleting(obj),
+        deleting=is_deleting(obj),
     )
 
 

@@ -11,7 +11,7 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from k8sfromscratch.api.conditions import find_condition, with_condition
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, spec_of, status_of
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import NAMESPACES
 from k8sfromscratch.api.resource import Resource
@@ -81,9 +81,9 @@ def plan(
     `settle_s` after the deletion began: until then, another apiserver may still create objects, because it has not seen
     the deletion.
     """
-    if namespace is None or not objects.is_deleting(namespace):
+    if namespace is None or not is_deleting(namespace):
         return NOTHING
-    finalizers_left = objects.spec(namespace).get("finalizers") or []
+    finalizers_left = spec_of(namespace).get("finalizers") or []
     if FINALIZER not in finalizers_left:
         return (
             NOTHING
@@ -97,7 +97,7 @@ def plan(
         if settled_in_s > 0:
             return Plan(requeue_after_s=settled_in_s)
         spec = {
-            **objects.spec(namespace),
+            **spec_of(namespace),
             "finalizers": [finalizer for finalizer in finalizers_left if finalizer != FINALIZER],
         }
         return Plan(
@@ -112,9 +112,7 @@ def plan(
         )
 
     pods_first = [content for content in remaining if content.resource.group_resource == "pods"]
-    doomed = [
-        content for content in pods_first or remaining if any(not objects.is_deleting(obj) for obj in content.objects)
-    ]
+    doomed = [content for content in pods_first or remaining if any(not is_deleting(obj) for obj in content.objects)]
     deletions = tuple(DeleteCollection(content.resource, objects.name(namespace)) for content in doomed)
 
     def conclude(failures: tuple[str, ...]) -> tuple[Step, ...]:
@@ -135,7 +133,7 @@ def _recheck_delay_s(remaining: Sequence[Content], now: datetime) -> float:
         parse_time(obj["metadata"]["deletionTimestamp"])
         for content in remaining
         for obj in content.objects
-        if objects.is_deleting(obj)
+        if is_deleting(obj)
     ]
     latest_s = max((seconds_until(end, now) for end in ends), default=0.0)
     return min(max(latest_s / 2, RETRY_S), RETRY_S_MAX)
@@ -146,14 +144,14 @@ def _update_status(
 ) -> tuple[Step, ...]:
     """Returns the step that writes the phase and the conditions, if they have changed."""
     problems = _describe_problems(remaining, undiscovered, failures)
-    conditions: list[dict[str, Any]] = list(objects.status(namespace).get("conditions") or ())
+    conditions: list[dict[str, Any]] = list(status_of(namespace).get("conditions") or ())
     for kind in _CONDITIONS:
         wanted = _build_condition(kind, problems.get(kind, ""))
         present = find_condition(conditions, kind) or {}
         if any(present.get(field) != value for field, value in wanted.items()):
             conditions = with_condition(conditions, {"lastTransitionTime": format_time(now), **wanted})
-    status = {**objects.status(namespace), "phase": "Terminating", "conditions": conditions}
-    if status == objects.status(namespace):
+    status = {**status_of(namespace), "phase": "Terminating", "conditions": conditions}
+    if status == status_of(namespace):
         return ()
     return (
         Update(

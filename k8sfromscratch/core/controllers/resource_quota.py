@@ -7,7 +7,7 @@ usage of deleted objects and of objects whose creation failed. Source: pkg/contr
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, spec_of, status_of
 from k8sfromscratch.api.registry import RESOURCE_QUOTAS
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.core import objects
@@ -23,7 +23,7 @@ UNWATCHED_RESYNC_S = 30.0
 
 def limited_kinds(quota: Object) -> frozenset[str]:
     """Returns the kinds that the quota limits, as PLURAL.GROUP."""
-    kinds = (find_kind(name) for name in objects.spec(quota).get("hard") or {})
+    kinds = (find_kind(name) for name in spec_of(quota).get("hard") or {})
     return frozenset(kind.group_resource if isinstance(kind, Resource) else kind for kind in kinds if kind is not None)
 
 
@@ -32,9 +32,9 @@ def plan(quota: Object, present: Mapping[Resource, Sequence[Object]], now: datet
 
     `present` contains the objects in the quota's namespace for each kind that it limits.
     """
-    if objects.is_deleting(quota):
+    if is_deleting(quota):
         return Plan()
-    status, wanted = objects.status(quota), recount(quota, present, now)
+    status, wanted = status_of(quota), recount(quota, present, now)
     if all(parse(status.get(part)) == parse(wanted[part]) for part in ("hard", "used")):
         return Plan(requeue_after_s=resync_s)
     return Plan(
@@ -45,4 +45,4 @@ def plan(quota: Object, present: Mapping[Resource, Sequence[Object]], now: datet
 
 def quotas_for(quotas: Iterable[Object], resource: Resource) -> list[Object]:
     """Returns the quotas that limit objects of this kind."""
-    return [quota for quota in quotas if is_limited(resource, objects.spec(quota).get("hard") or {})]
+    return [quota for quota in quotas if is_limited(resource, spec_of(quota).get("hard") or {})]

@@ -16,7 +16,7 @@ from datetime import datetime
 from typing import Any
 
 from k8sfromscratch.api.conditions import condition_of, conditions_of, is_condition_true, with_condition
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, spec_of, status_of
 from k8sfromscratch.api.registry import CUSTOM_RESOURCE_DEFINITIONS, STORAGE_VERSION_MIGRATIONS
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.times import format_time
@@ -32,7 +32,7 @@ RETRY_S = 10.0
 
 
 def group_resource(migration: Object) -> str:
-    resource = objects.spec(migration).get("resource") or {}
+    resource = spec_of(migration).get("resource") or {}
     return ".".join(part for part in (resource.get("resource"), resource.get("group")) if part)
 
 
@@ -105,7 +105,7 @@ def _set_condition(migration: Object, now: datetime, *wanted: tuple[str, str, st
     conditions = list(conditions_of(migration))
     for kind, value, reason, message in wanted:
         conditions = with_condition(conditions, _condition(migration, kind, value, reason, message, now))
-    status = {**objects.status(migration), "conditions": conditions}
+    status = {**status_of(migration), "conditions": conditions}
     return Update(STORAGE_VERSION_MIGRATIONS, {**migration, "status": status}, subresource="status")
 
 
@@ -134,7 +134,7 @@ def _finish_definition(definition: Object, is_success: bool, now: datetime) -> P
         if is_unchanged
         else "but the stored versions have not been updated due to a generation mismatch"
     )
-    stored = [v["name"] for v in objects.spec(definition).get("versions") or () if v.get("storage")]
+    stored = [v["name"] for v in spec_of(definition).get("versions") or () if v.get("storage")]
     changes = {"storedVersions": stored} if is_unchanged else {}
     return _mark_definition(definition, "False", "MigrationSucceeded", message, now, **changes)
 

@@ -10,6 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from k8sfromscratch.api.errors import BadRequest
+from k8sfromscratch.api.selectors.labels import parse as parse_selector
 from k8sfromscratch.core.dns.cache import CacheSettings, parse_cache
 from k8sfromscratch.core.dns.corefile import (
     CorefileError,
@@ -34,7 +35,6 @@ from k8sfromscratch.core.dns.options import (
 from k8sfromscratch.core.dns.rewrite import RewriteRule, parse_rewrite
 from k8sfromscratch.core.dns.template import TemplateSettings, parse_template
 from k8sfromscratch.core.dns.zone import ZoneSettings
-from k8sfromscratch.core.selectors.labels import parse as parse_selector
 
 PORT = 53
 COMMON_FORMAT = '{remote}:{port} - {>id} "{type} {class} {name} {proto} {size} {>do} {>bufsize}" {rcode} {>rflags} {rsize} {duration}'

@@ -21,6 +21,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from k8sfromscratch.api.selectors.labels import EVERYTHING, Selector
 from k8sfromscratch.core.dns.message import NOERROR, NXDOMAIN, Answer, Query
 from k8sfromscratch.core.dns.names import (
     IPv4_REVERSE,
@@ -32,13 +33,11 @@ from k8sfromscratch.core.dns.names import (
     parse_reverse_name,
 )
 from k8sfromscratch.core.dns.records import AAAA, ANY, CNAME, NS, PTR, SOA, SRV, TXT, A, ResourceRecord
-from k8sfromscratch.core.network.service_endpoints import list_slice_ports
-from k8sfromscratch.core.selectors.labels import EVERYTHING, Selector
+from k8sfromscratch.core.network.service_endpoints import is_ready, list_endpoints, list_slice_ports, service_name_of
 
 Object = Mapping[str, Any]
 
 SCHEMA_VERSION = b"1.1.0"
-SERVICE_NAME_LABEL = "kubernetes.io/service-name"
 DNS_SERVICE = ("kube-system", "kube-dns")
 """The Service whose addresses the zone's name server has."""
 _NO_PORT = ("", "", 0)
@@ -133,7 +132,7 @@ class Zone:
                 targets.append((service["metadata"]["name"], namespace, "svc", *primary))
         if not targets:
             for item in self.objects.slices_of_address(address):
-                namespace, owner = item["metadata"]["namespace"], _service_name(item)
+                namespace, owner = item["metadata"]["namespace"], service_name_of(item)
                 found = self._find_service(namespace, owner) if owner else None
                 if owner and found is not None:
                     hosts = self._list_hosts([item], found)
@@ -148,7 +147,7 @@ class Zone:
             return [ResourceRecord((*relative, *zone), TXT, ttl_s, (SCHEMA_VERSION,))]
         if relative == ("ns", "dns"):
             service = self.objects.service(*DNS_SERVICE)
-            return self._list_addresses((*relative, *zone), _list_cluster_ips(service) if service else ())
+            return self._list_addresses((*relative, *zone), list_cluster_ips(service) if service else ())
         if relative[-1] not in ("svc", "pod"):
             return None
         if len(relative) == 1:
@@ -186,7 +185,7 @@ class Zone:
                 (port.get("name") or "", port.get("protocol") or "TCP", int(port["port"]))
                 for port in service["spec"].get("ports") or ()
             ]
-            found = [(owner, address, port) for port in ports or (_NO_PORT,) for address in _list_cluster_ips(service)]
+            found = [(owner, address, port) for port in ports or (_NO_PORT,) for address in list_cluster_ips(service)]
         if len(rest) == 2:
             wanted = rest[0].removeprefix("_"), rest[1].removeprefix("_")
             found = [entry for entry in found if (entry[2][0], entry[2][1].lower()) == wanted]
@@ -277,14 +276,12 @@ class Zone:
         publish_all = bool(service["spec"].get("publishNotReadyAddresses"))
         hosts: dict[tuple[str, str], Host] = {}
         for item in slices:
-            if item.get("addressType") == "FQDN":
-                continue
             ports = tuple(
                 (port.get("name") or "", port.get("protocol") or "TCP", int(port["port"]))
                 for port in list_slice_ports(item)
             )
-            for endpoint in item.get("endpoints") or ():
-                if not publish_all and (endpoint.get("conditions") or {}).get("ready") is False:
+            for endpoint in list_endpoints(item):
+                if not publish_all and not is_ready(endpoint):
                     continue
                 for address in endpoint.get("addresses") or ():
                     label = self._host_label(endpoint, address)
@@ -302,12 +299,7 @@ class Zone:
         return str(label).lower()
 
 
-def _service_name(item: Object) -> str | None:
-    """Returns the name of the Service that an EndpointSlice belongs to."""
-    return (item["metadata"].get("labels") or {}).get(SERVICE_NAME_LABEL)
-
-
-def _list_cluster_ips(service: Object) -> list[str]:
+def list_cluster_ips(service: Object) -> list[str]:
     spec = service["spec"]
     return [ip for ip in spec.get("clusterIPs") or [spec.get("clusterIP")] if ip and ip != "None"]
 

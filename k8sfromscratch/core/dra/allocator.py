@@ -19,7 +19,7 @@ from k8sfromscratch.core.dra.capacity import Amounts, find_consumption, has_room
 from k8sfromscratch.core.dra.pools import Counter, Device, DeviceId, Pool, PoolId, is_reached
 from k8sfromscratch.core.dra.requests import Option, Request, read_requests
 from k8sfromscratch.core.dra.selectors import SelectorError, is_match
-from k8sfromscratch.core.dra.taints import is_tolerated
+from k8sfromscratch.core.pods.tolerations import find_tolerations
 
 DEVICES_MAX = 32
 """Maximum number of devices in one claim (AllocationResultsMaxSize)."""
@@ -183,7 +183,7 @@ class _Search:
         elif any(pick.device is device for pick in self.picks[claim]):
             return None
         if not all(
-            any(is_tolerated(taint, toleration) for toleration in option.tolerations)
+            find_tolerations(option.tolerations, taint)
             for taint in device.taints
             if taint.get("effect") in _HARD_EFFECTS
         ):

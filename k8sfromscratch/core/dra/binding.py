@@ -5,8 +5,7 @@ scheduler allocates the device ─► its driver attaches it ─► and sets the
 """
 
 from k8sfromscratch.api.conditions import conditions_by_type
-from k8sfromscratch.api.objects import Object
-from k8sfromscratch.core.dra import fields
+from k8sfromscratch.api.objects import Object, status_of
 
 
 class BindingFailed(Exception):
@@ -19,7 +18,7 @@ def has_conditions(claim: Object) -> bool:
 
 def is_attached(claim: Object) -> bool:
     """Returns whether all conditions of all devices are true. Raises BindingFailed."""
-    devices = fields.status(claim).get("devices") or ()
+    devices = status_of(claim).get("devices") or ()
     for result in _list_results(claim):
         if not result.get("bindingConditions"):
             continue
@@ -38,4 +37,4 @@ def is_attached(claim: Object) -> bool:
 
 
 def _list_results(claim: Object) -> list[Object]:
-    return (fields.status(claim).get("allocation") or {}).get("devices", {}).get("results") or []
+    return (status_of(claim).get("allocation") or {}).get("devices", {}).get("results") or []

@@ -12,8 +12,8 @@ pod. The name of a created claim is in the pod's status:
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from k8sfromscratch.api.objects import Object
-from k8sfromscratch.core.dra import fields
+from k8sfromscratch.api.objects import Object, is_deleting, spec_of, status_of
+from k8sfromscratch.api.pods.spec import is_terminal
 from k8sfromscratch.core.dra.extended import find_extended_claim
 from k8sfromscratch.core.dra.pools import DeviceId
 
@@ -29,12 +29,11 @@ def find_claim_names(pod: Mapping[str, Any]) -> dict[str, str | None]:
 
     Omits entries whose claim the controller found unnecessary.
     """
-    entries = fields.spec(pod).get("resourceClaims")
+    entries = spec_of(pod).get("resourceClaims")
     if not entries:
         return {}
     created = {
-        status["name"]: status.get("resourceClaimName")
-        for status in fields.status(pod).get("resourceClaimStatuses") or ()
+        status["name"]: status.get("resourceClaimName") for status in status_of(pod).get("resourceClaimStatuses") or ()
     }
     names: dict[str, str | None] = {}
     for entry in entries:
@@ -55,17 +54,17 @@ def list_created_claims(pod: Mapping[str, Any]) -> Iterator[str]:
 
 
 def uses_claims(pod: Mapping[str, Any]) -> bool:
-    return bool(fields.spec(pod).get("resourceClaims") or find_extended_claim(pod))
+    return bool(spec_of(pod).get("resourceClaims") or find_extended_claim(pod))
 
 
 def is_template_used(pod: Mapping[str, Any], entry_name: str) -> bool:
     """Returns whether the claim of this entry is created from a template, so that the pod must own it."""
-    entries = fields.spec(pod).get("resourceClaims") or ()
+    entries = spec_of(pod).get("resourceClaims") or ()
     return any(entry["name"] == entry_name and entry.get("resourceClaimTemplateName") for entry in entries)
 
 
 def is_reserved_for(claim: Object, pod_uid: str) -> bool:
-    return any(consumer.get("uid") == pod_uid for consumer in fields.status(claim).get("reservedFor") or ())
+    return any(consumer.get("uid") == pod_uid for consumer in status_of(claim).get("reservedFor") or ())
 
 
 def build_consumer(pod_name: str, pod_uid: str) -> Object:
@@ -74,12 +73,12 @@ def build_consumer(pod_name: str, pod_uid: str) -> Object:
 
 
 def has_allocation(claim: Object) -> bool:
-    return bool(fields.status(claim).get("allocation"))
+    return bool(status_of(claim).get("allocation"))
 
 
 def has_admin_access(claim: Object) -> bool:
     """Returns whether a request of the claim can use devices that are in use, for example for monitoring."""
-    requests = (fields.spec(claim).get("devices") or {}).get("requests") or ()
+    requests = (spec_of(claim).get("devices") or {}).get("requests") or ()
     return any((request.get("exactly") or {}).get("adminAccess") for request in requests)
 
 
@@ -93,12 +92,12 @@ def label_creation(claim: Object, *, is_successful: bool) -> tuple[str, str, str
 
 def list_devices(claim: Object) -> list[tuple[DeviceId, Sequence[Object]]]:
     """Returns the allocated devices with the tolerations of their requests."""
-    results = (fields.status(claim).get("allocation") or {}).get("devices", {}).get("results") or ()
+    results = (status_of(claim).get("allocation") or {}).get("devices", {}).get("results") or ()
     return [((each["driver"], each["pool"], each["device"]), each.get("tolerations") or ()) for each in results]
 
 
 def is_pod_done(pod: Mapping[str, Any]) -> bool:
     """Returns whether no container of the pod runs or will ever run."""
-    if fields.status(pod).get("phase") in ("Succeeded", "Failed"):
+    if is_terminal(pod):
         return True
-    return fields.is_deleting(pod) and not fields.spec(pod).get("nodeName")
+    return is_deleting(pod) and not spec_of(pod).get("nodeName")

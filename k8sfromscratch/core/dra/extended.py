@@ -14,11 +14,11 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.pods.extended_resources import is_extended
+from k8sfromscratch.api.objects import Object, annotations_of, controller_uid_of, status_of
+from k8sfromscratch.api.pods.resources import amounts_of, is_extended
+from k8sfromscratch.api.pods.spec import is_sidecar
 from k8sfromscratch.api.quantity import parse_quantity
 from k8sfromscratch.api.registry import RESOURCE_CLAIMS
-from k8sfromscratch.core.dra.fields import find_owner
 
 CLASS_PREFIX = "deviceclass.resource.kubernetes.io/"
 """With this prefix, the name of each DeviceClass is a resource."""
@@ -47,8 +47,8 @@ def read_uses(spec: Mapping[str, Any]) -> tuple[ResourceUse, ...]:
     init = spec.get("initContainers") or ()
     uses = []
     for index, container in enumerate((*init, *(spec.get("containers") or ()))):
-        requests = (container.get("resources") or {}).get("requests") or {}
-        is_temporary = index < len(init) and container.get("restartPolicy") != "Always"
+        requests = amounts_of(container, "requests")
+        is_temporary = index < len(init) and not is_sidecar(container)
         for position, resource in enumerate(sorted(requests)):
             count = int(parse_quantity(str(requests[resource]))) if is_device_resource(resource) else 0
             if count:
@@ -128,11 +128,11 @@ def _plan_requests(resource: str, uses: Iterable[ResourceUse]) -> tuple[dict[str
 
 def find_pod(claim: Object) -> str:
     """Returns the uid of the pod for whose extended resources the claim was created. Empty for all other claims."""
-    is_extended_claim = (claim["metadata"].get("annotations") or {}).get(ANNOTATION) == "true"
-    return find_owner(claim) if is_extended_claim else ""
+    is_extended_claim = annotations_of(claim).get(ANNOTATION) == "true"
+    return controller_uid_of(claim) if is_extended_claim else ""
 
 
 def find_extended_claim(pod: Mapping[str, Any]) -> str:
     """Returns the name of the claim that the scheduler created for the pod, or an empty string."""
-    status = (pod.get("status") or {}).get("extendedResourceClaimStatus") or {}
+    status = status_of(pod).get("extendedResourceClaimStatus") or {}
     return str(status.get("resourceClaimName") or "")

@@ -14,7 +14,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from decimal import Decimal
 from typing import TypeVar
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, status_of
 from k8sfromscratch.core.dra.capacity import Amounts, read_amounts
 from k8sfromscratch.core.dra.extended import CLASS_PREFIX, find_pod
 from k8sfromscratch.core.dra.pools import Counter, DeviceId, Pool, PoolId, build_pool
@@ -84,7 +84,7 @@ class Inventory:
         for obj in (old, claim):
             if obj is not None and (owner := find_pod(obj)):
                 _put(self.extended_claims, owner, key if obj is claim else None)
-        before, after = (None if obj is None else (obj.get("status") or {}).get("allocation") for obj in (old, claim))
+        before, after = (None if obj is None else status_of(obj).get("allocation") for obj in (old, claim))
         if before != after:
             self._count(before, -1)
             self._count(after, 1)

@@ -11,19 +11,9 @@ from typing import Any, NamedTuple
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.times import parse_optional_time
 from k8sfromscratch.core.dra.pools import DeviceId, PoolId, is_selected
+from k8sfromscratch.core.pods.tolerations import find_tolerations
 
 NO_EXECUTE = "NoExecute"
-
-
-def is_tolerated(taint: Object, toleration: Object) -> bool:
-    """Returns whether a toleration matches a taint of a device. An empty key or effect matches all."""
-    if toleration.get("effect") and toleration["effect"] != taint.get("effect"):
-        return False
-    if toleration.get("key") and toleration["key"] != taint["key"]:
-        return False
-    if toleration.get("operator") == "Exists":
-        return True
-    return (toleration.get("value") or "") == (taint.get("value") or "")
 
 
 def find_end(taint: Object, tolerations: Sequence[Object], default: datetime) -> datetime | None:
@@ -32,7 +22,7 @@ def find_end(taint: Object, tolerations: Sequence[Object], default: datetime) ->
     `default` is the time of taints without `timeAdded`.
     """
     added = parse_optional_time(taint.get("timeAdded")) or default
-    matching = [toleration for toleration in tolerations if is_tolerated(taint, toleration)]
+    matching = find_tolerations(tolerations, taint)
     if any(t.get("effect") != NO_EXECUTE or t.get("tolerationSeconds") is None for t in matching):
         return None
     return added + timedelta(seconds=max(0, min((t["tolerationSeconds"] for t in matching), default=0)))

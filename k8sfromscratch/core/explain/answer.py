@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping
 from functools import partial
 
 from k8sfromscratch.api.conditions import conditions_of
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, status_of
 from k8sfromscratch.api.registry import (
     CRON_JOBS,
     DAEMON_SETS,
@@ -36,7 +36,7 @@ Explainer = Callable[[Object, Snapshot], Explanation]
 
 def explain_budget(budget: Object, snapshot: Snapshot) -> Explanation:
     """Explains a PodDisruptionBudget: the number of pods that may be evicted now."""
-    name, status = objects.name(budget), objects.status(budget)
+    name, status = objects.name(budget), status_of(budget)
     allowed, healthy, needed = (
         int(status.get(field) or 0) for field in ("disruptionsAllowed", "currentHealthy", "desiredHealthy")
     )
@@ -70,7 +70,7 @@ _BUILT_IN = {resource.group_resource: resource for resource in reversed(RESOURCE
 def explain(resource: Resource, obj: Object, snapshot: Snapshot) -> Explanation:
     """Explains any object, also a custom resource. `resource` may come from the discovery of another cluster."""
     resource = _BUILT_IN.get(resource.group_resource, resource)
-    if objects.is_deleting(obj):
+    if is_deleting(obj):
         return explain_deletion(resource, obj, snapshot)
     explainer = EXPLAINERS.get(resource, partial(_explain_conditions, resource))
     return explainer(obj, snapshot)

@@ -7,11 +7,11 @@ from dataclasses import dataclass
 from datetime import timedelta
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.times import parse_optional_time
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.explain.types import Explanation, Snapshot, as_sentence, describe_count
 from k8sfromscratch.core.kubelet.lifecycle.container_status import find_container_status
-from k8sfromscratch.core.pods import spec
 
 RECENT = timedelta(minutes=10)
 """A container that was restarted within this time counts as unstable, although it runs now."""

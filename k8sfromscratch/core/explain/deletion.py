@@ -3,7 +3,7 @@
 from datetime import timedelta
 
 from k8sfromscratch.api.conditions import condition_of, conditions_of
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, spec_of, status_of
 from k8sfromscratch.api.registry import (
     NAMESPACES,
     PERSISTENT_VOLUME_CLAIMS,
@@ -13,11 +13,11 @@ from k8sfromscratch.api.registry import (
 )
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.times import parse_time
+from k8sfromscratch.api.volume_fields import claim_names
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.dra import claims
 from k8sfromscratch.core.explain.machines import explain_lost_node
 from k8sfromscratch.core.explain.types import Explanation, Snapshot, as_sentence
-from k8sfromscratch.core.volumes.fields import claim_names
 
 NAMESPACE_PROBLEMS = (
     "NamespaceDeletionDiscoveryFailure",
@@ -42,7 +42,7 @@ def explain_deletion(resource: Resource, obj: Object, snapshot: Snapshot) -> Exp
         if left_s > 0:
             cause = f"{subject} is being deleted: its containers have {left_s:.0f} more seconds to end."
             return Explanation(cause, "Wait, or make the program end after SIGTERM.")
-        node = objects.spec(obj).get("nodeName", "")
+        node = spec_of(obj).get("nodeName", "")
         cause = f"{subject} is being deleted, but its node {node} has not stopped its containers in time."
         return Explanation(cause, f"Check the kubelet and the runtime of the node {node}.")
     if not finalizers:
@@ -58,13 +58,13 @@ def _explain_finalizer(resource: Resource, obj: Object, finalizer: str, snapshot
         if users:
             return Explanation(f"{cause}, because pod {users[0]} uses the claim.", f"Delete the pod {users[0]}.")
     if resource == RESOURCE_CLAIMS and finalizer == claims.FINALIZER:
-        consumers = [consumer["name"] for consumer in objects.status(obj).get("reservedFor") or ()]
+        consumers = [consumer["name"] for consumer in status_of(obj).get("reservedFor") or ()]
         if consumers:
             return Explanation(
                 f"{cause}, because pod {consumers[0]} uses the claim.", f"Delete the pod {consumers[0]}."
             )
     if resource == PERSISTENT_VOLUMES and finalizer == "kubernetes.io/pv-protection":
-        claim = objects.spec(obj).get("claimRef") or {}
+        claim = spec_of(obj).get("claimRef") or {}
         key = f"{claim.get('namespace')}/{claim.get('name')}"
         return Explanation(f"{cause}, because the claim {key} has the volume.", f"Delete the claim {key}.")
     if finalizer == "foregroundDeletion":
@@ -98,5 +98,5 @@ def _explain_namespace(namespace: Object) -> Explanation:
 
 
 def _has_running_containers(pod: Object) -> bool:
-    statuses = objects.status(pod).get("containerStatuses") or ()
+    statuses = status_of(pod).get("containerStatuses") or ()
     return any("running" in (status.get("state") or {}) for status in statuses)

@@ -4,9 +4,8 @@ from dataclasses import replace
 
 import numpy as np
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, spec_of, status_of
 from k8sfromscratch.api.registry import RESOURCE_CLAIM_TEMPLATES
-from k8sfromscratch.core import objects
 from k8sfromscratch.core.dra.claims import find_claim_names
 from k8sfromscratch.core.explain.types import Snapshot, as_sentence
 from k8sfromscratch.core.scheduler.algorithm import Refusal
@@ -26,7 +25,7 @@ CREATION_FAILED = "FailedResourceClaimCreation"
 
 def explain_missing_claim(pod: Object, info: PodInfo, cluster: ClusterState, snapshot: Snapshot) -> tuple[str, str]:
     """Returns (cause, remedy) of a problem that no node can solve, or two empty strings."""
-    entries = {entry["name"]: entry for entry in objects.spec(pod).get("resourceClaims") or ()}
+    entries = {entry["name"]: entry for entry in spec_of(pod).get("resourceClaims") or ()}
     for entry, name in find_claim_names(pod).items():
         if name is None:
             template = entries[entry]["resourceClaimTemplateName"]
@@ -74,7 +73,7 @@ def _find_cause(pod: PodInfo, cluster: ClusterState, refusal: Refusal) -> str:
         return " and ".join(dict.fromkeys(use.resource for use in pod.device_resources))
     for reference, claim in zip(pod.resource_claims, find_claims(pod, cluster.devices), strict=True):
         if refusal.reason == NOT_AVAILABLE:
-            is_cause = bool(claim.get("status", {}).get("allocation")) and bool(
+            is_cause = bool(status_of(claim).get("allocation")) and bool(
                 (refusal.rows & ~find_nodes(claim, cluster)).any()
             )
         else:

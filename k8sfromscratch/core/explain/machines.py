@@ -2,7 +2,7 @@
 
 from k8sfromscratch.api.conditions import condition_of, conditions_by_type, conditions_of
 from k8sfromscratch.api.errors import ApiError
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, controller_of, is_deleting, key_of, spec_of
 from k8sfromscratch.api.registry import NODES, POD_DISRUPTION_BUDGETS, PODS
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.apiserver.verbs.disruption import judge_eviction
@@ -18,9 +18,9 @@ def explain_node(node: Object, snapshot: Snapshot) -> Explanation:
     if pressures:
         cause = f"Node {name} accepts only some pods, because it has {' and '.join(pressures)}."
         return Explanation(cause, "Free the resource on the machine, or add a node.", _conditions(node))
-    if objects.spec(node).get("unschedulable"):
+    if spec_of(node).get("unschedulable"):
         return _explain_cordoned(node, snapshot)
-    taints = [taint for taint in objects.spec(node).get("taints") or () if taint.get("effect") != "PreferNoSchedule"]
+    taints = [taint for taint in spec_of(node).get("taints") or () if taint.get("effect") != "PreferNoSchedule"]
     pods = describe_count(len(_pods_on(node, snapshot)), "pod")
     if taints:
         listed = ", ".join(str(taint["key"]) for taint in taints)
@@ -30,10 +30,10 @@ def explain_node(node: Object, snapshot: Snapshot) -> Explanation:
 
 def explain_lost_node(pod: Object, snapshot: Snapshot) -> Explanation | None:
     """Explains a pod whose node does not exist or does not report. Returns None if the node is ready or unknown."""
-    name, node_name = objects.name(pod), objects.spec(pod).get("nodeName", "")
+    name, node_name = objects.name(pod), spec_of(pod).get("nodeName", "")
     if not node_name or NODES not in snapshot.objects:
         return None
-    state = "is in Terminating" if objects.is_deleting(pod) else "does not run"
+    state = "is in Terminating" if is_deleting(pod) else "does not run"
     node = snapshot.get(NODES, node_name)
     if node is None:
         command = f"kubectl delete pod {name} --namespace={objects.namespace(pod)} --force"
@@ -42,7 +42,7 @@ def explain_lost_node(pod: Object, snapshot: Snapshot) -> Explanation | None:
     if ready["status"] == "True":
         return None
     text = _describe_lost_node(node_name, ready)
-    cause = f"Pod {name} {state if objects.is_deleting(pod) else 'is in an unknown state'}, because {text[0].lower()}{text[1:]}"
+    cause = f"Pod {name} {state if is_deleting(pod) else 'is in an unknown state'}, because {text[0].lower()}{text[1:]}"
     return Explanation(cause, _restart_kubelet(node_name), _conditions(node))
 
 
@@ -63,7 +63,7 @@ def _explain_cordoned(node: Object, snapshot: Snapshot) -> Explanation:
     for pod in _pods_on(node, snapshot):
         problem = explain_refused_eviction(pod, snapshot)
         if problem:
-            cause = f"Node {name} is cordoned and cannot be drained, because pod {objects.key(pod)} cannot be evicted."
+            cause = f"Node {name} is cordoned and cannot be drained, because pod {key_of(pod)} cannot be evicted."
             remedy = "Add replicas to the workload of this pod, or change its PodDisruptionBudget."
             return Explanation(cause, remedy, (problem,))
     return Explanation(f"Node {name} is cordoned, so it runs no new pods.", f"Run `kubectl uncordon {name}`.")
@@ -84,9 +84,9 @@ def _pods_on(node: Object, snapshot: Snapshot) -> list[Object]:
     return [
         pod
         for pod in snapshot.list(PODS)
-        if objects.spec(pod).get("nodeName") == objects.name(node)
+        if spec_of(pod).get("nodeName") == objects.name(node)
         and objects.is_pod_active(pod)
-        and (objects.controller_of(pod) or {}).get("kind") != "DaemonSet"
+        and (controller_of(pod) or {}).get("kind") != "DaemonSet"
     ]
 
 

@@ -11,7 +11,8 @@ from dataclasses import dataclass
 
 import numpy as np
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, key_of, labels_of, spec_of
+from k8sfromscratch.api.pods.spec import is_terminal
 from k8sfromscratch.api.registry import (
     CSI_DRIVERS,
     CSI_NODES,
@@ -89,7 +90,7 @@ def build_cluster(snapshot: Snapshot) -> ClusterState:
     """Fills the scheduler's arrays with the nodes, pods and storage objects of the snapshot."""
     cluster = ClusterState()
     for namespace in snapshot.list(NAMESPACES):
-        cluster.set_namespace(objects.name(namespace), objects.labels(namespace))
+        cluster.set_namespace(objects.name(namespace), labels_of(namespace))
     for node in snapshot.list(NODES):
         cluster.set_node(node)
     storage = cluster.storage
@@ -103,7 +104,7 @@ def build_cluster(snapshot: Snapshot) -> ClusterState:
         (CSI_STORAGE_CAPACITIES, storage.capacities),
     ):
         for obj in snapshot.list(resource):
-            storage.put(known, objects.key(obj), obj)
+            storage.put(known, key_of(obj), obj)
     devices = cluster.devices
     for resource, put in (
         (DEVICE_CLASSES, devices.put_class),
@@ -112,10 +113,10 @@ def build_cluster(snapshot: Snapshot) -> ClusterState:
         (RESOURCE_CLAIMS, devices.put_claim),
     ):
         for obj in snapshot.list(resource):
-            put(objects.key(obj), obj)
+            put(key_of(obj), obj)
     for pod in snapshot.list(PODS):
-        node_name = objects.spec(pod).get("nodeName")
-        if node_name and objects.status(pod).get("phase") not in ("Succeeded", "Failed"):
+        node_name = spec_of(pod).get("nodeName")
+        if node_name and not is_terminal(pod):
             cluster.add_pod(read_pod(pod), node_name)
     return cluster
 

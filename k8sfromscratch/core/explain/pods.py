@@ -1,7 +1,7 @@
 """Explains the state of a pod, in the order of its life: deletion, scheduling, node, volumes, containers, readiness."""
 
 from k8sfromscratch.api.conditions import condition_of, is_condition_true
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, spec_of, status_of
 from k8sfromscratch.api.registry import NODES, PODS
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.explain.containers import explain_containers
@@ -22,8 +22,8 @@ _FAILURES = {
 
 
 def explain_pod(pod: Object, snapshot: Snapshot) -> Explanation:
-    name, status = objects.name(pod), objects.status(pod)
-    if objects.is_deleting(pod):
+    name, status = objects.name(pod), status_of(pod)
+    if is_deleting(pod):
         return explain_deletion(PODS, pod, snapshot)
     if status.get("phase") == "Succeeded":
         return Explanation(f"Pod {name} has completed: all its containers ended with exit code 0.")
@@ -32,7 +32,7 @@ def explain_pod(pod: Object, snapshot: Snapshot) -> Explanation:
         cause = f"Pod {name} failed ({reason}): {as_sentence(status.get('message') or 'no details')}"
         remedy = _FAILURES.get(reason, "Correct the pod or the node, and create the pod again.")
         return Explanation(cause, remedy)
-    if not objects.spec(pod).get("nodeName"):
+    if not spec_of(pod).get("nodeName"):
         return _explain_unscheduled(pod, snapshot)
     return (
         explain_lost_node(pod, snapshot)
@@ -44,7 +44,7 @@ def explain_pod(pod: Object, snapshot: Snapshot) -> Explanation:
 
 
 def _explain_unscheduled(pod: Object, snapshot: Snapshot) -> Explanation:
-    name, spec = objects.name(pod), objects.spec(pod)
+    name, spec = objects.name(pod), spec_of(pod)
     if gates := [gate["name"] for gate in spec.get("schedulingGates") or ()]:
         cause = f"Pod {name} waits until its scheduling gates are removed: {', '.join(gates)}."
         return Explanation(cause, "Check the controller that removes these gates.")
@@ -74,10 +74,10 @@ def _explain_unscheduled(pod: Object, snapshot: Snapshot) -> Explanation:
 
 def _explain_start(pod: Object, snapshot: Snapshot) -> Explanation | None:
     """Explains why the containers of a scheduled pod do not exist yet."""
-    statuses = objects.status(pod).get("containerStatuses") or ()
+    statuses = status_of(pod).get("containerStatuses") or ()
     if any("waiting" not in (status.get("state") or {}) for status in statuses):
         return None
-    name, node = objects.name(pod), objects.spec(pod)["nodeName"]
+    name, node = objects.name(pod), spec_of(pod)["nodeName"]
     problem = next(snapshot.events(pod, *START_PROBLEMS), None)
     if problem is None:
         return Explanation(f"Pod {name} starts on the node {node}.", "Wait for some seconds.")
@@ -86,7 +86,7 @@ def _explain_start(pod: Object, snapshot: Snapshot) -> Explanation | None:
         cause = f"Pod {name} cannot start: the node {node} cannot create its network or sandbox."
         return Explanation(cause, "Check the runtime and the network plugin of this node.", (message,))
     remedy = "Check the storage driver and the volume."
-    for volume in objects.spec(pod).get("volumes") or ():
+    for volume in spec_of(pod).get("volumes") or ():
         for field, kind, name_field in (("configMap", "ConfigMap", "name"), ("secret", "Secret", "secretName")):
             source = (volume.get(field) or {}).get(name_field)
             if source and f'"{source}" not found' in message:
@@ -97,7 +97,7 @@ def _explain_start(pod: Object, snapshot: Snapshot) -> Explanation | None:
 
 
 def _explain_readiness_gates(pod: Object) -> Explanation | None:
-    gates = [gate["conditionType"] for gate in objects.spec(pod).get("readinessGates") or ()]
+    gates = [gate["conditionType"] for gate in spec_of(pod).get("readinessGates") or ()]
     missing = [gate for gate in gates if not is_condition_true(pod, gate)]
     if not missing:
         return None
@@ -106,7 +106,7 @@ def _explain_readiness_gates(pod: Object) -> Explanation | None:
 
 
 def _explain_running(pod: Object, snapshot: Snapshot) -> Explanation:
-    name, node = objects.name(pod), objects.spec(pod)["nodeName"]
+    name, node = objects.name(pod), spec_of(pod)["nodeName"]
     if not objects.is_pod_ready(pod):
         return Explanation(f"Pod {name} runs on the node {node}, but is not ready yet.", "Wait for some seconds.")
     refusal = explain_refused_eviction(pod, snapshot)

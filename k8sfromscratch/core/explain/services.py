@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, labels_of, spec_of, status_of
 from k8sfromscratch.api.registry import ENDPOINT_SLICES, PODS, SERVICES
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.services import service_backends
@@ -14,8 +14,8 @@ from k8sfromscratch.core.network.service_endpoints import addresses
 
 
 def explain_service(service: Object, snapshot: Snapshot) -> Explanation:
-    name, namespace, spec = objects.name(service), objects.namespace(service), objects.spec(service)
-    if objects.is_deleting(service):
+    name, namespace, spec = objects.name(service), objects.namespace(service), spec_of(service)
+    if is_deleting(service):
         return explain_deletion(SERVICES, service, snapshot)
     if spec.get("type") == "ExternalName":
         return Explanation(f"Service {name} has no pods: its name is an alias of {spec.get('externalName')}.")
@@ -44,7 +44,7 @@ def explain_service(service: Object, snapshot: Snapshot) -> Explanation:
             f"Service {name} has {describe_count(len(ready), 'ready pod')}, but their addresses are not published yet."
         )
         return Explanation(cause, "Wait for some seconds, then check kube-controller-manager.")
-    if spec.get("type") == "LoadBalancer" and not (objects.status(service).get("loadBalancer") or {}).get("ingress"):
+    if spec.get("type") == "LoadBalancer" and not (status_of(service).get("loadBalancer") or {}).get("ingress"):
         cause = f"Service {name} works inside the cluster, but no load balancer has given it an external address."
         return Explanation(cause, "Install a load balancer controller, or use the type NodePort.")
     total = f" of {len(matching)}" if len(ready) < len(matching) else ""
@@ -60,18 +60,18 @@ def explain_service(service: Object, snapshot: Snapshot) -> Explanation:
 
 def _explain_selector(service: Object, pods: Sequence[Object]) -> Explanation:
     """Explains a selector that matches no pod. Names the pod that has most of its labels."""
-    selector = objects.spec(service)["selector"]
+    selector = spec_of(service)["selector"]
     wanted = ",".join(f"{key}={value}" for key, value in sorted(selector.items()))
     cause = f"Service {objects.name(service)} has no pods, because no pod has the labels {wanted}."
 
     def similarity(pod: Object) -> tuple[int, int]:
-        labels = objects.labels(pod)
+        labels = labels_of(pod)
         return sum(labels.get(key) == value for key, value in selector.items()), len(selector.keys() & labels.keys())
 
     closest = max(pods, key=similarity, default=None)
     if closest is None or similarity(closest) == (0, 0):
         return Explanation(cause, "Create pods with these labels, or correct spec.selector.")
-    present = ",".join(f"{key}={value}" for key, value in sorted(objects.labels(closest).items()))
+    present = ",".join(f"{key}={value}" for key, value in sorted(labels_of(closest).items()))
     return Explanation(cause, f"Correct spec.selector: pod {objects.name(closest)} has the labels {present}.")
 
 
@@ -87,7 +87,7 @@ def _explain_target_port(service: Object, port: Object, pod: Object) -> Explanat
     )
     names = [
         f"{candidate['name']} ({candidate['containerPort']})"
-        for container in objects.spec(pod).get("containers") or ()
+        for container in spec_of(pod).get("containers") or ()
         for candidate in container.get("ports") or ()
         if candidate.get("name")
     ]

@@ -1,6 +1,7 @@
 """Explains why a PersistentVolumeClaim has no volume."""
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api import volume_fields
+from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, spec_of, status_of
 from k8sfromscratch.api.registry import (
     CSI_DRIVERS,
     PERSISTENT_VOLUME_CLAIMS,
@@ -11,22 +12,21 @@ from k8sfromscratch.api.registry import (
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.explain.deletion import explain_deletion
 from k8sfromscratch.core.explain.types import Explanation, Snapshot, as_sentence
-from k8sfromscratch.core.volumes import fields
 from k8sfromscratch.core.volumes.matching import explain_mismatch, fitting_volumes
 
 
 def explain_claim(claim: Object, snapshot: Snapshot) -> Explanation:
-    name, volume_name = objects.name(claim), objects.spec(claim).get("volumeName")
-    if objects.is_deleting(claim):
+    name, volume_name = objects.name(claim), spec_of(claim).get("volumeName")
+    if is_deleting(claim):
         return explain_deletion(PERSISTENT_VOLUME_CLAIMS, claim, snapshot)
-    if objects.status(claim).get("phase") == "Lost":
+    if status_of(claim).get("phase") == "Lost":
         cause = f"PersistentVolumeClaim {name} has lost its data, because the volume {volume_name} does not exist."
         return Explanation(cause, "Create the claim again, and restore its data from a backup.")
-    if fields.is_fully_bound(claim):
+    if volume_fields.is_fully_bound(claim):
         return Explanation(f"PersistentVolumeClaim {name} has the volume {volume_name}.")
     if volume_name:
         return _explain_named_volume(claim, volume_name, snapshot)
-    class_name = fields.storage_class_of(claim)
+    class_name = volume_fields.storage_class_of(claim)
     if not class_name:
         return _explain_missing_class(claim, snapshot)
     storage_class = snapshot.get(STORAGE_CLASSES, class_name)
@@ -36,7 +36,7 @@ def explain_claim(claim: Object, snapshot: Snapshot) -> Explanation:
         known = ", ".join(objects.name(each) for each in snapshot.list(STORAGE_CLASSES)) or "none"
         cause = f"PersistentVolumeClaim {name} has no volume, because the StorageClass {class_name} does not exist."
         return Explanation(cause, f"Create the claim again with one of the existing classes: {known}.")
-    if fields.is_binding_delayed(storage_class) and not fields.annotations(claim).get(fields.SELECTED_NODE):
+    if volume_fields.is_binding_delayed(storage_class) and not annotations_of(claim).get(volume_fields.SELECTED_NODE):
         return _explain_waiting_claim(claim, snapshot)
     return _explain_provisioner(claim, storage_class or {}, snapshot)
 
@@ -46,8 +46,8 @@ def _explain_named_volume(claim: Object, volume_name: str, snapshot: Snapshot) -
     if volume is None:
         cause = f"PersistentVolumeClaim {name} waits for the volume {volume_name}, which does not exist."
         return Explanation(cause, f"Create the PersistentVolume {volume_name}, or create the claim without volumeName.")
-    reference = fields.claim_ref(volume)
-    if reference is not None and not fields.is_reserved_for(volume, claim):
+    reference = volume_fields.claim_ref(volume)
+    if reference is not None and not volume_fields.is_reserved_for(volume, claim):
         owner = f"{reference.get('namespace')}/{reference.get('name')}"
         cause = f"PersistentVolumeClaim {name} cannot have the volume {volume_name}, because it belongs to {owner}."
         return Explanation(cause, "Create the claim again with another volumeName.")
@@ -59,7 +59,7 @@ def _explain_named_volume(claim: Object, volume_name: str, snapshot: Snapshot) -
 
 def _explain_missing_class(claim: Object, snapshot: Snapshot) -> Explanation:
     cause = f"PersistentVolumeClaim {objects.name(claim)} has no volume, because it names no StorageClass"
-    if fields.has_class(claim):
+    if volume_fields.has_class(claim):
         cause += " and no existing volume without a class fits."
         return Explanation(cause, "Create a PersistentVolume that fits, or create the claim again with a class.")
     cause += " and the cluster has no default one."
@@ -67,14 +67,14 @@ def _explain_missing_class(claim: Object, snapshot: Snapshot) -> Explanation:
     if not classes:
         return Explanation(cause, "Install a storage driver with a StorageClass, or create a PersistentVolume.")
     first = objects.name(classes[0])
-    command = f"kubectl annotate storageclass {first} {fields.DEFAULT_CLASS[0]}=true"
+    command = f"kubectl annotate storageclass {first} {volume_fields.DEFAULT_CLASS[0]}=true"
     return Explanation(cause, f"Set a default class: `{command}`.")
 
 
 def _explain_waiting_claim(claim: Object, snapshot: Snapshot) -> Explanation:
     """Explains a claim whose class waits until a pod uses the claim."""
     name = objects.name(claim)
-    users = [pod for pod in snapshot.list(PODS, objects.namespace(claim)) if name in fields.claim_names(pod)]
+    users = [pod for pod in snapshot.list(PODS, objects.namespace(claim)) if name in volume_fields.claim_names(pod)]
     if users:
         user = objects.name(users[0])
         cause = f"PersistentVolumeClaim {name} gets its volume when its pod {user} is scheduled."
@@ -85,7 +85,7 @@ def _explain_waiting_claim(claim: Object, snapshot: Snapshot) -> Explanation:
 
 def _explain_provisioner(claim: Object, storage_class: Object, snapshot: Snapshot) -> Explanation:
     name, provisioner = objects.name(claim), storage_class.get("provisioner", "")
-    if provisioner == fields.NO_PROVISIONER:
+    if provisioner == volume_fields.NO_PROVISIONER:
         cause = (
             f"PersistentVolumeClaim {name} has no volume, because no existing volume fits and its StorageClass"
             f" {objects.name(storage_class)} creates none."

@@ -1,7 +1,7 @@
 """Explains workloads: why they have no pods, or which pod has a problem. Also Jobs, CronJobs and autoscalers."""
 
 from k8sfromscratch.api.conditions import condition_of, conditions_of, is_condition_true
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, spec_of, status_of
 from k8sfromscratch.api.registry import DAEMON_SETS, DEPLOYMENTS, JOBS, PODS, REPLICA_SETS
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.core import objects
@@ -14,8 +14,8 @@ def explain_workload(resource: Resource, workload: Object, snapshot: Snapshot) -
     """Explains a Deployment, ReplicaSet, ReplicationController, StatefulSet or DaemonSet."""
     subject, spec, status = (
         f"{resource.kind} {objects.name(workload)}",
-        objects.spec(workload),
-        objects.status(workload),
+        spec_of(workload),
+        status_of(workload),
     )
     wanted = status.get("desiredNumberScheduled", 0) if resource == DAEMON_SETS else spec.get("replicas", 1)
     if not wanted:
@@ -26,7 +26,7 @@ def explain_workload(resource: Resource, workload: Object, snapshot: Snapshot) -
         return Explanation(f"{subject} runs no pods, because its number of replicas is 0.", f"Run `{command}`.")
     creators = _find_creators(resource, workload, snapshot)
     pods = [pod for creator in creators for pod in _pods_of(creator, snapshot)]
-    ready = sum(objects.is_pod_ready(pod) and not objects.is_deleting(pod) for pod in pods)
+    ready = sum(objects.is_pod_ready(pod) and not is_deleting(pod) for pod in pods)
     for creator in creators:
         if message := _find_rejection(creator, snapshot):
             rejection = explain_rejection(message)
@@ -46,7 +46,7 @@ def explain_workload(resource: Resource, workload: Object, snapshot: Snapshot) -
 
 
 def explain_job(job: Object, snapshot: Snapshot) -> Explanation:
-    name, spec = objects.name(job), objects.spec(job)
+    name, spec = objects.name(job), spec_of(job)
     if is_condition_true(job, "Complete"):
         return Explanation(f"Job {name} has completed.")
     for kind in ("Failed", "FailureTarget"):
@@ -71,13 +71,13 @@ def explain_job(job: Object, snapshot: Snapshot) -> Explanation:
 
 
 def _explain_failed_job(job: Object, failed: Object, snapshot: Snapshot) -> Explanation:
-    name, spec, reason = objects.name(job), objects.spec(job), failed.get("reason") or "no reason"
+    name, spec, reason = objects.name(job), spec_of(job), failed.get("reason") or "no reason"
     if reason == "DeadlineExceeded":
         limit = f"{spec['activeDeadlineSeconds']} s" if spec.get("activeDeadlineSeconds") else "its time limit"
         cause = f"Job {name} failed, because it ran longer than {limit} (activeDeadlineSeconds)."
         return Explanation(cause, "Create the Job again with a longer deadline, or make its program faster.")
     cause = f"Job {name} failed ({reason}): {as_sentence(failed.get('message') or 'no details')}"
-    pods = [pod for pod in _pods_of(job, snapshot) if objects.status(pod).get("phase") == "Failed"]
+    pods = [pod for pod in _pods_of(job, snapshot) if status_of(pod).get("phase") == "Failed"]
     if not pods:
         return Explanation(cause, "Look at the events of the Job, and create it again.")
     last = explain_pod(max(pods, key=objects.created_at), snapshot)
@@ -85,7 +85,7 @@ def _explain_failed_job(job: Object, failed: Object, snapshot: Snapshot) -> Expl
 
 
 def explain_cron_job(cron_job: Object, snapshot: Snapshot) -> Explanation:
-    name, spec, status = objects.name(cron_job), objects.spec(cron_job), objects.status(cron_job)
+    name, spec, status = objects.name(cron_job), spec_of(cron_job), status_of(cron_job)
     if spec.get("suspend"):
         command = f'kubectl patch cronjob {name} --type=merge --patch=\'{{"spec":{{"suspend":false}}}}\''
         return Explanation(f"CronJob {name} creates no Jobs, because it is suspended.", f"Run `{command}`.")
@@ -106,8 +106,8 @@ def explain_cron_job(cron_job: Object, snapshot: Snapshot) -> Explanation:
 
 
 def explain_autoscaler(autoscaler: Object, snapshot: Snapshot) -> Explanation:
-    name, status = objects.name(autoscaler), objects.status(autoscaler)
-    target = objects.spec(autoscaler).get("scaleTargetRef") or {}
+    name, status = objects.name(autoscaler), status_of(autoscaler)
+    target = spec_of(autoscaler).get("scaleTargetRef") or {}
     scaled = f"{target.get('kind')} {target.get('name')}"
     conditions = {
         kind: condition_of(autoscaler, kind) or {} for kind in ("AbleToScale", "ScalingActive", "ScalingLimited")
@@ -147,7 +147,7 @@ def _find_creators(resource: Resource, workload: Object, snapshot: Snapshot) -> 
     if resource != DEPLOYMENTS:
         return [workload]
     owned = snapshot.list(REPLICA_SETS, objects.namespace(workload))
-    return [each for each in owned if objects.is_controlled_by(each, workload) and objects.spec(each).get("replicas")]
+    return [each for each in owned if objects.is_controlled_by(each, workload) and spec_of(each).get("replicas")]
 
 
 def _pods_of(creator: Object, snapshot: Snapshot) -> list[Object]:

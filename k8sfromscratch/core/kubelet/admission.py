@@ -11,14 +11,14 @@ taints, only NoExecute matters: NoSchedule applies to the scheduler, not to pods
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, labels_of, status_of
+from k8sfromscratch.api.pods.spec import has_strict_groups
 from k8sfromscratch.core.dra.extended import is_device_resource
 from k8sfromscratch.core.kubelet.containers.app_armor import requires_app_armor
 from k8sfromscratch.core.kubelet.containers.sysctls import forbidden_sysctl
 from k8sfromscratch.core.kubelet.pressure.eviction import EVICTED
 from k8sfromscratch.core.kubelet.pressure.signals import is_refused
 from k8sfromscratch.core.kubelet.runtime_state import Ending
-from k8sfromscratch.core.pods.spec import has_strict_groups
 from k8sfromscratch.core.scheduler import filters
 from k8sfromscratch.core.scheduler.cluster import ClusterState
 from k8sfromscratch.core.scheduler.pod import PodInfo, read_pod
@@ -57,14 +57,14 @@ def _problems(pod: Object, node: Object, others: Iterable[Object], policy: NodeP
     """Checks whether the node can run the pod. Yields the reason and message of each failed check."""
     if forbidden := forbidden_sysctl(pod, policy.allowed_sysctls):
         yield "SysctlForbidden", f"forbidden sysctl: {forbidden}"
-    if (pod["metadata"].get("labels") or {}).get(OS_LABEL, "linux") != "linux":
+    if labels_of(pod).get(OS_LABEL, "linux") != "linux":
         yield (
             "PodOSSelectorNodeLabelDoesNotMatch",
             f"Failed to admit pod as the `{OS_LABEL}` label doesn't match node label",
         )
     if (pod["spec"].get("os") or {}).get("name", "linux") != "linux":
         yield "PodOSNotSupported", "Failed to admit pod as the OS field doesn't match node OS"
-    features = (node.get("status") or {}).get("features") or {}
+    features = status_of(node).get("features") or {}
     if has_strict_groups(pod) and not features.get("supplementalGroupsPolicy"):
         yield "SupplementalGroupsPolicyNotSupported", "SupplementalGroupsPolicy=Strict is not supported in this node"
     yield from _failed_predicates(pod, node, others)
@@ -97,7 +97,7 @@ def _without_unknown_resources(pod: PodInfo, node: Object) -> PodInfo:
 
     The scheduler or its extenders count them for the whole cluster.
     """
-    allocatable = (node.get("status") or {}).get("allocatable") or {}
+    allocatable = status_of(node).get("allocatable") or {}
     requests = {n: amount for n, amount in pod.requests.items() if n in allocatable or not is_device_resource(n)}
     return replace(pod, requests=requests)
 

@@ -12,7 +12,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from textwrap import wrap
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, spec_of
+from k8sfromscratch.api.pods.spec import find_container, init_containers, regular_containers
 from k8sfromscratch.core.kubelet.containers.environment import (
     ConfigError,
     Reference,
@@ -20,7 +21,6 @@ from k8sfromscratch.core.kubelet.containers.environment import (
     resource_value,
     secret_data,
 )
-from k8sfromscratch.core.pods.spec import find_container, init_containers, regular_containers
 
 FROM_OBJECTS = ("configMap", "secret", "projected", "downwardAPI")
 MOUNTED = ("persistentVolumeClaim", "ephemeral", "csi", "nfs")
@@ -184,7 +184,7 @@ def _trust_anchors(source: Object, sources: VolumeSources) -> bytes:
     anchors = {
         "".join(body.split())
         for bundle in bundles
-        for body in _CERTIFICATE.findall((bundle.get("spec") or {}).get("trustBundle") or "")
+        for body in _CERTIFICATE.findall(spec_of(bundle).get("trustBundle") or "")
     }
     return "".join(
         "-----BEGIN CERTIFICATE-----\n" + "\n".join(wrap(anchor, 64)) + "\n-----END CERTIFICATE-----\n"

@@ -1,32 +1,73 @@
-"""Finds the addresses of a Service's endpoints, and decides to which of them the apiserver may connect."""
+"""Reads EndpointSlices for the proxy, the DNS server, the ingress controller and the apiserver.
+
+Also decides to which addresses the apiserver may connect.
+"""
 
 import ipaddress
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from k8sfromscratch.api.names import check_port_number
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, labels_of
 from k8sfromscratch.api.registry import ENDPOINT_SLICES
 from k8sfromscratch.core.network.families import parse_address
 from k8sfromscratch.core.view import View
 
+SERVICE_NAME_LABEL = "kubernetes.io/service-name"
+
+
+def service_name_of(endpoint_slice: Mapping[str, Any]) -> str:
+    """Returns the name of the slice's Service, or an empty string."""
+    return labels_of(endpoint_slice).get(SERVICE_NAME_LABEL) or ""
+
+
+def find_service_keys(endpoint_slice: Mapping[str, Any]) -> list[str]:
+    """Returns a list with `NAMESPACE/NAME` of the slice's Service, or an empty one. Informers use it as an index."""
+    name = service_name_of(endpoint_slice)
+    return [f"{endpoint_slice['metadata']['namespace']}/{name}"] if name else []
+
+
+def list_slices(view: View, namespace: str, service: str) -> list[Object]:
+    return [obj for obj in view.list(ENDPOINT_SLICES, namespace) if service_name_of(obj) == service]
+
 
 def list_slice_ports(endpoint_slice: Mapping[str, Any]) -> list[Object]:
-    """Returns the ports to which a client can connect. Like upstream, the API accepts any number, and ports without one."""
+    """Returns the ports to which a client can connect. The API accepts any number, and ports without one."""
     return [port for port in endpoint_slice.get("ports") or () if not check_port_number(port.get("port") or 0)]
+
+
+def list_endpoints(endpoint_slice: Mapping[str, Any]) -> list[Object]:
+    """Returns the endpoints that have IP addresses. The API does not check to which addresses the names of FQDN lead."""
+    return [] if endpoint_slice.get("addressType") == "FQDN" else endpoint_slice.get("endpoints") or []
+
+
+def find_port_endpoints(
+    slices: Iterable[Mapping[str, Any]], port_name: str, protocol: str | None = None
+) -> Iterator[tuple[Object, int]]:
+    """Yields each endpoint of a Service's port, with the number of the port. Without `protocol`, all protocols match."""
+    for item in slices:
+        for port in list_slice_ports(item):
+            if (port.get("name") or "") == port_name and protocol in (None, port.get("protocol") or "TCP"):
+                yield from ((endpoint, int(port["port"])) for endpoint in list_endpoints(item))
+                break
+
+
+def is_ready(endpoint: Mapping[str, Any]) -> bool:
+    """Returns whether the endpoint gets new connections. With publishNotReadyAddresses, a terminating one does too."""
+    return (endpoint.get("conditions") or {}).get("ready") is not False
+
+
+def is_draining(endpoint: Mapping[str, Any]) -> bool:
+    """Returns whether the endpoint is terminating but still serves. Proxies use it if no endpoint is ready (KEP-1669)."""
+    conditions = endpoint.get("conditions") or {}
+    return bool(conditions.get("terminating")) and conditions.get("serving") is not False
 
 
 def addresses(view: View, namespace: str, service: str, port_name: str) -> Iterator[tuple[str, int]]:
     """Yields the address and port number of each ready endpoint for the Service's port `port_name`."""
-    for obj in view.list(ENDPOINT_SLICES, namespace):
-        if (obj["metadata"].get("labels") or {}).get("kubernetes.io/service-name") != service or obj.get(
-            "addressType"
-        ) == "FQDN":
-            continue
-        number = _port(obj, port_name)
-        for endpoint in obj.get("endpoints") or () if number else ():
-            if (endpoint.get("conditions") or {}).get("ready") is not False:
-                yield from ((address, number) for address in endpoint["addresses"])
+    for endpoint, number in find_port_endpoints(list_slices(view, namespace, service), port_name):
+        if is_ready(endpoint):
+            yield from ((address, number) for address in endpoint["addresses"])
 
 
 def is_simulated(host: str, simulated_pods: ipaddress.IPv4Network | None) -> bool:
@@ -40,10 +81,6 @@ def is_simulated(host: str, simulated_pods: ipaddress.IPv4Network | None) -> boo
         return parse_address(host) in simulated_pods
     except ValueError:
         return False
-
-
-def _port(obj: Object, name: str) -> int:
-    return next((int(p["port"]) for p in list_slice_ports(obj) if (p.get("name") or "") == name), 0)
 
 
 def is_proxyable(host: str) -> bool:

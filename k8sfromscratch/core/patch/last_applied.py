@@ -17,7 +17,7 @@ import orjson
 
 from k8sfromscratch.api.encoding import json_body
 from k8sfromscratch.api.errors import BadRequest
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of
 from k8sfromscratch.api.schema.node import SchemaNode
 from k8sfromscratch.api.validation.metadata import ANNOTATIONS_BYTES_MAX
 from k8sfromscratch.core.patch.field_tree import Tree, difference
@@ -47,7 +47,7 @@ def update_annotation(obj: Object, applied: Object) -> Object:
 
     Removes the annotation if the annotations would exceed their maximum size.
     """
-    annotations = obj["metadata"].get("annotations") or {}
+    annotations = annotations_of(obj)
     if not annotations.get(ANNOTATION):
         return obj
     metadata = {key: value for key, value in applied["metadata"].items() if key != "managedFields"}
@@ -65,7 +65,7 @@ def update_annotation(obj: Object, applied: Object) -> Object:
 
 def _read_annotation(live: Object) -> Object | None:
     """Returns the manifest in the annotation, or None if it is missing, invalid, or of another API version."""
-    text = (live["metadata"].get("annotations") or {}).get(ANNOTATION)
+    text = annotations_of(live).get(ANNOTATION)
     if not text:
         return None
     try:

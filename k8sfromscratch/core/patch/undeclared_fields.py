@@ -8,6 +8,7 @@ import re
 from collections.abc import Sequence
 from typing import Any
 
+from k8sfromscratch.api.objects import metadata_of
 from k8sfromscratch.api.schema.node import SchemaNode
 from k8sfromscratch.core.patch.field_tree import format_path, key_element
 
@@ -17,7 +18,7 @@ _STEP = re.compile(r"\[(\d+)\]|\.?([^.\[]+)")
 def describe_undeclared_fields(paths: Sequence[str], obj: dict[str, Any], schema: SchemaNode) -> str:
     """Returns the error for fields such as `spec.containers[0].imag` of `obj`."""
     version = obj["apiVersion"] if "/" in obj["apiVersion"] else f"/{obj['apiVersion']}"
-    metadata = obj.get("metadata") or {}
+    metadata = metadata_of(obj)
     name = f"{metadata.get('namespace', '')}/{metadata.get('name', '')}"
     faults = [f"{_convert(path, obj, schema)}: field not declared in schema" for path in paths]
     reason = faults[0] if len(faults) == 1 else "\n  ".join(("errors:", *faults))

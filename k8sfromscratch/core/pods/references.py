@@ -2,8 +2,10 @@
 
 from collections.abc import Iterator
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, spec_of, status_of
+from k8sfromscratch.api.pods.spec import CONTAINER_FIELDS
 from k8sfromscratch.api.pods.static_pods import is_mirror_pod
+from k8sfromscratch.api.volume_fields import ephemeral_claim_name
 
 Ref = tuple[str, str, str]
 """(plural, namespace, name)."""
@@ -16,20 +18,20 @@ def list_pod_references(pod: Object) -> Iterator[Ref]:
     """
     if is_mirror_pod(pod):
         return
-    namespace, spec = pod["metadata"].get("namespace") or "", pod.get("spec") or {}
+    namespace, spec = pod["metadata"].get("namespace") or "", spec_of(pod)
     if account := spec.get("serviceAccountName"):
         yield "serviceaccounts", namespace, account
     for secret in spec.get("imagePullSecrets") or ():
         yield "secrets", namespace, secret.get("name", "")
-    for kind in ("initContainers", "containers", "ephemeralContainers"):
+    for kind in CONTAINER_FIELDS:
         for container in spec.get(kind) or ():
             yield from _list_container_references(container, namespace)
     for volume in spec.get("volumes") or ():
-        yield from _list_volume_references(volume, namespace, pod["metadata"]["name"])
+        yield from _list_volume_references(volume, namespace, pod)
     for claim in spec.get("resourceClaims") or ():
         if name := claim.get("resourceClaimName"):
             yield "resourceclaims", namespace, name
-    status = pod.get("status") or {}
+    status = status_of(pod)
     for claim in (*(status.get("resourceClaimStatuses") or ()), status.get("extendedResourceClaimStatus") or {}):
         if name := claim.get("resourceClaimName"):
             yield "resourceclaims", namespace, name
@@ -49,13 +51,13 @@ def _list_container_references(container: Object, namespace: str) -> Iterator[Re
             yield "configmaps", namespace, source["configMapKeyRef"].get("name", "")
 
 
-def _list_volume_references(volume: Object, namespace: str, pod_name: str) -> Iterator[Ref]:
+def _list_volume_references(volume: Object, namespace: str, pod: Object) -> Iterator[Ref]:
     if "configMap" in volume:
         yield "configmaps", namespace, volume["configMap"].get("name", "")
     if "persistentVolumeClaim" in volume:
         yield "persistentvolumeclaims", namespace, volume["persistentVolumeClaim"].get("claimName", "")
     if "ephemeral" in volume:
-        yield "persistentvolumeclaims", namespace, f"{pod_name}-{volume['name']}"
+        yield "persistentvolumeclaims", namespace, ephemeral_claim_name(pod, volume)
     for source in (volume.get("projected") or {}).get("sources") or ():
         if "secret" in source:
             yield "secrets", namespace, source["secret"].get("name", "")

@@ -5,8 +5,8 @@ Source: pkg/quota/v1/evaluator/core (podMatchesScopeFunc, podMatchesSelector).
 
 from collections.abc import Callable, Iterable, Mapping
 
-from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.pods.qos import compute_qos_class
+from k8sfromscratch.api.objects import Object, spec_of, status_of
+from k8sfromscratch.api.pods.resources import compute_qos_class
 from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PODS
 from k8sfromscratch.api.resource import Resource
 
@@ -18,7 +18,7 @@ def matches(quota: Object, resource: Resource, obj: Object) -> bool:
     """
     return all(
         _matches_scope(scope, operator, values, resource, obj)
-        for scope, operator, values in _list_requirements(quota.get("spec") or {})
+        for scope, operator, values in _list_requirements(spec_of(quota))
     )
 
 
@@ -34,10 +34,10 @@ def _matches_scope(scope: str, operator: str, values: list[str], resource: Resou
     if resource == PODS and scope in _POD_SCOPES:
         return _POD_SCOPES[scope](obj)
     if resource == PODS and scope == "PriorityClass":
-        return _matches_name((obj.get("spec") or {}).get("priorityClassName") or "", operator, values)
+        return _matches_name(spec_of(obj).get("priorityClassName") or "", operator, values)
     if resource == PERSISTENT_VOLUME_CLAIMS and scope == "VolumeAttributesClass":
-        wanted = (obj.get("spec") or {}).get("volumeAttributesClassName") or ""
-        current = (obj.get("status") or {}).get("currentVolumeAttributesClassName") or ""
+        wanted = spec_of(obj).get("volumeAttributesClassName") or ""
+        current = status_of(obj).get("currentVolumeAttributesClassName") or ""
         return any(_matches_name(name, operator, values) for name in {wanted, current})
     return False
 
@@ -56,7 +56,7 @@ def _matches_name(name: str, operator: str, values: list[str]) -> bool:
 
 def _is_terminating(pod: Object) -> bool:
     """Returns whether the pod has a deadline, so that it ends by itself."""
-    return (pod.get("spec") or {}).get("activeDeadlineSeconds") is not None
+    return spec_of(pod).get("activeDeadlineSeconds") is not None
 
 
 def _is_best_effort(pod: Object) -> bool:
@@ -68,7 +68,7 @@ def _has_cross_namespace_affinity(pod: Object) -> bool:
 
     Such a pod can prevent the scheduling of pods in these namespaces.
     """
-    affinity = (pod.get("spec") or {}).get("affinity") or {}
+    affinity = spec_of(pod).get("affinity") or {}
     for kind in ("podAffinity", "podAntiAffinity"):
         terms = affinity.get(kind) or {}
         weighted = [

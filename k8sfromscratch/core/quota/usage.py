@@ -11,9 +11,9 @@ Source: pkg/quota/v1/evaluator/core.
 from collections.abc import Collection, Mapping, Sequence
 from datetime import datetime, timedelta
 
-from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.pods.extended_resources import is_extended
-from k8sfromscratch.api.pods.reserved_requests import build_reserved_spec
+from k8sfromscratch.api.objects import Object, spec_of, status_of
+from k8sfromscratch.api.pods.resources import add_amounts, build_reserved_spec, is_extended
+from k8sfromscratch.api.pods.spec import is_terminal
 from k8sfromscratch.api.registry import (
     CONFIG_MAPS,
     PERSISTENT_VOLUME_CLAIMS,
@@ -24,12 +24,12 @@ from k8sfromscratch.api.registry import (
     SERVICES,
 )
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.api.volume_fields import storage_class_of
 from k8sfromscratch.core.quota.amounts import (
     ONE,
     ZERO,
     Amount,
     Amounts,
-    add,
     find_maximum,
     format_amounts,
     parse,
@@ -37,7 +37,6 @@ from k8sfromscratch.core.quota.amounts import (
     sum_pod_requests,
 )
 from k8sfromscratch.core.quota.scopes import matches
-from k8sfromscratch.core.volumes.fields import storage_class_of
 
 COUNT = "count/"
 _CLASS_SUFFIX = ".storageclass.storage.k8s.io/"
@@ -94,7 +93,7 @@ def measure_usage(resource: Resource, obj: Object, now: datetime) -> Amounts:
         requests = sum_pod_requests({**obj, "spec": build_reserved_spec(obj)})
         return amounts | {"pods": ONE} | _measure_compute(requests, sum_pod_limits(obj))
     if resource == SERVICES:
-        return amounts | _measure_service(obj.get("spec") or {})
+        return amounts | _measure_service(spec_of(obj))
     if resource == PERSISTENT_VOLUME_CLAIMS:
         return amounts | _measure_claim(obj)
     return amounts
@@ -103,7 +102,7 @@ def measure_usage(resource: Resource, obj: Object, now: datetime) -> Amounts:
 def find_missing(pod: Object, names: Collection[str]) -> str:
     """Returns the required values that containers lack, as `limits.cpu for: a,b; …`, or "" if none is missing."""
     required = sorted(_REQUIRED & set(names))
-    spec = pod.get("spec") or {}
+    spec = spec_of(pod)
     pod_amounts = _measure_compute(
         parse((spec.get("resources") or {}).get("requests")), parse((spec.get("resources") or {}).get("limits"))
     )
@@ -119,7 +118,7 @@ def find_missing(pod: Object, names: Collection[str]) -> str:
 
 def _has_ended(pod: Object, now: datetime) -> bool:
     """Returns whether the pod has ended, or should have ended before but its kubelet has not reported it."""
-    if (pod.get("status") or {}).get("phase") in ("Succeeded", "Failed"):
+    if is_terminal(pod):
         return True
     metadata = pod["metadata"]
     deadline, grace_s = metadata.get("deletionTimestamp"), metadata.get("deletionGracePeriodSeconds")
@@ -155,9 +154,9 @@ def _measure_claim(claim: Object) -> Amounts:
     used: Amounts = {}
     if name:
         used[f"{name}{_CLASS_SUFFIX}persistentvolumeclaims"] = ONE
-    requested = parse((claim.get("spec") or {}).get("resources", {}).get("requests"))
+    requested = parse(spec_of(claim).get("resources", {}).get("requests"))
     # If a claim is reduced while its volume grows, the allocated size counts.
-    requested = find_maximum(requested, parse((claim.get("status") or {}).get("allocatedResources")))
+    requested = find_maximum(requested, parse(status_of(claim).get("allocatedResources")))
     if "storage" in requested:
         used["requests.storage"] = requested["storage"]
         if name:
@@ -174,12 +173,12 @@ def recount(quota: Object, objects: Mapping[Resource, Sequence[Object]], now: da
 
     `objects` contains them by resource.
     """
-    hard = parse((quota.get("spec") or {}).get("hard"))
+    hard = parse(spec_of(quota).get("hard"))
     used: Amounts = dict.fromkeys(hard, ZERO)
     for resource, resource_objects in objects.items():
         for obj in resource_objects:
             if matches(quota, resource, obj):
-                used = add(
+                used = add_amounts(
                     used, {name: amount for name, amount in measure_usage(resource, obj, now).items() if name in hard}
                 )
     return {"hard": format_amounts(hard), "used": format_amounts(used)}

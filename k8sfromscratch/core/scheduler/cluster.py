@@ -17,7 +17,7 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, labels_of, spec_of, status_of
 from k8sfromscratch.core.dra.inventory import Inventory
 from k8sfromscratch.core.pods.requests import AMOUNT_MAX, amount_of
 from k8sfromscratch.core.scheduler.disruption_budgets import Budget
@@ -101,9 +101,9 @@ class ClusterState:
 
     def set_node(self, obj: Object) -> bool:
         """Adds or updates a node. Returns False if no relevant field has changed, for example after a heartbeat."""
-        name, status, spec = obj["metadata"]["name"], obj.get("status") or {}, obj.get("spec") or {}
+        name, status, spec = obj["metadata"]["name"], status_of(obj), spec_of(obj)
         shown: Object = {
-            "labels": obj["metadata"].get("labels") or {},
+            "labels": labels_of(obj),
             "taints": spec.get("taints") or (),
             "unschedulable": bool(spec.get("unschedulable")),
             "allocatable": status.get("allocatable") or status.get("capacity") or {},

@@ -15,8 +15,7 @@ from typing import TypeAlias
 import numpy as np
 import orjson
 
-from k8sfromscratch.api.objects import Object
-from k8sfromscratch.core.dra import fields
+from k8sfromscratch.api.objects import Object, controller_uid_of, is_deleting, status_of
 from k8sfromscratch.core.dra.allocator import AllocationError, NodeRefused, Picks, allocate
 from k8sfromscratch.core.dra.claims import has_allocation
 from k8sfromscratch.core.dra.extended import build_claim, build_mappings
@@ -89,9 +88,9 @@ def explain_claims(pod: PodInfo, inventory: Inventory) -> str:
         claim = inventory.claims.get(key)
         if claim is None:
             return f'resourceclaim.resource.k8s.io "{reference.name}" not found'
-        if fields.is_deleting(claim):
+        if is_deleting(claim):
             return f'resourceclaim "{reference.name}" is being deleted'
-        if reference.is_created and fields.find_owner(claim) != pod.uid:
+        if reference.is_created and controller_uid_of(claim) != pod.uid:
             return f"ResourceClaim {key} was not created for Pod {pod.key} (Pod is not owner)"
         if has_allocation(claim):
             continue
@@ -201,10 +200,7 @@ def find_nodes(claim: Object, cluster: ClusterState) -> Mask:
 
 def select_nodes(selector: Object, cluster: ClusterState) -> Mask:
     """Evaluates a NodeSelector: a node must match one of its terms."""
-    rows = np.zeros(cluster.rows, dtype=np.bool_)
-    for term in selector.get("nodeSelectorTerms") or ():
-        rows |= filters.node_term(cluster, term)
-    return rows
+    return filters.any_term(cluster, selector.get("nodeSelectorTerms") or ())
 
 
 def fits_devices(pod: PodInfo, cluster: ClusterState, rows: Mask) -> Mask:
@@ -257,7 +253,7 @@ def find_idle_claim(pod: PodInfo, cluster: ClusterState, refusals: Iterable[Refu
         if reason == NOT_AVAILABLE:
             rows |= refused
     for claim in find_claims(pod, cluster.devices):
-        users = fields.status(claim).get("reservedFor") or ()
+        users = status_of(claim).get("reservedFor") or ()
         is_idle = all(user.get("uid") == pod.uid for user in users)
         if has_allocation(claim) and is_idle and (rows & ~find_nodes(claim, cluster)).any():
             return claim

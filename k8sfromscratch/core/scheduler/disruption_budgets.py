@@ -6,9 +6,9 @@ A budget limits voluntary evictions, for example `kubectl drain`. Preemption vio
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, spec_of, status_of
+from k8sfromscratch.api.selectors import labels
 from k8sfromscratch.core.scheduler.pod import PodInfo
-from k8sfromscratch.core.selectors import labels
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,10 +22,10 @@ class Budget:
 
 def read_budget(obj: Object) -> Budget | None:
     """Returns None for an empty selector. It matches no pod here, unlike in the Eviction API."""
-    selector = labels.parse_object((obj.get("spec") or {}).get("selector"))
+    selector = labels.parse_object(spec_of(obj).get("selector"))
     if selector is None or not selector.requirements:
         return None
-    status = obj.get("status") or {}
+    status = status_of(obj)
     return Budget(selector, int(status.get("disruptionsAllowed") or 0), frozenset(status.get("disruptedPods") or ()))
 
 

@@ -18,8 +18,8 @@ from typing import Any, NamedTuple
 import numpy as np
 import numpy.typing as npt
 
+from k8sfromscratch.api.selectors.labels import matches
 from k8sfromscratch.core.scheduler.pod import AffinityTerm, Group
-from k8sfromscratch.core.selectors.labels import matches
 
 Ints = npt.NDArray[np.int64]
 Rows = dict[int, int]

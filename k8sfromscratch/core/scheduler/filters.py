@@ -9,6 +9,7 @@ from typing import Any
 
 import numpy as np
 
+from k8sfromscratch.api.selectors.labels import compare_numbers
 from k8sfromscratch.core.pods.tolerations import tolerates
 from k8sfromscratch.core.scheduler.cluster import UNSCHEDULABLE_TAINT, ClusterState, Mask
 from k8sfromscratch.core.scheduler.domain_counts import Ints
@@ -62,16 +63,16 @@ def node_affinity(pod: PodInfo, cluster: ClusterState) -> Mask:
     for key, value in pod.node_selector.items():
         mask &= expression(cluster, key, "In", [value])
     if pod.required_node_terms is not None:
-        mask &= _any_term(cluster, pod.required_node_terms)
+        mask &= any_term(cluster, pod.required_node_terms)
     return mask
 
 
 def added_affinity(pod: PodInfo, cluster: ClusterState) -> Mask:
     """Evaluates the node affinity that the profile adds to each pod."""
-    return _any_term(cluster, pod.profile.added_node_terms or ())
+    return any_term(cluster, pod.profile.added_node_terms or ())
 
 
-def _any_term(cluster: ClusterState, terms: Iterable[Mapping[str, Any]]) -> Mask:
+def any_term(cluster: ClusterState, terms: Iterable[Mapping[str, Any]]) -> Mask:
     mask = np.zeros(cluster.rows, dtype=np.bool_)
     for term in terms:
         mask |= node_term(cluster, term)
@@ -108,17 +109,9 @@ def expression(cluster: ClusterState, key: str, operator: str, values: Sequence[
     if operator == "DoesNotExist":
         return ids < 0
     if operator in ("Gt", "Lt"):
-        return np.isin(ids, [i for i, text in enumerate(column.values) if _compare_integers(text, operator, values)])
+        return np.isin(ids, [i for i, text in enumerate(column.values) if compare_numbers(text, operator, values)])
     matching = np.isin(ids, [column.id_of[value] for value in values if value in column.id_of])
     return matching if operator == "In" else ~matching
-
-
-def _compare_integers(text: str, operator: str, values: Sequence[str]) -> bool:
-    try:
-        have, bound = int(text), int(values[0])
-    except (ValueError, IndexError):
-        return False
-    return have > bound if operator == "Gt" else have < bound
 
 
 def node_name(pod: PodInfo, cluster: ClusterState) -> Mask:

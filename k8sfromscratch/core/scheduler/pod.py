@@ -11,15 +11,16 @@ from typing import Any, TypeAlias
 
 import orjson
 
-from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.pods.reserved_requests import build_reserved_spec
+from k8sfromscratch.api.objects import Object, status_of
+from k8sfromscratch.api.pods.resources import build_reserved_spec
+from k8sfromscratch.api.pods.spec import long_running_containers
+from k8sfromscratch.api.volume_fields import claim_names
 from k8sfromscratch.core.dra.claims import find_claim_names, is_template_used
 from k8sfromscratch.core.dra.extended import ResourceUse, read_uses
 from k8sfromscratch.core.pods.requests import (
     pod_requests,
 )
 from k8sfromscratch.core.scheduler.profile import DEFAULT_PROFILE, Profile
-from k8sfromscratch.core.volumes.fields import claim_names
 
 Group: TypeAlias = tuple[str, tuple[tuple[str, str], ...]]
 """Namespace and labels of pods. A selector matches either all pods of a group or no pod."""
@@ -147,8 +148,8 @@ def read_pod(obj: Object, profile: Profile = DEFAULT_PROFILE) -> PodInfo:
         required_node_terms=required.get("nodeSelectorTerms") or () if required is not None else None,
         preferred_node_terms=preferred,
         node_name=spec.get("nodeName") or "",
-        nominated_node=(obj.get("status") or {}).get("nominatedNodeName") or "",
-        ports=frozenset(_host_ports(spec)),
+        nominated_node=status_of(obj).get("nominatedNodeName") or "",
+        ports=frozenset(_host_ports(obj)),
         required_affinity=tuple(_read_terms(pod_affinity, labels, namespace)),
         required_anti_affinity=tuple(_read_terms(anti_affinity, labels, namespace)),
         preferred_affinity=(
@@ -171,9 +172,8 @@ def read_pod(obj: Object, profile: Profile = DEFAULT_PROFILE) -> PodInfo:
     )
 
 
-def _host_ports(spec: Mapping[str, Any]) -> Iterable[tuple[str, str, int]]:
-    sidecars = [c for c in spec.get("initContainers") or () if c.get("restartPolicy") == "Always"]
-    for container in [*(spec.get("containers") or ()), *sidecars]:
+def _host_ports(pod: Mapping[str, Any]) -> Iterable[tuple[str, str, int]]:
+    for container in long_running_containers(pod):
         for port in container.get("ports") or ():
             if port.get("hostPort"):
                 yield port.get("hostIP") or "0.0.0.0", port.get("protocol") or "TCP", int(port["hostPort"])

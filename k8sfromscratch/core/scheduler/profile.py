@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Literal
 
-from k8sfromscratch.api.pods.extended_resources import is_extended
+from k8sfromscratch.api.pods.resources import is_extended
 
 DEFAULT_NAME = "default-scheduler"
 FILTERS = (

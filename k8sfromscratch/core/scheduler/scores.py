@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 import numpy as np
 import numpy.typing as npt
 
-from k8sfromscratch.api.pods.extended_resources import is_extended
+from k8sfromscratch.api.pods.resources import is_extended
 from k8sfromscratch.core.scheduler import pod_affinity, storage_scores, topology_spread
 from k8sfromscratch.core.scheduler.cluster import ClusterState, Mask
 from k8sfromscratch.core.scheduler.domain_counts import Ints

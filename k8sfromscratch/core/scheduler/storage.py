@@ -10,8 +10,8 @@ must already respect it:
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from k8sfromscratch.api.objects import Object
-from k8sfromscratch.core.volumes import fields
+from k8sfromscratch.api import volume_fields
+from k8sfromscratch.api.objects import Object, annotations_of, key_of
 from k8sfromscratch.core.volumes.matching import find_reserved_volume
 
 
@@ -74,27 +74,27 @@ class Storage:
 
     def reserved_volume(self, claim: Object) -> Object | None:
         """Returns the volume that the scheduler chose for the claim, or that names the claim in its `claimRef`."""
-        key = fields.key_of(claim)
+        key = key_of(claim)
         chosen = self.volumes.get(self._chosen_volumes.get(key, ""))
         return chosen or find_reserved_volume(claim, [self.volumes[name] for name in self._reserved_for.get(key, ())])
 
     def node_of(self, claim: Object) -> str:
         """Returns the node that was chosen for the claim's new volume, or an empty string."""
-        chosen = self._chosen_nodes.get(fields.key_of(claim))
-        return chosen or fields.annotations(claim).get(fields.SELECTED_NODE, "")
+        chosen = self._chosen_nodes.get(key_of(claim))
+        return chosen or annotations_of(claim).get(volume_fields.SELECTED_NODE, "")
 
     def reserve(self, reservation: Reservation) -> None:
         for volume, claim in reservation.volumes:
-            self._chosen_volumes[fields.key_of(claim)] = volume["metadata"]["name"]
+            self._chosen_volumes[key_of(claim)] = volume["metadata"]["name"]
         for claim in reservation.new_volumes:
-            self._chosen_nodes[fields.key_of(claim)] = reservation.node
+            self._chosen_nodes[key_of(claim)] = reservation.node
         self.version += 1
 
     def release(self, reservation: Reservation) -> None:
         """Ends a reservation. Must be called when the API shows the bindings, or after a failure."""
         for claim in reservation.claims:
-            self._chosen_volumes.pop(fields.key_of(claim), None)
-            self._chosen_nodes.pop(fields.key_of(claim), None)
+            self._chosen_volumes.pop(key_of(claim), None)
+            self._chosen_nodes.pop(key_of(claim), None)
         self.version += 1
 
     def _unindex_volume(self, volume: Object) -> None:
@@ -104,7 +104,7 @@ class Storage:
             del index[value]
 
     def _place_of(self, volume: Object) -> tuple[dict[str, dict[str, None]], str]:
-        reference = fields.claim_ref(volume)
+        reference = volume_fields.claim_ref(volume)
         if reference is None:
-            return self._free, fields.storage_class_of(volume)
+            return self._free, volume_fields.storage_class_of(volume)
         return self._reserved_for, f"{reference.get('namespace')}/{reference.get('name')}"

@@ -12,10 +12,10 @@ from collections import defaultdict
 import numpy as np
 import numpy.typing as npt
 
+from k8sfromscratch.api import volume_fields
 from k8sfromscratch.core.scheduler.cluster import ClusterState, Mask
 from k8sfromscratch.core.scheduler.pod import PodInfo
 from k8sfromscratch.core.scheduler.volume_filters import find_free_storage, find_volumes
-from k8sfromscratch.core.volumes import fields
 
 Values = npt.NDArray[np.float64]
 
@@ -24,11 +24,11 @@ def score(pod: PodInfo, cluster: ClusterState) -> Values | None:
     """Returns the score of each row from 0 to 100, or None if all claims are bound or no size is known."""
     existing, new = _Usage(cluster.rows), _Usage(cluster.rows)
     for claim, volumes in find_volumes(pod, cluster).choices:
-        name, size = fields.storage_class_of(claim), float(fields.requested_size(claim))
+        name, size = volume_fields.storage_class_of(claim), float(volume_fields.requested_size(claim))
         left = np.ones(cluster.rows, dtype=np.bool_)
         for volume, rows in volumes:
             existing.requested[name][rows] += size
-            existing.available[name][rows] += float(fields.capacity_of(volume))
+            existing.available[name][rows] += float(volume_fields.capacity_of(volume))
             left &= ~rows
         free = find_free_storage(claim, cluster) if left.any() else None
         if free is not None:

@@ -9,12 +9,12 @@ from typing import Any, NamedTuple
 import numpy as np
 import numpy.typing as npt
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, spec_of
+from k8sfromscratch.api.selectors.labels import matches
 from k8sfromscratch.core.scheduler.cluster import ClusterState, Mask
 from k8sfromscratch.core.scheduler.domain_counts import Domains, Ints, selects
 from k8sfromscratch.core.scheduler.filters import node_affinity, taint_toleration
 from k8sfromscratch.core.scheduler.pod import Group, PodInfo, SpreadConstraint, read_spread_constraint
-from k8sfromscratch.core.selectors.labels import matches
 
 REASON = "node(s) didn't match pod topology spread constraints"
 MISSING_REASON = "node(s) didn't match pod topology spread constraints (missing required label)"
@@ -46,7 +46,7 @@ def find_default_constraints(pod: PodInfo, owners: Iterable[Object]) -> tuple[Sp
 
 def selector_of(owner: Object) -> Object | None:
     """Returns the selector of a Service or a workload as a LabelSelector, or None if it has none."""
-    selector = (owner.get("spec") or {}).get("selector")
+    selector = spec_of(owner).get("selector")
     if not selector:
         return None
     # A Service's selector contains only labels.

@@ -21,14 +21,14 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api import volume_fields
+from k8sfromscratch.api.objects import Object, is_deleting, key_of, labels_of, status_of
 from k8sfromscratch.api.quantity import parse_quantity
 from k8sfromscratch.core.scheduler import filters
 from k8sfromscratch.core.scheduler.cluster import ClusterState, Mask
 from k8sfromscratch.core.scheduler.domain_counts import Ints
 from k8sfromscratch.core.scheduler.pod import PodInfo
 from k8sfromscratch.core.scheduler.storage import Reservation, Storage
-from k8sfromscratch.core.volumes import fields
 from k8sfromscratch.core.volumes.matching import fitting_volumes
 
 SINGLE_POD = "ReadWriteOncePod"
@@ -52,21 +52,23 @@ def explain_missing_claims(pod: PodInfo, storage: Storage) -> str:
             return f'waiting for ephemeral volume controller to create the persistentvolumeclaim "{name}"'
         if claim is None:
             return f'persistentvolumeclaim "{name}" not found'
-        if (claim.get("status") or {}).get("phase") == "Lost":
+        if status_of(claim).get("phase") == "Lost":
             volume = claim["spec"].get("volumeName", "")
             return f'persistentvolumeclaim "{name}" bound to non-existent persistentvolume "{volume}"'
-        if claim["metadata"].get("deletionTimestamp"):
+        if is_deleting(claim):
             return f'persistentvolumeclaim "{name}" is being deleted'
-        if is_ephemeral and not fields.is_owned_by_pod(claim, pod.uid):
+        if is_ephemeral and not volume_fields.is_owned_by_pod(claim, pod.uid):
             return f"PVC {pod.namespace}/{name} was not created for pod {pod.key} (pod is not owner)"
-    if any(not fields.is_fully_bound(claim) and not _is_delayed(claim, storage) for claim in _claims(pod, storage)):
+    if any(
+        not volume_fields.is_fully_bound(claim) and not _is_delayed(claim, storage) for claim in _claims(pod, storage)
+    ):
         return "pod has unbound immediate PersistentVolumeClaims"
     return ""
 
 
 def _is_delayed(claim: Object, storage: Storage) -> bool:
-    storage_class = storage.classes.get(fields.storage_class_of(claim))
-    return not claim["spec"].get("volumeName") and fields.is_binding_delayed(storage_class)
+    storage_class = storage.classes.get(volume_fields.storage_class_of(claim))
+    return not claim["spec"].get("volumeName") and volume_fields.is_binding_delayed(storage_class)
 
 
 def _claims(pod: PodInfo, storage: Storage) -> list[Object]:
@@ -76,7 +78,7 @@ def _claims(pod: PodInfo, storage: Storage) -> list[Object]:
 
 def single_pod_claims(pod: PodInfo, cluster: ClusterState) -> Mask:
     is_in_use = any(
-        SINGLE_POD in fields.access_modes(claim) and cluster.claim_users.get(fields.key_of(claim))
+        SINGLE_POD in volume_fields.access_modes(claim) and cluster.claim_users.get(key_of(claim))
         for claim in _claims(pod, cluster.storage)
     )
     return np.full(cluster.rows, not is_in_use, dtype=np.bool_)
@@ -130,10 +132,9 @@ def reserve_volumes(pod: PodInfo, cluster: ClusterState, node: str) -> Reservati
 def is_reached(volume: Object, cluster: ClusterState) -> Mask:
     """Returns the rows that the volume's node affinity allows."""
     required = (volume["spec"].get("nodeAffinity") or {}).get("required")
-    allowed = np.full(cluster.rows, required is None, dtype=np.bool_)
-    for term in (required or {}).get("nodeSelectorTerms") or ():
-        allowed |= filters.node_term(cluster, term)
-    return allowed
+    if required is None:
+        return np.ones(cluster.rows, dtype=np.bool_)
+    return filters.any_term(cluster, required.get("nodeSelectorTerms") or ())
 
 
 def _search(pod: PodInfo, cluster: ClusterState) -> VolumeSearch:
@@ -141,8 +142,8 @@ def _search(pod: PodInfo, cluster: ClusterState) -> VolumeSearch:
     search = VolumeSearch(exists, reached, found, has_space)
     taken: dict[str, Mask] = {}
     claims = _claims(pod, cluster.storage)
-    for claim in sorted(claims, key=fields.requested_size):
-        if not fields.is_fully_bound(claim):
+    for claim in sorted(claims, key=volume_fields.requested_size):
+        if not volume_fields.is_fully_bound(claim):
             search.choices.append((claim, _choose_volumes(claim, cluster, search, taken)))
             continue
         volume = cluster.storage.volumes.get(claim["spec"]["volumeName"])
@@ -171,7 +172,7 @@ def _choose_volumes(
         search.found &= rows
         return [(reserved, rows)]
     choices = []
-    for volume in fitting_volumes(claim, cluster.storage.free_volumes(fields.storage_class_of(claim))):
+    for volume in fitting_volumes(claim, cluster.storage.free_volumes(volume_fields.storage_class_of(claim))):
         name = volume["metadata"]["name"]
         rows = left & is_reached(volume, cluster)
         if name in taken:
@@ -182,7 +183,7 @@ def _choose_volumes(
             left &= ~rows
             if not left.any():
                 return choices
-    storage_class = cluster.storage.classes.get(fields.storage_class_of(claim), {})
+    storage_class = cluster.storage.classes.get(volume_fields.storage_class_of(claim), {})
     search.found &= ~left | _can_provision(storage_class, cluster)
     free = find_free_storage(claim, cluster)
     if free is not None:
@@ -192,7 +193,7 @@ def _choose_volumes(
 
 def _can_provision(storage_class: Object, cluster: ClusterState) -> Mask:
     """Returns the rows on which the class can have new volumes, by `allowedTopologies`."""
-    if storage_class.get("provisioner", fields.NO_PROVISIONER) == fields.NO_PROVISIONER:
+    if storage_class.get("provisioner", volume_fields.NO_PROVISIONER) == volume_fields.NO_PROVISIONER:
         return np.zeros(cluster.rows, dtype=np.bool_)
     topologies = storage_class.get("allowedTopologies") or ()
     allowed = np.full(cluster.rows, not topologies, dtype=np.bool_)
@@ -209,7 +210,7 @@ def find_free_storage(claim: Object, cluster: ClusterState) -> npt.NDArray[np.fl
 
     Returns None if the driver does not report them. Only CSI drivers with `storageCapacity: true` do.
     """
-    storage, class_name = cluster.storage, fields.storage_class_of(claim)
+    storage, class_name = cluster.storage, volume_fields.storage_class_of(claim)
     driver = storage.csi_drivers.get(storage.classes.get(class_name, {}).get("provisioner", ""))
     if driver is None or not driver["spec"].get("storageCapacity"):
         return None
@@ -218,7 +219,7 @@ def find_free_storage(claim: Object, cluster: ClusterState) -> npt.NDArray[np.fl
         size_max = capacity.get("maximumVolumeSize") or capacity.get("capacity")
         if capacity["storageClassName"] != class_name or size_max is None:
             continue
-        if parse_quantity(str(size_max)) >= fields.requested_size(claim):
+        if parse_quantity(str(size_max)) >= volume_fields.requested_size(claim):
             rows = _selected_by_labels(capacity.get("nodeTopology"), cluster)
             free[rows & np.isnan(free)] = float(parse_quantity(str(capacity.get("capacity") or 0)))
     return free
@@ -243,7 +244,7 @@ def in_zones_of_volumes(pod: PodInfo, cluster: ClusterState) -> Mask:
     accepted = np.ones(cluster.rows, dtype=np.bool_)
     for claim in _claims(pod, cluster.storage):
         volume = cluster.storage.volumes.get(claim["spec"].get("volumeName", ""))
-        labels = (volume["metadata"].get("labels") or {}) if volume is not None else {}
+        labels = labels_of(volume) if volume is not None else {}
         for key, old_key in zip(ZONES, OLD_ZONES, strict=True):
             for value in (labels[name] for name in (key, old_key) if name in labels):
                 zones = value.split("__")
@@ -295,7 +296,7 @@ def below_volume_limits(pod: PodInfo, cluster: ClusterState) -> Mask:
     by_driver: dict[str, list[str]] = {}
     for claim in _claims(pod, cluster.storage):
         if driver := _csi_driver(claim, cluster.storage):
-            by_driver.setdefault(driver, []).append(fields.key_of(claim))
+            by_driver.setdefault(driver, []).append(key_of(claim))
     for driver, keys in by_driver.items():
         limits = _volume_limits(driver, cluster)
         if limits is not None:
@@ -307,7 +308,7 @@ def _csi_driver(claim: Object, storage: Storage) -> str:
     volume = storage.volumes.get(claim["spec"].get("volumeName", ""))
     if volume is not None:
         return str((volume["spec"].get("csi") or {}).get("driver", ""))
-    return str(storage.classes.get(fields.storage_class_of(claim), {}).get("provisioner", ""))
+    return str(storage.classes.get(volume_fields.storage_class_of(claim), {}).get("provisioner", ""))
 
 
 def _volume_limits(driver: str, cluster: ClusterState) -> Ints | None:
@@ -337,7 +338,7 @@ def _count_volumes(driver: str, new_keys: Sequence[str], cluster: ClusterState) 
         spec = attachment["spec"]
         row, volume = cluster.row_of.get(spec["nodeName"]), spec["source"].get("persistentVolumeName", "")
         if spec["attacher"] == driver and row is not None:
-            reference = fields.claim_ref(cluster.storage.volumes.get(volume) or {"spec": {}}) or {}
+            reference = volume_fields.claim_ref(cluster.storage.volumes.get(volume) or {"spec": {}}) or {}
             key = f"{reference.get('namespace')}/{reference.get('name')}"
             if key not in new_keys and row not in cluster.claim_users.get(key, ()):
                 counts[row] += 1

@@ -6,15 +6,9 @@
 If two writers choose the same volume, the resourceVersion of the copy lets only the first write succeed.
 """
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of
+from k8sfromscratch.api.volume_fields import BIND_COMPLETED, BOUND_BY_CONTROLLER, claim_ref, is_reserved_for
 from k8sfromscratch.core.patch.values import copy_object
-from k8sfromscratch.core.volumes.fields import (
-    BIND_COMPLETED,
-    BOUND_BY_CONTROLLER,
-    annotations,
-    claim_ref,
-    is_reserved_for,
-)
 
 
 def bind_volume(volume: Object, claim: Object) -> Object | None:
@@ -46,7 +40,7 @@ def bind_claim(claim: Object, volume: Object) -> Object | None:
     """Returns a copy of the claim with the volume's name, or None if the claim is bound to the volume."""
     name = volume["metadata"]["name"]
     is_named = claim["spec"].get("volumeName") == name
-    if is_named and BIND_COMPLETED in annotations(claim):
+    if is_named and BIND_COMPLETED in annotations_of(claim):
         return None
     bound = _copy(claim)
     bound["spec"]["volumeName"] = name
@@ -62,7 +56,7 @@ def unbind_volume(volume: Object) -> Object | None:
     if reference is None:
         return None
     free = _copy(volume)
-    if BOUND_BY_CONTROLLER in annotations(volume):
+    if BOUND_BY_CONTROLLER in annotations_of(volume):
         del free["spec"]["claimRef"]
         del free["metadata"]["annotations"][BOUND_BY_CONTROLLER]
     elif reference.get("uid"):

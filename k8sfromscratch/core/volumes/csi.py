@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from hashlib import sha256
 from typing import Any
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, spec_of, status_of
 
 PLUGIN = "kubernetes.io/csi"
 EPHEMERAL, PERSISTENT = "Ephemeral", "Persistent"
@@ -37,7 +37,7 @@ def ephemeral_handle(pod_uid: str, volume_name: str) -> str:
 
 def is_attach_required(csi_driver: Object | None) -> bool:
     """Returns whether volumes of the driver must be attached to a node. `csi_driver` is its CSIDriver, if it exists."""
-    return csi_driver is None or (csi_driver.get("spec") or {}).get("attachRequired") is not False
+    return csi_driver is None or spec_of(csi_driver).get("attachRequired") is not False
 
 
 def explain_unsupported_mode(driver: str, csi_driver: Object | None, mode: str) -> str:
@@ -46,7 +46,7 @@ def explain_unsupported_mode(driver: str, csi_driver: Object | None, mode: str) 
         if mode == PERSISTENT:
             return ""
         return f'volume mode "{mode}" not supported by driver {driver} (no CSIDriver object)'
-    modes = (csi_driver.get("spec") or {}).get("volumeLifecycleModes") or [PERSISTENT]
+    modes = spec_of(csi_driver).get("volumeLifecycleModes") or [PERSISTENT]
     if mode in modes:
         return ""
     listed = " ".join(f'"{supported}"' for supported in modes)
@@ -111,7 +111,7 @@ def must_set_group(csi_driver: Object | None, *, fs_type: str, access_modes: Seq
 
     `access_modes` are those of the persistent volume, or ReadWriteOnce for an ephemeral one.
     """
-    policy = ((csi_driver or {}).get("spec") or {}).get("fsGroupPolicy") or "ReadWriteOnceWithFSType"
+    policy = spec_of(csi_driver or {}).get("fsGroupPolicy") or "ReadWriteOnceWithFSType"
     if policy == "ReadWriteOnceWithFSType":
         return bool(fs_type) and not {"ReadWriteOnce", "ReadWriteOncePod"}.isdisjoint(access_modes)
     return bool(policy == "File")
@@ -119,5 +119,5 @@ def must_set_group(csi_driver: Object | None, *, fs_type: str, access_modes: Seq
 
 def attached_volumes(node: Object) -> Mapping[str, str]:
     """Returns the volumes that the controller has attached to the node: unique name -> device path."""
-    attached = (node.get("status") or {}).get("volumesAttached") or ()
+    attached = status_of(node).get("volumesAttached") or ()
     return {entry["name"]: entry.get("devicePath") or "" for entry in attached}

@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, labels_of, spec_of
 
 NODE_IDS = "csi.volume.kubernetes.io/nodeid"
 COUNT_MAX = 2**31 - 1
@@ -34,7 +34,7 @@ class DriverOnNode:
 
 def build_node_patch(node: Object, driver: DriverOnNode) -> Object | None:
     """Returns the patch that adds a driver to the Node, or None if the node has it. Raises TopologyCollision."""
-    labels = node["metadata"].get("labels") or {}
+    labels = labels_of(node)
     for key, value in driver.topology.items():
         if key in labels and labels[key] != value:
             raise TopologyCollision(
@@ -61,7 +61,7 @@ def build_node_removal_patch(node: Object, driver: str) -> Object | None:
 
 def _read_node_ids(node: Object) -> dict[str, str]:
     """Returns the ids in the annotation. Ignores an annotation that somebody has damaged; it is then replaced."""
-    text = (node["metadata"].get("annotations") or {}).get(NODE_IDS) or "{}"
+    text = annotations_of(node).get(NODE_IDS) or "{}"
     try:
         ids = json.loads(text)
     except ValueError:
@@ -103,7 +103,7 @@ def remove_driver(csi_node: Object, name: str) -> Object | None:
 
 
 def _drivers(csi_node: Object) -> list[Object]:
-    return list((csi_node.get("spec") or {}).get("drivers") or ())
+    return list(spec_of(csi_node).get("drivers") or ())
 
 
 def _others(csi_node: Object, name: str) -> list[Object]:

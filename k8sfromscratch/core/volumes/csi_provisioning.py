@@ -11,9 +11,10 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api import volume_fields
+from k8sfromscratch.api.objects import Object, annotations_of, labels_of, spec_of
 from k8sfromscratch.api.quantity import parse_bytes
-from k8sfromscratch.core.volumes import csi, fields
+from k8sfromscratch.core.volumes import csi
 from k8sfromscratch.core.volumes.binding import build_claim_ref
 from k8sfromscratch.core.volumes.provisioning import FINALIZER, volume_name
 
@@ -72,7 +73,7 @@ def _expand(template: str, claim: Object) -> str:
 
     def replace(found: re.Match[str]) -> str:
         annotation = _ANNOTATION.fullmatch(found[1])
-        value = fields.annotations(claim).get(annotation[1]) if annotation else known.get(found[1])
+        value = annotations_of(claim).get(annotation[1]) if annotation else known.get(found[1])
         if value is None:
             raise ParameterError(f"error resolving value {template!r}: invalid tokens: [{found[1]!r}]")
         return value
@@ -134,7 +135,7 @@ def build_request(
             mount_options=storage_class.get("mountOptions") or (),
             knows_single_writers=knows_single_writers,
         )
-        for mode in fields.access_modes(claim)
+        for mode in volume_fields.access_modes(claim)
     ]
     metadata = claim["metadata"]
     request: dict[str, Any] = {
@@ -192,8 +193,8 @@ def find_topologies(driver: str, nodes: Mapping[str, Object], csi_nodes: Iterabl
     found: dict[str, Segments] = {}
     for csi_node in csi_nodes:
         name = csi_node["metadata"]["name"]
-        labels = (nodes.get(name) or {"metadata": {}})["metadata"].get("labels") or {}
-        for entry in (csi_node.get("spec") or {}).get("drivers") or ():
+        labels = labels_of(nodes.get(name) or {"metadata": {}})
+        for entry in spec_of(csi_node).get("drivers") or ():
             keys = entry.get("topologyKeys") or ()
             if entry["name"] == driver and keys and all(key in labels for key in keys):
                 found[name] = {key: labels[key] for key in sorted(keys)}
@@ -236,7 +237,7 @@ def build_volume(claim: Object, storage_class: Object, created: CreatedVolume, i
     size_bytes = created.size_bytes or parse_bytes(str(requested))
     spec: dict[str, Any] = {
         "capacity": {"storage": requested if size_bytes == parse_bytes(str(requested)) else format_bytes(size_bytes)},
-        "accessModes": list(fields.access_modes(claim)),
+        "accessModes": list(volume_fields.access_modes(claim)),
         "volumeMode": claim["spec"].get("volumeMode", "Filesystem"),
         "persistentVolumeReclaimPolicy": storage_class.get("reclaimPolicy", "Delete"),
         "storageClassName": storage_class["metadata"]["name"],
@@ -249,7 +250,7 @@ def build_volume(claim: Object, storage_class: Object, created: CreatedVolume, i
         spec["volumeAttributesClassName"] = claim["spec"]["volumeAttributesClassName"]
     if created.topologies:
         spec["nodeAffinity"] = {"required": {"nodeSelectorTerms": [_build_term(t) for t in created.topologies]}}
-    annotations = {fields.PROVISIONED_BY: driver}
+    annotations = {volume_fields.PROVISIONED_BY: driver}
     annotations |= {f"{_DELETION_SECRET}-{key}": value for key, value in deletion_secret.items()}
     metadata = {"name": volume_name(claim), "annotations": annotations, "finalizers": [FINALIZER]}
     return {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": metadata, "spec": spec}
@@ -270,6 +271,6 @@ def format_bytes(size_bytes: int) -> str:
 
 def find_deletion_secret(volume: Object) -> Object | None:
     """Returns the reference to the secret for the volume's deletion, or None."""
-    annotations = fields.annotations(volume)
+    annotations = annotations_of(volume)
     name, namespace = annotations.get(f"{_DELETION_SECRET}-name"), annotations.get(f"{_DELETION_SECRET}-namespace")
     return {"name": name, "namespace": namespace} if name and namespace else None

@@ -13,10 +13,10 @@ All functions return a new `status` of the claim.
 
 from collections.abc import Mapping
 
+from k8sfromscratch.api import volume_fields
 from k8sfromscratch.api.conditions import with_condition, without_condition
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, status_of
 from k8sfromscratch.api.quantity import parse_quantity
-from k8sfromscratch.core.volumes import fields
 
 RESIZING, NODE_PENDING = "Resizing", "FileSystemResizePending"
 CONTROLLER_ERROR, NODE_ERROR = "ControllerResizeError", "NodeResizeError"
@@ -32,16 +32,16 @@ PENDING_TEXT = "Waiting for user to (re-)start a pod to finish file system resiz
 
 def find_phase(claim: Object) -> str:
     """Returns the status of the expansion, such as `NodeResizePending`, or an empty string."""
-    return str(((claim.get("status") or {}).get("allocatedResourceStatuses") or {}).get("storage") or "")
+    return str((status_of(claim).get("allocatedResourceStatuses") or {}).get("storage") or "")
 
 
 def needs_controller(claim: Object) -> bool:
     """Returns whether the resizer must extend the storage of a bound claim."""
-    status = claim.get("status") or {}
+    status = status_of(claim)
     present = (status.get("capacity") or {}).get("storage")
-    if status.get("phase") != "Bound" or present is None or claim["metadata"].get("deletionTimestamp"):
+    if status.get("phase") != "Bound" or present is None or is_deleting(claim):
         return False
-    requested, phase = fields.requested_size(claim), find_phase(claim)
+    requested, phase = volume_fields.requested_size(claim), find_phase(claim)
     if requested <= parse_quantity(str(present)) or phase in (NODE_WAITS, NODE_RESIZES):
         return False
     allocated = (status.get("allocatedResources") or {}).get("storage")
@@ -52,17 +52,17 @@ def needs_controller(claim: Object) -> bool:
 def needs_node(claim: Object, volume: Object) -> bool:
     """Returns whether the kubelet must extend the volume on its node."""
     is_other_turn = find_phase(claim) in (CONTROLLER_RESIZES, CONTROLLER_INFEASIBLE, NODE_INFEASIBLE)
-    if is_other_turn or NOT_REQUIRED in fields.annotations(claim):
+    if is_other_turn or NOT_REQUIRED in annotations_of(claim):
         return False
-    present = ((claim.get("status") or {}).get("capacity") or {}).get("storage")
-    return present is not None and fields.capacity_of(volume) > parse_quantity(str(present))
+    present = (status_of(claim).get("capacity") or {}).get("storage")
+    return present is not None and volume_fields.capacity_of(volume) > parse_quantity(str(present))
 
 
 def has_obsolete_size(claim: Object, volume: Object) -> bool:
     """Returns whether the volume still has the annotation with its former size after the expansion is complete."""
-    present = ((claim.get("status") or {}).get("capacity") or {}).get("storage")
-    has_size = fields.SIZE_BEFORE_EXPANSION in fields.annotations(volume)
-    return has_size and present is not None and parse_quantity(str(present)) >= fields.capacity_of(volume)
+    present = (status_of(claim).get("capacity") or {}).get("storage")
+    has_size = volume_fields.SIZE_BEFORE_EXPANSION in annotations_of(volume)
+    return has_size and present is not None and parse_quantity(str(present)) >= volume_fields.capacity_of(volume)
 
 
 def begin(claim: Object, phase: str, now: str, *, size: str | None = None) -> Object:
@@ -80,7 +80,7 @@ def wait_for_node(claim: Object, now: str) -> Object:
 
 def fail(claim: Object, phase: str, error: str, now: str) -> Object:
     """Reports an error. `phase` is that of a size that is not possible, or an empty string to try again."""
-    status = _with_phase(claim, phase) if phase else dict(claim.get("status") or {})
+    status = _with_phase(claim, phase) if phase else dict(status_of(claim))
     is_on_node = find_phase(claim) in (NODE_WAITS, NODE_RESIZES)
     condition = {
         "type": NODE_ERROR if is_on_node else CONTROLLER_ERROR,
@@ -91,7 +91,7 @@ def fail(claim: Object, phase: str, error: str, now: str) -> Object:
 
 def finish(claim: Object, size: str) -> Object:
     """Ends the expansion. `size` is the present capacity."""
-    status = dict(claim.get("status") or {})
+    status = dict(status_of(claim))
     phases = dict(status.pop("allocatedResourceStatuses", None) or {})
     phases.pop("storage", None)
     if phases:
@@ -101,7 +101,7 @@ def finish(claim: Object, size: str) -> Object:
 
 
 def _with_phase(claim: Object, phase: str) -> Object:
-    status = dict(claim.get("status") or {})
+    status = dict(status_of(claim))
     status["allocatedResourceStatuses"] = {**(status.get("allocatedResourceStatuses") or {}), "storage": phase}
     return status
 

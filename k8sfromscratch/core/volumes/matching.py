@@ -7,9 +7,9 @@ smallest. A volume whose `claimRef` names the claim has priority, and its class 
 
 from collections.abc import Iterable
 
-from k8sfromscratch.api.objects import Object
-from k8sfromscratch.core.selectors.labels import matches
-from k8sfromscratch.core.volumes.fields import (
+from k8sfromscratch.api.objects import Object, is_deleting, labels_of
+from k8sfromscratch.api.selectors.labels import matches
+from k8sfromscratch.api.volume_fields import (
     access_modes,
     capacity_of,
     claim_ref,
@@ -43,14 +43,14 @@ def fitting_volumes(claim: Object, volumes: Iterable[Object]) -> list[Object]:
         and _has_form_for(volume, claim)
         and storage_class_of(volume) == storage_class_of(claim)
         and _attributes_class(volume) == _attributes_class(claim)
-        and (selector is None or matches(selector, volume["metadata"].get("labels") or {}))
+        and (selector is None or matches(selector, labels_of(volume)))
     ]
     return sorted(fitting, key=_preference)
 
 
 def explain_mismatch(volume: Object, claim: Object) -> str:
     """Returns why a claim cannot have the volume that it names, or an empty string if it can. Labels do not matter."""
-    if volume["metadata"].get("deletionTimestamp"):
+    if is_deleting(volume):
         return f'the volume is marked for deletion "{volume["metadata"]["name"]}"'
     if capacity_of(volume) < requested_size(claim):
         return "requested PV is too small"
@@ -72,7 +72,7 @@ def has_same_mode(volume: Object, claim: Object) -> bool:
 
 def _has_form_for(volume: Object, claim: Object) -> bool:
     return (
-        not volume["metadata"].get("deletionTimestamp")
+        not is_deleting(volume)
         and has_same_mode(volume, claim)
         and set(access_modes(claim)) <= set(access_modes(volume))
         and capacity_of(volume) >= requested_size(claim)

@@ -10,7 +10,7 @@ All functions except `find_target` return a new `status` of the claim.
 """
 
 from k8sfromscratch.api.conditions import with_condition, without_condition
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, status_of
 
 PENDING, IN_PROGRESS, INFEASIBLE = "Pending", "InProgress", "Infeasible"
 MODIFYING, ERROR = "ModifyingVolume", "ModifyVolumeError"
@@ -18,8 +18,8 @@ MODIFYING, ERROR = "ModifyingVolume", "ModifyVolumeError"
 
 def find_target(claim: Object) -> str:
     """Returns the class that a bound claim must get, or an empty string."""
-    status, wanted = claim.get("status") or {}, str(claim["spec"].get("volumeAttributesClassName") or "")
-    if status.get("phase") != "Bound" or claim["metadata"].get("deletionTimestamp"):
+    status, wanted = status_of(claim), str(claim["spec"].get("volumeAttributesClassName") or "")
+    if status.get("phase") != "Bound" or is_deleting(claim):
         return ""
     attempt = status.get("modifyVolumeStatus")
     if not attempt and status.get("currentVolumeAttributesClassName") == wanted:

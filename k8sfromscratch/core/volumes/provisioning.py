@@ -14,8 +14,8 @@ from collections.abc import Collection
 from enum import Enum, auto
 from typing import Any
 
-from k8sfromscratch.api.objects import Object
-from k8sfromscratch.core.volumes import fields
+from k8sfromscratch.api import volume_fields
+from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, labels_of, status_of
 from k8sfromscratch.core.volumes.binding import build_claim_ref
 
 FINALIZER = "external-provisioner.volume.kubernetes.io/finalizer"
@@ -45,12 +45,12 @@ def decide(
     `claim` is the claim with the uid in the name. `nodes` are the nodes whose storage this provisioner manages.
     """
     if volume is not None:
-        if fields.annotations(volume).get(fields.LOCAL_NODE) not in nodes:
+        if annotations_of(volume).get(volume_fields.LOCAL_NODE) not in nodes:
             return Action.DISCARD
         return Action.DELETE if must_delete(volume, provisioner) else Action.NOTHING
     if claim is None or not must_create(claim, storage_class, provisioner):
         return Action.DISCARD
-    node = fields.annotations(claim).get(fields.SELECTED_NODE)
+    node = annotations_of(claim).get(volume_fields.SELECTED_NODE)
     if node is None:
         return Action.SELECT_NODE
     return Action.CREATE if node in nodes else Action.DISCARD
@@ -58,23 +58,23 @@ def decide(
 
 def must_create(claim: Object, storage_class: Object | None, provisioner: str) -> bool:
     """Returns whether the binder has requested a volume from this provisioner, and the claim has none."""
-    annotations = fields.annotations(claim)
+    annotations = annotations_of(claim)
     return (
         storage_class is not None
         and storage_class.get("provisioner") == provisioner
-        and not claim["metadata"].get("deletionTimestamp")
+        and not is_deleting(claim)
         and not claim["spec"].get("volumeName")
-        and any(annotations.get(key) == provisioner for key in fields.PROVISIONERS)
-        and (not fields.is_binding_delayed(storage_class) or fields.SELECTED_NODE in annotations)
+        and any(annotations.get(key) == provisioner for key in volume_fields.PROVISIONERS)
+        and (not volume_fields.is_binding_delayed(storage_class) or volume_fields.SELECTED_NODE in annotations)
     )
 
 
 def must_delete(volume: Object, provisioner: str) -> bool:
     """Returns whether the volume's claim is gone and the reclaim policy is Delete."""
     return (
-        fields.annotations(volume).get(fields.PROVISIONED_BY) == provisioner
+        annotations_of(volume).get(volume_fields.PROVISIONED_BY) == provisioner
         and volume["spec"].get("persistentVolumeReclaimPolicy") == "Delete"
-        and (volume.get("status") or {}).get("phase") in ("Released", "Failed")
+        and status_of(volume).get("phase") in ("Released", "Failed")
     )
 
 
@@ -84,13 +84,13 @@ def is_unrequested(volume: Object, claim: Object) -> bool:
     Such a volume must not be bound: the claim's pods, with their data and Secrets, would move to this node. The admission
     policy of the provisioner cannot prevent the volume, because a policy does not see the claim.
     """
-    on_volume, on_claim = fields.annotations(volume), fields.annotations(claim)
-    if fields.LOCAL_NODE not in on_volume or volume["metadata"]["name"] != volume_name(claim):
+    on_volume, on_claim = annotations_of(volume), annotations_of(claim)
+    if volume_fields.LOCAL_NODE not in on_volume or volume["metadata"]["name"] != volume_name(claim):
         return False
     return (
-        on_volume[fields.LOCAL_NODE] != on_claim.get(fields.SELECTED_NODE)
-        or on_volume.get(fields.PROVISIONED_BY) not in (on_claim.get(key) for key in fields.PROVISIONERS)
-        or fields.storage_class_of(volume) != fields.storage_class_of(claim)
+        on_volume[volume_fields.LOCAL_NODE] != on_claim.get(volume_fields.SELECTED_NODE)
+        or on_volume.get(volume_fields.PROVISIONED_BY) not in (on_claim.get(key) for key in volume_fields.PROVISIONERS)
+        or volume_fields.storage_class_of(volume) != volume_fields.storage_class_of(claim)
     )
 
 
@@ -98,7 +98,7 @@ def explain_unsupported(claim: Object, storage_class: Object) -> str:
     """Returns why a directory on one node cannot serve the claim, or an empty string."""
     if claim["spec"].get("volumeMode") == "Block":
         return "volumes are directories; volumeMode Block is not supported"
-    if unsupported := set(fields.access_modes(claim)) - {"ReadWriteOnce", "ReadWriteOncePod"}:
+    if unsupported := set(volume_fields.access_modes(claim)) - {"ReadWriteOnce", "ReadWriteOncePod"}:
         return f"only one node reaches the volume; accessMode {min(unsupported)} is not supported"
     if claim["spec"].get("dataSource") or claim["spec"].get("dataSourceRef"):
         return "new volumes are empty; dataSource is not supported"
@@ -113,7 +113,7 @@ def build_volume(claim: Object, storage_class: Object, source: Object, node: Obj
     """
     spec: dict[str, Any] = {
         "capacity": {"storage": claim["spec"]["resources"]["requests"]["storage"]},
-        "accessModes": list(fields.access_modes(claim)),
+        "accessModes": list(volume_fields.access_modes(claim)),
         "volumeMode": claim["spec"].get("volumeMode", "Filesystem"),
         "persistentVolumeReclaimPolicy": storage_class.get("reclaimPolicy", "Delete"),
         "storageClassName": storage_class["metadata"]["name"],
@@ -124,8 +124,8 @@ def build_volume(claim: Object, storage_class: Object, source: Object, node: Obj
     metadata: dict[str, Any] = {
         "name": volume_name(claim),
         "annotations": {
-            fields.PROVISIONED_BY: storage_class["provisioner"],
-            fields.LOCAL_NODE: node["metadata"]["name"],
+            volume_fields.PROVISIONED_BY: storage_class["provisioner"],
+            volume_fields.LOCAL_NODE: node["metadata"]["name"],
         },
     }
     if spec["persistentVolumeReclaimPolicy"] == "Delete":
@@ -135,6 +135,6 @@ def build_volume(claim: Object, storage_class: Object, source: Object, node: Obj
 
 def build_node_affinity(node: Object) -> Object:
     """Returns the node affinity of a volume that only this node reaches."""
-    hostname = (node["metadata"].get("labels") or {}).get(HOSTNAME, node["metadata"]["name"])
+    hostname = labels_of(node).get(HOSTNAME, node["metadata"]["name"])
     expression = {"key": HOSTNAME, "operator": "In", "values": [hostname]}
     return {"required": {"nodeSelectorTerms": [{"matchExpressions": [expression]}]}}

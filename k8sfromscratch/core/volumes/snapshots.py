@@ -10,9 +10,8 @@ from collections.abc import Iterable
 from datetime import UTC, datetime
 from typing import Any
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, status_of
 from k8sfromscratch.api.times import format_time
-from k8sfromscratch.core.volumes import fields
 from k8sfromscratch.core.volumes.csi_provisioning import format_bytes
 
 API_VERSION = "snapshot.storage.k8s.io/v1"
@@ -28,9 +27,7 @@ def find_class(snapshot: Object, classes: Iterable[Object], driver: str) -> Obje
     """Returns the class of a snapshot, or the driver's default class. Returns None if it belongs to another driver."""
     name = snapshot["spec"].get("volumeSnapshotClassName")
     for found in classes:
-        is_wanted = (
-            found["metadata"]["name"] == name if name else fields.annotations(found).get(DEFAULT_CLASS) == "true"
-        )
+        is_wanted = found["metadata"]["name"] == name if name else annotations_of(found).get(DEFAULT_CLASS) == "true"
         if is_wanted and found["driver"] == driver:
             return found
     return None
@@ -90,7 +87,7 @@ def build_content_status(handle: str, size_bytes: int, created_ns: int, *, is_re
 
 def build_snapshot_status(content: Object) -> Object:
     """Builds the status of a snapshot from the status of its content."""
-    found = content.get("status") or {}
+    found = status_of(content)
     status: Object = {
         "boundVolumeSnapshotContentName": content["metadata"]["name"],
         "readyToUse": bool(found.get("readyToUse")),
@@ -106,6 +103,6 @@ def build_snapshot_status(content: Object) -> Object:
 
 def find_secret(content: Object) -> Object | None:
     """Returns the reference to the secret for the snapshot, or None."""
-    annotations = fields.annotations(content)
+    annotations = annotations_of(content)
     name, namespace = annotations.get(f"{SECRET}-name"), annotations.get(f"{SECRET}-namespace")
     return {"name": name, "namespace": namespace} if name and namespace else None

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from k8sfromscratch.api.conditions import condition_of
 from k8sfromscratch.api.errors import Gone
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, metadata_of
 from k8sfromscratch.api.registry import CUSTOM_RESOURCE_DEFINITIONS, NODES
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client.resources import Resources
@@ -125,7 +125,7 @@ class AsyncCluster:
 
     async def _apply(self, obj: Object, namespace: str) -> Object:
         resource = await self._resources.by_kind(str(obj["apiVersion"]), str(obj["kind"]))
-        metadata = dict(obj.get("metadata") or {})
+        metadata = dict(metadata_of(obj))
         if resource.namespaced:
             metadata.setdefault("namespace", namespace)
         obj = {**obj, "metadata": metadata}

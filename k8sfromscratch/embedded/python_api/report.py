@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator
 
 from k8sfromscratch.api.conditions import conditions_of
 from k8sfromscratch.api.errors import NotFound
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, status_of
 from k8sfromscratch.api.registry import EVENTS
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client import Client
@@ -36,8 +36,8 @@ async def describe_namespace(client: Client, resources: Iterable[Resource], name
 
 
 def _state(kind: str, obj: Object) -> Iterator[str]:
-    status = obj.get("status") or {}
-    deleted = ", being deleted" if obj["metadata"].get("deletionTimestamp") else ""
+    status = status_of(obj)
+    deleted = ", being deleted" if is_deleting(obj) else ""
     phase = f", phase {status['phase']}" if status.get("phase") else ""
     yield f"{kind} {obj['metadata']['name']}{phase}{deleted}"
     for condition in conditions_of(obj):

@@ -11,8 +11,8 @@ import pytest
 
 from k8sfromscratch import Cluster
 from k8sfromscratch.api.quantity import parse_bytes
+from k8sfromscratch.api.volume_fields import SIZE_BEFORE_EXPANSION
 from k8sfromscratch.core.volumes.csi import MANAGED_ATTACHMENT
-from k8sfromscratch.core.volumes.fields import SIZE_BEFORE_EXPANSION
 from k8sfromscratch.embedded.python_api import BlockingCluster
 from k8sfromscratch.lab import kubectl
 from tests.support.programs.etcd_cluster import until

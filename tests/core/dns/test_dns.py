@@ -16,11 +16,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from k8sfromscratch.api.selectors.labels import parse as parse_selector
 from k8sfromscratch.core.dns import message as ours
 from k8sfromscratch.core.dns.names import parse_zones
 from k8sfromscratch.core.dns.records import A, FormatError, ResourceRecord
 from k8sfromscratch.core.dns.zone import ClusterObjects, Zone, ZoneSettings
-from k8sfromscratch.core.selectors.labels import parse as parse_selector
 
 SERVICES = {
     ("default", "web"): {

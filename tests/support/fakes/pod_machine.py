@@ -10,6 +10,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods.spec import find_container, spec_hash
 from k8sfromscratch.core.kubelet.lifecycle.actions import (
     Action,
     CreateSandbox,
@@ -25,7 +26,6 @@ from k8sfromscratch.core.kubelet.lifecycle.plan import Plan, Situation, plan
 from k8sfromscratch.core.kubelet.lifecycle.report import Report
 from k8sfromscratch.core.kubelet.lifecycle.status import build_pod_status
 from k8sfromscratch.core.kubelet.runtime_state import Container, ContainerState, Ending, Health, PodRuntime, Sandbox
-from k8sfromscratch.core.pods.spec import find_container, spec_hash
 
 START = datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC)
 

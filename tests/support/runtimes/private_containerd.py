@@ -16,6 +16,7 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
+from k8sfromscratch.linux.kernel_tables import read_mounts
 from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
 from k8sfromscratch.node_interfaces.cri.interface import RuntimeFailure
 from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, write_archive
@@ -136,10 +137,9 @@ class PrivateContainerd:
             self._claim.close()
 
     def _delete_files(self) -> None:
-        for point in reversed(Path("/proc/self/mountinfo").read_text().splitlines()):
-            path = point.split(" ")[4]
-            if path.startswith(f"{self.base}/"):
-                subprocess.run(["umount", "-l", path], check=False)
+        for mount in reversed(read_mounts()):
+            if mount.point.startswith(f"{self.base}/"):
+                subprocess.run(["umount", "-l", mount.point], check=False)
         shutil.rmtree(self.base, ignore_errors=True)
 
     async def _remove_pods(self) -> None:

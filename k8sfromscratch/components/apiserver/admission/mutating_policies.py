@@ -10,7 +10,7 @@ and its defaults are set again.
 from dataclasses import dataclass, field
 
 from k8sfromscratch.api import errors
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, metadata_of
 from k8sfromscratch.api.registry import MUTATING_ADMISSION_POLICIES, MUTATING_ADMISSION_POLICY_BINDINGS
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.schema import decode as schema
@@ -38,7 +38,7 @@ class Invocation:
 
     @property
     def key(self) -> str:
-        metadata = (self.params or {}).get("metadata", {})
+        metadata = metadata_of(self.params or {})
         return f"{self.policy.name}/{self.binding.name}/{metadata.get('namespace', '')}/{metadata.get('name', '')}"
 
     @property

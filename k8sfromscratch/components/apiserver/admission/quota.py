@@ -18,7 +18,8 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
 from k8sfromscratch.api import errors
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, status_of
+from k8sfromscratch.api.pods.resources import add_amounts
 from k8sfromscratch.api.records import mutable_record
 from k8sfromscratch.api.registry import RESOURCE_QUOTAS
 from k8sfromscratch.component_base.clock import Clock
@@ -27,7 +28,7 @@ from k8sfromscratch.components.apiserver.store.feed import Feed
 from k8sfromscratch.components.apiserver.store.objects import Delete, Store, Write
 from k8sfromscratch.core.apiserver.admission.plugins import quota
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
-from k8sfromscratch.core.quota.amounts import ZERO, Amounts, add, parse, subtract
+from k8sfromscratch.core.quota.amounts import ZERO, Amounts, parse, subtract
 from k8sfromscratch.core.view import View
 
 
@@ -149,7 +150,7 @@ class ResourceQuota:
 
     async def _refund(self, namespace: str, charges: Sequence[_Charge]) -> None:
         for name in sorted({name for charge in charges for name in charge.charged}):
-            refund = add(*(charge.more for charge in charges if name in charge.charged))
+            refund = add_amounts(*(charge.more for charge in charges if name in charge.charged))
 
             async def step(present: Object | None, name: str = name, refund: Amounts = refund) -> Write | Delete:
                 if present is None:
@@ -165,7 +166,7 @@ class ResourceQuota:
 
 
 def _subtract(present: Object, refund: Amounts) -> Object:
-    status = present.get("status") or {}
+    status = status_of(present)
     used = parse(status.get("used"))
     less = subtract(used, _select(refund, used))
     return {

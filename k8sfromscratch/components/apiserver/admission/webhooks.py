@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 
 from k8sfromscratch.api import errors
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, metadata_of
 from k8sfromscratch.api.registry import MUTATING_WEBHOOK_CONFIGURATIONS, VALIDATING_WEBHOOK_CONFIGURATIONS
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.component_base.clock import Env
@@ -227,7 +227,7 @@ def _check_identity(webhook: Webhook, changed: Object, before: Object, *, is_new
     if "metadata" not in before:
         return
     for key in ("namespace",) if is_new else ("name", "namespace", "uid"):
-        if changed.get("metadata", {}).get(key) != before["metadata"].get(key):
+        if metadata_of(changed).get(key) != before["metadata"].get(key):
             raise errors.InternalError(
                 f'Internal error occurred: admission webhook "{webhook.name}" attempted to change metadata.{key}'
             )

@@ -17,7 +17,7 @@ from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any
 
 from k8sfromscratch.api.errors import AlreadyExists, ApiError, Conflict, NotFound
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, labels_of
 from k8sfromscratch.api.registry import API_SERVICES, CUSTOM_RESOURCE_DEFINITIONS, ENDPOINT_SLICES, RESOURCES, SERVICES
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.times import format_time
@@ -115,7 +115,7 @@ class AggregationController:
         missing = [obj for name, obj in wanted.items() if name not in present]
         await asyncio.gather(*(self._create(obj) for obj in missing))
         for name, obj in present.items():
-            if name not in wanted and (obj["metadata"].get("labels") or {}).get(AUTOMANAGED) == FOR_CRD:
+            if name not in wanted and labels_of(obj).get(AUTOMANAGED) == FOR_CRD:
                 await self._remove(name)
             elif not obj["spec"].get("service"):
                 await self._write_availability(obj, LOCAL)

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from k8sfromscratch.api.conditions import condition_of, conditions_of, with_condition
 from k8sfromscratch.api.errors import Conflict, NotFound
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, spec_of
 from k8sfromscratch.api.registry import FLOW_SCHEMAS, PRIORITY_LEVEL_CONFIGURATIONS
 from k8sfromscratch.api.times import format_time
 
@@ -54,7 +54,7 @@ async def _write(server: "ApiServer", schema: Object, conditions: list[Object]) 
 
 def conditions_with_dangling(schema: Object, levels: Container[str], now: datetime) -> list[Object]:
     """Returns the schema's conditions with a correct condition `Dangling`."""
-    name = (schema.get("spec") or {}).get("priorityLevelConfiguration", {}).get("name", "")
+    name = spec_of(schema).get("priorityLevelConfiguration", {}).get("name", "")
     is_missing = name not in levels
     end = "but there is no such object" if is_missing else "and it exists"
     wanted = {

@@ -15,7 +15,7 @@ import asyncio
 from typing import TYPE_CHECKING
 
 from k8sfromscratch.api.errors import AlreadyExists, Conflict, NotFound
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, spec_of
 from k8sfromscratch.api.registry import FLOW_SCHEMAS, PRIORITY_LEVEL_CONFIGURATIONS
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.components.apiserver.bootstrap.flow_schema_conditions import conditions_with_dangling
@@ -76,7 +76,7 @@ def reconcile(present: Object | None, name: str, spec: Object, *, mandatory: boo
     if mandatory:
         ours = True
         if "exempt" in spec:
-            spec["exempt"] = {**spec["exempt"], **((present.get("spec") or {}).get("exempt") or {})}
+            spec["exempt"] = {**spec["exempt"], **(spec_of(present).get("exempt") or {})}
     else:
         ours = {"true": True, "false": False}.get(notes.get(AUTOUPDATE, ""), metadata.get("generation", 1) == 1)
     annotations = {**notes, AUTOUPDATE: "true" if ours else "false"}

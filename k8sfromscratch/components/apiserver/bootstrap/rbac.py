@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import TYPE_CHECKING
 
 from k8sfromscratch.api.errors import AlreadyExists, Conflict, NotFound
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of
 from k8sfromscratch.api.registry import CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, ROLE_BINDINGS, ROLES
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client import Client
@@ -39,7 +39,7 @@ def reconcile(existing: Object | None, wanted: Object) -> Object | None:
     """
     if existing is None:
         return wanted
-    notes = existing["metadata"].get("annotations") or {}
+    notes = annotations_of(existing)
     if notes.get(AUTOUPDATE) == "false":
         return None
     metadata = dict(existing["metadata"])

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING
 
 from k8sfromscratch.api.conditions import condition_of
 from k8sfromscratch.api.errors import AlreadyExists, ApiError, Conflict, NotFound
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, spec_of
 from k8sfromscratch.api.registry import SERVICE_CIDRS
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.client import EventRecorder
@@ -83,9 +83,9 @@ class DefaultServiceCidr:
         if present is None:
             await self._create()
             return True
-        if present["metadata"].get("deletionTimestamp"):
+        if is_deleting(present):
             return False  # the controller manager sets its status
-        cidrs, ready = (present.get("spec") or {}).get("cidrs") or [], condition_of(present, READY)
+        cidrs, ready = spec_of(present).get("cidrs") or [], condition_of(present, READY)
         if len(self._cidrs) == 2 and cidrs == self._cidrs[:1]:
             return await self._write(present, {"spec": {"cidrs": self._cidrs}})
         if cidrs != self._cidrs:

@@ -12,7 +12,7 @@ from typing import Any
 
 from k8sfromscratch.api import errors
 from k8sfromscratch.api.conditions import condition_of, conditions_of, with_condition
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, status_of
 from k8sfromscratch.api.registry import CUSTOM_RESOURCE_DEFINITIONS
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.component_base.clock import Env
@@ -101,7 +101,7 @@ class CustomController:
         Returns false if the definition still has objects, so that it must be checked again soon.
         """
         definition = entry.shared()
-        if not definition["metadata"].get("deletionTimestamp"):
+        if not is_deleting(definition):
             await self._accept_names(entry.key, definition, group)
             return True
         if CUSTOM_CLEANUP not in (definition["metadata"].get("finalizers") or ()):
@@ -152,7 +152,7 @@ class CustomController:
         return True
 
     async def _delete(self, storage: Served, entry: Entry) -> None:
-        if entry.shared()["metadata"].get("deletionTimestamp"):
+        if is_deleting(entry.shared()):
             return
         namespace, _, name = entry.key.rpartition("/")
         request = Request("DELETE", storage.resource.path(namespace, name))
@@ -170,7 +170,7 @@ class CustomController:
             before = condition_of(old, TERMINATING) or {}
             if not done and all(before.get(key) == value for key, value in wanted.items()):
                 return Write(old)
-            status = old.get("status") or {}
+            status = status_of(old)
             conditions = with_condition(
                 conditions_of(old), {"lastTransitionTime": format_time(self._env.clock.now()), **wanted}
             )

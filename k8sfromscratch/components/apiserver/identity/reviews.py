@@ -13,7 +13,7 @@ from typing import Any
 
 from k8sfromscratch.api import errors
 from k8sfromscratch.api.errors import Cause
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, metadata_of, spec_of
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Response
@@ -58,10 +58,10 @@ class Reviews:
             body = negotiation.decode_body(call.request)
             if not isinstance(body, dict) or body.get("kind") not in (None, "", kind):
                 raise errors.BadRequest(f"the body must be a {kind} object")
-            spec = body.get("spec") or {}
+            spec = spec_of(body)
             if not isinstance(spec, dict):
                 raise errors.BadRequest(f"{kind}.spec: must be an object")
-            metadata = {**(body.get("metadata") or {}), "creationTimestamp": None}
+            metadata = {**metadata_of(body), "creationTimestamp": None}
             if kind == "SelfSubjectReview":
                 metadata["creationTimestamp"] = format_time(self._env.clock.now())
             status = review(spec, call.user, call.namespace)

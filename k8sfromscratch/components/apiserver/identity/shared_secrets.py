@@ -21,6 +21,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any
 
+from k8sfromscratch.api.objects import is_deleting
 from k8sfromscratch.api.registry import SECRETS
 from k8sfromscratch.api.times import parse_time
 from k8sfromscratch.components.apiserver.identity.tokens import InvalidToken
@@ -68,7 +69,7 @@ def authenticate_bootstrap_token(token: str, view: View, now: datetime) -> UserI
         return None
     identity, secret_part = match.groups()
     secret = view.get(SECRETS, f"bootstrap-token-{identity}", "kube-system")
-    if secret is None or secret.get("type") != BOOTSTRAP_TYPE or secret["metadata"].get("deletionTimestamp"):
+    if secret is None or secret.get("type") != BOOTSTRAP_TYPE or is_deleting(secret):
         return None
     data = _decode_data(secret)
     if (

@@ -11,7 +11,7 @@ from typing import Any
 
 from k8sfromscratch.api import errors
 from k8sfromscratch.api.errors import Cause
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, metadata_of, spec_of
 from k8sfromscratch.api.registry import NODES, PODS, SECRETS, SERVICE_ACCOUNTS
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.component_base.clock import Env
@@ -90,7 +90,7 @@ class TokenRequests:
         spec.setdefault("expirationSeconds", DEFAULT_S)
         now = self._env.clock.now()
         metadata = {
-            **(request.get("metadata") or {}),
+            **metadata_of(request),
             "name": name,
             "namespace": namespace,
             "creationTimestamp": format_time(now),
@@ -175,13 +175,13 @@ class TokenRequests:
 
 def _parse_spec(request: Object, name: str, namespace: str) -> Object:
     """Checks a TokenRequest and returns a copy of its spec. Raises BadRequest, Invalid."""
-    metadata = request.get("metadata") or {}
+    metadata = metadata_of(request)
     for field, wanted in (("name", name), ("namespace", namespace)):
         if metadata.get(field) not in (None, "", wanted):
             raise errors.BadRequest(
                 f"the {field} of the provided object does not match the {field} sent on the request"
             )
-    spec = request.get("spec") or {}
+    spec = spec_of(request)
     if not isinstance(spec, dict):
         raise errors.BadRequest("TokenRequest.spec: must be an object")
     spec = dict(spec)

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 
 from k8sfromscratch.api.errors import ApiError, InternalError, ServiceUnavailable, not_found
 from k8sfromscratch.api.nodes import node_addresses
+from k8sfromscratch.api.objects import status_of
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import NODES
 from k8sfromscratch.component_base.errors import StartError
@@ -89,7 +90,7 @@ class Kubelets:
         node = view.get(NODES, node_name)
         if node is None:
             raise not_found(NODES.plural, node_name)
-        status = node.get("status") or {}
+        status = status_of(node)
         port = ((status.get("daemonEndpoints") or {}).get("kubeletEndpoint") or {}).get("Port")
         addresses = node_addresses(node)
         host = next((addresses[kind][0] for kind in self.address_types if kind in addresses), None)

@@ -20,6 +20,7 @@ from ipaddress import IPv4Network
 from urllib.parse import quote
 
 from k8sfromscratch.api.errors import BadRequest, ServiceUnavailable, not_found
+from k8sfromscratch.api.objects import status_of
 from k8sfromscratch.api.registry import NODES, PODS, SERVICES
 from k8sfromscratch.component_base.http.messages import Response
 from k8sfromscratch.component_base.tls.contexts import client_context
@@ -82,7 +83,7 @@ class Proxy:
         pod = self._view.get(PODS, name, namespace)
         if pod is None:
             raise not_found(PODS.plural, name)
-        address = (pod.get("status") or {}).get("podIP")
+        address = status_of(pod).get("podIP")
         if not address:
             raise BadRequest(f"pod {name} has no address yet")
         ports = [p for container in pod["spec"].get("containers") or () for p in container.get("ports") or ()]

@@ -12,6 +12,7 @@ from urllib.parse import quote, urlencode
 
 from k8sfromscratch.api.errors import BadRequest, Cause, invalid
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods.spec import CONTAINER_FIELDS
 from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.core.protocols.streams.remotecommand import RequestedStreams
 
@@ -31,11 +32,7 @@ def find_host(pod: Object) -> str:
 def find_container(pod: Object, requested: str) -> str:
     """Returns the requested container, or the only one of the pod. Raises BadRequest."""
     name, spec = pod["metadata"]["name"], pod["spec"]
-    names = [
-        container["name"]
-        for kind in ("initContainers", "containers", "ephemeralContainers")
-        for container in spec.get(kind) or ()
-    ]
+    names = [container["name"] for kind in CONTAINER_FIELDS for container in spec.get(kind) or ()]
     if requested:
         if requested not in names:
             raise BadRequest(f"container {requested} is not valid for pod {name}")

@@ -2,11 +2,11 @@
 
 from k8sfromscratch.api.errors import BadRequest
 from k8sfromscratch.api.records import record
+from k8sfromscratch.api.selectors import fields, labels
+from k8sfromscratch.api.selectors.field_reader import FieldReader
 from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.components.apiserver.store.catalog import Served
 from k8sfromscratch.components.apiserver.store.entries import Entry
-from k8sfromscratch.core.selectors import fields, labels
-from k8sfromscratch.core.selectors.field_reader import FieldReader
 
 
 @record

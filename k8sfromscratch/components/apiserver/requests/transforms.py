@@ -11,6 +11,7 @@ import orjson
 from k8sfromscratch.api import columns
 from k8sfromscratch.api.errors import BadRequest, NotAcceptable
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods.spec import is_terminal
 from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.components.apiserver.requests.call import Call
@@ -119,7 +120,7 @@ class Transformer:
 
     def _build_row(self, call: Call, obj: Object, cells: list[Any]) -> Object:
         row: Object = {"cells": cells}
-        if call.served.resource == PODS and (obj.get("status") or {}).get("phase") in ("Succeeded", "Failed"):
+        if call.served.resource == PODS and is_terminal(obj):
             phase = obj["status"]["phase"]
             message = "The pod has completed successfully." if phase == "Succeeded" else "The pod failed."
             row["conditions"] = [{"type": "Completed", "status": "True", "reason": phase, "message": message}]

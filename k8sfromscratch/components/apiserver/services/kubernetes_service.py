@@ -14,7 +14,7 @@ from ipaddress import ip_address
 import orjson
 
 from k8sfromscratch.api.errors import AlreadyExists, ApiError, Conflict
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, labels_of
 from k8sfromscratch.api.registry import ENDPOINT_SLICES, ENDPOINTS, SERVICES
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client import Client
@@ -22,6 +22,7 @@ from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.components.apiserver.store import keys
 from k8sfromscratch.components.apiserver.store.catalog import CacheView
 from k8sfromscratch.core.etcd.mvcc.types import DeleteOp, PutOp, RangeOp, prefix_end
+from k8sfromscratch.core.network.service_endpoints import SERVICE_NAME_LABEL
 from k8sfromscratch.storage.interface import LeaseNotFound, Storage, StorageError
 
 log = logging.getLogger(__name__)
@@ -165,7 +166,7 @@ class KubernetesService:
                 "endpoints": [{"addresses": [address], "conditions": {"ready": True}} for address in addresses],
                 "ports": ports,
             },
-            {"kubernetes.io/service-name": NAME},
+            {SERVICE_NAME_LABEL: NAME},
         )
 
     async def _ensure(self, resource: Resource, content: Object, labels: dict[str, str]) -> None:
@@ -181,7 +182,7 @@ class KubernetesService:
             if present is None:
                 await client.create(resource, wanted | content)
             elif any(present.get(key, []) != value for key, value in content.items()):
-                metadata = {**present["metadata"], "labels": {**(present["metadata"].get("labels") or {}), **labels}}
+                metadata = {**present["metadata"], "labels": {**labels_of(present), **labels}}
                 await client.update(resource, {**present, **content, "metadata": metadata})
         except (AlreadyExists, Conflict):
             return  # another apiserver has changed it; the next call of `keep` compares it again

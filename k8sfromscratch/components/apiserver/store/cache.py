@@ -18,8 +18,8 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Literal
 
 from k8sfromscratch.api.records import mutable_record
+from k8sfromscratch.api.selectors.field_reader import FieldReader
 from k8sfromscratch.components.apiserver.store.entries import Entry, encode, insert_revision
-from k8sfromscratch.core.selectors.field_reader import FieldReader
 
 log = logging.getLogger(__name__)
 

@@ -20,7 +20,7 @@ import orjson
 
 from k8sfromscratch.api.defaults import set_defaults
 from k8sfromscratch.api.encoding.protobuf_encode import encode_content
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, spec_of, status_of
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.schema import decode as schema
 from k8sfromscratch.components.apiserver.store.catalog import Served
@@ -122,7 +122,7 @@ _CONDITIONS, _CURRENT_METRICS = f"{_PREFIX}conditions", f"{_PREFIX}current-metri
 
 def _hpa_to_v1(obj: Object) -> Object:
     """Writes the target CPU utilization to the field of v1, and everything that v1 has no field for to annotations."""
-    spec = dict(obj.get("spec") or {})
+    spec = dict(spec_of(obj))
     metadata = dict(obj["metadata"])
     others = []
     for metric in spec.pop("metrics", None) or []:
@@ -131,7 +131,7 @@ def _hpa_to_v1(obj: Object) -> Object:
             spec["targetCPUUtilizationPercentage"] = utilization
         else:
             others.append(metric)
-    status = dict(obj.get("status") or {})
+    status = dict(status_of(obj))
     other_values = []
     for metric in status.pop("currentMetrics", None) or []:
         current = (metric.get("resource") or {}).get("current", {}).get("averageUtilization")
@@ -152,7 +152,7 @@ def _hpa_to_v1(obj: Object) -> Object:
 
 
 def _hpa_to_v2(obj: Object) -> Object:
-    spec = dict(obj.get("spec") or {})
+    spec = dict(spec_of(obj))
     metadata = dict(obj["metadata"])
     metrics = []
     utilization = spec.pop("targetCPUUtilizationPercentage", None)
@@ -172,7 +172,7 @@ def _hpa_to_v2(obj: Object) -> Object:
         spec["behavior"] = behavior
     if any(name.startswith(_PREFIX) for name in annotations):
         metadata["annotations"] = {key: text for key, text in annotations.items() if not key.startswith(_PREFIX)}
-    status = dict(obj.get("status") or {})
+    status = dict(status_of(obj))
     status.pop("currentCPUUtilizationPercentage", None)
     return {**obj, "metadata": metadata, "spec": spec, "status": status}
 
@@ -194,7 +194,7 @@ def _devices_to_v1(obj: Object) -> Object:
 
 def _convert_devices(obj: Object, device: Callable[[Object], Object], request: Callable[[Object], Object]) -> Object:
     """Converts the devices of a ResourceSlice, or the requests of a ResourceClaim or ResourceClaimTemplate."""
-    spec = obj.get("spec") or {}
+    spec = spec_of(obj)
     if "spec" in spec:
         return {**obj, "spec": _convert_devices(spec, device, request)}
     devices = spec.get("devices")

@@ -16,11 +16,11 @@ import orjson
 from k8sfromscratch.api.encoding.json_body import DEPTH_MAX
 from k8sfromscratch.api.encoding.protobuf_encode import encode_content
 from k8sfromscratch.api.errors import BadRequest
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, labels_of
 from k8sfromscratch.api.registry import CONTROLLER_REVISIONS
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.schema import decode as schema
-from k8sfromscratch.core.selectors.field_reader import FieldReader
+from k8sfromscratch.api.selectors.field_reader import FieldReader
 
 STORED_DEPTH_MAX = DEPTH_MAX - 14
 """Includes `managedFields`. The other levels are for lists, tables, events of watches and reviews."""
@@ -165,5 +165,5 @@ class Entry:
         """
         if self._selectable is None:
             obj = self._decoded or orjson.loads(self.raw)
-            self._selectable = (obj["metadata"].get("labels") or {}, read_fields(obj))
+            self._selectable = (labels_of(obj), read_fields(obj))
         return self._selectable

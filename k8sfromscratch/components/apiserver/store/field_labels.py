@@ -3,7 +3,7 @@
 Upstream registers them with AddFieldLabelConversionFunc. All resources have metadata.name and metadata.namespace.
 """
 
-from k8sfromscratch.core.selectors.field_reader import FieldReader
+from k8sfromscratch.api.selectors.field_reader import FieldReader
 
 _COMMON = ("metadata.name", "metadata.namespace")
 

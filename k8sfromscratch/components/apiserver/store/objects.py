@@ -17,7 +17,7 @@ from dataclasses import field
 import orjson
 
 from k8sfromscratch.api import errors
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting
 from k8sfromscratch.api.records import mutable_record, record
 from k8sfromscratch.api.registry import EVENTS
 from k8sfromscratch.component_base.telemetry.tracing import measure
@@ -230,7 +230,7 @@ class Store:
 
 def _build_exists_error(served: Served, present: Entry) -> errors.AlreadyExists:
     error = errors.already_exists(served.resource.plural, present.key.rpartition("/")[2], served.resource.group)
-    if not present.decode()["metadata"].get("deletionTimestamp"):
+    if not is_deleting(present.decode()):
         return error
     return errors.AlreadyExists(f"object is being deleted: {error.message}", details=error.details)
 

@@ -7,7 +7,7 @@ from typing import Any
 
 from k8sfromscratch.api import errors
 from k8sfromscratch.api.conditions import Condition, with_condition
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, status_of
 from k8sfromscratch.api.registry import JOBS
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Request, Response
@@ -147,7 +147,7 @@ class Deletes:
             await self._admission.mutate(request)
             await self._admission.validate(request)
             if condition is not None and "deletionTimestamp" not in metadata:
-                status = old.get("status") or {}
+                status = status_of(old)
                 old["status"] = {**status, "conditions": with_condition(status.get("conditions") or (), condition)}
             if deletion.prepare_deletion(served.stored, old, options, self._env.clock.now()):
                 return self._allocations.for_delete(served.stored, old)

@@ -11,8 +11,8 @@ from collections.abc import Callable, Sequence
 from functools import cache
 
 from k8sfromscratch.api.identity import subtract
-from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.pods.qos import compute_qos_class
+from k8sfromscratch.api.objects import Object, labels_of, metadata_of, spec_of, status_of
+from k8sfromscratch.api.pods.resources import compute_qos_class
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.schema.decode import find_schema
 from k8sfromscratch.core.apiserver.services.needs import keep_allocated
@@ -206,9 +206,9 @@ def _update_definition(definition: Object, old: Object) -> None:
 
     An administrator removes a version after all of its objects have been rewritten.
     """
-    stored = list((old.get("status") or {}).get("storedVersions") or [])
+    stored = list(status_of(old).get("storedVersions") or [])
     stored += subtract(_list_storage_versions(definition), stored)
-    definition["status"] = {**(definition.get("status") or {}), "storedVersions": stored}
+    definition["status"] = {**status_of(definition), "storedVersions": stored}
 
 
 def _list_storage_versions(definition: Object) -> list[str]:
@@ -227,7 +227,7 @@ def _create_pod(pod: Object) -> None:
 def _update_pod_status(pod: Object, old: Object, now: str) -> None:
     status = pod.setdefault("status", {})
     if not status.get("qosClass"):
-        status["qosClass"] = (old.get("status") or {}).get("qosClass") or compute_qos_class(pod)
+        status["qosClass"] = status_of(old).get("qosClass") or compute_qos_class(pod)
 
 
 def _create_persistent_volume(volume: Object) -> None:
@@ -236,7 +236,7 @@ def _create_persistent_volume(volume: Object) -> None:
 
 def _update_persistent_volume_status(volume: Object, old: Object, now: str) -> None:
     """Records when the phase changes. A client can state the time of a change."""
-    status, before = volume.setdefault("status", {}), old.get("status") or {}
+    status, before = volume.setdefault("status", {}), status_of(old)
     changed = before.get("lastPhaseTransitionTime")
     if status.get("lastPhaseTransitionTime") in (None, changed):
         time = changed if status.get("phase") == before.get("phase") else now
@@ -246,8 +246,8 @@ def _update_persistent_volume_status(volume: Object, old: Object, now: str) -> N
 
 def _date_conditions(request: Object, old: Object, now: str) -> None:
     """Sets the times of conditions that the client did not date."""
-    before = {one.get("type"): one for one in (old.get("status") or {}).get("conditions") or ()}
-    for condition in (request.get("status") or {}).get("conditions") or ():
+    before = {one.get("type"): one for one in status_of(old).get("conditions") or ()}
+    for condition in status_of(request).get("conditions") or ():
         previous = before.get(condition.get("type")) or {}
         is_same = previous.get("status") == condition.get("status") and "lastTransitionTime" in previous
         condition.setdefault("lastUpdateTime", now)
@@ -256,21 +256,21 @@ def _date_conditions(request: Object, old: Object, now: str) -> None:
 
 def _default_labels(owner: Object, old: Object, now: str) -> None:
     """Copies the labels of the pod template to a Job that has no labels."""
-    labels = (owner["spec"]["template"].get("metadata") or {}).get("labels")
+    labels = metadata_of(owner["spec"]["template"]).get("labels")
     if labels and not owner["metadata"].get("labels"):
         owner["metadata"]["labels"] = dict(labels)
 
 
 def _date_taints_of_devices(resource_slice: Object, old: Object | None, now: str) -> None:
-    for device in (resource_slice.get("spec") or {}).get("devices") or ():
+    for device in spec_of(resource_slice).get("devices") or ():
         for taint in device.get("taints") or ():
             taint.setdefault("timeAdded", now)
 
 
 def _date_taint_of_rule(rule: Object, old: Object | None, now: str) -> None:
     """Sets when the taint was added, or when its effect changed."""
-    taint = (rule.get("spec") or {}).get("taint") or {}
-    before = ((old or {}).get("spec") or {}).get("taint") or {}
+    taint = spec_of(rule).get("taint") or {}
+    before = spec_of(old or {}).get("taint") or {}
     if before.get("effect") != taint.get("effect") and taint.get("timeAdded") == before.get("timeAdded"):
         taint.pop("timeAdded", None)
     taint.setdefault("timeAdded", now)
@@ -289,8 +289,8 @@ def _create_job(job: Object) -> None:
     }
     template = spec.setdefault("template", {})
     template["metadata"] = {
-        **(template.get("metadata") or {}),
-        "labels": {**((template.get("metadata") or {}).get("labels") or {}), **labels},
+        **metadata_of(template),
+        "labels": {**labels_of(template), **labels},
     }
     if not metadata.get("labels"):
         # This default applies again at each update.
@@ -316,13 +316,13 @@ def _update_namespace(namespace: Object, old: Object) -> None:
 
 def _update_ephemeral_containers(pod: Object, old: Object) -> Object:
     spec = dict(old["spec"])
-    _copy_field(spec, pod.get("spec") or {}, "ephemeralContainers")
+    _copy_field(spec, spec_of(pod), "ephemeralContainers")
     return _replace_spec(old, spec, pod)
 
 
 def _update_resources(pod: Object, old: Object) -> Object:
     """Applies a request to the subresource `resize`: changes resources and resize policies of containers."""
-    sent, spec = pod.get("spec") or {}, dict(old["spec"])
+    sent, spec = spec_of(pod), dict(old["spec"])
     for key in ("containers", "initContainers"):
         new, present = sent.get(key) or (), old["spec"].get(key) or ()
         if [c.get("name") for c in new] != [c["name"] for c in present]:
@@ -338,15 +338,15 @@ def _update_resources(pod: Object, old: Object) -> Object:
 
 def _update_conditions(request: Object, old: Object) -> Object:
     """Applies a request to the subresource `approval` of a CertificateSigningRequest: changes the conditions."""
-    status = dict(old.get("status") or {})
-    _copy_field(status, request.get("status") or {}, "conditions")
+    status = dict(status_of(old))
+    _copy_field(status, status_of(request), "conditions")
     return {**old, "metadata": request["metadata"], "status": status}
 
 
 def _finalize_namespace(namespace: Object, old: Object) -> Object:
     """Applies a request to the subresource `finalize` of a namespace: changes only its finalizers and metadata."""
     namespace["metadata"].setdefault("labels", {})[_NAME_LABEL] = namespace["metadata"]["name"]
-    return {**namespace, "status": old.get("status") or {}}
+    return {**namespace, "status": status_of(old)}
 
 
 def _replace_spec(old: Object, spec: Object, sent: Object) -> Object:

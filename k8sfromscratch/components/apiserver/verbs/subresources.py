@@ -10,7 +10,7 @@ from typing import Any
 
 from k8sfromscratch.api import errors
 from k8sfromscratch.api.conditions import conditions_of, without_condition
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, metadata_of
 from k8sfromscratch.api.registry import POD_DISRUPTION_BUDGETS, PODS
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.component_base.clock import Env
@@ -146,7 +146,7 @@ class Subresources:
                     f"Precondition failed: UID in precondition: {metadata['uid']}, UID in object meta:"
                     f" {pod['metadata']['uid']}",
                 )
-            if pod["metadata"].get("deletionTimestamp"):
+            if is_deleting(pod):
                 raise errors.conflict(
                     "pods/binding", name, "", f"pod {name} is being deleted, cannot be assigned to a host"
                 )
@@ -159,7 +159,7 @@ class Subresources:
             pod["spec"]["nodeName"] = node
             if metadata.get("annotations"):
                 pod["metadata"]["annotations"] = {
-                    **(pod["metadata"].get("annotations") or {}),
+                    **annotations_of(pod),
                     **metadata["annotations"],
                 }
             conditions = without_condition(conditions_of(pod), "PodScheduled")
@@ -264,7 +264,7 @@ def _find_scale_paths(call: Call) -> ScalePaths | None:
 
 def _parse_binding(name: str, body: Object) -> tuple[str, Object]:
     """Returns (node, metadata of the Binding). Raises BadRequest, Invalid."""
-    target, metadata = body.get("target") or {}, body.get("metadata") or {}
+    target, metadata = body.get("target") or {}, metadata_of(body)
     if isinstance(metadata, dict) and metadata.get("name") not in (None, "", name):
         raise errors.BadRequest("name in URL does not match name in Binding object")
     node = target.get("name") if isinstance(target, dict) else None

@@ -3,8 +3,9 @@
 from collections.abc import Iterable
 from datetime import datetime
 
+from k8sfromscratch.api import volume_fields
 from k8sfromscratch.api.conditions import is_condition_true
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, key_of, spec_of, status_of
 from k8sfromscratch.api.registry import (
     CSI_DRIVERS,
     NODES,
@@ -25,7 +26,7 @@ from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.plan import Plan
 from k8sfromscratch.core.controllers.volumes import attach_detach
 from k8sfromscratch.core.controllers.volumes.attach_detach import NodeVolumes, WantedVolume
-from k8sfromscratch.core.volumes import csi, fields
+from k8sfromscratch.core.volumes import csi
 
 
 def attach_detach_controller(context: Context) -> Controller:
@@ -69,7 +70,7 @@ class _Caches:
         """Returns the volumes that must be attached to the node, by the names of their VolumeAttachments."""
         users: dict[str, tuple[Object, list[Object]]] = {}
         for pod in self.pods.store.by_index(BY_NODE, node_name):
-            for name in fields.claim_names(pod) if attach_detach.needs_volumes(pod) else ():
+            for name in volume_fields.claim_names(pod) if attach_detach.needs_volumes(pod) else ():
                 volume = self._find_volume(f"{objects.namespace(pod)}/{name}")
                 if volume is not None:
                     users.setdefault(attach_detach.attachment_of(volume, node_name), (volume, []))[1].append(pod)
@@ -79,7 +80,7 @@ class _Caches:
         """Returns the volume of a bound claim if it must be attached to nodes."""
         claim = self.claims.store.get(claim_key)
         volume = self.volumes.store.get(claim["spec"].get("volumeName") or "") if claim is not None else None
-        if claim is None or volume is None or (fields.claim_ref(volume) or {}).get("uid") != objects.uid(claim):
+        if claim is None or volume is None or (volume_fields.claim_ref(volume) or {}).get("uid") != objects.uid(claim):
             return None
         driver = (volume["spec"].get("csi") or {}).get("driver", "")
         return volume if attach_detach.must_attach(volume, self.drivers.store.get(driver)) else None
@@ -96,12 +97,12 @@ def _build_triggers(caches: _Caches) -> tuple[Trigger, ...]:
 
     def nodes_of_claim(claim_key: str) -> list[str]:
         users = caches.pods.store.by_index(BY_CLAIM, claim_key)
-        return list(dict.fromkeys(name for pod in users if (name := objects.spec(pod).get("nodeName"))))
+        return list(dict.fromkeys(name for pod in users if (name := spec_of(pod).get("nodeName"))))
 
     def nodes_of_pod(old: Object | None, new: Object | None) -> Iterable[str]:
         pod = new or old or {}
-        name = objects.spec(pod).get("nodeName")
-        return (name,) if name and fields.claim_names(pod) else ()
+        name = spec_of(pod).get("nodeName")
+        return (name,) if name and volume_fields.claim_names(pod) else ()
 
     def changed_node(old: Object | None, new: Object | None) -> Iterable[str]:
         """Ignores heartbeats."""
@@ -117,10 +118,10 @@ def _build_triggers(caches: _Caches) -> tuple[Trigger, ...]:
 
     def nodes_of_volume(old: Object | None, new: Object | None) -> Iterable[str]:
         volume = new or old or {}
-        return nodes_of_claim(_find_claim_key(volume)) if fields.claim_ref(volume) else ()
+        return nodes_of_claim(_find_claim_key(volume)) if volume_fields.claim_ref(volume) else ()
 
     def nodes_of_changed_claim(old: Object | None, new: Object | None) -> Iterable[str]:
-        return nodes_of_claim(objects.key(new or old or {}))
+        return nodes_of_claim(key_of(new or old or {}))
 
     def nodes_of_driver(old: Object | None, new: Object | None) -> Iterable[str]:
         is_same = old is not None and new is not None and old["spec"] == new["spec"]
@@ -138,21 +139,21 @@ def _build_triggers(caches: _Caches) -> tuple[Trigger, ...]:
 
 def _find_claim_key(volume: Object) -> str:
     """Returns the key of the claim that the volume is bound to or reserved for."""
-    reference = fields.claim_ref(volume) or {}
+    reference = volume_fields.claim_ref(volume) or {}
     return f"{reference.get('namespace')}/{reference.get('name')}"
 
 
 def _is_elsewhere(obj: Object, node_name: str) -> bool:
     """Returns whether a pod or a VolumeAttachment belongs to another node."""
-    return objects.spec(obj).get("nodeName") not in (None, "", node_name)
+    return spec_of(obj).get("nodeName") not in (None, "", node_name)
 
 
 def _describe_node(node: Object) -> tuple[object, ...]:
     """Returns the parts of a node that a plan depends on."""
-    status = objects.status(node)
+    status = status_of(node)
     return (
-        objects.annotations(node).get(csi.MANAGED_ATTACHMENT),
-        objects.spec(node).get("taints"),
+        annotations_of(node).get(csi.MANAGED_ATTACHMENT),
+        spec_of(node).get("taints"),
         is_condition_true(node, "Ready"),
         status.get("volumesAttached"),
         status.get("volumesInUse"),

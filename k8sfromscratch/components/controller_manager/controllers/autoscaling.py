@@ -6,7 +6,7 @@ from dataclasses import replace
 from datetime import datetime
 
 from k8sfromscratch.api.errors import ApiError
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, key_of, spec_of
 from k8sfromscratch.api.registry import HORIZONTAL_POD_AUTOSCALERS, PODS
 from k8sfromscratch.client import TransportError
 from k8sfromscratch.components.controller_manager.controller import BY_NAMESPACE, Context, Controller, Trigger
@@ -28,9 +28,9 @@ def horizontal_pod_autoscaler_controller(context: Context) -> Controller:
 
     def keys_of(old: Object | None, new: Object | None) -> Iterable[str]:
         """Ignores changes of the status, which this controller writes."""
-        if old is not None and new is not None and objects.spec(old) == objects.spec(new):
+        if old is not None and new is not None and spec_of(old) == spec_of(new):
             return ()
-        return [objects.key(obj) for obj in (new or old,) if obj is not None]
+        return [key_of(obj) for obj in (new or old,) if obj is not None]
 
     async def plan(key: str, now: datetime) -> Plan:
         selectors.pop(key, None)
@@ -73,7 +73,7 @@ def horizontal_pod_autoscaler_controller(context: Context) -> Controller:
 
 async def _read_target(context: Context, autoscaler: Object) -> Target:
     """Reads the scale of the autoscaler's target. Raises ApiError or TransportError."""
-    reference = objects.spec(autoscaler)["scaleTargetRef"]
+    reference = spec_of(autoscaler)["scaleTargetRef"]
     group = reference.get("apiVersion", "").rpartition("/")[0]
     resource = await find_by_kind(context.client, group, reference["kind"])
     if resource is None:

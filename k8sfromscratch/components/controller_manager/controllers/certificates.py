@@ -4,11 +4,10 @@ from collections.abc import Iterable
 from datetime import datetime
 
 from k8sfromscratch.api.errors import InternalError
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, spec_of, status_of
 from k8sfromscratch.api.registry import CERTIFICATE_SIGNING_REQUESTS, POD_CERTIFICATE_REQUESTS, SUBJECT_ACCESS_REVIEWS
 from k8sfromscratch.component_base.tls.pki import PkiError
 from k8sfromscratch.components.controller_manager.controller import Context, Controller, Trigger, own_key
-from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.identity import certificates
 from k8sfromscratch.core.controllers.identity.certificates import Permission
 from k8sfromscratch.core.controllers.plan import NOTHING, Plan
@@ -32,7 +31,7 @@ def csr_approving_controller(context: Context) -> Controller:
 
 
 async def _is_permitted(context: Context, request: Object, permission: Permission) -> bool:
-    spec = objects.spec(request)
+    spec = spec_of(request)
     attributes = {
         "group": CERTIFICATE_SIGNING_REQUESTS.group,
         "resource": CERTIFICATE_SIGNING_REQUESTS.plural,
@@ -54,7 +53,7 @@ async def _is_permitted(context: Context, request: Object, permission: Permissio
             "resourceAttributes": {**attributes, "subresource": permission.subresource},
         },
     }
-    return bool(objects.status(await context.client.create(SUBJECT_ACCESS_REVIEWS, review)).get("allowed"))
+    return bool(status_of(await context.client.create(SUBJECT_ACCESS_REVIEWS, review)).get("allowed"))
 
 
 def csr_signing_controller(context: Context) -> Controller:
@@ -73,7 +72,7 @@ def csr_signing_controller(context: Context) -> Controller:
             parsed = certificates.check_request(request)
         except certificates.BadRequest as error:
             return certificates.plan_failed(request, str(error), now)
-        usages = frozenset(objects.spec(request).get("usages") or ())
+        usages = frozenset(spec_of(request).get("usages") or ())
         try:
             return certificates.plan_issued(
                 request, signer.sign(parsed, usages, certificates.validity_s(request, signer.duration_s), now)

@@ -6,7 +6,7 @@ Pods without claims cause no work, and neither do claims as long as no device ha
 from collections.abc import Iterable
 from datetime import datetime
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, key_of, spec_of, status_of
 from k8sfromscratch.api.registry import DEVICE_TAINT_RULES, PODS, RESOURCE_CLAIMS, RESOURCE_SLICES
 from k8sfromscratch.components.controller_manager.controller import (
     BY_DEVICE_POOL,
@@ -89,7 +89,7 @@ class _Eviction:
         if not uses_claims(pod) or not (self._taints or self._marked):
             return ()
         is_same = old is not None and new is not None and _select_relevant(old) == _select_relevant(new)
-        return () if is_same else (f"pod:{objects.key(pod)}",)
+        return () if is_same else (f"pod:{key_of(pod)}",)
 
     # Plans
 
@@ -130,9 +130,9 @@ class _Eviction:
 def _keys_of_users(claim: Object) -> Iterable[str]:
     """Returns the keys of the pods for which the claim is reserved."""
     namespace = objects.namespace(claim)
-    users = objects.status(claim).get("reservedFor") or ()
+    users = status_of(claim).get("reservedFor") or ()
     return [f"pod:{namespace}/{user['name']}" for user in users if user["resource"] == PODS.plural]
 
 
 def _select_relevant(pod: Object) -> tuple[object, object]:
-    return objects.spec(pod).get("nodeName"), list(list_created_claims(pod))
+    return spec_of(pod).get("nodeName"), list(list_created_claims(pod))

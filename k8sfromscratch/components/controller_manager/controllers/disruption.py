@@ -4,7 +4,7 @@ from collections.abc import Iterable, Sequence
 from datetime import datetime
 
 from k8sfromscratch.api.errors import ApiError
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, controller_of, key_of, labels_of, spec_of
 from k8sfromscratch.api.registry import (
     DEPLOYMENTS,
     POD_DISRUPTION_BUDGETS,
@@ -13,6 +13,7 @@ from k8sfromscratch.api.registry import (
     REPLICATION_CONTROLLERS,
     STATEFUL_SETS,
 )
+from k8sfromscratch.api.selectors.labels import matches
 from k8sfromscratch.client import Informer
 from k8sfromscratch.components.controller_manager.controller import (
     BY_LABEL,
@@ -29,7 +30,6 @@ from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.plan import Plan
 from k8sfromscratch.core.controllers.workloads import disruption
 from k8sfromscratch.core.controllers.workloads.disruption import Scales
-from k8sfromscratch.core.selectors.labels import matches
 
 # Kinds with `spec.replicas`.
 _OWNERS = (REPLICATION_CONTROLLERS, REPLICA_SETS, STATEFUL_SETS, DEPLOYMENTS)
@@ -41,7 +41,7 @@ def disruption_controller(context: Context) -> Controller:
 
     def budgets_of_pod(old: Object | None, new: Object | None) -> Iterable[str]:
         return dict.fromkeys(
-            objects.key(budget)
+            key_of(budget)
             for pod in (old, new)
             if pod is not None
             for budget in find_possible_selectors(budgets, pod)
@@ -73,7 +73,7 @@ def disruption_controller(context: Context) -> Controller:
 
 
 def _selects(budget: Object, pod: Object) -> bool:
-    return matches(objects.spec(budget).get("selector"), objects.labels(pod))
+    return matches(spec_of(budget).get("selector"), labels_of(pod))
 
 
 async def _read_scales(context: Context, owners: dict[tuple[str, str], Informer], pods: Sequence[Object]) -> Scales:
@@ -81,19 +81,19 @@ async def _read_scales(context: Context, owners: dict[tuple[str, str], Informer]
     replicas: dict[str, int] = {}
     seen: set[str] = set()
     for pod in pods:
-        reference = objects.controller_of(pod)
+        reference = controller_of(pod)
         if reference is None or reference["uid"] in seen:
             continue
         seen.add(reference["uid"])
         top = reference
         if (top["apiVersion"], top["kind"]) in owners:
             owner = _find_owner(owners, pod, top)
-            above = objects.controller_of(owner) if owner is not None else None
+            above = controller_of(owner) if owner is not None else None
             if owner is not None and above is not None and above["kind"] == DEPLOYMENTS.kind:
                 owner, top = _find_owner(owners, pod, above), above
             if owner is None:
                 return Scales(replicas, f'found no controllers for pod "{objects.name(pod)}"')
-            replicas[top["uid"]] = int(objects.spec(owner).get("replicas", 1))
+            replicas[top["uid"]] = int(spec_of(owner).get("replicas", 1))
             continue
         try:
             replicas[top["uid"]] = await _read_scale_subresource(context, objects.namespace(pod), top)
@@ -120,4 +120,4 @@ async def _read_scale_subresource(context: Context, namespace: str, reference: O
         if error.http_code == 404:
             raise ApiError(f"{resource.group_resource} does not implement the scale subresource") from error
         raise
-    return int(objects.spec(scale).get("replicas", 0))
+    return int(spec_of(scale).get("replicas", 0))

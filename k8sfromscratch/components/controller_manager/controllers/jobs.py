@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from datetime import datetime
 
 from k8sfromscratch.api.cron import find_zone
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, spec_of
 from k8sfromscratch.api.registry import CRON_JOBS, JOBS, PODS
 from k8sfromscratch.components.controller_manager.controller import (
     BY_CONTROLLER,
@@ -61,7 +61,7 @@ def cronjob_controller(context: Context) -> Controller:
         return cronjob.plan(
             cron_job,
             jobs.store.by_index(BY_CONTROLLER, objects.uid(cron_job)),
-            find_zone(objects.spec(cron_job).get("timeZone")),
+            find_zone(spec_of(cron_job).get("timeZone")),
             now,
         )
 

@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from datetime import datetime
 
 from k8sfromscratch.api.errors import ApiError, MethodNotAllowed, NotFound
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting
 from k8sfromscratch.api.registry import CONFIG_MAPS, NAMESPACES, SERVICE_ACCOUNTS
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.components.controller_manager.controller import Context, Controller, KeysOf, Trigger, own_key
@@ -24,11 +24,11 @@ def namespace_controller(context: Context) -> Controller:
     namespaces = context.informer(NAMESPACES)
 
     def keys_of(old: Object | None, new: Object | None) -> Iterable[str]:
-        return (objects.name(new),) if new is not None and objects.is_deleting(new) else ()
+        return (objects.name(new),) if new is not None and is_deleting(new) else ()
 
     async def plan(key: str, now: datetime) -> Plan:
         deleted_namespace = namespaces.store.get(key)
-        if deleted_namespace is None or not objects.is_deleting(deleted_namespace):
+        if deleted_namespace is None or not is_deleting(deleted_namespace):
             return Plan()
         served = await discover(context.client)
         semaphore = asyncio.Semaphore(PARALLEL_LISTS_MAX)

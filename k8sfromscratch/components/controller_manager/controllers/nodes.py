@@ -5,7 +5,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from k8sfromscratch.api.errors import NotFound
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, key_of, spec_of
 from k8sfromscratch.api.registry import LEASES, NODES, PODS
 from k8sfromscratch.components.controller_manager.controller import BY_NODE, Context, Controller, Trigger, own_key
 from k8sfromscratch.core import objects
@@ -40,7 +40,7 @@ def node_lifecycle_controller(context: Context) -> Controller:
 
     def keys_of_pod(old: Object | None, new: Object | None) -> Iterable[str]:
         """Returns the node of a pod that is ready although its node is unreachable."""
-        node_name = objects.spec(new).get("nodeName") if new is not None and objects.is_pod_ready(new) else None
+        node_name = spec_of(new).get("nodeName") if new is not None and objects.is_pod_ready(new) else None
         node = nodes.store.get(node_name) if node_name else None
         return (node_name,) if node is not None and node_name and taints.ready_taint(node) == taints.UNREACHABLE else ()
 
@@ -57,7 +57,7 @@ def taint_eviction_controller(context: Context) -> Controller:
 
     async def plan(key: str, now: datetime) -> Plan:
         pod = pods.store.get(key)
-        node = nodes.store.get(objects.spec(pod).get("nodeName", "")) if pod is not None else None
+        node = nodes.store.get(spec_of(pod).get("nodeName", "")) if pod is not None else None
         if pod is None or node is None or not taints.no_execute_taints(node):
             noticed.pop(key, None)
             return Plan()
@@ -66,11 +66,11 @@ def taint_eviction_controller(context: Context) -> Controller:
     def keys_of_node(old: Object | None, new: Object | None) -> Iterable[str]:
         if new is None or (old is not None and taints.no_execute_taints(old) == taints.no_execute_taints(new)):
             return ()
-        return [objects.key(pod) for pod in pods.store.by_index(BY_NODE, objects.name(new))]
+        return [key_of(pod) for pod in pods.store.by_index(BY_NODE, objects.name(new))]
 
     def keys_of_pod(old: Object | None, new: Object | None) -> Iterable[str]:
         present = new if new is not None else old
-        node = nodes.store.get(objects.spec(present).get("nodeName", "")) if present is not None else None
+        node = nodes.store.get(spec_of(present).get("nodeName", "")) if present is not None else None
         return own_key(old, new) if node is not None and taints.no_execute_taints(node) else ()
 
     return Controller("taint-eviction-controller", plan, (Trigger(nodes, keys_of_node), Trigger(pods, keys_of_pod)))
@@ -83,7 +83,7 @@ def pod_gc_controller(context: Context) -> Controller:
     async def plan(key: str, now: datetime) -> Plan:
         present = {objects.name(node): node for node in nodes.store.list()}
         all_pods = pods.store.list()
-        node_names = {objects.spec(pod).get("nodeName", "") for pod in all_pods} - {""}
+        node_names = {spec_of(pod).get("nodeName", "") for pod in all_pods} - {""}
         for name in [name for name in missing if name in present or name not in node_names]:
             del missing[name]
         for name in node_names - present.keys():
@@ -120,7 +120,7 @@ def node_ipam_controller(context: Context) -> Controller:
 
     def keys_of(old: Object | None, new: Object | None) -> Iterable[str]:
         """Triggers a plan for a node without a range, and for a removed node, whose range is free."""
-        return (EVERYTHING,) if new is None or not objects.spec(new).get("podCIDR") else ()
+        return (EVERYTHING,) if new is None or not spec_of(new).get("podCIDR") else ()
 
     return Controller("node-ipam-controller", plan, (Trigger(nodes, keys_of),), serial=True)
 

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 
 from k8sfromscratch.api import registry
 from k8sfromscratch.api.errors import NotFound
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, status_of
 from k8sfromscratch.api.registry import VALIDATING_ADMISSION_POLICIES
 from k8sfromscratch.api.schema import decode as schema
 from k8sfromscratch.api.schema.node import SchemaNode
@@ -29,7 +29,7 @@ def policy_status_controller(context: Context) -> Controller:
         if policy is None:
             return NOTHING
         generation = policy["metadata"].get("generation", 0)
-        if generation <= (policy.get("status") or {}).get("observedGeneration", 0):
+        if generation <= status_of(policy).get("observedGeneration", 0):
             return NOTHING
         warnings = await _find_warnings(context.client, policy)
         status = {"observedGeneration": generation, "typeChecking": {"expressionWarnings": warnings or None}}

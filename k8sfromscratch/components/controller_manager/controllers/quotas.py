@@ -5,8 +5,9 @@ from datetime import datetime
 from typing import Any
 
 from k8sfromscratch.api.errors import MethodNotAllowed, NotFound
-from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.pods.reserved_requests import build_reserved_spec
+from k8sfromscratch.api.objects import Object, key_of, spec_of, status_of
+from k8sfromscratch.api.pods.resources import build_reserved_spec
+from k8sfromscratch.api.pods.spec import is_terminal
 from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PODS, RESOURCE_QUOTAS, RESOURCES, SERVICES
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client import Informer
@@ -62,11 +63,11 @@ def _build_triggers(quotas: Informer, watched: Mapping[Resource, Informer]) -> t
         """
         if new is None or (
             old is not None
-            and objects.spec(old) == objects.spec(new)
-            and objects.status(old).get("hard") == objects.status(new).get("hard")
+            and spec_of(old) == spec_of(new)
+            and status_of(old).get("hard") == status_of(new).get("hard")
         ):
             return ()
-        return (objects.key(new),)
+        return (key_of(new),)
 
     def released_keys(resource: Resource, uses: Callable[[Object], Any]) -> KeysOf:
         def keys_of(old: Object | None, new: Object | None) -> Iterable[str]:
@@ -74,7 +75,7 @@ def _build_triggers(quotas: Informer, watched: Mapping[Resource, Informer]) -> t
             if old is None or (new is not None and uses(old) == uses(new)):
                 return ()
             quotas_in_namespace = quotas.store.by_index(BY_NAMESPACE, objects.namespace(old))
-            return [objects.key(quota) for quota in resource_quota.quotas_for(quotas_in_namespace, resource)]
+            return [key_of(quota) for quota in resource_quota.quotas_for(quotas_in_namespace, resource)]
 
         return keys_of
 
@@ -85,20 +86,18 @@ def _build_triggers(quotas: Informer, watched: Mapping[Resource, Informer]) -> t
             released_keys(
                 PODS,
                 lambda pod: (
-                    objects.status(pod).get("phase") in ("Succeeded", "Failed"),
+                    is_terminal(pod),
                     build_reserved_spec(pod).get("containers"),
                 ),
             ),
         ),
         Trigger(
             watched[SERVICES],
-            released_keys(
-                SERVICES, lambda service: (objects.spec(service).get("type"), objects.spec(service).get("ports"))
-            ),
+            released_keys(SERVICES, lambda service: (spec_of(service).get("type"), spec_of(service).get("ports"))),
         ),
         Trigger(
             watched[PERSISTENT_VOLUME_CLAIMS],
-            released_keys(PERSISTENT_VOLUME_CLAIMS, lambda claim: objects.spec(claim).get("resources")),
+            released_keys(PERSISTENT_VOLUME_CLAIMS, lambda claim: spec_of(claim).get("resources")),
         ),
     )
 

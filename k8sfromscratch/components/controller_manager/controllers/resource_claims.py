@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from datetime import datetime
 
 from k8sfromscratch.api.errors import NotFound
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, controller_of, key_of, spec_of, status_of
 from k8sfromscratch.api.registry import PODS, RESOURCE_CLAIM_TEMPLATES, RESOURCE_CLAIMS
 from k8sfromscratch.components.controller_manager.controller import (
     BY_CONTROLLER,
@@ -41,21 +41,21 @@ def resource_claim_controller(context: Context) -> Controller:
                 del deleted[next(iter(deleted))]
         if new is None or is_pod_done(new):
             return [f"claim:{objects.namespace(pod)}/{name}" for name in list_created_claims(pod)]
-        is_changed = old is None or (find_claim_names(old), objects.spec(old)) != (find_claim_names(new), new["spec"])
-        return (f"pod:{objects.key(new)}",) if is_changed else ()
+        is_changed = old is None or (find_claim_names(old), spec_of(old)) != (find_claim_names(new), new["spec"])
+        return (f"pod:{key_of(new)}",) if is_changed else ()
 
     def keys_of_claim(old: Object | None, new: Object | None) -> Iterable[str]:
         """Returns the claim and its pods. A created claim is not in the status of its pod yet, so also the owner."""
         claim = new or old or {}
-        owner = objects.controller_of(claim)
-        keys = [f"pod:{objects.key(pod)}" for pod in pods.store.by_index(BY_RESOURCE_CLAIM, objects.key(claim))]
+        owner = controller_of(claim)
+        keys = [f"pod:{key_of(pod)}" for pod in pods.store.by_index(BY_RESOURCE_CLAIM, key_of(claim))]
         if owner is not None and owner["kind"] == PODS.kind:
             keys.append(f"pod:{objects.namespace(claim)}/{owner['name']}")
-        return dict.fromkeys([*keys, f"claim:{objects.key(claim)}"] if new is not None else keys)
+        return dict.fromkeys([*keys, f"claim:{key_of(claim)}"] if new is not None else keys)
 
     def keys_of_template(old: Object | None, new: Object | None) -> Iterable[str]:
-        users = pods.store.by_index(BY_RESOURCE_CLAIM, of_template(objects.key(new))) if new is not None else ()
-        return [f"pod:{objects.key(pod)}" for pod in users]
+        users = pods.store.by_index(BY_RESOURCE_CLAIM, of_template(key_of(new))) if new is not None else ()
+        return [f"pod:{key_of(pod)}" for pod in users]
 
     async def plan(key: str, now: datetime) -> Plan:
         kind, _, name = key.partition(":")
@@ -71,7 +71,7 @@ def resource_claim_controller(context: Context) -> Controller:
             claim = claims.store.get(f"{namespace}/{name}")
             if claim is not None:
                 known[name] = claim
-        wanted = {entry.get("resourceClaimTemplateName") for entry in objects.spec(pod).get("resourceClaims") or ()}
+        wanted = {entry.get("resourceClaimTemplateName") for entry in spec_of(pod).get("resourceClaims") or ()}
         found = {name: templates.store.get(f"{namespace}/{name}") for name in wanted if name}
         return resource_claims.plan_pod(pod, known, {name: t for name, t in found.items() if t is not None})
 
@@ -79,9 +79,9 @@ def resource_claim_controller(context: Context) -> Controller:
         claim = claims.store.get(key)
         if claim is None:
             return Plan()
-        consumers = [c for c in objects.status(claim).get("reservedFor") or () if c["resource"] == PODS.plural]
+        consumers = [c for c in status_of(claim).get("reservedFor") or () if c["resource"] == PODS.plural]
         ended = {c["uid"] for c in consumers if not c.get("apiGroup") and await has_ended(objects.namespace(claim), c)}
-        reference = objects.controller_of(claim)
+        reference = controller_of(claim)
         owner = pods.store.get(f"{objects.namespace(claim)}/{reference['name']}") if reference is not None else None
         return resource_claims.plan_claim(claim, ended, owner)
 

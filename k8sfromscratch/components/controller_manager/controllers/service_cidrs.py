@@ -3,10 +3,9 @@
 from collections.abc import Iterable
 from datetime import datetime
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, key_of
 from k8sfromscratch.api.registry import IP_ADDRESSES, SERVICE_CIDRS
 from k8sfromscratch.components.controller_manager.controller import Context, Controller, Trigger, own_key
-from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.plan import Plan
 from k8sfromscratch.core.controllers.services import service_cidr
 
@@ -16,7 +15,7 @@ def service_cidr_controller(context: Context) -> Controller:
 
     def deleted_keys() -> Iterable[str]:
         """Returns the deleted ServiceCIDRs. An address or another ServiceCIDR can decide whether they are in use."""
-        return [objects.key(each) for each in service_cidrs.store.list() if objects.is_deleting(each)]
+        return [key_of(each) for each in service_cidrs.store.list() if is_deleting(each)]
 
     def keys_of_range(old: Object | None, new: Object | None) -> Iterable[str]:
         return dict.fromkeys([*own_key(old, new), *deleted_keys()])

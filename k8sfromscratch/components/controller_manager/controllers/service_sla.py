@@ -10,7 +10,7 @@ from collections.abc import Callable
 from datetime import datetime
 
 from k8sfromscratch.api.conditions import is_condition_true
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, key_of, spec_of
 from k8sfromscratch.api.registry import (
     CUSTOM_RESOURCE_DEFINITIONS,
     DEPLOYMENTS,
@@ -18,12 +18,12 @@ from k8sfromscratch.api.registry import (
     PODS,
     REPLICA_SETS,
 )
+from k8sfromscratch.api.selectors.labels import format_selector
 from k8sfromscratch.client import Informer
 from k8sfromscratch.component_base.supervision import Supervisor
 from k8sfromscratch.components.controller_manager.controller import BY_NAMESPACE, Context, Controller
 from k8sfromscratch.components.controller_manager.metric_reader import read_metric
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.apiserver.verbs.scale import format_selector
 from k8sfromscratch.core.controllers.autoscaling.pod_usage import read_requests_m
 from k8sfromscratch.core.controllers.autoscaling.samples import read_resource_samples
 from k8sfromscratch.core.controllers.autoscaling.types import MetricUnavailable
@@ -66,12 +66,12 @@ def service_sla_controller(context: Context) -> Controller:
             result
             for target, result in zip(targets, results, strict=True)
             # A pod that has ended during the request gets no further requests of clients.
-            if result.is_success or is_serving(pods.store.get(objects.key(target.pod)) or target.pod, now)
+            if result.is_success or is_serving(pods.store.get(key_of(target.pod)) or target.pod, now)
         ]
 
     async def plan(key: str, now: datetime) -> Plan:
         sla = agreements.store.get(key)
-        if sla is None or objects.is_deleting(sla) or not is_defined():
+        if sla is None or is_deleting(sla) or not is_defined():
             return NOTHING
         terms, namespace = read_terms(sla), objects.namespace(sla)
         service = find_service(
@@ -102,8 +102,8 @@ def service_sla_controller(context: Context) -> Controller:
 
         def on_change(old: Object | None, new: Object | None) -> None:
             """Ignores changes of the status, which this controller writes."""
-            if new is not None and (old is None or objects.spec(old) != objects.spec(new)):
-                enqueue(objects.key(new))
+            if new is not None and (old is None or spec_of(old) != spec_of(new)):
+                enqueue(key_of(new))
 
         agreements.add_handler(on_change)
         definitions.add_handler(lambda old, new: changed.set())

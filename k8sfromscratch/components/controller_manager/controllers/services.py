@@ -5,7 +5,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
 from k8sfromscratch.api.conditions import condition_of
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, key_of, labels_of, spec_of, status_of
 from k8sfromscratch.api.registry import CONFIG_MAPS, ENDPOINT_SLICES, ENDPOINTS, NODES, PODS, SERVICES
 from k8sfromscratch.client import Informer
 from k8sfromscratch.component_base.configuration_file import decode_yaml
@@ -32,6 +32,7 @@ from k8sfromscratch.core.controllers.services import (
     zone_hints,
 )
 from k8sfromscratch.core.network.load_balancers.addresses import addresses_of
+from k8sfromscratch.core.network.service_endpoints import service_name_of
 
 if TYPE_CHECKING:
     from k8sfromscratch.core.network.load_balancers.address_pools import AddressPool
@@ -52,10 +53,10 @@ def endpointslice_controller(context: Context) -> Controller:
         managed = [
             endpoint_slice
             for endpoint_slice in slices.store.by_index(BY_SERVICE, key)
-            if objects.labels(endpoint_slice).get(endpointslice.MANAGED_BY) == endpointslice.CONTROLLER
+            if labels_of(endpoint_slice).get(endpointslice.MANAGED_BY) == endpointslice.CONTROLLER
         ]
         labeled = pods.store.by_index(BY_LABEL, find_rarest_label(service, pods))
-        used = {objects.spec(pod).get("nodeName", "") for pod in labeled}
+        used = {spec_of(pod).get("nodeName", "") for pod in labeled}
         names = nodes.store.keys() if zone_hints.is_requested(service) else used
         known = {name: node for name in names if (node := nodes.store.get(name)) is not None}
         return endpointslice.plan(service, labeled, managed, known, now)
@@ -63,12 +64,12 @@ def endpointslice_controller(context: Context) -> Controller:
     def keys_of_node(old: Object | None, new: Object | None) -> Iterable[str]:
         """Returns the Services whose hints can depend on the change of the node."""
         before, after = (
-            node and (objects.labels(node).get(zone_hints.ZONE), zone_hints.read_capacity(node)) for node in (old, new)
+            node and (labels_of(node).get(zone_hints.ZONE), zone_hints.read_capacity(node)) for node in (old, new)
         )
         return [
-            objects.key(service)
+            key_of(service)
             for service in (services.store.list() if before != after else ())
-            if zone_hints.is_requested(service) or objects.spec(service).get("trafficDistribution")
+            if zone_hints.is_requested(service) or spec_of(service).get("trafficDistribution")
         ]
 
     triggers = (
@@ -90,7 +91,7 @@ def endpointslice_mirroring_controller(context: Context) -> Controller:
         managed = [
             endpoint_slice
             for endpoint_slice in service_slices
-            if objects.labels(endpoint_slice).get(endpointslice.MANAGED_BY) == endpointslice_mirroring.CONTROLLER
+            if labels_of(endpoint_slice).get(endpointslice.MANAGED_BY) == endpointslice_mirroring.CONTROLLER
         ]
         return endpointslice_mirroring.plan(services.store.get(key), custom_endpoints.store.get(key), managed)
 
@@ -132,14 +133,12 @@ def service_lb_controller(context: Context) -> Controller:
         """Returns the changed Service. If an address may have become free, also those that wait for one."""
         waiting: list[str] = []
         if old is not None and set(addresses_of(old)) - set(addresses_of(new or {})):
-            waiting = [
-                objects.key(s) for s in services.store.list() if service_lb.is_handled(s) and not addresses_of(s)
-            ]
-        is_relevant = any(obj is not None and objects.spec(obj).get("type") == "LoadBalancer" for obj in (old, new))
+            waiting = [key_of(s) for s in services.store.list() if service_lb.is_handled(s) and not addresses_of(s)]
+        is_relevant = any(obj is not None and spec_of(obj).get("type") == "LoadBalancer" for obj in (old, new))
         return [*(own_key(old, new) if is_relevant else ()), *waiting]
 
     def keys_of_all(old: Object | None, new: Object | None) -> Iterable[str]:
-        return [objects.key(service) for service in services.store.list() if service_lb.is_handled(service)]
+        return [key_of(service) for service in services.store.list() if service_lb.is_handled(service)]
 
     triggers = (Trigger(services, keys_of), Trigger(configuration, keys_of_all))
     return Controller("service-lb-controller", plan, triggers, event_source="service-controller", serial=True)
@@ -148,13 +147,11 @@ def service_lb_controller(context: Context) -> Controller:
 def _slice_keys(old: Object | None, new: Object | None) -> Iterable[str]:
     """Returns the keys of the Services to which a slice belongs, before and after the change."""
     named = (
-        f"{objects.namespace(obj)}/{service}" for obj in (old, new) if obj is not None and (service := _service_of(obj))
+        f"{objects.namespace(obj)}/{service}"
+        for obj in (old, new)
+        if obj is not None and (service := service_name_of(obj))
     )
     return dict.fromkeys(named)
-
-
-def _service_of(endpoint_slice: Object) -> str | None:
-    return objects.labels(endpoint_slice).get(endpointslice.SERVICE_NAME)
 
 
 def _count_labeled(services: Informer, pods: Informer) -> Callable[[str], int]:
@@ -170,7 +167,7 @@ def _backend_keys(services: Informer) -> KeysOf:
         if old is not None and new is not None and _relevant_fields(old) == _relevant_fields(new):
             return ()
         return dict.fromkeys(
-            objects.key(service)
+            key_of(service)
             for pod in (old, new)
             if pod is not None
             for service in find_possible_selectors(services, pod)
@@ -181,6 +178,6 @@ def _backend_keys(services: Informer) -> KeysOf:
 
 
 def _relevant_fields(pod: Object) -> tuple[Any, ...]:
-    status, spec = objects.status(pod), objects.spec(pod)
-    identity = (objects.uid(pod), objects.labels(pod), objects.is_deleting(pod), spec.get("nodeName"))
+    status, spec = status_of(pod), spec_of(pod)
+    identity = (objects.uid(pod), labels_of(pod), is_deleting(pod), spec.get("nodeName"))
     return (*identity, status.get("podIPs"), status.get("podIP"), status.get("phase"), condition_of(pod, "Ready"))

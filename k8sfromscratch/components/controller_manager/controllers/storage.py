@@ -3,8 +3,9 @@
 from collections.abc import Iterable
 from datetime import datetime
 
+from k8sfromscratch.api import volume_fields
 from k8sfromscratch.api.errors import NotFound
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, controller_of, key_of
 from k8sfromscratch.api.registry import NODES, PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, PODS, STORAGE_CLASSES
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.client import split_key
@@ -20,7 +21,6 @@ from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.plan import Plan
 from k8sfromscratch.core.controllers.volumes import claim_binder, ephemeral_volume, volume_binder, volume_expander
 from k8sfromscratch.core.controllers.volumes.claim_binder import Surroundings
-from k8sfromscratch.core.volumes import fields
 
 
 def volume_binder_controller(context: Context) -> Controller:
@@ -38,7 +38,7 @@ def volume_binder_controller(context: Context) -> Controller:
         around = Surroundings(
             named=volumes.store.get(claim["spec"].get("volumeName") or ""),
             reserved=volumes.store.by_index(BY_CLAIM, key),
-            free=volumes.store.by_index(BY_CLASS_IF_UNBOUND, fields.storage_class_of(claim)),
+            free=volumes.store.by_index(BY_CLASS_IF_UNBOUND, volume_fields.storage_class_of(claim)),
             classes={objects.name(storage_class): storage_class for storage_class in classes.store.list()},
             pods=pods.store.by_index(BY_CLAIM, key),
         )
@@ -48,7 +48,7 @@ def volume_binder_controller(context: Context) -> Controller:
         volume = volumes.store.get(name)
         if volume is None:
             return Plan()
-        reference = fields.claim_ref(volume) or {}
+        reference = volume_fields.claim_ref(volume) or {}
         key = f"{reference.get('namespace')}/{reference.get('name')}"
         claim = claims.store.get(key)
         if volume_binder.is_claim_missing(volume, claim):
@@ -67,24 +67,24 @@ def volume_binder_controller(context: Context) -> Controller:
 
     def keys_of_claim(old: Object | None, new: Object | None) -> Iterable[str]:
         """Returns the claim, and the volumes whose phase depends on it."""
-        key = objects.key(new or old or {})
+        key = key_of(new or old or {})
         return [key, *(objects.name(volume) for volume in volumes.store.by_index(BY_CLAIM, key))]
 
     def keys_of_volume(old: Object | None, new: Object | None) -> Iterable[str]:
         """Returns the volume, the claim that it is bound to or reserved for, and the claims that may want it."""
         volume = new or old or {}
-        reference = fields.claim_ref(volume)
+        reference = volume_fields.claim_ref(volume)
         if reference is not None:
             return objects.name(volume), f"{reference.get('namespace')}/{reference.get('name')}"
-        waiting = claims.store.by_index(BY_CLASS_IF_UNBOUND, fields.storage_class_of(volume))
-        return [objects.name(volume), *(objects.key(claim) for claim in waiting)]
+        waiting = claims.store.by_index(BY_CLASS_IF_UNBOUND, volume_fields.storage_class_of(volume))
+        return [objects.name(volume), *(key_of(claim) for claim in waiting)]
 
     def keys_of_class(old: Object | None, new: Object | None) -> Iterable[str]:
         """Returns the unbound claims of the class, and those without a class, for which it may be the new default."""
         if new is None:
             return ()
         return [
-            objects.key(claim)
+            key_of(claim)
             for name in (objects.name(new), "")
             for claim in claims.store.by_index(BY_CLASS_IF_UNBOUND, name)
         ]
@@ -103,18 +103,18 @@ def ephemeral_volume_controller(context: Context) -> Controller:
     pods, claims = context.informer(PODS), context.informer(PERSISTENT_VOLUME_CLAIMS)
 
     def keys_of_pod(old: Object | None, new: Object | None) -> Iterable[str]:
-        return own_key(old, new) if new is not None and any(fields.claim_names(new).values()) else ()
+        return own_key(old, new) if new is not None and any(volume_fields.claim_names(new).values()) else ()
 
     def owner_of_claim(old: Object | None, new: Object | None) -> Iterable[str]:
         """If a claim was deleted, returns the pod that owned it, because the pod needs a new claim."""
-        owner = objects.controller_of(old) if old is not None and new is None else None
+        owner = controller_of(old) if old is not None and new is None else None
         return (f"{objects.namespace(old)}/{owner['name']}",) if old and owner and owner["kind"] == "Pod" else ()
 
     async def plan(key: str, now: datetime) -> Plan:
         pod = pods.store.get(key)
         if pod is None:
             return Plan()
-        names = fields.claim_names(pod)
+        names = volume_fields.claim_names(pod)
         existing = {name: claims.store.get(f"{objects.namespace(pod)}/{name}") for name in names}
         return ephemeral_volume.plan(pod, {name: claim for name, claim in existing.items() if claim is not None})
 
@@ -130,8 +130,12 @@ def volume_expander_controller(context: Context) -> Controller:
 
     def keys_of_larger(old: Object | None, new: Object | None) -> Iterable[str]:
         """Returns a claim that requests more than before."""
-        is_larger = old is not None and new is not None and fields.requested_size(new) > fields.requested_size(old)
-        return (objects.key(new),) if new is not None and is_larger else ()
+        is_larger = (
+            old is not None
+            and new is not None
+            and volume_fields.requested_size(new) > volume_fields.requested_size(old)
+        )
+        return (key_of(new),) if new is not None and is_larger else ()
 
     triggers = (Trigger(claims, keys_of_larger),)
     return Controller("persistentvolume-expander-controller", plan, triggers, event_source="volume_expand")

@@ -5,6 +5,7 @@ from datetime import datetime
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, PODS, VOLUME_ATTRIBUTES_CLASSES
+from k8sfromscratch.api.volume_fields import claim_names
 from k8sfromscratch.components.controller_manager.controller import (
     BY_CLAIM,
     BY_NAMESPACE,
@@ -16,7 +17,6 @@ from k8sfromscratch.components.controller_manager.controller import (
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.plan import Plan
 from k8sfromscratch.core.controllers.volumes import storage_protection
-from k8sfromscratch.core.volumes.fields import claim_names
 
 
 def pvc_protection_controller(context: Context) -> Controller:

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from datetime import datetime
 
 from k8sfromscratch.api.errors import NotFound
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, key_of
 from k8sfromscratch.api.registry import SECRETS, SERVICE_ACCOUNTS
 from k8sfromscratch.components.controller_manager.controller import Context, Controller, Trigger, own_key
 from k8sfromscratch.core import objects
@@ -24,7 +24,7 @@ def serviceaccount_token_controller(context: Context) -> Controller:
             return ()
         account_name = objects.namespace(changed), objects.name(changed)
         return [
-            objects.key(secret)
+            key_of(secret)
             for secret in secrets.store.list()
             if (objects.namespace(secret), serviceaccount_token.account_name_of(secret)) == account_name
         ]
@@ -46,7 +46,7 @@ def serviceaccount_token_controller(context: Context) -> Controller:
 
     async def plan(key: str, now: datetime) -> Plan:
         secret = secrets.store.get(key)
-        if secret is None or objects.is_deleting(secret):
+        if secret is None or is_deleting(secret):
             return Plan()
         account = await account_of(secret)
         token = ""

@@ -5,7 +5,7 @@ from datetime import datetime
 from functools import partial
 from typing import Any
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, controller_of, key_of, labels_of
 from k8sfromscratch.api.registry import (
     CONTROLLER_REVISIONS,
     DAEMON_SETS,
@@ -18,6 +18,7 @@ from k8sfromscratch.api.registry import (
     STATEFUL_SETS,
 )
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.api.selectors.labels import matches
 from k8sfromscratch.client import Informer
 from k8sfromscratch.components.controller_manager.controller import (
     BY_CONTROLLER,
@@ -45,7 +46,6 @@ from k8sfromscratch.core.controllers.workloads import (
     replicaset,
     statefulset,
 )
-from k8sfromscratch.core.selectors.labels import matches
 
 
 def deployment_controller(context: Context) -> Controller:
@@ -61,11 +61,11 @@ def deployment_controller(context: Context) -> Controller:
         """
         if old is None or (new is not None and objects.is_pod_active(new)):
             return ()
-        owner = objects.controller_of(old)
+        owner = controller_of(old)
         replica_set = sets.store.get(f"{objects.namespace(old)}/{owner['name']}") if owner is not None else None
-        owner = objects.controller_of(replica_set) if replica_set is not None else None
+        owner = controller_of(replica_set) if replica_set is not None else None
         found = deployments.store.get(f"{objects.namespace(old)}/{owner['name']}") if owner is not None else None
-        return (objects.key(found),) if found is not None and deployment_sizes.is_recreate(found) else ()
+        return (key_of(found),) if found is not None and deployment_sizes.is_recreate(found) else ()
 
     async def plan(key: str, now: datetime) -> Plan:
         found_deployment = deployments.store.get(key)
@@ -97,7 +97,7 @@ def _replicas_controller(context: Context, name: str, resource: Resource) -> Con
 
     def related(replica_set: Object) -> list[Object]:
         """Returns the active pods of all ReplicaSets of the same Deployment."""
-        owner = objects.controller_of(replica_set)
+        owner = controller_of(replica_set)
         siblings = sets.store.by_index(BY_CONTROLLER, owner["uid"]) if owner is not None else [replica_set]
         return [
             pod
@@ -133,7 +133,7 @@ def daemonset_controller(context: Context) -> Controller:
         """
         if old is not None and new is not None and _placement_fields(old) == _placement_fields(new):
             return ()
-        return [objects.key(daemon_set) for daemon_set in sets.store.list()]
+        return [key_of(daemon_set) for daemon_set in sets.store.list()]
 
     async def plan(key: str, now: datetime) -> Plan:
         daemon_set = sets.store.get(key)
@@ -169,7 +169,7 @@ def statefulset_controller(context: Context) -> Controller:
         if old is None or new is not None:
             return ()
         in_namespace = sets.store.by_index(BY_NAMESPACE, objects.namespace(old))
-        return [objects.key(owner) for owner in in_namespace if matches(objects.selector(owner), objects.labels(old))]
+        return [key_of(owner) for owner in in_namespace if matches(objects.selector(owner), labels_of(old))]
 
     triggers = (
         Trigger(sets, own_key),
@@ -186,4 +186,4 @@ def _find_revisions(informer: Informer, owner: Object) -> tuple[list[Object], Ma
 
 
 def _placement_fields(node: Object) -> tuple[Any, ...]:
-    return (objects.labels(node), taints.taints_of(node), objects.uid(node))
+    return (labels_of(node), taints.taints_of(node), objects.uid(node))

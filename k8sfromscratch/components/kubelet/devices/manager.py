@@ -18,7 +18,8 @@ from typing import Any
 from grpc import StatusCode
 
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.pods.extended_resources import is_extended
+from k8sfromscratch.api.pods import spec
+from k8sfromscratch.api.pods.resources import is_extended
 from k8sfromscratch.component_base.grpc.server import Rejected, serve_socket
 from k8sfromscratch.components.kubelet.devices.plugin_client import PluginClient, PluginFailed
 from k8sfromscratch.components.kubelet.measurements import Measurements
@@ -33,7 +34,6 @@ from k8sfromscratch.core.kubelet.devices.allocations import (
 )
 from k8sfromscratch.core.kubelet.devices.checkpoint import InvalidCheckpoint, decode_checkpoint, encode_checkpoint
 from k8sfromscratch.core.kubelet.node_resources.hints import Nodes
-from k8sfromscratch.core.pods import spec
 from k8sfromscratch.node_interfaces.device_plugins.messages import VERSION, messages
 
 log = logging.getLogger(__name__)

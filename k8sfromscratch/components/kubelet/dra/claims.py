@@ -15,7 +15,8 @@ from collections.abc import Callable, Collection
 from pathlib import Path
 
 from k8sfromscratch.api.errors import ApiError
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, key_of, status_of
+from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.registry import RESOURCE_CLAIMS
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.transport import TransportError
@@ -31,7 +32,6 @@ from k8sfromscratch.core.dra.claims import (
 )
 from k8sfromscratch.core.dra.extended import find_extended_claim
 from k8sfromscratch.core.dra.prepared_claims import InvalidCheckpoint, PreparedClaim, PreparedDevice
-from k8sfromscratch.core.pods import spec
 
 log = logging.getLogger(__name__)
 
@@ -99,15 +99,13 @@ class DraClaims:
         `is_created` means that the claim was created for this pod.
         """
         if name is None:
-            raise ClaimFailed(f'pod "{objects.key(pod)}": ResourceClaim not created yet')
+            raise ClaimFailed(f'pod "{key_of(pod)}": ResourceClaim not created yet')
         try:
             claim = await self._client.get(RESOURCE_CLAIMS, name, objects.namespace(pod))
         except (ApiError, TransportError) as error:
             raise ClaimFailed(f"fetch ResourceClaim {name}: {error}") from error
         if is_created and not objects.is_controlled_by(claim, pod):
-            raise ClaimFailed(
-                f"ResourceClaim {objects.key(claim)} was not created for Pod {objects.key(pod)} (Pod is not owner)"
-            )
+            raise ClaimFailed(f"ResourceClaim {key_of(claim)} was not created for Pod {key_of(pod)} (Pod is not owner)")
         if not is_reserved_for(claim, objects.uid(pod)):
             raise ClaimFailed(
                 f"pod {objects.name(pod)} ({objects.uid(pod)}) is not allowed to use ResourceClaim {name}"
@@ -115,7 +113,7 @@ class DraClaims:
             )
         if not has_allocation(claim):
             raise ClaimFailed(f"ResourceClaim {name}: not allocated")
-        results = objects.status(claim)["allocation"]["devices"].get("results") or ()
+        results = status_of(claim)["allocation"]["devices"].get("results") or ()
         drivers: dict[str, tuple[PreparedDevice, ...]] = {result["driver"]: () for result in results}
         return PreparedClaim(objects.uid(claim), objects.namespace(claim), name, drivers=drivers)
 

@@ -15,6 +15,7 @@ from datetime import datetime, timedelta
 from typing import Literal, NoReturn
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.times import format_duration
 from k8sfromscratch.client import EventRecorder
 from k8sfromscratch.component_base.clock import Env
@@ -25,7 +26,6 @@ from k8sfromscratch.core.backoff import backoff_s
 from k8sfromscratch.core.kubelet.containers.container_config import ImageUser
 from k8sfromscratch.core.kubelet.images.names import parse_image_name, pull_policy
 from k8sfromscratch.core.kubelet.images.registry_credentials import InvalidPullSecret, RegistryCredentials
-from k8sfromscratch.core.pods import spec
 from k8sfromscratch.node_interfaces.cri.interface import Image, Runtime, RuntimeFailure
 
 BACKOFF_S = 10.0

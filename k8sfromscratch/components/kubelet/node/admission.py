@@ -14,7 +14,8 @@ import asyncio
 import logging
 from collections.abc import Callable
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, key_of, status_of
+from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.pods.static_pods import is_static_pod
 from k8sfromscratch.client import EventRecorder
 from k8sfromscratch.components.kubelet.node.arrivals import Arrivals
@@ -26,7 +27,6 @@ from k8sfromscratch.core.kubelet.lifecycle.allocations import Allocations
 from k8sfromscratch.core.kubelet.lifecycle.resize import PendingResize
 from k8sfromscratch.core.kubelet.node_resources.errors import AllocationFailed
 from k8sfromscratch.core.kubelet.runtime_state import Ending
-from k8sfromscratch.core.pods import spec
 
 log = logging.getLogger(__name__)
 
@@ -80,7 +80,7 @@ class Admission:
             if rejected is not None:
                 self._allocations.forget(pod["metadata"]["uid"])
         if rejected is not None:
-            log.info("pod %s: rejected, %s: %s", spec.pod_key(pod), rejected.reason, rejected.message)
+            log.info("pod %s: rejected, %s: %s", key_of(pod), rejected.reason, rejected.message)
         return rejected
 
     async def _decide(self, pod: Object) -> Ending | None:
@@ -151,7 +151,7 @@ class Admission:
     # New pods
 
     def _is_accepted(self, pod: Object) -> bool:
-        return pod["metadata"]["uid"] in self._allocations or bool((pod.get("status") or {}).get("startTime"))
+        return pod["metadata"]["uid"] in self._allocations or bool(status_of(pod).get("startTime"))
 
     async def _reject(self, pod: Object) -> Ending | None:
         """Checks the pod with the last known node.
@@ -176,7 +176,7 @@ class Admission:
 
         `_allocate_resources` counts them. After a restart of the kubelet, the node reports none until the plugins register.
         """
-        status = node.get("status") or {}
+        status = status_of(node)
         kept = {k: v for k, v in (status.get("allocatable") or {}).items() if not self._resources.devices.manages(k)}
         return {**node, "status": {**status, "allocatable": kept}}
 

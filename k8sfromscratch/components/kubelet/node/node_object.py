@@ -7,7 +7,7 @@ from datetime import datetime
 from k8sfromscratch import KUBERNETES_VERSION
 from k8sfromscratch.api.conditions import conditions_by_type
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.pods.extended_resources import is_extended
+from k8sfromscratch.api.pods.resources import is_extended
 from k8sfromscratch.api.quantity import format_milli, format_quantity
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.components.kubelet.node.machine import Capacity, Identity

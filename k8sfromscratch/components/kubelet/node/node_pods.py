@@ -5,10 +5,9 @@ A mirror pod is not one of them, because it only represents a static pod.
 
 from collections.abc import Mapping
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, key_of, status_of
 from k8sfromscratch.api.pods.static_pods import is_mirror_of, is_mirror_pod
 from k8sfromscratch.client import Informer
-from k8sfromscratch.core.pods.spec import pod_key
 
 
 class NodePods:
@@ -22,12 +21,12 @@ class NodePods:
         """Returns all pods. The status of a static pod is that of its mirror pod."""
         bound = [pod for pod in self.bound.store.list() if not is_mirror_pod(pod)]
         static = [
-            pod if (mirror := self.find_mirror(pod)) is None else {**pod, "status": mirror.get("status") or {}}
+            pod if (mirror := self.find_mirror(pod)) is None else {**pod, "status": status_of(mirror)}
             for pod in self.static.values()
         ]
         return bound + static
 
     def find_mirror(self, static: Object) -> Object | None:
         """Returns the mirror pod with the present content of a static pod, or None."""
-        mirror = self.bound.store.get(pod_key(static))
+        mirror = self.bound.store.get(key_of(static))
         return mirror if mirror is not None and is_mirror_of(mirror, static) else None

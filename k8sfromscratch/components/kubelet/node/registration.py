@@ -14,7 +14,7 @@ from datetime import datetime, timedelta
 from pathlib import Path
 
 from k8sfromscratch.api.errors import AlreadyExists, ApiError, NotFound
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, labels_of, spec_of, status_of
 from k8sfromscratch.api.registry import LEASES, NODES
 from k8sfromscratch.api.times import format_micro_time
 from k8sfromscratch.client import Client
@@ -112,7 +112,7 @@ class NodeReporter:
 
     @property
     def allocatable(self) -> dict[str, str]:
-        return dict((self.node or {}).get("status", {}).get("allocatable") or {})
+        return dict(status_of(self.node or {}).get("allocatable") or {})
 
     async def current_node(self) -> Object:
         """Reads the node from the API. Waits until the API answers and the node is registered."""
@@ -208,7 +208,7 @@ class NodeReporter:
                 log.info("registered node %s", name)
             except AlreadyExists:
                 node = await self._client.get(NODES, name)
-        labels = node["metadata"].get("labels") or {}
+        labels = labels_of(node)
         missing = {k: v for k, v in default_labels(self._settings, found.identity).items() if labels.get(k) != v}
         if missing and self._register:
             node = await self._client.patch(NODES, name, {"metadata": {"labels": missing}})
@@ -219,7 +219,7 @@ class NodeReporter:
 
         Some runtimes create their CNI configuration from it, others ignore it.
         """
-        spec = node.get("spec") or {}
+        spec = spec_of(node)
         pod_cidr = ",".join(spec.get("podCIDRs") or filter(None, [spec.get("podCIDR")]))
         if not pod_cidr or pod_cidr == self.pod_cidr:
             return

@@ -13,7 +13,8 @@ from collections.abc import Collection, Sequence, Set
 from contextlib import nullcontext
 from dataclasses import dataclass
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, key_of
+from k8sfromscratch.api.pods import spec
 from k8sfromscratch.components.kubelet.devices.manager import DeviceManager
 from k8sfromscratch.components.kubelet.devices.plugin_client import PluginFailed
 from k8sfromscratch.components.kubelet.measurements import Measurements
@@ -25,7 +26,6 @@ from k8sfromscratch.core.kubelet.node_resources.cpu_lists import format_cpu_list
 from k8sfromscratch.core.kubelet.node_resources.device_hints import list_device_hints
 from k8sfromscratch.core.kubelet.node_resources.errors import AllocationFailed, TopologyAffinityError
 from k8sfromscratch.core.kubelet.node_resources.hints import SINGLE, Distances, Hint, Nodes, merge_hints
-from k8sfromscratch.core.pods import spec
 
 log = logging.getLogger(__name__)
 
@@ -139,7 +139,7 @@ class NodeResources:
             for container in [*spec.init_containers(pod), *spec.regular_containers(pod)]:
                 self._allocate_shared(pod, container, Hint())
         except AllocationFailed as error:
-            log.warning("pod %s runs without its own processors or memory: %s", spec.pod_key(pod), error)
+            log.warning("pod %s runs without its own processors or memory: %s", key_of(pod), error)
 
     def release(self, uid: str) -> None:
         """Makes the resources of an ended pod available to others."""

@@ -11,11 +11,11 @@ from typing import Any
 
 from grpc import StatusCode
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, key_of
+from k8sfromscratch.api.pods import spec
 from k8sfromscratch.component_base.grpc.server import Rejected, serve_socket
 from k8sfromscratch.components.kubelet.node_resources.managers import NodeResources
 from k8sfromscratch.core.dra.prepared_claims import PreparedClaim
-from k8sfromscratch.core.pods import spec
 from k8sfromscratch.node_interfaces.device_plugins.messages import resource_messages as messages
 
 SOCKET = "kubelet.sock"
@@ -54,7 +54,7 @@ class PodResources:
     async def _get(self, request: Any) -> Any:
         key = f"{request.pod_namespace}/{request.pod_name}"
         for pod in self._list_pods():
-            if spec.pod_key(pod) == key:
+            if key_of(pod) == key:
                 return messages.GetPodResourcesResponse(pod_resources=self._describe(pod))
         raise Rejected(StatusCode.UNKNOWN, f"pod {request.pod_name} in namespace {request.pod_namespace} not found")
 

@@ -5,13 +5,13 @@ from collections.abc import Callable, Iterator
 from functools import partial
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods import spec
 from k8sfromscratch.components.kubelet.pods.context import Context
 from k8sfromscratch.components.kubelet.probes.handlers import Target
 from k8sfromscratch.components.kubelet.probes.prober import Prober
 from k8sfromscratch.core.kubelet.lifecycle.container_status import list_container_statuses
 from k8sfromscratch.core.kubelet.lifecycle.probes import Kind
 from k8sfromscratch.core.kubelet.runtime_state import Container, ContainerState, Health, PodRuntime
-from k8sfromscratch.core.pods import spec
 
 
 class ContainerProbes:

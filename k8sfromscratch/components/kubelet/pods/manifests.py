@@ -11,9 +11,8 @@ import logging
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, key_of
 from k8sfromscratch.core.kubelet.static_pods import InvalidManifest, build_static_pod
-from k8sfromscratch.core.pods import spec
 
 log = logging.getLogger(__name__)
 
@@ -54,7 +53,7 @@ class Manifests:
             pod = files[path][1]
             if pod is None:
                 continue
-            if any(spec.pod_key(other) == spec.pod_key(pod) for other in pods.values()):
+            if any(key_of(other) == key_of(pod) for other in pods.values()):
                 log.error("%s: another file contains a static pod with the same name", path)
             else:
                 pods[pod["metadata"]["uid"]] = pod

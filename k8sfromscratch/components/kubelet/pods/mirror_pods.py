@@ -9,7 +9,7 @@ import logging
 from collections.abc import Callable
 
 from k8sfromscratch.api.errors import ApiError, NotFound
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, key_of
 from k8sfromscratch.api.pods.static_pods import is_mirror_of, is_mirror_pod
 from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.client import Client
@@ -18,7 +18,6 @@ from k8sfromscratch.components.kubelet.node.node_pods import NodePods
 from k8sfromscratch.components.kubelet.node.registration import NodeReporter
 from k8sfromscratch.core.backoff import backoff_s
 from k8sfromscratch.core.kubelet.static_pods import build_mirror_pod
-from k8sfromscratch.core.pods import spec
 
 log = logging.getLogger(__name__)
 
@@ -53,12 +52,12 @@ class MirrorPods:
 
     async def _reconcile(self) -> bool:
         """Returns whether all mirror pods are as wanted, or will be after the next event."""
-        wanted = {spec.pod_key(pod): pod for pod in self._pods.static.values()}
+        wanted = {key_of(pod): pod for pod in self._pods.static.values()}
         if wanted and self._reporter.node is None:
             return False
         try:
             for pod in self._pods.bound.store.list():
-                if is_mirror_pod(pod) and self._is_obsolete(pod, wanted.get(spec.pod_key(pod))):
+                if is_mirror_pod(pod) and self._is_obsolete(pod, wanted.get(key_of(pod))):
                     await self._delete(pod)
             for key, static in wanted.items():
                 if self._reporter.node is not None and self._pods.bound.store.get(key) is None:
@@ -70,12 +69,12 @@ class MirrorPods:
 
     def _is_obsolete(self, mirror: Object, static: Object | None) -> bool:
         if static is None:
-            return not self._is_running(spec.pod_key(mirror))
-        return spec.is_deleting(mirror) or not is_mirror_of(mirror, static)
+            return not self._is_running(key_of(mirror))
+        return is_deleting(mirror) or not is_mirror_of(mirror, static)
 
     async def _delete(self, mirror: Object) -> None:
         meta = mirror["metadata"]
         try:
             await self._client.delete(PODS, meta["name"], meta["namespace"], uid=meta["uid"], grace_period_s=0)
         except NotFound:
-            log.debug("mirror pod %s is gone already", spec.pod_key(mirror))
+            log.debug("mirror pod %s is gone already", key_of(mirror))

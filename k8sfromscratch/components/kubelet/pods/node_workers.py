@@ -14,7 +14,8 @@ import logging
 from collections import Counter
 from collections.abc import Iterator, Mapping
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, key_of
+from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.pods.static_pods import MIRROR_ANNOTATION, is_mirror_pod, is_static_pod
 from k8sfromscratch.components.kubelet.node.node_pods import NodePods
 from k8sfromscratch.components.kubelet.pods.context import Context
@@ -22,7 +23,6 @@ from k8sfromscratch.components.kubelet.pods.manifests import Manifests
 from k8sfromscratch.components.kubelet.pods.mirror_pods import MirrorPods
 from k8sfromscratch.components.kubelet.pods.pod_worker import PodWorker
 from k8sfromscratch.core.kubelet.runtime_state import Container, ContainerState, Ending, PodRuntime
-from k8sfromscratch.core.pods import spec
 from k8sfromscratch.node_interfaces.cri.interface import PodIdentity, RuntimeFailure
 
 log = logging.getLogger(__name__)
@@ -85,9 +85,7 @@ class Pods:
 
     def find(self, namespace: str, name: str) -> PodWorker | None:
         """Returns the worker of the pod that currently has this name."""
-        return next(
-            (w for w in self._workers.values() if spec.pod_key(w.pod) == f"{namespace}/{name}" and not w.gone), None
-        )
+        return next((w for w in self._workers.values() if key_of(w.pod) == f"{namespace}/{name}" and not w.gone), None)
 
     def count(self) -> int:
         return len(self._workers)
@@ -147,7 +145,7 @@ class Pods:
             worker.poke()
 
     def _is_running(self, key: str) -> bool:
-        return any(spec.pod_key(worker.pod) == key for worker in self._workers.values())
+        return any(key_of(worker.pod) == key for worker in self._workers.values())
 
     # Static pods
 
@@ -161,14 +159,14 @@ class Pods:
     def _start_static(self) -> None:
         """Starts the static pods whose names are not in use."""
         for uid, pod in self._pods.static.items():
-            if uid not in self._workers and not self._is_running(spec.pod_key(pod)):
+            if uid not in self._workers and not self._is_running(key_of(pod)):
                 self._start(pod, uid)
         self._mirrors.poke()
 
     def _on_mirror(self, mirror: Object) -> None:
         worker = self._workers.get(mirror["metadata"]["annotations"][MIRROR_ANNOTATION])
         # The author of a pod can write any uid into the annotation.
-        if worker is not None and is_static_pod(worker.pod) and spec.pod_key(worker.pod) == spec.pod_key(mirror):
+        if worker is not None and is_static_pod(worker.pod) and key_of(worker.pod) == key_of(mirror):
             worker.update_mirror(mirror)
 
     # From the API
@@ -214,7 +212,7 @@ class Pods:
             try:
                 await worker.run()
             except ExceptionGroup as error:
-                log.exception("pod %s: its worker failed and is replaced", spec.pod_key(worker.pod))
+                log.exception("pod %s: its worker failed and is replaced", key_of(worker.pod))
                 self._context.admission.skip(uid)
                 self._context.events.event(
                     worker.pod, "Warning", "FailedSync", f"error syncing pod: {error.exceptions[0]}"

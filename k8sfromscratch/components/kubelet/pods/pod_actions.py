@@ -10,7 +10,8 @@ from pathlib import Path
 from typing import Literal
 
 from k8sfromscratch.api.errors import ApiError
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, key_of
+from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.pods.static_pods import is_static_pod
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.components.kubelet.devices.cdi import resolve_cdi
@@ -47,7 +48,6 @@ from k8sfromscratch.core.kubelet.lifecycle.plan import GRACE_MIN_S
 from k8sfromscratch.core.kubelet.lifecycle.probes import UnsupportedProbe, read_probes
 from k8sfromscratch.core.kubelet.lifecycle.resize import describe_resize
 from k8sfromscratch.core.kubelet.runtime_state import Ending, PodRuntime, Sandbox, Waiting
-from k8sfromscratch.core.pods import spec
 from k8sfromscratch.linux import cgroups
 from k8sfromscratch.node_interfaces.cri.interface import RuntimeFailure
 
@@ -284,7 +284,7 @@ class PodActions:
             return
         name = container["name"]
         # The output may contain secrets, so only the kubelet's log has it.
-        log.warning("pod %s: postStart hook of container %s: %s", spec.pod_key(pod), name, answer.message)
+        log.warning("pod %s: postStart hook of container %s: %s", key_of(pod), name, answer.message)
         self._event(pod, name, "Warning", "FailedPostStartHook", "PostStartHook failed")
         self._event(pod, name, "Normal", "Killing", "FailedPostStartHook")
         try:
@@ -385,7 +385,7 @@ class PodActions:
         answer = await self._hook("preStop", pod, container, action.id, sandbox, action.grace_s)
         if answer is not None and not answer.success:
             name = container["name"]
-            log.warning("pod %s: preStop hook of container %s: %s", spec.pod_key(pod), name, answer.message)
+            log.warning("pod %s: preStop hook of container %s: %s", key_of(pod), name, answer.message)
             self._event(pod, name, "Warning", "FailedPreStopHook", "PreStopHook failed")
 
     async def stop_sandbox(self, pod: Object, sandbox_id: str) -> None:

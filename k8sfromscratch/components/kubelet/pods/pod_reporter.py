@@ -8,13 +8,12 @@ import asyncio
 import logging
 
 from k8sfromscratch.api.errors import ApiError, Conflict, NotFound
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, key_of
 from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.components.kubelet.pods.context import Context
 from k8sfromscratch.core.backoff import backoff_s
 from k8sfromscratch.core.kubelet.lifecycle.status_patch import build_status_patch
-from k8sfromscratch.core.pods import spec
 
 log = logging.getLogger(__name__)
 
@@ -58,7 +57,7 @@ class PodReporter:
                 await self._send()
                 delay_s = RETRY_S
             except (ApiError, TransportError) as error:
-                log.warning("pod %s: cannot report the status: %s", spec.pod_key(self._pod), error)
+                log.warning("pod %s: cannot report the status: %s", key_of(self._pod), error)
                 await asyncio.sleep(delay_s)
                 delay_s = backoff_s(delay_s, RETRY_MAX_S)
                 self._wake.set()
@@ -75,7 +74,7 @@ class PodReporter:
                 self._published = await self._context.client.patch(
                     PODS, meta["name"], patch, meta["namespace"], patch_type="strategic", subresource="status"
                 )
-            if self._final and spec.is_deleting(pod) and meta.get("deletionGracePeriodSeconds") != 0:
+            if self._final and is_deleting(pod) and meta.get("deletionGracePeriodSeconds") != 0:
                 await self._context.client.delete(
                     PODS, meta["name"], meta["namespace"], uid=meta["uid"], grace_period_s=0
                 )

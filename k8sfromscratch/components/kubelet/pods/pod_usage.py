@@ -12,10 +12,10 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods import spec
 from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.components.kubelet.node.pod_groups import locate_container_group, locate_pod_group
 from k8sfromscratch.core.kubelet.runtime_state import Container, ContainerState, PodRuntime
-from k8sfromscratch.core.pods import spec
 from k8sfromscratch.linux.cgroup_usage import GroupReader, GroupUsage
 from k8sfromscratch.linux.interface_usage import Interface, read_interfaces
 

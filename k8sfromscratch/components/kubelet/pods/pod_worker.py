@@ -16,7 +16,8 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from k8sfromscratch.api.conditions import is_condition_true
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, key_of, status_of
+from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.pods.static_pods import is_static_pod
 from k8sfromscratch.components.kubelet.dra.drivers import ClaimFailed
 from k8sfromscratch.components.kubelet.pods.container_probes import ContainerProbes
@@ -48,7 +49,6 @@ from k8sfromscratch.core.kubelet.lifecycle.resize import (
 )
 from k8sfromscratch.core.kubelet.lifecycle.status import build_pod_status
 from k8sfromscratch.core.kubelet.runtime_state import Ending, PodRuntime, Waiting
-from k8sfromscratch.core.pods import spec
 from k8sfromscratch.linux import cgroups
 from k8sfromscratch.node_interfaces.cri.interface import RuntimeFailure
 
@@ -104,7 +104,7 @@ class PodWorker:
         self._volumes_due = context.env.clock.now()
         self._refresh: asyncio.Task[None] | None = None
         self._since_s = context.env.clock.monotonic()
-        self._is_starting = not gone and (pod.get("status") or {}).get("phase", "Pending") == "Pending"
+        self._is_starting = not gone and status_of(pod).get("phase", "Pending") == "Pending"
         """Whether the pod is new and has not run yet. `_since_s` is the time when the worker was created."""
         self._wake = asyncio.Event()
         self._must_end = asyncio.Event()
@@ -148,7 +148,7 @@ class PodWorker:
 
     def update_mirror(self, mirror: Object) -> None:
         """Sets the mirror pod, through which the kubelet reports the status of a static pod."""
-        status = mirror.get("status") or {}
+        status = status_of(mirror)
         if status.get("startTime"):
             self._pod = {**self._pod, "status": status}
         self._reporter.update(mirror)
@@ -213,7 +213,7 @@ class PodWorker:
         try:
             return await self._sync(tasks)
         except (RuntimeFailure, ClaimFailed, OSError) as error:
-            log.warning("pod %s: %s", spec.pod_key(self._pod), error)
+            log.warning("pod %s: %s", key_of(self._pod), error)
             self._context.admission.skip(self._uid)
             return STEP_RETRY_S
 
@@ -372,7 +372,7 @@ class PodWorker:
         try:
             await asyncio.wait((work, ending), return_when=asyncio.FIRST_COMPLETED)
             if not work.done():
-                log.info("pod %s: canceled %s, because the pod must end", spec.pod_key(self._pod), action)
+                log.info("pod %s: canceled %s, because the pod must end", key_of(self._pod), action)
                 return
             work.result()
         finally:
@@ -453,13 +453,13 @@ class PodWorker:
         try:
             await self._actions.stop_container(self._pod, self.runtime.sandbox, action, again=again)
         except StepFailed as error:
-            log.warning("pod %s: %s", spec.pod_key(self._pod), error)
+            log.warning("pod %s: %s", key_of(self._pod), error)
             await asyncio.sleep(STEP_RETRY_S)
         self._stopping.pop(action.id, None)
         self._wake.set()
 
     def _note_failure(self, name: str, error: StepFailed) -> None:
-        log.warning("pod %s: %s", spec.pod_key(self._pod), error)
+        log.warning("pod %s: %s", key_of(self._pod), error)
         if error.ending is not None:
             self._context.measurements.rejections.labels(error.ending.reason).inc()
             self.end(error.ending)
@@ -505,7 +505,7 @@ class PodWorker:
         try:
             await self._actions.set_up_volumes(self._allocated(), REFRESH_S / 2, is_refresh=True)
         except StepFailed as error:
-            log.warning("pod %s: %s", spec.pod_key(self._pod), error)
+            log.warning("pod %s: %s", key_of(self._pod), error)
 
     async def _stop_refresh(self) -> None:
         """Ends an update of the volumes, which could create them again."""

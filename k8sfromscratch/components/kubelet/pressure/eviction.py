@@ -16,7 +16,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, key_of
 from k8sfromscratch.client import EventRecorder
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.kubelet.node import machine
@@ -30,7 +30,6 @@ from k8sfromscratch.core.kubelet.pressure.signals import Observation, Pressure, 
 from k8sfromscratch.core.kubelet.pressure.storage_limits import STORAGE, PodStorage, find_excess, has_storage_limits
 from k8sfromscratch.core.kubelet.pressure.thresholds import SIGNALS, Threshold
 from k8sfromscratch.core.kubelet.runtime_state import Ending
-from k8sfromscratch.core.pods import spec
 from k8sfromscratch.linux.cgroup_usage import GroupReader
 from k8sfromscratch.linux.command import CommandError
 from k8sfromscratch.node_interfaces.cri.interface import Runtime, RuntimeFailure
@@ -122,7 +121,7 @@ class Evictions:
         return []
 
     def _evict(self, pod: Object, ending: Ending, signal: str) -> str:
-        log.info("pod %s is evicted: %s", spec.pod_key(pod), ending.message)
+        log.info("pod %s is evicted: %s", key_of(pod), ending.message)
         uid = str(pod["metadata"]["uid"])
         self._events.event(pod, "Warning", ending.reason, ending.message)
         self.counts[signal] = self.counts.get(signal, 0) + 1

@@ -11,13 +11,13 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods import spec
 from k8sfromscratch.client import EventRecorder
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.kubelet.images.image_service import ImageService
 from k8sfromscratch.components.kubelet.pods.node_workers import Pods
 from k8sfromscratch.core.kubelet.images.garbage import GarbageLimits, ImageGarbage, UnusedImage, describe_failure
 from k8sfromscratch.core.kubelet.images.names import parse_image_name
-from k8sfromscratch.core.pods import spec
 from k8sfromscratch.node_interfaces.cri.interface import Image, Runtime, RuntimeFailure
 
 log = logging.getLogger(__name__)

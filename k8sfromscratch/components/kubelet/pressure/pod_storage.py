@@ -9,9 +9,9 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods import spec
 from k8sfromscratch.core.kubelet.containers.container_config import log_directory
 from k8sfromscratch.core.kubelet.pressure.storage_limits import PodStorage
-from k8sfromscratch.core.pods import spec
 from k8sfromscratch.linux.command import LOW_PRIORITY, run_command
 from k8sfromscratch.node_interfaces.cri.interface import Runtime
 

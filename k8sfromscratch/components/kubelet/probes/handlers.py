@@ -9,10 +9,10 @@ import aiohttp
 
 from k8sfromscratch import KUBERNETES_VERSION
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods.spec import port_number
 from k8sfromscratch.components.kubelet.probes.grpc_health import check_health
 from k8sfromscratch.components.kubelet.probes.http_get import NoResponse, describe_dial_error, fetch
 from k8sfromscratch.core.network.families import format_host
-from k8sfromscratch.core.pods.spec import port_number
 from k8sfromscratch.node_interfaces.cri.interface import (
     NotInRuntime,
     Runtime,

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, status_of
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.components.kubelet.node.machine import (
     Capacity,
@@ -156,7 +156,7 @@ class SummaryBuilder:
         details = self._details.read(pod.group)
         return {
             "podRef": {key: metadata[key] for key in ("name", "namespace", "uid")},
-            "startTime": (pod.pod.get("status") or {}).get("startTime") or moment,
+            "startTime": status_of(pod.pod).get("startTime") or moment,
             "containers": [self._build_container(pod, each) for each in pod.containers],
             "cpu": self._build_cpu(metadata["uid"], pod.at, pod.usage.cpu_ns, details),
             "memory": build_memory(pod.usage, details, moment),

@@ -13,6 +13,7 @@ from contextlib import aclosing
 
 from k8sfromscratch.api.errors import ApiError, BadRequest, Forbidden, MethodNotAllowed, NotFound, ServiceUnavailable
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.observe import observe
@@ -23,7 +24,6 @@ from k8sfromscratch.core.kubelet.lifecycle.container_status import find_containe
 from k8sfromscratch.core.kubelet.logs import LogFilter, tail_offset
 from k8sfromscratch.core.kubelet.simulation.behavior import PREFIX, Behavior, ExecAnswer, InvalidBehavior, behavior_of
 from k8sfromscratch.core.kubelet.simulation.logs import read_run
-from k8sfromscratch.core.pods import spec
 from k8sfromscratch.core.protocols.streams.command_server import CommandServer
 from k8sfromscratch.core.protocols.streams.remotecommand import ERROR, SPDY_PROTOCOL, STDERR, STDOUT, RequestedStreams
 from k8sfromscratch.core.protocols.streams.spdy import SpdyError

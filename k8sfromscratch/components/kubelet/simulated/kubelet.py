@@ -18,7 +18,8 @@ from datetime import datetime
 from k8sfromscratch import KUBERNETES_VERSION
 from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.errors import AlreadyExists, ApiError, Conflict, NotFound
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, controller_of, is_deleting, key_of, status_of
+from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.records import mutable_record
 from k8sfromscratch.api.registry import LEASES, NODES, PODS
 from k8sfromscratch.api.times import format_micro_time, format_time
@@ -34,8 +35,6 @@ from k8sfromscratch.core.kubelet.lifecycle.status import build_pod_status
 from k8sfromscratch.core.kubelet.lifecycle.status_patch import build_status_patch
 from k8sfromscratch.core.kubelet.simulation.behavior import PREFIX
 from k8sfromscratch.core.kubelet.simulation.pod import SimulatedPod
-from k8sfromscratch.core.objects import controller_of
-from k8sfromscratch.core.pods import spec
 
 log = logging.getLogger(__name__)
 
@@ -141,7 +140,7 @@ class SimulatedNodes:
         self._node_worker.queue.add(name)
         for pod in self._pods.store.list():
             if pod["spec"].get("nodeName") == name:
-                self._pod_worker.queue.add(spec.pod_key(pod))
+                self._pod_worker.queue.add(key_of(pod))
 
     def _on_pod(self, old: Object | None, new: Object | None) -> None:
         pod = new or old
@@ -151,15 +150,15 @@ class SimulatedNodes:
             self._forget(old, self._nodes[old["spec"]["nodeName"]])
         if new is None:
             return
-        self._pod_worker.queue.add(spec.pod_key(new))
+        self._pod_worker.queue.add(key_of(new))
 
     def _keep_addresses(self) -> None:
         """Reserves the addresses that pods had before this process started."""
         for pod in self._pods.store.list():
             node = self._nodes.get(pod["spec"].get("nodeName", ""))
-            ip = (pod.get("status") or {}).get("podIP")
+            ip = status_of(pod).get("podIP")
             if node is not None and ip and not spec.is_on_host_network(pod) and not spec.is_terminal(pod):
-                node.take(spec.pod_key(pod), ip)
+                node.take(key_of(pod), ip)
 
     # Nodes
 
@@ -235,20 +234,20 @@ class SimulatedNodes:
         node = self._nodes[pod["spec"]["nodeName"]]
         if node.name in self._disconnected:
             return
-        if spec.is_terminal(pod) and not spec.is_deleting(pod):
+        if spec.is_terminal(pod) and not is_deleting(pod):
             self._forget(pod, node)
             return
         simulated = self._simulated.get(key)
         if simulated is None or simulated.pod["metadata"]["uid"] != pod["metadata"]["uid"]:
             simulated = self._simulated[key] = self._new_pod(pod, node)
         node.allocations.accept(pod)
-        if not spec.is_deleting(pod) and node.allocations.needs_resize(pod):
+        if not is_deleting(pod) and node.allocations.needs_resize(pod):
             self._resize(node)
         now = self._env.clock.now()
         step = simulated.step(node.allocations.pod(pod), now)
         for reason, message in step.problems.items():
             self._events.event(pod, "Warning", reason, message)
-        if spec.is_deleting(pod) and step.report.ended:
+        if is_deleting(pod) and step.report.ended:
             await self._remove(pod, step.report)
             self._forget(pod, node)
             return
@@ -259,14 +258,14 @@ class SimulatedNodes:
             self._pod_worker.queue.add_after(key, (step.wake_at - now).total_seconds())
 
     def _new_pod(self, pod: Object, node: _Node) -> SimulatedPod:
-        status = pod.get("status") or {}
-        ips = () if spec.is_on_host_network(pod) else (node.take(spec.pod_key(pod), status.get("podIP", "")),)
+        status = status_of(pod)
+        ips = () if spec.is_on_host_network(pod) else (node.take(key_of(pod), status.get("podIP", "")),)
         return SimulatedPod(pod, ips, (node.ip,), self._failed_siblings(pod))
 
     def _failed_siblings(self, pod: Object) -> int:
         """Returns the number of failed pods with the same controller, if the pod's behavior depends on it."""
         owner = _owner_uid(pod)
-        if owner is None or not any(key.startswith(FAILURES) for key in pod["metadata"].get("annotations") or {}):
+        if owner is None or not any(key.startswith(FAILURES) for key in annotations_of(pod)):
             return 0
         pods = self._pods.store.list()
         return sum(1 for each in pods if each["status"].get("phase") == "Failed" and _owner_uid(each) == owner)
@@ -280,12 +279,12 @@ class SimulatedNodes:
         )
         for event in node.allocations.resize(present, pods):
             self._events.event(event.pod, event.type, event.reason, event.message)
-            self._pod_worker.queue.add(spec.pod_key(event.pod))
+            self._pod_worker.queue.add(key_of(event.pod))
 
     def _forget(self, pod: Object, node: _Node) -> None:
         """Releases the resources of a pod that has ended, for which others may wait."""
-        self._simulated.pop(spec.pod_key(pod), None)
-        node.release(spec.pod_key(pod))
+        self._simulated.pop(key_of(pod), None)
+        node.release(key_of(pod))
         node.allocations.forget(pod["metadata"]["uid"])
         if node.allocations.pending_pods():
             self._resize(node)
@@ -299,7 +298,7 @@ class SimulatedNodes:
                 meta = pod["metadata"]
                 await self._client.delete(PODS, meta["name"], meta["namespace"], uid=meta["uid"], grace_period_s=0)
         except (NotFound, Conflict):
-            log.debug("simulated: %s no longer exists", spec.pod_key(pod))
+            log.debug("simulated: %s no longer exists", key_of(pod))
 
     async def _report(self, pod: Object, report: Report) -> None:
         patch = build_status_patch(pod, build_pod_status(pod, report, self._env.clock.now()))

@@ -8,6 +8,8 @@ from collections.abc import Mapping
 from datetime import datetime
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods import spec
+from k8sfromscratch.api.pods.resources import amounts_of
 from k8sfromscratch.api.quantity import parse_bytes, parse_cpu_m
 from k8sfromscratch.api.registry import (
     DEPLOYMENTS,
@@ -22,7 +24,6 @@ from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.core.kubelet.lifecycle.container_status import find_container_status
 from k8sfromscratch.core.kubelet.simulation.behavior import Behavior, InvalidBehavior, behavior_of
 from k8sfromscratch.core.kubelet.simulation.load import share_load_m
-from k8sfromscratch.core.pods import spec
 from k8sfromscratch.core.telemetry.metrics.usage import ClusterUsage, Usage
 
 WINDOW_S = 10.0
@@ -68,7 +69,7 @@ def _compute_usage(pod: Object, container: Object, share_m: int | None, now: dat
     except InvalidBehavior:
         # The pod itself shows the invalid annotation.
         behavior = Behavior()
-    requests = (container.get("resources") or {}).get("requests") or {}
+    requests = amounts_of(container, "requests")
     cpu_m = behavior.cpu_m
     if cpu_m is None and share_m is not None:
         # The regular containers use equal parts.

@@ -13,15 +13,15 @@ from datetime import datetime, timedelta
 from weakref import WeakValueDictionary
 
 from k8sfromscratch.api.errors import NotFound
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, spec_of
 from k8sfromscratch.api.registry import CLUSTER_TRUST_BUNDLES, CONFIG_MAPS, SECRETS, SERVICE_ACCOUNTS
+from k8sfromscratch.api.selectors.labels import matches
 from k8sfromscratch.api.times import parse_optional_time
 from k8sfromscratch.client import Client
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.kubelet.sources.pod_certificates import PodCertificates
 from k8sfromscratch.core.kubelet.containers.environment import Reference
 from k8sfromscratch.core.kubelet.volumes import TokenRequest, TrustReference
-from k8sfromscratch.core.selectors.labels import matches
 
 FRESH_S = 2.0
 """Maximum age of objects for a container that is about to start. All containers of a pod can share one request."""
@@ -145,5 +145,5 @@ class Sources:
 def _is_selected(bundle: Object, reference: TrustReference) -> bool:
     if reference.name:
         return bool(bundle["metadata"]["name"] == reference.name)
-    is_signers = (bundle.get("spec") or {}).get("signerName") == reference.signer
+    is_signers = spec_of(bundle).get("signerName") == reference.signer
     return is_signers and matches(json.loads(reference.selector), bundle["metadata"].get("labels"))

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from k8sfromscratch.api.errors import ApiError, NotFound
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, status_of
 from k8sfromscratch.api.registry import NODES, VOLUME_ATTACHMENTS
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.transport import TransportError
@@ -63,10 +63,10 @@ class Attachments:
     async def _report(self, node: Object) -> None:
         name, uid, in_use = node["metadata"]["name"], node["metadata"]["uid"], self._list_in_use()
         if self._reported[0] != uid:
-            if (node["metadata"].get("annotations") or {}).get(csi.MANAGED_ATTACHMENT) != "true":
+            if annotations_of(node).get(csi.MANAGED_ATTACHMENT) != "true":
                 managed = {"metadata": {"annotations": {csi.MANAGED_ATTACHMENT: "true"}}}
                 await self._client.patch(NODES, name, managed)
-            self._reported = uid, (node.get("status") or {}).get("volumesInUse") or []
+            self._reported = uid, status_of(node).get("volumesInUse") or []
         if self._reported[1] != in_use:
             patch = {"status": {"volumesInUse": in_use or None}}
             await self._client.patch(NODES, name, patch, subresource="status")
@@ -108,8 +108,8 @@ class Attachments:
             raise MountFailure.of_attachment(volume.name) from error
         name = csi.attachment_name(volume.driver, volume.handle, node_name)
         attachment = await self._client.get(VOLUME_ATTACHMENTS, name)
-        status = attachment.get("status") or {}
-        if not status.get("attached") or attachment["metadata"].get("deletionTimestamp"):
+        status = status_of(attachment)
+        if not status.get("attached") or is_deleting(attachment):
             message = f"attachment with ID {name} has not been marked as attached"
             raise MountFailure.of_step("MountVolume.WaitForAttach", volume.name, message)
         return dict(status.get("attachmentMetadata") or {})
@@ -126,7 +126,7 @@ class Attachments:
             attachment = await self._client.get(VOLUME_ATTACHMENTS, name)
         except NotFound:
             return False
-        error = (attachment.get("status") or {}).get("attachError") or {}
+        error = status_of(attachment).get("attachError") or {}
         return error.get("errorCode") == RESOURCE_EXHAUSTED
 
     async def _find_attached(self, volume: CsiVolume) -> str:
@@ -135,7 +135,7 @@ class Attachments:
         if node is None:
             return ""
         present = await self._client.get(NODES, node["metadata"]["name"])
-        in_use = (present.get("status") or {}).get("volumesInUse") or ()
+        in_use = status_of(present).get("volumesInUse") or ()
         is_ready = volume.unique_name in in_use and volume.unique_name in csi.attached_volumes(present)
         return str(node["metadata"]["name"]) if is_ready else ""
 

@@ -11,7 +11,7 @@ import logging
 from collections.abc import Callable, Iterable
 
 from k8sfromscratch.api.errors import ApiError, NotFound
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, spec_of
 from k8sfromscratch.api.registry import CSI_NODES, NODES
 from k8sfromscratch.client import Client, Informer
 from k8sfromscratch.client.retry import retry_on_conflict
@@ -79,7 +79,7 @@ class CsiDrivers:
 
     def find_limit_period_s(self, name: str) -> int:
         """Returns how often the CSIDriver requests that the limit is read again, or 0 if the limit never changes."""
-        spec = (self._csi_drivers.store.get(name) or {}).get("spec") or {}
+        spec = spec_of(self._csi_drivers.store.get(name) or {})
         return int(spec.get("nodeAllocatableUpdatePeriodSeconds") or 0)
 
     async def update_limit(self, name: str) -> None:

@@ -4,7 +4,8 @@ import json
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api import volume_fields
+from k8sfromscratch.api.objects import Object, spec_of
 from k8sfromscratch.client import Informer
 from k8sfromscratch.components.kubelet.sources.objects import Sources
 from k8sfromscratch.components.kubelet.volumes.csi_drivers import CsiDrivers
@@ -13,7 +14,7 @@ from k8sfromscratch.components.kubelet.volumes.csi_mounter import MountRequest
 from k8sfromscratch.components.kubelet.volumes.mount_failure import MountFailure
 from k8sfromscratch.core.kubelet.containers.environment import ConfigError, Reference, secret_data
 from k8sfromscratch.core.kubelet.volumes import TOKEN_EXPIRATION_S, TokenRequest
-from k8sfromscratch.core.volumes import csi, fields
+from k8sfromscratch.core.volumes import csi
 from k8sfromscratch.node_interfaces.csi.messages import messages
 
 _RPC = messages.NodeServiceCapability.RPC
@@ -31,7 +32,7 @@ class VolumeUse:
 
     @property
     def access_modes(self) -> list[str]:
-        return list(fields.access_modes(self.persistent)) if self.persistent is not None else ["ReadWriteOnce"]
+        return list(volume_fields.access_modes(self.persistent)) if self.persistent is not None else ["ReadWriteOnce"]
 
 
 class CsiRequests:
@@ -81,7 +82,7 @@ class CsiRequests:
             and csi.must_set_group(csi_driver, fs_type=source.get("fsType") or "", access_modes=use.access_modes)
         )
         token_attributes, token_secrets = await self._request_tokens(use.pod, csi_driver)
-        spec = (csi_driver or {}).get("spec") or {}
+        spec = spec_of(csi_driver or {})
         pod_attributes = (
             csi.build_pod_attributes(use.pod, is_ephemeral=volume.is_ephemeral) if spec.get("podInfoOnMount") else {}
         )
@@ -125,7 +126,7 @@ class CsiRequests:
         self, pod: Object, csi_driver: Object | None
     ) -> tuple[Mapping[str, str], Mapping[str, str]]:
         """Returns the service account tokens that the driver needs, as attributes or as secrets."""
-        spec = (csi_driver or {}).get("spec") or {}
+        spec = spec_of(csi_driver or {})
         tokens = {}
         for request in spec.get("tokenRequests") or ():
             audience = request.get("audience") or ""

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from k8sfromscratch.api.errors import ApiError
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, spec_of
 from k8sfromscratch.api.quantity import parse_bytes
 from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES
 from k8sfromscratch.api.times import format_time
@@ -112,7 +112,7 @@ class CsiVolumes:
         """Updates a volume that containers use: its content if the driver requires that, and its size."""
         use = self._requests.find_use(pod, volume, persistent)
         csi_driver = self._csi_drivers.store.get(use.volume.driver) or {}
-        if (csi_driver.get("spec") or {}).get("requiresRepublish"):
+        if spec_of(csi_driver).get("requiresRepublish"):
             await self.set_up(pod, volume, persistent)
         else:
             await self._expand(use)

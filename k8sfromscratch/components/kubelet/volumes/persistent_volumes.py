@@ -12,8 +12,9 @@ from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
+from k8sfromscratch.api import volume_fields
 from k8sfromscratch.api.errors import ApiError
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting
 from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.transport import TransportError
@@ -29,7 +30,6 @@ from k8sfromscratch.core.kubelet.containers.environment import ConfigError
 from k8sfromscratch.core.kubelet.volume_plugins import find_plugin
 from k8sfromscratch.core.scheduler.cluster import ClusterState
 from k8sfromscratch.core.scheduler.volume_filters import is_reached
-from k8sfromscratch.core.volumes import fields
 from k8sfromscratch.linux.beneath import Directory
 
 Plugin = Callable[[Object, Object], Awaitable[Path]]
@@ -154,20 +154,22 @@ class PersistentVolumes:
         namespace, uid = pod["metadata"]["namespace"], pod["metadata"]["uid"]
         is_ephemeral = "ephemeral" in volume
         name = (
-            fields.ephemeral_claim_name(pod, volume) if is_ephemeral else volume["persistentVolumeClaim"]["claimName"]
+            volume_fields.ephemeral_claim_name(pod, volume)
+            if is_ephemeral
+            else volume["persistentVolumeClaim"]["claimName"]
         )
         claim = await self._client.get(PERSISTENT_VOLUME_CLAIMS, name, namespace)
         problem = ""
-        if is_ephemeral and not fields.is_owned_by_pod(claim, uid):
+        if is_ephemeral and not volume_fields.is_owned_by_pod(claim, uid):
             problem = "PVC was not created for the pod (pod is not owner)"
-        elif claim["metadata"].get("deletionTimestamp"):
+        elif is_deleting(claim):
             problem = "PVC is being deleted"
-        elif not fields.is_fully_bound(claim):  # the phase follows a moment later
+        elif not volume_fields.is_fully_bound(claim):  # the phase follows a moment later
             problem = "PVC is not bound"
         if problem:
             raise ConfigError(f"error processing PVC {namespace}/{name}: {problem}")
         persistent = await self._client.get(PERSISTENT_VOLUMES, claim["spec"]["volumeName"])
-        if (fields.claim_ref(persistent) or {}).get("uid") != claim["metadata"]["uid"]:
+        if (volume_fields.claim_ref(persistent) or {}).get("uid") != claim["metadata"]["uid"]:
             raise ConfigError(f"error processing PVC {namespace}/{name}: its volume is bound to another claim")
         self._check_node(persistent)
         return persistent

@@ -15,7 +15,7 @@ from datetime import datetime
 from prometheus_client.core import GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, spec_of
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.kubelet.volumes.csi_volumes import Usage
@@ -73,7 +73,7 @@ class VolumeStats(Collector):
                 await asyncio.sleep(PERIOD_S)
 
     async def _measure(self, uid: str, name: str, volume: ReadyVolume) -> None:
-        reference = ((volume.persistent or {}).get("spec") or {}).get("claimRef")
+        reference = spec_of(volume.persistent or {}).get("claimRef")
         if reference is None:
             return
         try:

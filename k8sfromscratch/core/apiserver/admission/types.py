@@ -9,7 +9,7 @@ from dataclasses import field
 from typing import Literal, Protocol
 
 from k8sfromscratch.api import errors
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, metadata_of
 from k8sfromscratch.api.records import mutable_record
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
@@ -49,7 +49,7 @@ class AdmissionRequest:
 
     def forbidden(self, reason: str) -> errors.Forbidden:
         """Builds the error for a plugin to raise: `pods "x" is forbidden: REASON`."""
-        metadata = (self.obj or {}).get("metadata", {})
+        metadata = metadata_of(self.obj or {})
         name = self.name or metadata.get("name") or metadata.get("generateName") or ""
         return errors.forbidden(self.resource.plural, name, self.resource.group, reason)
 

@@ -10,10 +10,10 @@ Source: kube-aggregator/pkg/controllers/status, kube-apiserver's apiVersionPrior
 from collections.abc import Iterable, Mapping
 
 from k8sfromscratch.api.conditions import condition_of, conditions_of, is_condition_true, with_condition
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, spec_of, status_of
 from k8sfromscratch.api.records import record
-from k8sfromscratch.api.registry import API_SERVICES, ENDPOINT_SLICES, SERVICES
-from k8sfromscratch.core.network.service_endpoints import addresses
+from k8sfromscratch.api.registry import API_SERVICES, SERVICES
+from k8sfromscratch.core.network.service_endpoints import addresses, list_slices
 from k8sfromscratch.core.view import View
 
 AUTOMANAGED = "kube-aggregator.kubernetes.io/automanaged"
@@ -71,7 +71,7 @@ class Remote:
 
 def list_remotes(objects: Iterable[Object]) -> list[Remote]:
     """Returns the remote group versions in the order of their priority."""
-    services = [_parse_remote(obj) for obj in objects if (obj.get("spec") or {}).get("service")]
+    services = [_parse_remote(obj) for obj in objects if spec_of(obj).get("service")]
     return sorted(services, key=lambda remote: (-remote.priority, remote.name))
 
 
@@ -122,7 +122,7 @@ def set_availability(obj: Object, status: str, reason: str, message: str, now: s
     ):
         return None
     available = {"type": "Available", "status": status, "lastTransitionTime": now, "reason": reason, "message": message}
-    return {**obj, "status": {**(obj.get("status") or {}), "conditions": with_condition(conditions_of(obj), available)}}
+    return {**obj, "status": {**status_of(obj), "conditions": with_condition(conditions_of(obj), available)}}
 
 
 LOCAL = ("True", "Local", "Local APIServices are always available")
@@ -143,21 +143,12 @@ def find_service_fault(remote: Remote, view: View) -> tuple[str, str] | None:
     port = next((port for port in service["spec"].get("ports") or () if port["port"] == remote.port), None)
     if port is None:
         return "ServicePortError", f"{where} is not listening on port {remote.port}"
-    slices = [
-        endpoint_slice
-        for endpoint_slice in view.list(ENDPOINT_SLICES, remote.namespace)
-        if _belongs_to(endpoint_slice, remote.service)
-    ]
-    if not slices:
+    if not list_slices(view, remote.namespace, remote.service):
         return "EndpointsNotFound", f"cannot find endpointslices for {where}"
     name = port.get("name") or ""
     if not any(True for _ in addresses(view, remote.namespace, remote.service, name)):
         return "MissingEndpoints", f'endpointslices for {where} have no addresses with port name "{name}"'
     return None
-
-
-def _belongs_to(obj: Object, service: str) -> bool:
-    return (obj["metadata"].get("labels") or {}).get("kubernetes.io/service-name") == service
 
 
 # Discovery

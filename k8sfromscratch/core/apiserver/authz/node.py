@@ -8,6 +8,7 @@ It never denies a request. The following authorizers decide about requests that 
 Source: plugin/pkg/auth/authorizer/node.
 """
 
+from k8sfromscratch.api.objects import spec_of
 from k8sfromscratch.api.registry import POD_CERTIFICATE_REQUESTS, RESOURCE_SLICES
 from k8sfromscratch.core.apiserver.authz.node_graph import NodeGraph
 from k8sfromscratch.core.apiserver.authz.rules import Rule
@@ -160,7 +161,7 @@ def _authorize_certificate_request(node: str, a: Attributes, view: CachedView) -
     if not a.name:
         return _deny("can only list/watch pod certificate requests with spec.nodeName field selector")
     request = view.get(POD_CERTIFICATE_REQUESTS, a.name, a.namespace)
-    is_own = request is not None and (request.get("spec") or {}).get("nodeName") == node
+    is_own = request is not None and spec_of(request).get("nodeName") == node
     return _ALLOWED if is_own else _deny_unrelated(node)
 
 
@@ -177,7 +178,7 @@ def _authorize_slice(node: str, a: Attributes, view: CachedView) -> Decision:
     if a.verb not in _OWN_VERBS:
         return _deny("cannot use this verb for a ResourceSlice")
     resource_slice = view.get(RESOURCE_SLICES, a.name)
-    is_own = resource_slice is not None and (resource_slice.get("spec") or {}).get("nodeName") == node
+    is_own = resource_slice is not None and spec_of(resource_slice).get("nodeName") == node
     return _ALLOWED if is_own else _deny_unrelated(node)
 
 

@@ -8,7 +8,7 @@ The index contains the number of pods on each node that refer to an object. A de
 regardless of the number of pods.
 """
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, spec_of
 from k8sfromscratch.api.registry import PERSISTENT_VOLUMES, PODS, VOLUME_ATTACHMENTS
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.core.apiserver.authz.view import CachedView
@@ -72,10 +72,10 @@ class NodeGraph:
         elif obj is None:
             self._attachments.pop(key, None)
         else:
-            self._attachments[key] = (obj.get("spec") or {}).get("nodeName", "")
+            self._attachments[key] = spec_of(obj).get("nodeName", "")
 
     def _put_pod(self, key: str, pod: Object | None) -> None:
-        node = "" if pod is None else (pod.get("spec") or {}).get("nodeName") or ""
+        node = "" if pod is None else spec_of(pod).get("nodeName") or ""
         refs = tuple(dict.fromkeys(list_pod_references(pod))) if pod is not None and node else ()
         old = self._pods.pop(key, None)
         if old is not None:
@@ -99,7 +99,7 @@ class NodeGraph:
                 self._volumes_of[ref].discard(key)
                 if not self._volumes_of[ref]:
                     del self._volumes_of[ref]
-        claim = ((volume or {}).get("spec") or {}).get("claimRef")
+        claim = spec_of(volume or {}).get("claimRef")
         if volume is None or not claim:
             return
         refs = tuple(dict.fromkeys(list_volume_secrets(volume["spec"], claim.get("namespace", ""))))

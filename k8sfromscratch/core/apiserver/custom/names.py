@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from k8sfromscratch.api.conditions import conditions_of, is_condition_true, with_condition
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, status_of
 from k8sfromscratch.core.apiserver.custom.condition_types import ESTABLISHED, NAMES_ACCEPTED
 
 APPROVED = "KubernetesAPIApprovalPolicyConformant"
@@ -21,9 +21,9 @@ def build_status(definition: Object, others: Iterable[Object], now: str) -> Obje
     """Returns the status of a definition. `others` are all other definitions."""
     group = definition["spec"]["group"]
     accepted_by_others = [
-        other.get("status", {}).get("acceptedNames") or {} for other in others if other["spec"]["group"] == group
+        status_of(other).get("acceptedNames") or {} for other in others if other["spec"]["group"] == group
     ]
-    status: Object = dict(definition.get("status") or {})
+    status: Object = dict(status_of(definition))
     names, accepted = _accept_names(definition["spec"]["names"], status.get("acceptedNames") or {}, accepted_by_others)
     conditions = [accepted, *_build_established(definition, accepted)]
     if group.endswith((".k8s.io", ".kubernetes.io")) or group in ("k8s.io", "kubernetes.io"):
@@ -88,7 +88,7 @@ def _build_established(definition: Object, accepted: Object) -> list[Object]:
 
 
 def _build_approved(definition: Object) -> Object:
-    text = (definition["metadata"].get("annotations") or {}).get(APPROVAL_ANNOTATION, "")
+    text = annotations_of(definition).get(APPROVAL_ANNOTATION, "")
     if text.startswith("unapproved"):
         return build_condition(APPROVED, False, "UnapprovedAnnotation", f'not approved: "{text}"')
     return build_condition(APPROVED, True, "ApprovedAnnotation", f"approved in {text}")

@@ -19,16 +19,16 @@ from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.custom_resources.jsonpath import parse_field_names
 from k8sfromscratch.api.custom_resources.structural import StructuralSchema
 from k8sfromscratch.api.errors import Cause
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, status_of
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.schema import decode as schema
 from k8sfromscratch.api.schema.node import SchemaNode
+from k8sfromscratch.api.selectors.field_reader import FieldReader
 from k8sfromscratch.api.validation.field import NOWHERE
 from k8sfromscratch.api.version_order import rank_version
 from k8sfromscratch.core.apiserver.custom.condition_types import TERMINATING
 from k8sfromscratch.core.apiserver.custom.rules import Rules
 from k8sfromscratch.core.apiserver.custom.scale_paths import ScalePaths, find_scale_faults
-from k8sfromscratch.core.selectors.field_reader import FieldReader
 
 _PREVENT_RULES = frozenset(
     {
@@ -150,7 +150,7 @@ def build_field_reader(definition: Object) -> FieldReader:
 
 def _build_resource(definition: Object, version: Object) -> Resource:
     spec = definition["spec"]
-    names = (definition.get("status") or {}).get("acceptedNames") or spec["names"]
+    names = status_of(definition).get("acceptedNames") or spec["names"]
     return Resource(
         spec["group"],
         version["name"],

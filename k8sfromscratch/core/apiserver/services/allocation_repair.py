@@ -18,7 +18,7 @@ Source: pkg/registry/core/service/{ipallocator,portallocator}/controller, which 
 import ipaddress
 from collections.abc import Iterator, Mapping, Sequence
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, key_of, labels_of, spec_of
 from k8sfromscratch.api.records import record
 from k8sfromscratch.core.apiserver.services import needs
 from k8sfromscratch.core.service_cidrs import IP_FAMILY_LABEL, MANAGED_BY_LABEL, MANAGER, Network, has_address
@@ -58,14 +58,14 @@ def find_address_problems(
 
     `addresses` contains all IPAddress objects by name, `networks` the ranges of all ServiceCIDRs.
     """
-    by_key = {_key(service): service for service in services}
+    by_key = {key_of(service): service for service in services}
     for service in services:
         for address in sorted(needs.read_allocated(service).addresses):
             problem = _check_address(service, address, addresses.get(address), by_key, networks)
             if problem is not None:
                 yield problem
     for address, allocation in addresses.items():
-        if (allocation["metadata"].get("labels") or {}).get(MANAGED_BY_LABEL) != MANAGER:
+        if labels_of(allocation).get(MANAGED_BY_LABEL) != MANAGER:
             continue
         owner = _parent_key(allocation)
         if not _has_address(by_key.get(owner), address):
@@ -89,13 +89,13 @@ def _check_address(
             service, "ClusterIPNotAllocated", f"Cluster IP [{family}]: {address} is not allocated; repairing", address
         )
     owner = _parent_key(allocation)
-    if owner != _key(service):
+    if owner != key_of(service):
         if _has_address(by_key.get(owner), address):
             text = f"Cluster IP [{family}]:{address} was assigned to multiple services; please recreate service"
             return Problem(service, "ClusterIPAlreadyAllocated", text)
-        text = f"the ClusterIP [{family}]: {address} for Service {_key(service)} has a wrong reference; repairing"
+        text = f"the ClusterIP [{family}]: {address} for Service {key_of(service)} has a wrong reference; repairing"
         return Take(service, "ClusterIPNotAllocated", text, address)
-    if not address_labels(address).items() <= (allocation["metadata"].get("labels") or {}).items():
+    if not address_labels(address).items() <= labels_of(allocation).items():
         return Take(
             service, "ClusterIPNotAllocated", f"Cluster IP [{family}]: {address} has wrong labels; repairing", address
         )
@@ -106,16 +106,16 @@ def find_port_problems(
     services: Sequence[Object], ports: Mapping[str, Object], first: int, last: int
 ) -> Iterator[Problem]:
     """Yields the errors of node ports. `ports` contains the records of all allocated node ports by number."""
-    by_key = {_key(service): service for service in services}
+    by_key = {key_of(service): service for service in services}
     for service in services:
         for port in sorted(needs.read_allocated(service).ports):
             owner = ports.get(str(port), {}).get("service")
             if not first <= port <= last:
                 text = f"Port {port} is not within the port range {first}-{last}; please recreate service"
                 yield Problem(service, "PortOutOfRange", text)
-            elif owner is None or (owner != _key(service) and port not in _ports(by_key.get(owner))):
+            elif owner is None or (owner != key_of(service) and port not in _ports(by_key.get(owner))):
                 yield Take(service, "PortNotAllocated", f"Port {port} is not allocated; repairing", str(port))
-            elif owner != _key(service):
+            elif owner != key_of(service):
                 yield Problem(
                     service,
                     "PortAlreadyAllocated",
@@ -132,15 +132,11 @@ def find_port_problems(
             )
 
 
-def _key(service: Object) -> str:
-    return f"{service['metadata']['namespace']}/{service['metadata']['name']}"
-
-
 def _parent_key(allocation: Object) -> str:
     """Returns `namespace/name` of the Service that an IPAddress refers to, or an empty string if it refers to another
     kind.
     """
-    parent = (allocation.get("spec") or {}).get("parentRef") or {}
+    parent = spec_of(allocation).get("parentRef") or {}
     if parent.get("group") or parent.get("resource") != "services":
         return ""
     return f"{parent.get('namespace')}/{parent.get('name')}"

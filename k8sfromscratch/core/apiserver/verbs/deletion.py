@@ -15,7 +15,8 @@ from datetime import datetime, timedelta
 
 from k8sfromscratch.api.conditions import conditions_of, with_condition
 from k8sfromscratch.api.errors import Cause, invalid_options
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, spec_of
+from k8sfromscratch.api.pods.spec import is_terminal
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.times import format_time
@@ -107,9 +108,9 @@ def _find_grace_period_s(resource: Resource, obj: Object, options: DeleteOptions
     """Returns the grace period, or None if the resource does not support graceful deletion."""
     if resource.group_resource != "pods":
         return None
-    spec, status = obj.get("spec") or {}, obj.get("status") or {}
+    spec = spec_of(obj)
     # No kubelet runs the pod, or all of its containers have ended.
-    if not spec.get("nodeName") or status.get("phase") in ("Succeeded", "Failed"):
+    if not spec.get("nodeName") or is_terminal(obj):
         return 0
     grace_s = options.grace_period_s
     if grace_s is None:
@@ -144,4 +145,4 @@ def _mark(metadata: Object, now: datetime, grace_s: int) -> None:
 
 
 def _has_spec_finalizers(resource: Resource, obj: Object) -> bool:
-    return resource.group_resource == "namespaces" and bool((obj.get("spec") or {}).get("finalizers"))
+    return resource.group_resource == "namespaces" and bool(spec_of(obj).get("finalizers"))

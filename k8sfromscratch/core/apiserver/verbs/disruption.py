@@ -7,9 +7,10 @@ from collections.abc import Sequence
 
 from k8sfromscratch.api import errors
 from k8sfromscratch.api.conditions import is_condition_true
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, labels_of, spec_of, status_of
+from k8sfromscratch.api.pods.spec import is_terminal
 from k8sfromscratch.api.records import record
-from k8sfromscratch.core.selectors.labels import matches
+from k8sfromscratch.api.selectors.labels import matches
 
 _DISRUPTED_PODS_MAX = 2000
 """The maximum number of evictions that the disruption controller has not counted yet."""
@@ -30,14 +31,10 @@ class Verdict:
 
 def judge_eviction(pod: Object, budgets: Sequence[Object]) -> Verdict:
     """Returns the permission to evict a pod. Raises TooManyRequests if its budget allows no disruption now."""
-    status = pod.get("status") or {}
+    status = status_of(pod)
     if is_ending(pod) or status.get("phase") == "Pending":
         return Verdict()
-    matching = [
-        budget
-        for budget in budgets
-        if matches((budget.get("spec") or {}).get("selector"), pod["metadata"].get("labels") or {})
-    ]
+    matching = [budget for budget in budgets if matches(spec_of(budget).get("selector"), labels_of(pod))]
     if not matching:
         return Verdict()
     if len(matching) > 1:
@@ -53,9 +50,7 @@ def judge_eviction(pod: Object, budgets: Sequence[Object]) -> Verdict:
 
 def is_ending(pod: Object) -> bool:
     """Returns whether the pod has ended or is being deleted. Its eviction disrupts nothing."""
-    return (pod.get("status") or {}).get("phase") in ("Succeeded", "Failed") or bool(
-        pod["metadata"].get("deletionTimestamp")
-    )
+    return is_terminal(pod) or is_deleting(pod)
 
 
 def record_disruption(budget: Object, pod_name: str, now: str) -> Object:
@@ -70,7 +65,7 @@ def record_disruption(budget: Object, pod_name: str, now: str) -> Object:
 
 
 def _check_budget(budget: Object) -> None:
-    status, name = budget.get("status") or {}, budget["metadata"]["name"]
+    status, name = status_of(budget), budget["metadata"]["name"]
     if status.get("observedGeneration", 0) < budget["metadata"].get("generation", 0):
         raise _build_refusal(
             "Cannot evict pod as it would violate the pod's disruption budget.",
@@ -102,7 +97,7 @@ def _build_refusal(message: str, cause: str, retry_after_s: int | None = None) -
 
 
 def _can_evict_unready(budget: Object) -> bool:
-    status = budget.get("status") or {}
-    if (budget.get("spec") or {}).get("unhealthyPodEvictionPolicy") == "AlwaysAllow":
+    status = status_of(budget)
+    if spec_of(budget).get("unhealthyPodEvictionPolicy") == "AlwaysAllow":
         return True
     return bool(status.get("desiredHealthy", 0) > 0 and status.get("currentHealthy", 0) >= status["desiredHealthy"])

@@ -6,7 +6,8 @@ Built-in workloads have it in spec.replicas. A CustomResourceDefinition defines 
 from typing import Any
 
 from k8sfromscratch.api import errors
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, metadata_of, spec_of, status_of
+from k8sfromscratch.api.selectors.labels import format_selector
 from k8sfromscratch.core.apiserver.custom.scale_paths import ScalePaths
 
 
@@ -17,7 +18,7 @@ def build_scale(obj: Object, paths: ScalePaths | None = None) -> Object:
         for key in ("name", "namespace", "uid", "resourceVersion", "creationTimestamp")
         if key in obj["metadata"]
     }
-    spec, status = obj.get("spec") or {}, obj.get("status") or {}
+    spec, status = spec_of(obj), status_of(obj)
     if paths is None:
         wanted, have, selector = (
             spec.get("replicas", 1),
@@ -61,7 +62,7 @@ def _set_field(obj: Any, path: tuple[str, ...], value: Any) -> Any:
 
 def apply_scale(obj: Object, scale: Object, paths: ScalePaths | None = None) -> Object:
     """Returns the workload with the replicas of `scale`, and with the resourceVersion and uid that `scale` requires."""
-    metadata, spec = scale.get("metadata") or {}, scale.get("spec") or {}
+    metadata, spec = metadata_of(scale), spec_of(scale)
     if scale.get("kind", "Scale") != "Scale" or not isinstance(metadata, dict) or not isinstance(spec, dict):
         raise errors.BadRequest("the body must be a Scale object")
     replicas = spec.get("replicas", 0)
@@ -80,25 +81,3 @@ def apply_scale(obj: Object, scale: Object, paths: ScalePaths | None = None) -> 
     stated = {key: metadata[key] for key in ("resourceVersion", "uid") if metadata.get(key)}
     scaled: Object = _set_field(obj, ("spec", "replicas") if paths is None else paths.replicas, replicas)
     return {**scaled, "metadata": {**obj["metadata"], **stated}}
-
-
-def format_selector(selector: Object) -> str:
-    """Formats a LabelSelector, or the plain map of a ReplicationController, like the argument of `kubectl -l`."""
-    if "matchLabels" not in selector and "matchExpressions" not in selector:
-        return ",".join(f"{key}={value}" for key, value in sorted(selector.items()))
-    terms = [f"{key}={value}" for key, value in sorted((selector.get("matchLabels") or {}).items())]
-    for expression in selector.get("matchExpressions") or []:
-        key, operator, values = (
-            expression["key"],
-            expression["operator"],
-            ",".join(sorted(expression.get("values") or [])),
-        )
-        terms.append(
-            {
-                "In": f"{key} in ({values})",
-                "NotIn": f"{key} notin ({values})",
-                "Exists": key,
-                "DoesNotExist": f"!{key}",
-            }[operator]
-        )
-    return ",".join(terms)

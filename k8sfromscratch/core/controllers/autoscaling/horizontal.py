@@ -14,11 +14,11 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime
 
 from k8sfromscratch.api.errors import ApiError
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, key_of, labels_of, spec_of, status_of
 from k8sfromscratch.api.quantity import parse_quantity
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.core import objects
+from k8sfromscratch.api.selectors import labels
 from k8sfromscratch.core.controllers.autoscaling import behavior
 from k8sfromscratch.core.controllers.autoscaling.behavior import Bounds, History
 from k8sfromscratch.core.controllers.autoscaling.pod_usage import is_initialized
@@ -26,7 +26,6 @@ from k8sfromscratch.core.controllers.autoscaling.proposals import Answer, Invali
 from k8sfromscratch.core.controllers.autoscaling.report import SCALED_TO_ZERO, Report, was_scaled_to_zero
 from k8sfromscratch.core.controllers.autoscaling.types import Settings, Tolerances
 from k8sfromscratch.core.controllers.plan import Emit, Plan, Step, Update
-from k8sfromscratch.core.selectors import labels
 
 BELOW_MINIMUM = "Current number of replicas below Spec.MinReplicas"
 ABOVE_MAXIMUM = "Current number of replicas above Spec.MaxReplicas"
@@ -41,11 +40,11 @@ class Target:
 
     @property
     def replicas(self) -> int:
-        return int(objects.spec(self.scale).get("replicas", 0))
+        return int(spec_of(self.scale).get("replicas", 0))
 
     @property
     def selector(self) -> str:
-        return str(objects.status(self.scale).get("selector", ""))
+        return str(status_of(self.scale).get("selector", ""))
 
 
 @record
@@ -72,7 +71,7 @@ def list_needed_metrics(autoscaler: Object, target: Target) -> Sequence[Object]:
     """Returns the metrics that the next plan needs. The caller reads them in this order."""
     if not target.selector or _is_stopped(autoscaler, target) or _find_bound(autoscaler, target.replicas) is not None:
         return ()
-    return objects.spec(autoscaler).get("metrics") or ()
+    return spec_of(autoscaler).get("metrics") or ()
 
 
 def plan(
@@ -104,11 +103,11 @@ def plan(
 
     mine = _select_pods(report, autoscaler, target, pods, rivals)
     is_settled = mine is not None and all(is_initialized(pod, settings, now) for pod in mine)
-    spec = objects.spec(autoscaler)
+    spec = spec_of(autoscaler)
     metrics: Sequence[Object] = spec.get("metrics") or ()
     best, statuses = None, list[Object]()
     if mine is not None:
-        running = int(objects.status(target.scale).get("replicas", 0))
+        running = int(status_of(target.scale).get("replicas", 0))
         workload = Workload(current, running, mine, _read_tolerances(spec, settings), settings, now)
         best, statuses = _find_largest(report, metrics, answers, workload)
     if best is None:
@@ -134,7 +133,7 @@ def _is_stopped(autoscaler: Object, target: Target) -> bool:
     """Returns whether a user has scaled the target to zero, or no metric can start it again."""
     if target.replicas:
         return False
-    spec = objects.spec(autoscaler)
+    spec = spec_of(autoscaler)
     return not (was_scaled_to_zero(autoscaler) and (spec.get("minReplicas", 1) or _has_metric_without_pods(spec)))
 
 
@@ -144,7 +143,7 @@ def _has_metric_without_pods(spec: Object) -> bool:
 
 def _find_bound(autoscaler: Object, current: int) -> tuple[int, str] | None:
     """Returns the bound that the current size exceeds, and the reason, or None."""
-    spec = objects.spec(autoscaler)
+    spec = spec_of(autoscaler)
     if current > spec["maxReplicas"]:
         return spec["maxReplicas"], ABOVE_MAXIMUM
     if current < spec.get("minReplicas", 1):
@@ -167,10 +166,10 @@ def _select_pods(
         report.warn("InvalidSelector", text)
         report.set("ScalingActive", False, "InvalidSelector", text)
         return None
-    mine = [pod for pod in pods if selector.matches(objects.labels(pod))]
+    mine = [pod for pod in pods if selector.matches(labels_of(pod))]
     for rival, theirs in sorted(rivals.items()):
         if any(_selects(theirs, pod) for pod in mine):
-            names = " ".join(sorted((objects.key(autoscaler), rival)))
+            names = " ".join(sorted((key_of(autoscaler), rival)))
             text = f"pods by selector {target.selector} are controlled by more than one HPA (e.g. [{names}])"
             report.warn("AmbiguousSelector", text)
             report.set("ScalingActive", False, "AmbiguousSelector", text)
@@ -181,7 +180,7 @@ def _select_pods(
 def _selects(selector: str, pod: Object) -> bool:
     """An invalid selector selects nothing. The plan of its own autoscaler reports it."""
     try:
-        return labels.parse(selector).matches(objects.labels(pod))
+        return labels.parse(selector).matches(labels_of(pod))
     except ApiError:
         return False
 
@@ -249,7 +248,7 @@ def _change_size(
     settings: Settings,
     now: datetime,
 ) -> Scaling:
-    spec, current = objects.spec(autoscaler), target.replicas
+    spec, current = spec_of(autoscaler), target.replicas
     text = f"New size: {replicas}; reason: {reason}"
     # The update must not fail if the target's status changes meanwhile, so it requires the uid and no version.
     metadata = {name: target.scale["metadata"][name] for name in ("name", "namespace", "uid")}

@@ -19,13 +19,14 @@ from datetime import datetime, timedelta
 from typing import Protocol
 
 from k8sfromscratch.api.conditions import condition_of
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, spec_of, status_of
+from k8sfromscratch.api.pods import spec
+from k8sfromscratch.api.pods.resources import amounts_of
 from k8sfromscratch.api.quantity import parse_milli
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.times import parse_optional_time
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.autoscaling.types import MetricUnavailable, Sample, Settings, Tolerances
-from k8sfromscratch.core.pods import spec
 
 Values = Mapping[str, int]
 """Pod name → value in thousandths."""
@@ -96,8 +97,8 @@ def read_usage(
     known: dict[str, int] = {}
     unready, missing = [], []
     for pod in pods:
-        name, phase = objects.name(pod), objects.status(pod).get("phase")
-        if objects.is_deleting(pod) or phase == "Failed":
+        name, phase = objects.name(pod), status_of(pod).get("phase")
+        if is_deleting(pod) or phase == "Failed":
             continue
         sample = samples.get(name)
         if phase == "Pending":
@@ -115,7 +116,7 @@ def read_usage(
 
 def _is_starting(pod: Object, sample: Sample, settings: Settings, now: datetime) -> bool:
     """Returns whether the CPU usage of a pod may come from its start and not from its work."""
-    ready, started = condition_of(pod, "Ready"), parse_optional_time(objects.status(pod).get("startTime"))
+    ready, started = condition_of(pod, "Ready"), parse_optional_time(status_of(pod).get("startTime"))
     if ready is None or started is None:
         return True
     changed = parse_optional_time(ready.get("lastTransitionTime")) or started
@@ -149,17 +150,15 @@ def read_requests_m(pods: Sequence[Object], resource: str, container: str = "") 
 
 
 def _read_request_m(pod: Object, resource: str, container: str) -> int:
-    of_pod = (objects.spec(pod).get("resources") or {}).get("requests") or {}
+    of_pod = (spec_of(pod).get("resources") or {}).get("requests") or {}
     if not container and resource in of_pod:
         return parse_milli(of_pod[resource])
     request_m = 0
-    containers = [
-        each for each in (*spec.regular_containers(pod), *spec.sidecars(pod)) if container in ("", each["name"])
-    ]
+    containers = [each for each in spec.long_running_containers(pod) if container in ("", each["name"])]
     if not containers:
         raise MetricUnavailable(f"container {container} not found in Pod {objects.name(pod)}")
     for each in containers:
-        request = ((each.get("resources") or {}).get("requests") or {}).get(resource)
+        request = amounts_of(each, "requests").get(resource)
         if request is None:
             raise MetricUnavailable(
                 f"missing request for {resource} in container {each['name']} of Pod {objects.name(pod)}"
@@ -170,5 +169,5 @@ def _read_request_m(pod: Object, resource: str, container: str) -> int:
 
 def is_initialized(pod: Object, settings: Settings, now: datetime) -> bool:
     """Returns whether the pod's CPU initialization period is over."""
-    started = parse_optional_time(objects.status(pod).get("startTime"))
+    started = parse_optional_time(status_of(pod).get("startTime"))
     return started is not None and started + timedelta(seconds=settings.cpu_initialization_period_s) <= now

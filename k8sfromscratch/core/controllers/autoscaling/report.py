@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from datetime import datetime
 
 from k8sfromscratch.api.conditions import conditions_of, is_condition_true, with_condition
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, status_of
 from k8sfromscratch.api.registry import HORIZONTAL_POD_AUTOSCALERS
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.core import objects
@@ -50,7 +50,7 @@ class Report:
 
         Without `current`, only the conditions change. Without `desired`, the desired size stays.
         """
-        present = objects.status(self._autoscaler)
+        present = status_of(self._autoscaler)
         status = {**present, "conditions": self._conditions}
         if current is not None:
             status["currentReplicas"] = current

@@ -9,7 +9,7 @@ These metrics exist without pods, so only they can start a workload that has no 
 import math
 from collections.abc import Sequence
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, status_of
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.autoscaling.types import MetricUnavailable, Tolerances
 
@@ -25,7 +25,7 @@ def scale_to_value(current: int, pods: Sequence[Object], value_m: int, target_m:
         raise MetricUnavailable(
             "unable to calculate ready pods: no pods returned by selector while calculating replica count"
         )
-    ready = sum(objects.status(pod).get("phase") == "Running" and objects.is_pod_ready(pod) for pod in pods)
+    ready = sum(status_of(pod).get("phase") == "Running" and objects.is_pod_ready(pod) for pod in pods)
     return math.ceil(ratio * ready)
 
 

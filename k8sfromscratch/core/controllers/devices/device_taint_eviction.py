@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from k8sfromscratch.api.conditions import conditions_of, find_condition, without_condition
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, key_of, spec_of, status_of
 from k8sfromscratch.api.registry import DEVICE_TAINT_RULES, PODS
 from k8sfromscratch.api.times import format_time, parse_optional_time, seconds_until
 from k8sfromscratch.core import objects
@@ -41,7 +41,7 @@ def find_eviction(
     now: datetime,
 ) -> Eviction | None:
     """`claims` are the existing claims of the pod by name. `find_causes` returns the NoExecute taints of a device."""
-    if not objects.spec(pod).get("nodeName") or objects.is_deleting(pod):
+    if not spec_of(pod).get("nodeName") or is_deleting(pod):
         return None
     ends: list[tuple[datetime, str]] = []
     for name in list_created_claims(pod):
@@ -58,7 +58,7 @@ def find_eviction(
 
 def plan_pod(pod: Object, eviction: Eviction | None, was_marked: bool, now: datetime) -> Plan:
     """`was_marked` means that an earlier plan has found an eviction, which may not be necessary any more."""
-    if objects.is_deleting(pod):
+    if is_deleting(pod):
         return NOTHING
     if eviction is None:
         return Plan((Emit(pod, "Normal", EVENT, "Cancelling deletion"),)) if was_marked else NOTHING
@@ -97,7 +97,7 @@ def find_effects(
         selected = [tolerations for device, tolerations in list_devices(claim) if is_selected(spec, device)]
         allocated += len(selected)
         if any(find_end(taint, tolerations, now) for tolerations in selected):
-            users |= {objects.key(pod) for pod in _list_users(claim, find_pod)}
+            users |= {key_of(pod) for pod in _list_users(claim, find_pod)}
     return Effects(
         published=sum(1 for device in _list_published(slices) if is_selected(spec, device)),
         allocated=allocated,
@@ -107,9 +107,9 @@ def find_effects(
 
 
 def _list_users(claim: Object, find_pod: Callable[[str], Object | None]) -> Iterator[Object]:
-    for consumer in objects.status(claim).get("reservedFor") or ():
+    for consumer in status_of(claim).get("reservedFor") or ():
         pod = find_pod(f"{objects.namespace(claim)}/{consumer['name']}")
-        if pod is not None and objects.uid(pod) == consumer["uid"] and not objects.is_deleting(pod):
+        if pod is not None and objects.uid(pod) == consumer["uid"] and not is_deleting(pod):
             yield pod
 
 

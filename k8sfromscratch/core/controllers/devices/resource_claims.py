@@ -11,7 +11,15 @@ The scheduler allocates devices. Source: pkg/controller/resourceclaim.
 from collections.abc import Collection, Mapping, Sequence
 from functools import partial
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import (
+    Object,
+    annotations_of,
+    controller_of,
+    is_deleting,
+    metadata_of,
+    spec_of,
+    status_of,
+)
 from k8sfromscratch.api.registry import PODS, RESOURCE_CLAIM_TEMPLATES, RESOURCE_CLAIMS
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.plan import ERROR_TEXT, NOTHING, Create, Delete, Emit, Patch, Plan, Step, Update
@@ -40,13 +48,13 @@ def plan_pod(pod: Object | None, claims: Mapping[str, Object], templates: Mappin
 
     `claims` are those that the pod owns or refers to, by name. `templates` are those of its namespace that it uses.
     """
-    if pod is None or objects.is_deleting(pod) or is_pod_done(pod):
+    if pod is None or is_deleting(pod) or is_pod_done(pod):
         return NOTHING
     steps: list[Step] = []
     found: list[Object] = []
     is_template_missing = False
     names = find_claim_names(pod)
-    for entry in objects.spec(pod).get("resourceClaims") or ():
+    for entry in spec_of(pod).get("resourceClaims") or ():
         template_name = entry.get("resourceClaimTemplateName")
         if not template_name or entry["name"] not in names:
             continue
@@ -67,7 +75,7 @@ def plan_pod(pod: Object | None, claims: Mapping[str, Object], templates: Mappin
             steps.append(_problem(pod, entry["name"], text))
     if found:
         steps.append(_record(pod, found))
-    if objects.spec(pod).get("nodeName"):
+    if spec_of(pod).get("nodeName"):
         used = [claims[name] for name in names.values() if name is not None and name in claims]
         steps += [_reserve(claim, pod) for claim in used if _lacks(claim, pod)]
     return Plan(tuple(steps), requeue_after_s=RETRY_S if is_template_missing else None)
@@ -82,20 +90,20 @@ def plan_claim(claim: Object | None, ended: Collection[str], owner: Object | Non
     if claim is None:
         return NOTHING
     steps: list[Step] = []
-    consumers = objects.status(claim).get("reservedFor") or []
+    consumers = status_of(claim).get("reservedFor") or []
     left = [consumer for consumer in consumers if consumer.get("uid") not in ended]
     if len(left) < len(consumers):
         steps.append(_write_status(claim, left))
-    elif objects.is_deleting(claim) and not left and FINALIZER in objects.finalizers(claim):
+    elif is_deleting(claim) and not left and FINALIZER in objects.finalizers(claim):
         steps.append(_write_status(claim, left) if has_allocation(claim) else _remove_finalizer(claim))
-    if not left and not objects.is_deleting(claim) and _is_owner_done(claim, owner):
+    if not left and not is_deleting(claim) and _is_owner_done(claim, owner):
         steps.append(Delete(RESOURCE_CLAIMS, objects.namespace(claim), objects.name(claim), uid=objects.uid(claim)))
     return Plan(tuple(steps))
 
 
 def _is_owner_done(claim: Object, owner: Object | None) -> bool:
     """Returns whether the claim belongs to a pod that has ended or was replaced."""
-    reference = objects.controller_of(claim)
+    reference = controller_of(claim)
     if owner is None or reference is None:
         return False
     return objects.uid(owner) != reference["uid"] or is_pod_done(owner)
@@ -108,16 +116,16 @@ def _find_unrecorded(pod: Object, entry_name: str, claims: Collection[Object]) -
             claim
             for claim in objects.sort_by_age(claims)
             if objects.is_controlled_by(claim, pod)
-            and objects.annotations(claim).get(POD_CLAIM_ANNOTATION) == entry_name
-            and not objects.is_deleting(claim)
+            and annotations_of(claim).get(POD_CLAIM_ANNOTATION) == entry_name
+            and not is_deleting(claim)
         ),
         None,
     )
 
 
 def _build_claim(pod: Object, entry_name: str, template: Object) -> Object:
-    wanted = objects.spec(template)
-    metadata = wanted.get("metadata") or {}
+    wanted = spec_of(template)
+    metadata = metadata_of(wanted)
     return {
         "apiVersion": RESOURCE_CLAIMS.api_version,
         "kind": RESOURCE_CLAIMS.kind,
@@ -128,7 +136,7 @@ def _build_claim(pod: Object, entry_name: str, template: Object) -> Object:
             "annotations": {**(metadata.get("annotations") or {}), POD_CLAIM_ANNOTATION: entry_name},
             "ownerReferences": [objects.controller_reference(PODS, pod)],
         },
-        "spec": copy_object(wanted.get("spec") or {}),
+        "spec": copy_object(spec_of(wanted)),
     }
 
 
@@ -160,7 +168,7 @@ def _lacks(claim: Object, pod: Object) -> bool:
 
 
 def _reserve(claim: Object, pod: Object) -> Update:
-    status = objects.status(claim)
+    status = status_of(claim)
     consumers = [*(status.get("reservedFor") or ()), build_consumer(objects.name(pod), objects.uid(pod))]
     return Update(RESOURCE_CLAIMS, {**claim, "status": {**status, "reservedFor": consumers}}, subresource="status")
 
@@ -170,7 +178,7 @@ def _write_status(claim: Object, consumers: Sequence[Object]) -> Update:
 
     The update has a resource version. It therefore fails if the scheduler reserves the claim at the same time.
     """
-    status = {**objects.status(claim), "reservedFor": list(consumers)}
+    status = {**status_of(claim), "reservedFor": list(consumers)}
     if consumers or FINALIZER not in objects.finalizers(claim):
         return Update(RESOURCE_CLAIMS, {**claim, "status": status}, subresource="status", ignore=_GONE)
     for field in ("allocation", "devices"):

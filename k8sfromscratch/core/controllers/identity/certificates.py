@@ -19,7 +19,7 @@ from datetime import datetime, timedelta
 from cryptography import x509
 
 from k8sfromscratch.api.conditions import condition_of
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, spec_of, status_of
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import CERTIFICATE_SIGNING_REQUESTS, POD_CERTIFICATE_REQUESTS
 from k8sfromscratch.api.times import format_time, parse_optional_time
@@ -74,8 +74,8 @@ def is_ready_to_sign(request: Object) -> bool:
     return (
         is_approved(request)
         and not has_condition(request, "Failed")
-        and not objects.status(request).get("certificate")
-        and not objects.is_deleting(request)
+        and not status_of(request).get("certificate")
+        and not is_deleting(request)
     )
 
 
@@ -91,8 +91,8 @@ def sufficient_permissions(request: Object) -> tuple[Permission, ...]:
 
     The result is empty if only a person can approve the request.
     """
-    spec = objects.spec(request)
-    if is_decided(request) or objects.status(request).get("certificate") or spec.get("signerName") != KUBELET_CLIENT:
+    spec = spec_of(request)
+    if is_decided(request) or status_of(request).get("certificate") or spec.get("signerName") != KUBELET_CLIENT:
         return ()
     try:
         parsed = parse_request(request)
@@ -105,7 +105,7 @@ def sufficient_permissions(request: Object) -> tuple[Permission, ...]:
 def plan_approval(request: Object, permission: Permission, now: datetime) -> Plan:
     condition = _condition("Approved", "AutoApproved", permission.message, now)
     return Plan(
-        (_with_status(request, "approval", conditions=[*(objects.status(request).get("conditions") or ()), condition]),)
+        (_with_status(request, "approval", conditions=[*(status_of(request).get("conditions") or ()), condition]),)
     )
 
 
@@ -114,7 +114,7 @@ def plan_approval(request: Object, permission: Permission, now: datetime) -> Pla
 
 def check_request(request: Object) -> x509.CertificateSigningRequest:
     """Checks a request against the rules of its signer and returns the parsed request. Raises BadRequest."""
-    spec = objects.spec(request)
+    spec = spec_of(request)
     parsed = parse_request(request)
     check_rules = _SIGNERS.get(spec.get("signerName", ""))
     if check_rules is None:
@@ -124,7 +124,7 @@ def check_request(request: Object) -> x509.CertificateSigningRequest:
 
 
 def has_known_signer(request: Object) -> bool:
-    return objects.spec(request).get("signerName") in _SIGNERS
+    return spec_of(request).get("signerName") in _SIGNERS
 
 
 def plan_issued(request: Object, pem: bytes) -> Plan:
@@ -134,7 +134,7 @@ def plan_issued(request: Object, pem: bytes) -> Plan:
 def plan_failed(request: Object, problem: str, now: datetime) -> Plan:
     condition = _condition("Failed", "SignerValidationFailure", problem, now)
     return Plan(
-        (_with_status(request, "status", conditions=[*(objects.status(request).get("conditions") or ()), condition]),)
+        (_with_status(request, "status", conditions=[*(status_of(request).get("conditions") or ()), condition]),)
     )
 
 
@@ -142,14 +142,14 @@ def validity_s(request: Object, duration_s: float) -> float:
     """Returns how long the certificate is valid: `expirationSeconds`, but at least ten minutes and at most
     `duration_s`.
     """
-    asked = objects.spec(request).get("expirationSeconds")
+    asked = spec_of(request).get("expirationSeconds")
     return duration_s if asked is None else min(max(float(asked), 600.0), duration_s)
 
 
 def parse_request(request: Object) -> x509.CertificateSigningRequest:
     """Parses `spec.request` and verifies its signature. Raises BadRequest."""
     try:
-        parsed = x509.load_pem_x509_csr(base64.b64decode(objects.spec(request).get("request") or ""))
+        parsed = x509.load_pem_x509_csr(base64.b64decode(spec_of(request).get("request") or ""))
         valid = parsed.is_signature_valid
     except (ValueError, binascii.Error) as error:
         raise BadRequest(f"unable to parse csr: {error}") from error
@@ -236,7 +236,7 @@ def plan_cleaning(request: Object | None, now: datetime) -> Plan:
 
     Deletes a request without a decision one day after its creation.
     """
-    if request is None or objects.is_deleting(request):
+    if request is None or is_deleting(request):
         return NOTHING
     if not _is_outdated(request, now):
         return Plan(requeue_after_s=CLEANUP_PERIOD_S)
@@ -245,7 +245,7 @@ def plan_cleaning(request: Object | None, now: datetime) -> Plan:
 
 def plan_pod_request_cleaning(request: Object | None, now: datetime) -> Plan:
     """Deletes a PodCertificateRequest 15 minutes after its creation. The kubelet has read the answer long before."""
-    if request is None or objects.is_deleting(request):
+    if request is None or is_deleting(request):
         return NOTHING
     age_s = (now - (parse_optional_time(objects.created_at(request)) or now)).total_seconds()
     if age_s < POD_REQUEST_LIFETIME_S:
@@ -259,7 +259,7 @@ def _is_outdated(request: Object, now: datetime) -> bool:
         condition = condition_of(request, kind)
         if condition is None:
             continue
-        if kind == "Approved" and not objects.status(request).get("certificate"):
+        if kind == "Approved" and not status_of(request).get("certificate"):
             continue
         since = condition.get("lastUpdateTime") or condition.get("lastTransitionTime") or objects.created_at(request)
         if (parse_optional_time(since) or now) + timedelta(seconds=_DECIDED_S) < now:
@@ -269,7 +269,7 @@ def _is_outdated(request: Object, now: datetime) -> bool:
         and (parse_optional_time(objects.created_at(request)) or now) + timedelta(seconds=_PENDING_S) < now
     ):
         return True
-    return _is_expired(objects.status(request).get("certificate"), now)
+    return _is_expired(status_of(request).get("certificate"), now)
 
 
 def _is_expired(certificate: str | None, now: datetime) -> bool:
@@ -296,6 +296,6 @@ def _condition(kind: str, reason: str, message: str, now: datetime) -> Object:
 def _with_status(request: Object, subresource: str, **parts: object) -> Update:
     return Update(
         CERTIFICATE_SIGNING_REQUESTS,
-        objects.copy_with(request, status={**objects.status(request), **parts}),
+        objects.copy_with(request, status={**status_of(request), **parts}),
         subresource=subresource,
     )

@@ -5,21 +5,21 @@ Each rule is copied once.
 
 from collections.abc import Sequence
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, labels_of
 from k8sfromscratch.api.registry import CLUSTER_ROLES
+from k8sfromscratch.api.selectors.labels import matches
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.plan import NOTHING, Patch, Plan
-from k8sfromscratch.core.selectors.labels import matches
 
 
 def plan(role: Object | None, roles: Sequence[Object]) -> Plan:
     """Returns the patch of an aggregated ClusterRole if its rules are outdated. `roles` contains every ClusterRole."""
-    if role is None or not role.get("aggregationRule") or objects.is_deleting(role):
+    if role is None or not role.get("aggregationRule") or is_deleting(role):
         return NOTHING
     rules: list[Object] = []
     for selector in role["aggregationRule"].get("clusterRoleSelectors") or ():
         for selected_role in sorted(roles, key=objects.name):
-            if objects.uid(selected_role) != objects.uid(role) and matches(selector, objects.labels(selected_role)):
+            if objects.uid(selected_role) != objects.uid(role) and matches(selector, labels_of(selected_role)):
                 rules += [rule for rule in selected_role.get("rules") or () if rule not in rules]
     if rules == (role.get("rules") or []):
         return NOTHING

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from datetime import datetime
 
 from k8sfromscratch.api.conditions import condition_of
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, status_of
 from k8sfromscratch.api.registry import CERTIFICATE_SIGNING_REQUESTS
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.identity.certificates import KUBELET_CLIENT, KUBELET_SERVING
@@ -52,5 +52,5 @@ def signed_certificate(request: Object) -> bytes | None:
                 f"certificate signing request {objects.name(request)} has the condition {kind}:"
                 f" {condition.get('message', '')}"
             )
-    certificate = objects.status(request).get("certificate")
+    certificate = status_of(request).get("certificate")
     return base64.b64decode(certificate) if certificate else None

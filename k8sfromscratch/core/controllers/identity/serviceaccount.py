@@ -3,7 +3,7 @@
 Pods verify the apiserver's certificate with the CA bundle in the ConfigMap.
 """
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, status_of
 from k8sfromscratch.api.registry import CONFIG_MAPS, SERVICE_ACCOUNTS
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.plan import NOTHING, Create, Plan, Update
@@ -22,11 +22,7 @@ _DESCRIPTION = {
 
 
 def _is_closed(namespace: Object | None) -> bool:
-    return (
-        namespace is None
-        or objects.is_deleting(namespace)
-        or objects.status(namespace).get("phase", "Active") != "Active"
-    )
+    return namespace is None or is_deleting(namespace) or status_of(namespace).get("phase", "Active") != "Active"
 
 
 def plan_default_account(namespace: Object | None, account: Object | None) -> Plan:
@@ -60,8 +56,8 @@ def plan_root_ca(namespace: Object | None, published: Object | None, bundle: str
                 ),
             )
         )
-    if published.get("data") == data and objects.annotations(published).items() >= _DESCRIPTION.items():
+    if published.get("data") == data and annotations_of(published).items() >= _DESCRIPTION.items():
         return NOTHING
     changed = objects.copy_with(published, data=data)
-    changed["metadata"]["annotations"] = {**objects.annotations(published), **_DESCRIPTION}
+    changed["metadata"]["annotations"] = {**annotations_of(published), **_DESCRIPTION}
     return Plan((Update(CONFIG_MAPS, changed),))

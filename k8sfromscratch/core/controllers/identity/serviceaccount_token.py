@@ -7,7 +7,7 @@ not exist, or was deleted and created again, the controller deletes the Secret.
 
 from base64 import b64encode
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of
 from k8sfromscratch.api.registry import SECRETS
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.plan import NOTHING, Delete, Plan, Update
@@ -21,7 +21,7 @@ LIFETIME_S = 1 << 32
 
 
 def account_name_of(secret: Object) -> str:
-    return objects.annotations(secret).get(ACCOUNT_NAME, "")
+    return annotations_of(secret).get(ACCOUNT_NAME, "")
 
 
 def needs_token(secret: Object, account: Object | None) -> bool:
@@ -49,8 +49,8 @@ def plan(secret: Object, account: Object | None, root_ca: str, token: str = "") 
         **({TOKEN: token} if token else {}),
     }
     data = {**(secret.get("data") or {}), **{key: b64encode(value.encode()).decode() for key, value in filled.items()}}
-    annotations = {**objects.annotations(secret), ACCOUNT_UID: objects.uid(account)}
-    if data == secret.get("data") and annotations == objects.annotations(secret):
+    annotations = {**annotations_of(secret), ACCOUNT_UID: objects.uid(account)}
+    if data == secret.get("data") and annotations == annotations_of(secret):
         return NOTHING
     changed = objects.copy_with(secret, data=data)
     changed["metadata"]["annotations"] = annotations
@@ -58,5 +58,5 @@ def plan(secret: Object, account: Object | None, root_ca: str, token: str = "") 
 
 
 def _is_stale(secret: Object, account: Object) -> bool:
-    uid = objects.annotations(secret).get(ACCOUNT_UID)
+    uid = annotations_of(secret).get(ACCOUNT_UID)
     return bool(uid) and uid != objects.uid(account)

@@ -13,7 +13,7 @@ from typing import Any
 
 from k8sfromscratch.api import cron
 from k8sfromscratch.api.conditions import condition_of
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, metadata_of, spec_of, status_of
 from k8sfromscratch.api.registry import CRON_JOBS, JOBS
 from k8sfromscratch.api.times import format_time, parse_time, seconds_until
 from k8sfromscratch.core import objects
@@ -33,9 +33,9 @@ def plan(cron_job: Object | None, jobs: Sequence[Object], zone: tzinfo | None, n
     `jobs` are the Jobs that it controls. `zone` is the time zone that `spec.timeZone` names, or None if that zone is
     unknown.
     """
-    if cron_job is None or objects.is_deleting(cron_job):
+    if cron_job is None or is_deleting(cron_job):
         return NOTHING
-    spec = objects.spec(cron_job)
+    spec = spec_of(cron_job)
     ended = [job for job in jobs if _end_condition(job)]
     running = [job for job in jobs if not _end_condition(job) and _is_scheduled(cron_job, job)]
     steps: list[Step] = [
@@ -52,7 +52,7 @@ def plan(cron_job: Object | None, jobs: Sequence[Object], zone: tzinfo | None, n
         except cron.InvalidSchedule as error:
             problem = f"unparseable schedule: {error}"
         else:
-            last = parse_time(objects.status(cron_job).get("lastScheduleTime") or objects.created_at(cron_job))
+            last = parse_time(status_of(cron_job).get("lastScheduleTime") or objects.created_at(cron_job))
             latest = schedule.latest(last, now, zone)
             due_minute, warning = _find_due_minute(cron_job, schedule, zone, last, latest, now)
             steps += warning
@@ -83,7 +83,7 @@ def plan(cron_job: Object | None, jobs: Sequence[Object], zone: tzinfo | None, n
 
     def conclude(failures: tuple[str, ...]) -> tuple[Step, ...]:
         final = status if not failures else _build_status(cron_job, running, ended, None)
-        if final == objects.status(cron_job):
+        if final == status_of(cron_job):
             return ()
         return (Update(CRON_JOBS, objects.copy_with(cron_job, status=final), subresource="status"),)
 
@@ -98,7 +98,7 @@ def _find_due_minute(
     cron_job: Object, schedule: cron.Schedule, zone: tzinfo, last: datetime, latest: datetime | None, now: datetime
 ) -> tuple[datetime | None, list[Step]]:
     """Returns `latest` unless it is too late to start, and warnings about the times that were missed since `last`."""
-    deadline_s = objects.spec(cron_job).get("startingDeadlineSeconds")
+    deadline_s = spec_of(cron_job).get("startingDeadlineSeconds")
     since = last
     if deadline_s is not None and deadline_s < seconds_until(now, last):
         since = now - timedelta(seconds=deadline_s)
@@ -122,7 +122,7 @@ def _end_condition(job: Object) -> str | None:
 
 def _active_uids(cron_job: Object) -> set[str | None]:
     """Returns the uids in `status.active`."""
-    return {reference.get("uid") for reference in objects.status(cron_job).get("active") or ()}
+    return {reference.get("uid") for reference in status_of(cron_job).get("active") or ()}
 
 
 def _is_scheduled(cron_job: Object, job: Object) -> bool:
@@ -131,7 +131,7 @@ def _is_scheduled(cron_job: Object, job: Object) -> bool:
     `kubectl create job --from=cronjob/…` creates a Job that the CronJob owns but that lacks the annotation. The
     concurrency policy does not apply to such a Job.
     """
-    return objects.uid(job) in _active_uids(cron_job) or SCHEDULED_TIMESTAMP in objects.annotations(job)
+    return objects.uid(job) in _active_uids(cron_job) or SCHEDULED_TIMESTAMP in annotations_of(job)
 
 
 def _unexpected_job_events(cron_job: Object, jobs: Sequence[Object]) -> list[Step]:
@@ -169,10 +169,8 @@ def _history_deletions(cron_job: Object, ended: Sequence[Object]) -> list[Step]:
         ("Complete", "successfulJobsHistoryLimit", 3),
         ("Failed", "failedJobsHistoryLimit", 1),
     ):
-        limit = objects.spec(cron_job).get(field, default)
-        kept = [
-            job for job in objects.sort_by_age(ended) if _end_condition(job) == kind and not objects.is_deleting(job)
-        ]
+        limit = spec_of(cron_job).get(field, default)
+        kept = [job for job in objects.sort_by_age(ended) if _end_condition(job) == kind and not is_deleting(job)]
         surplus_jobs += kept[: max(len(kept) - limit, 0)]
     return [_delete_job(cron_job, job) for job in surplus_jobs]
 
@@ -192,8 +190,8 @@ def _delete_job(cron_job: Object, job: Object) -> Delete:
 
 
 def _create_job(cron_job: Object, scheduled: datetime) -> Create:
-    template = objects.spec(cron_job)["jobTemplate"]
-    wanted = template.get("metadata") or {}
+    template = spec_of(cron_job)["jobTemplate"]
+    wanted = metadata_of(template)
     metadata: dict[str, Any] = {
         "name": job_name(cron_job, scheduled),
         "namespace": objects.namespace(cron_job),
@@ -205,7 +203,7 @@ def _create_job(cron_job: Object, scheduled: datetime) -> Create:
         "apiVersion": JOBS.api_version,
         "kind": JOBS.kind,
         "metadata": metadata,
-        "spec": copy_object(template.get("spec") or {}),
+        "spec": copy_object(spec_of(template)),
     }
     done = Emit(cron_job, "Normal", "SuccessfulCreate", f"Created job {metadata['name']}")
     failed = Emit(cron_job, "Warning", "FailedCreate", f"Error creating job: {ERROR_TEXT}")
@@ -215,7 +213,7 @@ def _create_job(cron_job: Object, scheduled: datetime) -> Create:
 def _build_status(
     cron_job: Object, running: Sequence[Object], ended: Sequence[Object], started_minute: datetime | None
 ) -> dict[str, Any]:
-    before = objects.status(cron_job)
+    before = status_of(cron_job)
     status: dict[str, Any] = {}
     references = [
         {
@@ -232,7 +230,7 @@ def _build_status(
     last = format_time(started_minute) if started_minute is not None else before.get("lastScheduleTime")
     if last:
         status["lastScheduleTime"] = last
-    successes = [job["status"]["completionTime"] for job in ended if objects.status(job).get("completionTime")]
+    successes = [job["status"]["completionTime"] for job in ended if status_of(job).get("completionTime")]
     if latest := max([*successes, before.get("lastSuccessfulTime") or ""]):
         status["lastSuccessfulTime"] = latest
     return status

@@ -18,7 +18,7 @@ from itertools import islice
 from typing import Any
 
 from k8sfromscratch.api.conditions import Condition, find_condition, is_condition_true, with_condition
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, spec_of, status_of
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import JOBS, PODS
 from k8sfromscratch.api.times import format_time, parse_optional_time, seconds_until
@@ -58,7 +58,7 @@ def plan(job: Object | None, candidates: Sequence[Object], strays: Sequence[Obje
         return Plan(_remove_finalizers(strays))
     if not _is_managed_here(job):
         return NOTHING
-    if objects.is_deleting(job) or _is_finished(job):
+    if is_deleting(job) or _is_finished(job):
         return Plan(_remove_finalizers([*(pod for pod in candidates if objects.is_controlled_by(pod, job)), *strays]))
     claims = claim(JOBS, job, PODS, candidates, finalizer=job_pods.FINALIZER)
     if claims.steps:
@@ -67,9 +67,9 @@ def plan(job: Object | None, candidates: Sequence[Object], strays: Sequence[Obje
     pods = claims.mine
     progress = _measure(job, pods)
     tally = progress.tally
-    spec = objects.spec(job)
+    spec = spec_of(job)
     running = [pod for pod in pods if job_pods.finished_as(pod) is None]
-    active = [pod for pod in running if not objects.is_deleting(pod)]
+    active = [pod for pod in running if not is_deleting(pod)]
     conditions, event = _update_conditions(job, progress, pods, len(running), now)
     verdict = find_condition(conditions, "FailureTarget") or find_condition(conditions, "SuccessCriteriaMet")
     suspended = bool(spec.get("suspend"))
@@ -97,7 +97,7 @@ def plan(job: Object | None, candidates: Sequence[Object], strays: Sequence[Obje
     status = _build_status(job, progress, pods, active, conditions, now)
 
     def conclude(failures: tuple[str, ...]) -> tuple[Step, ...]:
-        return () if status == objects.status(job) else (_update_status(job, status),)
+        return () if status == status_of(job) else (_update_status(job, status),)
 
     deadline_in_s = _deadline_in_s(job, now) if verdict is None else None
     return Plan(tuple(steps), conclude, requeue_after_s=earliest(wait_s, deadline_in_s))
@@ -110,7 +110,7 @@ def _remove_finalizers(pods: Sequence[Object]) -> tuple[Step, ...]:
 
 
 def _is_managed_here(job: Object) -> bool:
-    return objects.spec(job).get("managedBy", "kubernetes.io/job-controller") == "kubernetes.io/job-controller"
+    return spec_of(job).get("managedBy", "kubernetes.io/job-controller") == "kubernetes.io/job-controller"
 
 
 def _is_finished(job: Object) -> bool:
@@ -118,7 +118,7 @@ def _is_finished(job: Object) -> bool:
 
 
 def _is_indexed(job: Object) -> bool:
-    return objects.spec(job).get("completionMode") == "Indexed"
+    return spec_of(job).get("completionMode") == "Indexed"
 
 
 @record
@@ -135,9 +135,9 @@ class _Progress:
 def _measure(job: Object, pods: Sequence[Object]) -> _Progress:
     succeeded: set[int] = set()
     if _is_indexed(job):
-        succeeded = job_pods.succeeded_indexes(job, pods, objects.spec(job)["completions"])
+        succeeded = job_pods.succeeded_indexes(job, pods, spec_of(job)["completions"])
     failed = job_policies.failed_indexes(job, pods) - succeeded
-    conditions = objects.status(job).get("conditions") or ()
+    conditions = status_of(job).get("conditions") or ()
     is_decided = any(find_condition(conditions, kind) for kind in ("SuccessCriteriaMet", "FailureTarget"))
     held = frozenset[str]() if is_decided else job_policies.held_pods(job, pods, succeeded | failed)
     tally = job_pods.count_pods(job, pods, job_policies.ignored_pods(job, pods), held)
@@ -145,7 +145,7 @@ def _measure(job: Object, pods: Sequence[Object]) -> _Progress:
 
 
 def _wanted_active(job: Object, progress: _Progress, active: int) -> int:
-    spec = objects.spec(job)
+    spec = spec_of(job)
     parallelism, completions = spec.get("parallelism", 1), spec.get("completions")
     if completions is None:
         # A work queue: after the first success, the other pods finish and no new pod starts.
@@ -157,7 +157,7 @@ def _update_conditions(
     job: Object, progress: _Progress, pods: Sequence[Object], running: int, now: datetime
 ) -> tuple[list[Condition], Emit | None]:
     """Returns the updated conditions, and the event that reports the change."""
-    conditions: list[Condition] = list(objects.status(job).get("conditions") or ())
+    conditions: list[Condition] = list(status_of(job).get("conditions") or ())
     verdict = find_condition(conditions, "FailureTarget") or find_condition(conditions, "SuccessCriteriaMet")
     if verdict is None:
         decision = _find_failure(job, progress, pods, now) or _find_success(job, progress, running)
@@ -179,7 +179,7 @@ def _find_failure(
     job: Object, progress: _Progress, pods: Sequence[Object], now: datetime
 ) -> tuple[str, str, str] | None:
     """Returns type, reason and message of the condition if the Job has failed."""
-    spec, kind = objects.spec(job), "FailureTarget"
+    spec, kind = spec_of(job), "FailureTarget"
     if (why := job_policies.why_job_fails(job, pods)) is not None:
         return kind, "PodFailurePolicy", why
     backoff_limit = spec.get("backoffLimit", 6)
@@ -200,11 +200,11 @@ def _find_failure(
 
 def _count_restarts(job: Object, pods: Sequence[Object]) -> int:
     """Counts the restarts of containers in unfinished pods. With `restartPolicy: OnFailure`, the pods do not fail."""
-    if objects.spec(objects.spec(job)["template"]).get("restartPolicy") != "OnFailure":
+    if spec_of(spec_of(job)["template"]).get("restartPolicy") != "OnFailure":
         return 0
     return sum(
         container.get("restartCount", 0)
-        for status in map(objects.status, pods)
+        for status in map(status_of, pods)
         if status.get("phase") in ("Pending", "Running")
         for field in ("initContainerStatuses", "containerStatuses")
         for container in status.get(field) or ()
@@ -215,7 +215,7 @@ def _find_success(job: Object, progress: _Progress, running: int) -> tuple[str, 
     """Returns type, reason and message of the condition if the Job has succeeded."""
     if (rule := job_policies.match_success(job, progress.succeeded)) is not None:
         return "SuccessCriteriaMet", "SuccessPolicy", f"Matched rules at index {rule}"
-    completions = objects.spec(job).get("completions")
+    completions = spec_of(job).get("completions")
     if (progress.count >= completions) if completions is not None else (progress.count > 0 and running == 0):
         return "SuccessCriteriaMet", "CompletionsReached", "Reached expected number of succeeded pods"
     return None
@@ -223,7 +223,7 @@ def _find_success(job: Object, progress: _Progress, running: int) -> tuple[str, 
 
 def _update_suspended(job: Object, conditions: list[Condition], now: datetime) -> tuple[list[Condition], Emit | None]:
     present = find_condition(conditions, "Suspended")
-    if objects.spec(job).get("suspend"):
+    if spec_of(job).get("suspend"):
         if present is None or present["status"] != "True":
             wanted = _condition("Suspended", "JobSuspended", "Job suspended", now)
             return with_condition(conditions, wanted), Emit(job, "Normal", "Suspended", "Job suspended")
@@ -246,8 +246,8 @@ def _condition(kind: str, reason: str, message: str, now: datetime) -> Condition
 
 
 def _deadline_in_s(job: Object, now: datetime) -> float | None:
-    limit_s, started = objects.spec(job).get("activeDeadlineSeconds"), objects.status(job).get("startTime")
-    if limit_s is None or objects.spec(job).get("suspend"):
+    limit_s, started = spec_of(job).get("activeDeadlineSeconds"), status_of(job).get("startTime")
+    if limit_s is None or spec_of(job).get("suspend"):
         return None
     return seconds_until(parse_optional_time(started) or now, now) + limit_s  # the limit may not fit in a timedelta
 
@@ -279,13 +279,13 @@ def _create_pods(
     indexes: list[int | None] = [None] * count
     if _is_indexed(job):
         taken = progress.succeeded | progress.failed | {job_pods.completion_index(pod) for pod in present}
-        every, waits = range(objects.spec(job)["completions"]), dict[int, float]()  # there can be two billion indexes
-        if objects.spec(job).get("backoffLimitPerIndex") is not None:
+        every, waits = range(spec_of(job)["completions"]), dict[int, float]()  # there can be two billion indexes
+        if spec_of(job).get("backoffLimitPerIndex") is not None:
             tried = {i for pod in pods if (i := job_pods.completion_index(pod)) is not None and i in every} - taken
             waits = {i: job_policies.index_delay_s(pods, i, now, BACKOFF_FIRST_S, BACKOFF_MAX_S) for i in tried}
             delay_s = min((wait_s for wait_s in waits.values() if wait_s), default=None)
         indexes = [*islice((index for index in every if index not in taken and not waits.get(index)), count)]
-    if objects.spec(job).get("backoffLimitPerIndex") is None and (wait_s := _backoff_s(pods, now)) is not None:
+    if spec_of(job).get("backoffLimitPerIndex") is None and (wait_s := _backoff_s(pods, now)) is not None:
         return (), wait_s
     done = Emit(job, "Normal", "SuccessfulCreate", f"Created pod: {CREATED_NAME}")
     failed = Emit(job, "Warning", "FailedCreate", f"Error creating: {ERROR_TEXT}")
@@ -310,9 +310,9 @@ def _build_status(
     conditions: list[Condition],
     now: datetime,
 ) -> dict[str, Any]:
-    before, tally = objects.status(job), progress.tally
-    suspended = bool(objects.spec(job).get("suspend"))
-    terminating = sum(job_pods.finished_as(pod) is None and objects.is_deleting(pod) for pod in pods)
+    before, tally = status_of(job), progress.tally
+    suspended = bool(spec_of(job).get("suspend"))
+    terminating = sum(job_pods.finished_as(pod) is None and is_deleting(pod) for pod in pods)
     status: dict[str, Any] = {
         "terminating": terminating,
         "ready": sum(objects.is_pod_ready(pod) for pod in active),
@@ -323,7 +323,7 @@ def _build_status(
     if _is_indexed(job):
         counts = {"succeeded": progress.count, "failed": tally.failed}
         status |= {"completedIndexes": job_pods.format_indexes(progress.succeeded)} if progress.succeeded else {}
-        if objects.spec(job).get("backoffLimitPerIndex") is not None:
+        if spec_of(job).get("backoffLimitPerIndex") is not None:
             status["failedIndexes"] = job_pods.format_indexes(progress.failed)
     else:
         counts = {"succeeded": tally.succeeded, "failed": tally.failed}

@@ -14,7 +14,7 @@ twice.
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, controller_of, is_deleting, labels_of, spec_of, status_of
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.core import objects
@@ -48,17 +48,17 @@ def finished_as(pod: Object) -> str | None:
 
     A deleted pod that never started has failed.
     """
-    phase = objects.status(pod).get("phase")
+    phase = status_of(pod).get("phase")
     if phase == "Succeeded":
         return "succeeded"
-    if phase == "Failed" or (objects.is_deleting(pod) and phase == "Pending"):
+    if phase == "Failed" or (is_deleting(pod) and phase == "Pending"):
         return "failed"
     return None
 
 
 def count_pods(job: Object, pods: Sequence[Object], ignored: Collection[str] = (), held: Collection[str] = ()) -> Tally:
     """Counts the finished pods. Pods whose uid is in `ignored` do not count. Those in `held` keep their finalizer."""
-    status = objects.status(job)
+    status = status_of(job)
     recorded: dict[str, list[str]] = status.get("uncountedTerminatedPods") or {}
     tracked = {objects.uid(pod): pod for pod in pods if FINALIZER in objects.finalizers(pod)}
     counts = {"succeeded": status.get("succeeded", 0), "failed": status.get("failed", 0)}
@@ -98,7 +98,7 @@ def remove_finalizer(pod: Object) -> Patch:
 
 
 def completion_index(pod: Object) -> int | None:
-    text = objects.annotations(pod).get(COMPLETION_INDEX, "")
+    text = annotations_of(pod).get(COMPLETION_INDEX, "")
     return int(text) if text.isascii() and text.isdigit() else None
 
 
@@ -124,7 +124,7 @@ def format_indexes(indexes: Iterable[int]) -> str:
 
 
 def succeeded_indexes(job: Object, pods: Sequence[Object], completions: int) -> set[int]:
-    done = parse_indexes(objects.status(job).get("completedIndexes", ""))
+    done = parse_indexes(status_of(job).get("completedIndexes", ""))
     done |= {index for pod in pods if finished_as(pod) == "succeeded" and (index := completion_index(pod)) is not None}
     return {index for index in done if index < completions}
 
@@ -136,9 +136,9 @@ def job_name(pod: Object) -> str | None:
     """
     if FINALIZER not in objects.finalizers(pod):
         return None
-    owner = objects.controller_of(pod)
+    owner = controller_of(pod)
     if owner is None:
-        return objects.labels(pod).get("batch.kubernetes.io/job-name")
+        return labels_of(pod).get("batch.kubernetes.io/job-name")
     return str(owner["name"]) if owner["kind"] == "Job" else None
 
 
@@ -155,7 +155,7 @@ def job_labels(job: Object) -> dict[str, str]:
 
 def build_pod(job: Object, resource: Any, index: int | None, annotations: Mapping[str, str]) -> Object:
     """Returns a new pod. `index` is None if the Job is not indexed."""
-    pod = objects.pod_from_template(objects.spec(job)["template"], resource, job)
+    pod = objects.pod_from_template(spec_of(job)["template"], resource, job)
     metadata = pod["metadata"]
     metadata["labels"] = {**metadata.get("labels", {}), **job_labels(job)}
     metadata["finalizers"] = [*metadata.get("finalizers", ()), FINALIZER]

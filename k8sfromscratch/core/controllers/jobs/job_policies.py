@@ -18,7 +18,7 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import Any, NamedTuple
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, spec_of, status_of
 from k8sfromscratch.api.times import seconds_until
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.backoff import backoff_s
@@ -37,7 +37,7 @@ class Match(NamedTuple):
 
 def match_failure(job: Object, pod: Object) -> Match | None:
     """Returns the first rule that matches a failed pod."""
-    policy = objects.spec(job).get("podFailurePolicy") or {}
+    policy = spec_of(job).get("podFailurePolicy") or {}
     for number, rule in enumerate(policy.get("rules") or ()):
         why = _match_exit_code(rule.get("onExitCodes"), pod) or _match_condition(rule.get("onPodConditions"), pod)
         if why:
@@ -48,7 +48,7 @@ def match_failure(job: Object, pod: Object) -> Match | None:
 def _match_exit_code(wanted: dict[str, Any] | None, pod: Object) -> str | None:
     if not wanted:
         return None
-    status = objects.status(pod)
+    status = status_of(pod)
     for container in [*(status.get("containerStatuses") or ()), *(status.get("initContainerStatuses") or ())]:
         code = ((container.get("state") or {}).get("terminated") or {}).get("exitCode", 0)
         if not code or wanted.get("containerName", container["name"]) != container["name"]:
@@ -59,7 +59,7 @@ def _match_exit_code(wanted: dict[str, Any] | None, pod: Object) -> str | None:
 
 
 def _match_condition(patterns: Sequence[dict[str, Any]] | None, pod: Object) -> str | None:
-    found = {(one.get("type"), one.get("status")) for one in objects.status(pod).get("conditions") or ()}
+    found = {(one.get("type"), one.get("status")) for one in status_of(pod).get("conditions") or ()}
     for pattern in patterns or ():
         if (pattern["type"], pattern.get("status", "True")) in found:
             return f"Pod {_full_name(pod)} has condition {pattern['type']}"
@@ -78,7 +78,7 @@ def why_job_fails(job: Object, pods: Sequence[Object]) -> str | None:
 
 def ignored_pods(job: Object, pods: Sequence[Object]) -> frozenset[str]:
     """Returns the uids of the failed pods that do not count."""
-    if not objects.spec(job).get("podFailurePolicy"):
+    if not spec_of(job).get("podFailurePolicy"):
         return frozenset()
     return frozenset(objects.uid(pod) for pod in pods if finished_as(pod) == "failed" and _is_ignored(job, pod))
 
@@ -93,11 +93,11 @@ def _is_ignored(job: Object, pod: Object) -> bool:
 
 def failed_indexes(job: Object, pods: Sequence[Object]) -> set[int]:
     """Returns the indexes that have failed for good. It is empty for Jobs without `backoffLimitPerIndex`."""
-    spec = objects.spec(job)
+    spec = spec_of(job)
     limit = spec.get("backoffLimitPerIndex")
     if limit is None:
         return set()
-    failed = parse_indexes(objects.status(job).get("failedIndexes") or "")
+    failed = parse_indexes(status_of(job).get("failedIndexes") or "")
     for pod in pods:
         index = completion_index(pod)
         if index is None or index >= spec["completions"] or finished_as(pod) != "failed":
@@ -114,9 +114,9 @@ def held_pods(job: Object, pods: Sequence[Object], ended: set[int]) -> frozenset
 
     `ended` contains the indexes that need no further pod.
     """
-    if objects.spec(job).get("backoffLimitPerIndex") is None:
+    if spec_of(job).get("backoffLimitPerIndex") is None:
         return frozenset()
-    done = ended | {completion_index(pod) for pod in pods if finished_as(pod) is None and not objects.is_deleting(pod)}
+    done = ended | {completion_index(pod) for pod in pods if finished_as(pod) is None and not is_deleting(pod)}
     return frozenset(
         objects.uid(pod) for pod in pods if finished_as(pod) == "failed" and completion_index(pod) not in done
     )
@@ -124,7 +124,7 @@ def held_pods(job: Object, pods: Sequence[Object], ended: set[int]) -> frozenset
 
 def count_failures(job: Object, pods: Sequence[Object], index: int) -> dict[str, str]:
     """Returns the annotations with the numbers of earlier failures for the next pod of an index."""
-    if objects.spec(job).get("backoffLimitPerIndex") is None:
+    if spec_of(job).get("backoffLimitPerIndex") is None:
         return {}
     last = _last_failure(pods, index)
     if last is None:
@@ -153,7 +153,7 @@ def _last_failure(pods: Sequence[Object], index: int) -> Object | None:
 
 
 def _count(pod: Object, annotation: str) -> int:
-    text = objects.annotations(pod).get(annotation, "")
+    text = annotations_of(pod).get(annotation, "")
     return int(text) if text.isascii() and text.isdigit() else 0
 
 
@@ -162,7 +162,7 @@ def _count(pod: Object, annotation: str) -> int:
 
 def match_success(job: Object, succeeded: set[int]) -> int | None:
     """Returns the number of the first rule of `successPolicy` that the succeeded indexes fulfill."""
-    policy = objects.spec(job).get("successPolicy") or {}
+    policy = spec_of(job).get("successPolicy") or {}
     for number, rule in enumerate(policy.get("rules") or ()):
         text, count = rule.get("succeededIndexes"), rule.get("succeededCount")
         chosen = parse_ranges(text or "")

@@ -3,7 +3,7 @@
 from datetime import datetime, timedelta
 
 from k8sfromscratch.api.conditions import condition_of
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, spec_of
 from k8sfromscratch.api.registry import JOBS
 from k8sfromscratch.api.times import parse_time, seconds_until
 from k8sfromscratch.core import objects
@@ -19,9 +19,9 @@ def finished_at(job: Object) -> datetime | None:
 
 
 def plan(job: Object | None, now: datetime) -> Plan:
-    if job is None or objects.is_deleting(job):
+    if job is None or is_deleting(job):
         return NOTHING
-    ttl_s, finished = objects.spec(job).get("ttlSecondsAfterFinished"), finished_at(job)
+    ttl_s, finished = spec_of(job).get("ttlSecondsAfterFinished"), finished_at(job)
     if ttl_s is None or finished is None:
         return NOTHING
     left_s = seconds_until(finished + timedelta(seconds=ttl_s), now)

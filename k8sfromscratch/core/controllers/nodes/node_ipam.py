@@ -7,7 +7,7 @@ removed nodes are used again.
 from collections.abc import Iterator, Sequence
 from ipaddress import IPv4Network, IPv6Network, ip_network
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, spec_of
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import NODES
 from k8sfromscratch.core import objects
@@ -41,7 +41,7 @@ def plan(nodes: Sequence[Object], pools: Sequence[Pool], reserved: Sequence[Netw
     `reserved` ranges, such as the Services', must not overlap with them.
     """
     used = [ip_network(cidr, strict=False) for node in nodes for cidr in _assigned_cidrs(node)]
-    waiting = objects.sort_by_age(node for node in nodes if not _assigned_cidrs(node) and not objects.is_deleting(node))
+    waiting = objects.sort_by_age(node for node in nodes if not _assigned_cidrs(node) and not is_deleting(node))
     if not waiting:
         return Plan()
     free_ranges = [_free_ranges(pool, used, reserved) for pool in pools]
@@ -60,7 +60,7 @@ def plan(nodes: Sequence[Object], pools: Sequence[Pool], reserved: Sequence[Netw
 
 
 def _assigned_cidrs(node: Object) -> list[str]:
-    spec = objects.spec(node)
+    spec = spec_of(node)
     return spec.get("podCIDRs") or ([spec["podCIDR"]] if spec.get("podCIDR") else [])
 
 

@@ -18,7 +18,7 @@ from datetime import datetime, timedelta
 from enum import Enum
 
 from k8sfromscratch.api.conditions import condition_of, conditions_of, find_condition, is_condition_true, with_condition
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, labels_of, spec_of, status_of
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import NODES, PODS
 from k8sfromscratch.api.times import format_time, parse_optional_time, parse_time, seconds_until
@@ -66,7 +66,7 @@ def observe(previous: Health | None, node: Object, lease: Object | None, now: da
     """Returns the node's next `Health`. For a node that has never posted a status, the time starts at its creation."""
     ready = condition_of(node, "Ready")
     heartbeat = (ready or {}).get("lastHeartbeatTime") or ""
-    renewed = objects.spec(lease).get("renewTime") or "" if lease is not None else ""
+    renewed = spec_of(lease).get("renewTime") or "" if lease is not None else ""
     if previous is None:
         probed_at = now if ready is not None else (parse_optional_time(objects.created_at(node)) or now)
         return Health(heartbeat, renewed, probed_at, now)
@@ -88,7 +88,7 @@ def plan(
 
     `pods` are the pods on it. `nodes` are all nodes; they determine the zone's state.
     """
-    if node is None or health is None or objects.is_deleting(node):
+    if node is None or health is None or is_deleting(node):
         return NOTHING
     ready = condition_of(node, "Ready")
     grace_s = options.grace_period_s if ready is not None else options.startup_grace_period_s
@@ -145,7 +145,7 @@ def _set_conditions_unknown(node: Object, now: datetime) -> tuple[Step, ...]:
         if was_ready
         else None
     )
-    changed = objects.copy_with(node, status={**objects.status(node), "conditions": conditions})
+    changed = objects.copy_with(node, status={**status_of(node), "conditions": conditions})
     return (Update(NODES, changed, subresource="status", done=event),)
 
 
@@ -174,7 +174,7 @@ def _mark_not_ready(pod: Object, now: datetime) -> Write:
 
 
 def zone_of(node: Object) -> tuple[str, str]:
-    labels = objects.labels(node)
+    labels = labels_of(node)
     return labels.get("topology.kubernetes.io/region", ""), labels.get("topology.kubernetes.io/zone", "")
 
 

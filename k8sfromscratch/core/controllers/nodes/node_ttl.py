@@ -5,7 +5,7 @@ The value grows with the number of nodes, so that the kubelets of a large cluste
 
 import math
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, is_deleting
 from k8sfromscratch.api.registry import NODES
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.plan import NOTHING, Patch, Plan
@@ -27,9 +27,9 @@ def ttl_s(count: int, current: str | None) -> int:
 
 def plan(node: Object | None, count: int) -> Plan:
     """Returns the patch that updates the node's annotation. `count` is the number of nodes in the cluster."""
-    if node is None or objects.is_deleting(node):
+    if node is None or is_deleting(node):
         return NOTHING
-    current = objects.annotations(node).get(ANNOTATION)
+    current = annotations_of(node).get(ANNOTATION)
     wanted = str(ttl_s(count, current))
     if wanted == current:
         return NOTHING

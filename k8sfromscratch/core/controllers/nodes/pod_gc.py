@@ -8,7 +8,8 @@ others have no kubelet that could confirm the deletion.
 from collections.abc import Collection, Mapping, Sequence
 from datetime import datetime
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, spec_of
+from k8sfromscratch.api.pods.spec import is_terminal
 from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.nodes import taints
@@ -39,17 +40,13 @@ def plan(
         reason = _orphan_reason(pod, nodes, gone)
         if reason is not None:
             orphan_uids.add(objects.uid(pod))
-            if objects.status(pod).get("phase") not in ("Succeeded", "Failed"):
+            if not is_terminal(pod):
                 patches.append(add_disruption_condition(pod, "DeletionByPodGC", reason, now, phase="Failed"))
             deletions.append(
                 Delete(PODS, objects.namespace(pod), objects.name(pod), objects.uid(pod), grace_period_s=0)
             )
     if terminated_threshold > 0:
-        finished = [
-            pod
-            for pod in pods
-            if objects.status(pod).get("phase") in ("Succeeded", "Failed") and objects.uid(pod) not in orphan_uids
-        ]
+        finished = [pod for pod in pods if is_terminal(pod) and objects.uid(pod) not in orphan_uids]
         surplus = objects.sort_by_age(finished)[: max(len(finished) - terminated_threshold, 0)]
         deletions += [Delete(PODS, objects.namespace(pod), objects.name(pod), objects.uid(pod)) for pod in surplus]
     if not deletions:
@@ -59,15 +56,15 @@ def plan(
 
 
 def _orphan_reason(pod: Object, nodes: Mapping[str, Object], gone: Collection[str]) -> str | None:
-    node_name = objects.spec(pod).get("nodeName")
+    node_name = spec_of(pod).get("nodeName")
     if not node_name:
-        return "PodGC: pod was being deleted and never scheduled" if objects.is_deleting(pod) else None
+        return "PodGC: pod was being deleted and never scheduled" if is_deleting(pod) else None
     if node_name in gone:
         return "PodGC: node no longer exists"
     node = nodes.get(node_name)
     if (
         node is not None
-        and objects.is_deleting(pod)
+        and is_deleting(pod)
         and taints.has_out_of_service(node)
         and taints.ready_taint(node) is not None
     ):

@@ -11,16 +11,17 @@ from datetime import datetime
 from typing import Any
 
 from k8sfromscratch.api.conditions import with_condition
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, spec_of, status_of
 from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.api.times import format_time, parse_optional_time, seconds_until
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.nodes import taints
 from k8sfromscratch.core.controllers.plan import NOTHING, Delete, Emit, Patch, Plan, earliest
+from k8sfromscratch.core.pods.tolerations import find_tolerations
 
 
 def plan(pod: Object | None, node: Object | None, noticed_at: datetime, now: datetime) -> Plan:
-    if pod is None or node is None or objects.is_deleting(pod):
+    if pod is None or node is None or is_deleting(pod):
         return NOTHING
     left_s = earliest(*(_eviction_in_s(pod, taint, noticed_at, now) for taint in taints.no_execute_taints(node)))
     if left_s is None:
@@ -41,7 +42,7 @@ def _eviction_in_s(pod: Object, taint: Mapping[str, Any], noticed_at: datetime, 
         (parse_optional_time(taint.get("timeAdded")) or noticed_at),
         (parse_optional_time(objects.created_at(pod)) or noticed_at),
     )
-    toleration = taints.first_toleration(objects.spec(pod).get("tolerations") or (), taint)
+    toleration = next(iter(find_tolerations(spec_of(pod).get("tolerations") or (), taint)), None)
     if toleration is None:
         return seconds_until(since, now)
     seconds = toleration.get("tolerationSeconds")
@@ -57,7 +58,7 @@ def add_disruption_condition(pod: Object, reason: str, message: str, now: dateti
         "message": message,
         "lastTransitionTime": format_time(now),
     }
-    conditions = with_condition(objects.status(pod).get("conditions") or (), target)
+    conditions = with_condition(status_of(pod).get("conditions") or (), target)
     patch = {"metadata": {"uid": objects.uid(pod)}, "status": {**status, "conditions": conditions}}
     return Patch(
         PODS, objects.namespace(pod), objects.name(pod), patch, subresource="status", ignore=frozenset({"NotFound"})

@@ -1,13 +1,12 @@
-"""Node taints: computes the taints for a node's conditions, and matches tolerations."""
+"""Node taints: computes the taints for a node's conditions."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from datetime import datetime
 from typing import Any
 
 from k8sfromscratch.api.conditions import condition_of, conditions_by_type, conditions_of
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, spec_of
 from k8sfromscratch.api.times import format_time
-from k8sfromscratch.core import objects
 
 Taint = dict[str, Any]
 
@@ -29,7 +28,7 @@ _NO_EXECUTE_KEYS = (NOT_READY, UNREACHABLE)
 
 
 def taints_of(node: Object) -> list[Taint]:
-    return objects.spec(node).get("taints") or []
+    return spec_of(node).get("taints") or []
 
 
 def ready_taint(node: Object) -> str | None:
@@ -47,7 +46,7 @@ def desired_taints(node: Object, *, evict: bool | None, now: datetime) -> list[T
     keys = {_BY_CONDITION.get((kind, c["status"])) for kind, c in conditions_by_type(conditions_of(node)).items()} - {
         None
     }
-    if objects.spec(node).get("unschedulable"):
+    if spec_of(node).get("unschedulable"):
         keys.add(UNSCHEDULABLE)
     managed = {(key, "NoSchedule") for key in keys}
     present = {(taint["key"], taint["effect"]) for taint in taints_of(node)}
@@ -83,24 +82,6 @@ def evicting_since(node: Object) -> str | None:
     return max(
         (t.get("timeAdded") or "" for t in no_execute_taints(node) if t["key"] in _NO_EXECUTE_KEYS), default=None
     )
-
-
-def tolerates(toleration: Mapping[str, Any], taint: Mapping[str, Any]) -> bool:
-    """Returns whether the toleration matches the taint.
-
-    An empty key or effect matches all. `Exists` ignores the value.
-    """
-    if toleration.get("effect") and toleration["effect"] != taint["effect"]:
-        return False
-    if toleration.get("key") and toleration["key"] != taint["key"]:
-        return False
-    if toleration.get("operator", "Equal") == "Exists":
-        return True
-    return bool(toleration.get("key")) and (toleration.get("value") or "") == (taint.get("value") or "")
-
-
-def first_toleration(tolerations: Iterable[Mapping[str, Any]], taint: Mapping[str, Any]) -> Mapping[str, Any] | None:
-    return next((toleration for toleration in tolerations if tolerates(toleration, taint)), None)
 
 
 def has_out_of_service(node: Object) -> bool:

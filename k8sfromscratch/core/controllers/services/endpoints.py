@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from datetime import datetime
 from typing import Any
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, labels_of, spec_of
 from k8sfromscratch.api.registry import ENDPOINTS
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.plan import NOTHING, Create, Delete, Plan, Update
@@ -26,16 +26,16 @@ def plan(service: Object | None, pods: Sequence[Object], current: Object | None,
     `current` is the existing Endpoints object with the Service's name, or None.
     """
     if service is None:
-        is_managed = current is not None and objects.labels(current).get(MANAGED_BY) == CONTROLLER
+        is_managed = current is not None and labels_of(current).get(MANAGED_BY) == CONTROLLER
         return (
             Plan((Delete(ENDPOINTS, objects.namespace(current), objects.name(current), objects.uid(current)),))
             if is_managed and current
             else NOTHING
         )
-    if objects.spec(service).get("type") == "ExternalName" or not objects.spec(service).get("selector"):
+    if spec_of(service).get("type") == "ExternalName" or not spec_of(service).get("selector"):
         return NOTHING
-    publish = bool(objects.spec(service).get("publishNotReadyAddresses"))
-    backends = [pod for pod in service_backends.backends(service, pods) if publish or not objects.is_deleting(pod)]
+    publish = bool(spec_of(service).get("publishNotReadyAddresses"))
+    backends = [pod for pod in service_backends.backends(service, pods) if publish or not is_deleting(pod)]
     subsets, truncated = _build_subsets(service, backends, publish)
     labels = {**service_backends.service_labels(service), MANAGED_BY: CONTROLLER}
     annotations = {service_backends.LAST_CHANGE_TRIGGER: service_backends.last_change(service, backends)}
@@ -53,14 +53,14 @@ def plan(service: Object | None, pods: Sequence[Object], current: Object | None,
         )
     if (
         (current.get("subsets") or []) == subsets
-        and objects.labels(current) == labels
-        and (OVER_CAPACITY in objects.annotations(current)) == truncated
+        and labels_of(current) == labels
+        and (OVER_CAPACITY in annotations_of(current)) == truncated
     ):
         return NOTHING
     changed = objects.copy_with(current, subsets=subsets)
     others = {
         k: v
-        for k, v in objects.annotations(current).items()
+        for k, v in annotations_of(current).items()
         if k not in (OVER_CAPACITY, service_backends.LAST_CHANGE_TRIGGER)
     }
     changed["metadata"] |= {"labels": labels, "annotations": {**others, **annotations}}
@@ -99,6 +99,6 @@ def _build_address(service: Object, pod: Object, address: str) -> dict[str, Any]
     entry: dict[str, Any] = {"ip": address, "targetRef": service_backends.target_reference(pod)}
     if hostname := service_backends.hostname(service, pod):
         entry["hostname"] = hostname
-    if node_name := objects.spec(pod).get("nodeName"):
+    if node_name := spec_of(pod).get("nodeName"):
         entry["nodeName"] = node_name
     return entry

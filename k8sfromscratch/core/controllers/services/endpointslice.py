@@ -14,13 +14,13 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 from typing import Any
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, labels_of, spec_of
 from k8sfromscratch.api.registry import ENDPOINT_SLICES, SERVICES
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.plan import NOTHING, Create, Delete, Emit, Plan, Step, Update
 from k8sfromscratch.core.controllers.services import service_backends, zone_hints
+from k8sfromscratch.core.network.service_endpoints import SERVICE_NAME_LABEL
 
-SERVICE_NAME = "kubernetes.io/service-name"
 MANAGED_BY = "endpointslice.kubernetes.io/managed-by"
 CONTROLLER = "endpointslice-controller.k8s.io"
 CLOSE = ("PreferClose", "PreferSameZone", "PreferSameNode")
@@ -45,11 +45,7 @@ def plan(
 
     `nodes` contains at least those of the pods. If the Service uses Topology Aware Routing, it must contain all.
     """
-    if (
-        service is None
-        or objects.spec(service).get("type") == "ExternalName"
-        or not objects.spec(service).get("selector")
-    ):
+    if service is None or spec_of(service).get("type") == "ExternalName" or not spec_of(service).get("selector"):
         # The garbage collector deletes the slices of a deleted Service. If a Service has lost its selector, its slices
         # stay: another controller or a user may manage them now.
         return NOTHING
@@ -60,13 +56,13 @@ def plan(
         present = [
             endpoint_slice
             for endpoint_slice in slices
-            if endpoint_slice.get("addressType") == family and not objects.is_deleting(endpoint_slice)
+            if endpoint_slice.get("addressType") == family and not is_deleting(endpoint_slice)
         ]
         steps += _plan_family(service, family, backends, present, nodes, max_endpoints)
     steps += [
         _delete_slice(endpoint_slice)
         for endpoint_slice in slices
-        if endpoint_slice.get("addressType") not in families and not objects.is_deleting(endpoint_slice)
+        if endpoint_slice.get("addressType") not in families and not is_deleting(endpoint_slice)
     ]
     return Plan(tuple(steps))
 
@@ -178,9 +174,9 @@ def _build_endpoint(service: Object, pod: Object, addresses: list[str], nodes: M
     `serving` means that the pod is ready, `terminating` that it is being deleted, and `ready` that it should get new
     connections.
     """
-    terminating = objects.is_deleting(pod)
+    terminating = is_deleting(pod)
     serving = objects.is_pod_ready(pod)
-    ready = bool(objects.spec(service).get("publishNotReadyAddresses")) or (serving and not terminating)
+    ready = bool(spec_of(service).get("publishNotReadyAddresses")) or (serving and not terminating)
     endpoint: Endpoint = {
         "addresses": addresses,
         "conditions": {"ready": ready, "serving": serving, "terminating": terminating},
@@ -188,12 +184,12 @@ def _build_endpoint(service: Object, pod: Object, addresses: list[str], nodes: M
     }
     if hostname := service_backends.hostname(service, pod):
         endpoint["hostname"] = hostname
-    if node_name := objects.spec(pod).get("nodeName"):
+    if node_name := spec_of(pod).get("nodeName"):
         endpoint["nodeName"] = node_name
-        zone = objects.labels(nodes[node_name]).get(zone_hints.ZONE) if node_name in nodes else None
+        zone = labels_of(nodes[node_name]).get(zone_hints.ZONE) if node_name in nodes else None
         if zone:
             endpoint["zone"] = zone
-    distribution = None if zone_hints.is_requested(service) else objects.spec(service).get("trafficDistribution")
+    distribution = None if zone_hints.is_requested(service) else spec_of(service).get("trafficDistribution")
     if ready and (hints := _build_hints(distribution, endpoint)):
         endpoint["hints"] = hints
     return endpoint
@@ -223,7 +219,11 @@ def _ports(key: PortsKey) -> list[dict[str, Any]]:
 
 
 def _labels(service: Object) -> dict[str, str]:
-    return {**service_backends.service_labels(service), SERVICE_NAME: objects.name(service), MANAGED_BY: CONTROLLER}
+    return {
+        **service_backends.service_labels(service),
+        SERVICE_NAME_LABEL: objects.name(service),
+        MANAGED_BY: CONTROLLER,
+    }
 
 
 def _annotations(service: Object, backends: Sequence[Object]) -> dict[str, str]:
@@ -232,7 +232,7 @@ def _annotations(service: Object, backends: Sequence[Object]) -> dict[str, str]:
 
 def _is_outdated(endpoint_slice: Object, template: Object) -> bool:
     """Returns whether the labels of the slice have changed. A different trigger time does not justify an update."""
-    return objects.labels(endpoint_slice) != template["labels"]
+    return labels_of(endpoint_slice) != template["labels"]
 
 
 def _create_slice(service: Object, family: str, ports: PortsKey, endpoints: list[Endpoint], template: Object) -> Create:

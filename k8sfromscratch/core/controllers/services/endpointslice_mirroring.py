@@ -11,12 +11,13 @@ Endpoints that contain a leader election record.
 from collections.abc import Sequence
 from typing import Any
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, labels_of, spec_of
 from k8sfromscratch.api.registry import ENDPOINT_SLICES, ENDPOINTS
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.plan import Create, Delete, Plan, Step, Update
 from k8sfromscratch.core.controllers.services import service_backends
-from k8sfromscratch.core.controllers.services.endpointslice import MANAGED_BY, SERVICE_NAME
+from k8sfromscratch.core.controllers.services.endpointslice import MANAGED_BY
+from k8sfromscratch.core.network.service_endpoints import SERVICE_NAME_LABEL
 
 CONTROLLER = "endpointslicemirroring-controller.k8s.io"
 SKIP_MIRROR = "endpointslice.kubernetes.io/skip-mirror"
@@ -36,18 +37,18 @@ def plan(service: Object | None, custom_endpoints: Object | None, slices: Sequen
     `custom_endpoints` is the Endpoints object with the Service's name. `slices` are the Service's slices that this
     controller manages.
     """
-    present = [endpoint_slice for endpoint_slice in slices if not objects.is_deleting(endpoint_slice)]
+    present = [endpoint_slice for endpoint_slice in slices if not is_deleting(endpoint_slice)]
     if (
         service is None
         or custom_endpoints is None
-        or objects.is_deleting(custom_endpoints)
+        or is_deleting(custom_endpoints)
         or not _is_mirrored(service, custom_endpoints)
     ):
         return Plan(tuple(_delete_slice(endpoint_slice) for endpoint_slice in present))
     wanted = _build_endpoints_by_key(custom_endpoints)
     template = {
         "labels": _labels(service, custom_endpoints),
-        "annotations": {k: v for k, v in objects.annotations(custom_endpoints).items() if k not in _NOT_COPIED},
+        "annotations": {k: v for k, v in annotations_of(custom_endpoints).items() if k not in _NOT_COPIED},
     }
     steps: list[Step] = []
     for endpoint_slice in present:
@@ -56,8 +57,8 @@ def plan(service: Object | None, custom_endpoints: Object | None, slices: Sequen
             steps.append(_delete_slice(endpoint_slice))
         elif (
             (endpoint_slice.get("endpoints") or []) != endpoints
-            or objects.labels(endpoint_slice) != template["labels"]
-            or objects.annotations(endpoint_slice) != template["annotations"]
+            or labels_of(endpoint_slice) != template["labels"]
+            or annotations_of(endpoint_slice) != template["annotations"]
         ):
             changed = objects.copy_with(endpoint_slice, endpoints=endpoints)
             changed["metadata"] |= template
@@ -68,11 +69,9 @@ def plan(service: Object | None, custom_endpoints: Object | None, slices: Sequen
 
 
 def _is_mirrored(service: Object, custom_endpoints: Object) -> bool:
-    if objects.spec(service).get("selector") or objects.spec(service).get("type") == "ExternalName":
+    if spec_of(service).get("selector") or spec_of(service).get("type") == "ExternalName":
         return False
-    return objects.labels(custom_endpoints).get(SKIP_MIRROR) != "true" and LEADER not in objects.annotations(
-        custom_endpoints
-    )
+    return labels_of(custom_endpoints).get(SKIP_MIRROR) != "true" and LEADER not in annotations_of(custom_endpoints)
 
 
 def _build_endpoints_by_key(custom_endpoints: Object) -> dict[Key, list[dict[str, Any]]]:
@@ -106,7 +105,7 @@ def _ports_key(ports: Sequence[Object]) -> tuple[tuple[str, str, int, str], ...]
 
 
 def _labels(service: Object, custom_endpoints: Object) -> dict[str, str]:
-    return {**objects.labels(custom_endpoints), SERVICE_NAME: objects.name(service), MANAGED_BY: CONTROLLER}
+    return {**labels_of(custom_endpoints), SERVICE_NAME_LABEL: objects.name(service), MANAGED_BY: CONTROLLER}
 
 
 def _create_slice(custom_endpoints: Object, key: Key, endpoints: list[dict[str, Any]], template: Object) -> Create:

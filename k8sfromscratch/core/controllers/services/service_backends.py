@@ -4,7 +4,8 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from k8sfromscratch.api.conditions import condition_of
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, labels_of, spec_of, status_of
+from k8sfromscratch.api.pods.spec import is_terminal, long_running_containers
 from k8sfromscratch.core import objects
 
 LAST_CHANGE_TRIGGER = "endpoints.kubernetes.io/last-change-trigger-time"
@@ -12,41 +13,35 @@ HEADLESS = "service.kubernetes.io/headless"
 
 
 def is_headless(service: Object) -> bool:
-    return objects.spec(service).get("clusterIP") == "None"
+    return spec_of(service).get("clusterIP") == "None"
 
 
 def selects(service: Object, pod: Object) -> bool:
     """Returns whether the Service's selector matches the pod. A Service without a selector matches no pod."""
-    selector = objects.spec(service).get("selector") or {}
-    labels = objects.labels(pod)
+    selector = spec_of(service).get("selector") or {}
+    labels = labels_of(pod)
     return bool(selector) and all(labels.get(label) == value for label, value in selector.items())
 
 
 def backends(service: Object, pods: Iterable[Object]) -> list[Object]:
     """Returns the matching pods that have an address and have not finished, sorted by name."""
-    running = (
-        p
-        for p in pods
-        if selects(service, p)
-        and objects.status(p).get("podIP")
-        and objects.status(p).get("phase") not in ("Succeeded", "Failed")
-    )
+    running = (p for p in pods if selects(service, p) and status_of(p).get("podIP") and not is_terminal(p))
     return sorted(running, key=objects.name)
 
 
 def addresses(pod: Object, family: str) -> list[str]:
     """Returns the pod's addresses of the family `IPv4` or `IPv6`."""
-    status = objects.status(pod)
+    status = status_of(pod)
     every = [entry["ip"] for entry in status.get("podIPs") or ()] or [status["podIP"]]
     return [address for address in every if (":" in address) == (family == "IPv6")]
 
 
 def families(service: Object) -> list[str]:
     """Returns `spec.ipFamilies`, or the family of the cluster IP if the apiserver has not set this field yet."""
-    listed = objects.spec(service).get("ipFamilies")
+    listed = spec_of(service).get("ipFamilies")
     if listed:
         return list(listed)
-    return ["IPv6" if ":" in (objects.spec(service).get("clusterIP") or "") else "IPv4"]
+    return ["IPv6" if ":" in (spec_of(service).get("clusterIP") or "") else "IPv4"]
 
 
 def ports(service: Object, pod: Object) -> list[dict[str, Any]]:
@@ -56,7 +51,7 @@ def ports(service: Object, pod: Object) -> list[dict[str, Any]]:
     omitted.
     """
     served = []
-    for port in objects.spec(service).get("ports") or ():
+    for port in spec_of(service).get("ports") or ():
         number = _target_number(port, pod)
         if number is None:
             continue
@@ -71,12 +66,7 @@ def _target_number(port: Mapping[str, Any], pod: Object) -> int | None:
     target = port.get("targetPort", port["port"])
     if isinstance(target, int):
         return target or port["port"]
-    spec = objects.spec(pod)
-    containers = [
-        *(spec.get("containers") or ()),
-        *(c for c in spec.get("initContainers") or () if c.get("restartPolicy") == "Always"),
-    ]
-    for container in containers:
+    for container in long_running_containers(pod):
         for candidate in container.get("ports") or ():
             if candidate.get("name") == target and candidate.get("protocol", "TCP") == port.get("protocol", "TCP"):
                 return candidate["containerPort"]
@@ -85,7 +75,7 @@ def _target_number(port: Mapping[str, Any], pod: Object) -> int | None:
 
 def hostname(service: Object, pod: Object) -> str:
     """Returns the pod's DNS label under the Service, or an empty string if the pod does not request one."""
-    spec = objects.spec(pod)
+    spec = spec_of(pod)
     return spec["hostname"] if spec.get("hostname") and spec.get("subdomain") == objects.name(service) else ""
 
 
@@ -109,5 +99,5 @@ def service_labels(service: Object) -> dict[str, str]:
 
     The label for headless Services is set only if the Service is headless.
     """
-    labels = {label: value for label, value in objects.labels(service).items() if label != HEADLESS}
+    labels = {label: value for label, value in labels_of(service).items() if label != HEADLESS}
     return {**labels, HEADLESS: ""} if is_headless(service) else labels

@@ -14,7 +14,7 @@ from datetime import datetime
 
 from k8sfromscratch.api.conditions import condition_of
 from k8sfromscratch.api.names import check_ip_address
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, labels_of
 from k8sfromscratch.api.registry import SERVICE_CIDRS
 from k8sfromscratch.api.times import format_time, parse_time
 from k8sfromscratch.core import objects
@@ -34,7 +34,7 @@ def plan(
     if service_cidr is None:
         return NOTHING
     finalizers = objects.finalizers(service_cidr)
-    if not objects.is_deleting(service_cidr):
+    if not is_deleting(service_cidr):
         protect = () if FINALIZER in finalizers else (_write_finalizers(service_cidr, [*finalizers, FINALIZER]),)
         return Plan((*protect, *_write_ready(service_cidr, "True", "", "Kubernetes Service CIDR is ready", now)))
     if FINALIZER not in finalizers:
@@ -57,13 +57,13 @@ def is_in_use(service_cidr: Object, service_cidrs: Sequence[Object], addresses: 
     others = [
         network
         for other in service_cidrs
-        if not objects.is_deleting(other) or _deletion_order(other) > _deletion_order(service_cidr)
+        if not is_deleting(other) or _deletion_order(other) > _deletion_order(service_cidr)
         for network in parse_networks(other)
     ]
     if all(any(_contains(other, network) for other in others) for network in own):
         return False
     for allocation in addresses:
-        if objects.labels(allocation).get(MANAGED_BY_LABEL) != MANAGER or check_ip_address(objects.name(allocation)):
+        if labels_of(allocation).get(MANAGED_BY_LABEL) != MANAGER or check_ip_address(objects.name(allocation)):
             continue
         address = ipaddress.ip_address(objects.name(allocation))
         if any(has_address(network, address) for network in own) and not any(

@@ -10,7 +10,7 @@ program, is left alone. Without pools, the controller changes nothing.
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, spec_of
 from k8sfromscratch.api.registry import SERVICES
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.plan import NOTHING, Emit, Patch, Plan
@@ -25,9 +25,9 @@ def plan(service: Object | None, services: Iterable[Object], pools: "Sequence[Ad
 
     `problem` is the error in the pools' configuration. Then Services keep their addresses, and new ones get none.
     """
-    if service is None or objects.is_deleting(service):
+    if service is None or is_deleting(service):
         return NOTHING
-    current, is_ours = addresses_of(service), ANNOTATION in objects.annotations(service)
+    current, is_ours = addresses_of(service), ANNOTATION in annotations_of(service)
     if not is_handled(service):
         return _release(service) if is_ours else NOTHING
     if problem:
@@ -44,7 +44,7 @@ def plan(service: Object | None, services: Iterable[Object], pools: "Sequence[Ad
     except Refused as error:
         released = _release(service).steps if current else ()
         return Plan((*released, *_fail(service, str(error)).steps))
-    if ([*assigned.addresses], assigned.pool) == (current, objects.annotations(service).get(ANNOTATION)):
+    if ([*assigned.addresses], assigned.pool) == (current, annotations_of(service).get(ANNOTATION)):
         return NOTHING
     ingress: list[Object] = [{"ip": address, "ipMode": "VIP"} for address in assigned.addresses]
     patch = _status_patch(service, assigned.pool, ingress)
@@ -53,7 +53,7 @@ def plan(service: Object | None, services: Iterable[Object], pools: "Sequence[Ad
 
 def is_handled(service: Object) -> bool:
     """Returns whether this controller is responsible for the Service."""
-    spec = objects.spec(service)
+    spec = spec_of(service)
     return spec.get("type") == "LoadBalancer" and spec.get("loadBalancerClass") in (None, CLASS)
 
 

@@ -15,9 +15,8 @@ from fractions import Fraction
 from math import ceil
 
 from k8sfromscratch.api.conditions import is_condition_true
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, labels_of, status_of
 from k8sfromscratch.api.quantity import parse_milli
-from k8sfromscratch.core import objects
 
 MODE = "service.kubernetes.io/topology-mode"
 FORMER_MODE = "service.kubernetes.io/topology-aware-hints"
@@ -32,7 +31,7 @@ class NoHints(Exception):
 
 def is_requested(service: Object) -> bool:
     """Returns whether the Service's annotation requests hints. If it has both annotations, the former one decides."""
-    annotations = service["metadata"].get("annotations") or {}
+    annotations = annotations_of(service)
     return annotations.get(FORMER_MODE, annotations.get(MODE)) in ("Auto", "auto")
 
 
@@ -40,10 +39,10 @@ def read_capacity(node: Object) -> tuple[str, int] | None:
     """Returns the node's zone and its allocatable thousandths of processors. Returns None if the node does not count,
     because it is not ready or belongs to the control plane.
     """
-    labels = objects.labels(node)
+    labels = labels_of(node)
     if not is_condition_true(node, "Ready") or any(label in labels for label in _CONTROL_PLANE):
         return None
-    return labels.get(ZONE, ""), parse_milli((objects.status(node).get("allocatable") or {}).get("cpu", "0"))
+    return labels.get(ZONE, ""), parse_milli((status_of(node).get("allocatable") or {}).get("cpu", "0"))
 
 
 def assign_zones(zones: Mapping[str, str], nodes: Iterable[Object]) -> dict[str, str]:

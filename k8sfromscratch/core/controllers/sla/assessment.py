@@ -7,7 +7,7 @@ from decimal import Decimal
 from typing import Any
 
 from k8sfromscratch.api.conditions import condition_of
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, spec_of, status_of
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.times import format_time, parse_time
 from k8sfromscratch.core import objects
@@ -57,7 +57,7 @@ def assess(
     Results of another probe are dropped. Otherwise, a wrong path would look like a fault of the present release.
     """
     now, results = now.replace(microsecond=0), list(results)
-    status = objects.status(sla)
+    status = status_of(sla)
     earlier = status if status.get("probe") == terms.probe.describe() else {}
     release = _find_release(status.get("release"), service, now)
     action = _find_last_action(status, service)
@@ -83,7 +83,7 @@ def assess(
     costs = [price_pod(pod, prices) for pod in service.pods]
     situation = None
     if service.deployment is not None and service.newest is not None and release is not None:
-        replicas = objects.spec(service.deployment).get("replicas", 1)
+        replicas = spec_of(service.deployment).get("replicas", 1)
         has_own_size = action is not None and action.replicas == replicas
         situation = Situation(
             terms,
@@ -126,7 +126,7 @@ def _read_workload(service: Service, release: dict[str, Any], replicas: int) -> 
         parse_time(release["since"]),
         tuple(_read_release(replica_set) for replica_set in service.earlier),
         is_stalled=progressing is not None and progressing.get("reason") == "ProgressDeadlineExceeded",
-        is_paused=bool(objects.spec(service.deployment).get("paused")),
+        is_paused=bool(spec_of(service.deployment).get("paused")),
         autoscaler=service.autoscaler,
     )
 

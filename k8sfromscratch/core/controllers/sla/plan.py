@@ -2,7 +2,7 @@
 
 import orjson
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, spec_of, status_of
 from k8sfromscratch.api.registry import DEPLOYMENTS
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.core import objects
@@ -36,7 +36,7 @@ def build_plan(sla: Object, assessment: Assessment, decision: Decision) -> Plan:
         acted = action if not failures else None
         reason = decision.reason if isinstance(decision, Nothing) else f"The action failed: {'; '.join(failures)}"
         status, changes = describe(sla, assessment, acted, reason)
-        missing = {field: None for field in objects.status(sla) if field not in status}
+        missing = {field: None for field in status_of(sla) if field not in status}
         patch = {"metadata": {"uid": objects.uid(sla)}, "status": {**status, **missing}}
         return (
             Patch(
@@ -78,11 +78,11 @@ def _change_deployment(service: Service, decision: RollBack | Scale, action: Act
     """Returns the changed Deployment. Its resource version makes the update fail if a user has changed it meanwhile."""
     deployment = service.deployment
     assert deployment is not None  # without one, the decision is Nothing
-    spec = objects.spec(deployment)
-    annotations = dict(objects.annotations(deployment))
+    spec = spec_of(deployment)
+    annotations = dict(annotations_of(deployment))
     if isinstance(decision, RollBack):
         old = next(each for each in service.earlier if read_template_hash(each) == decision.to.template)
-        spec = {**spec, "template": copy_object(revisions.normalize_template(objects.spec(old)["template"]))}
+        spec = {**spec, "template": copy_object(revisions.normalize_template(spec_of(old)["template"]))}
         annotations = revisions.restore_annotations(deployment, old)
     else:
         spec = {**spec, "replicas": decision.replicas}

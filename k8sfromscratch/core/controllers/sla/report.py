@@ -7,10 +7,9 @@ from decimal import Decimal
 from typing import Any
 
 from k8sfromscratch.api.conditions import Condition, condition_of, with_condition
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, status_of
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.times import format_duration, format_time
-from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.plan import Emit
 from k8sfromscratch.core.controllers.sla.assessment import Assessment
 from k8sfromscratch.core.controllers.sla.decision import format_latency
@@ -92,7 +91,7 @@ def _update_conditions(sla: Object, assessment: Assessment, verdict: _Verdict) -
     else:
         text = f"The controller sends a request to each ready pod every {assessment.terms.probe.interval_s:g}s."
         measured = _Verdict("True", "Probing", text)
-    conditions = list(objects.status(sla).get("conditions") or ())
+    conditions = list(status_of(sla).get("conditions") or ())
     for kind, wanted in ((MEASURED, measured), (AGREEMENT_MET, verdict)):
         conditions = with_condition(conditions, _format_condition(sla, kind, wanted, assessment.now))
     return conditions

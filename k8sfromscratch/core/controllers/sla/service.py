@@ -12,17 +12,17 @@ from typing import Any
 import orjson
 
 from k8sfromscratch.api.conditions import condition_of
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, labels_of, metadata_of, spec_of, status_of
+from k8sfromscratch.api.pods import spec
+from k8sfromscratch.api.pods.spec import port_number
 from k8sfromscratch.api.records import record
+from k8sfromscratch.api.selectors.labels import matches
 from k8sfromscratch.api.times import parse_time
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.sla.terms import Prices, Terms
 from k8sfromscratch.core.controllers.workloads import deployment_revisions as revisions
 from k8sfromscratch.core.network.service_endpoints import is_proxyable
-from k8sfromscratch.core.pods import spec
 from k8sfromscratch.core.pods.requests import pod_requests
-from k8sfromscratch.core.pods.spec import port_number
-from k8sfromscratch.core.selectors.labels import matches
 
 READY_S = 5
 """A pod counts from this time after it became ready. Without a readiness probe, a pod is ready before its program
@@ -36,7 +36,7 @@ class PortUnknown(ValueError):
 
 def read_template_hash(obj: Object) -> str:
     """Returns the label pod-template-hash of a pod or a ReplicaSet, or "" without one."""
-    return objects.labels(obj).get(revisions.TEMPLATE_HASH, "")
+    return labels_of(obj).get(revisions.TEMPLATE_HASH, "")
 
 
 @record
@@ -86,12 +86,12 @@ def find_service(
     autoscalers: Sequence[Object],
 ) -> Service:
     """Finds the objects of a service among those of its namespace."""
-    selected = [pod for pod in pods if matches(terms.selector, objects.labels(pod)) and objects.is_pod_active(pod)]
+    selected = [pod for pod in pods if matches(terms.selector, labels_of(pod)) and objects.is_pod_active(pod)]
     owners = [
         deployment
         for deployment in deployments
-        if not objects.is_deleting(deployment)
-        and matches(terms.selector, (objects.spec(deployment)["template"].get("metadata") or {}).get("labels"))
+        if not is_deleting(deployment)
+        and matches(terms.selector, metadata_of(spec_of(deployment)["template"]).get("labels"))
     ]
     if len(owners) != 1:
         names = " and ".join(sorted(objects.name(owner) for owner in owners))
@@ -112,7 +112,7 @@ def find_service(
 
 
 def _scales(autoscaler: Object, deployment: Object) -> bool:
-    target = objects.spec(autoscaler)["scaleTargetRef"]
+    target = spec_of(autoscaler)["scaleTargetRef"]
     return target["kind"] == "Deployment" and target["name"] == objects.name(deployment)
 
 
@@ -124,9 +124,9 @@ def list_targets(terms: Terms, pods: Sequence[Object], now: datetime) -> list[Ta
 def is_serving(pod: Mapping[str, Any], now: datetime) -> bool:
     """Returns whether clients may expect an answer from the pod."""
     ready = condition_of(pod, "Ready")
-    if ready is None or ready["status"] != "True" or objects.is_deleting(pod):
+    if ready is None or ready["status"] != "True" or is_deleting(pod):
         return False
-    if not is_proxyable(objects.status(pod).get("podIP") or ""):
+    if not is_proxyable(status_of(pod).get("podIP") or ""):
         return False  # a client that may write a pod's status must not make the controller connect to its own machine
     since = ready.get("lastTransitionTime")
     return not since or parse_time(since) + timedelta(seconds=READY_S) <= now
@@ -143,8 +143,8 @@ def is_down(sla: Object, service: Service) -> bool:
     """Returns whether clients get no answer, because no pod is ready. A service that is starting for the first time, or
     whose Deployment has no replicas, is not down.
     """
-    has_answered = bool(objects.status(sla).get("requests"))
-    has_replicas = service.deployment is not None and objects.spec(service.deployment).get("replicas", 1) > 0
+    has_answered = bool(status_of(sla).get("requests"))
+    has_replicas = service.deployment is not None and spec_of(service.deployment).get("replicas", 1) > 0
     return has_answered and has_replicas and not any(objects.is_pod_ready(pod) for pod in service.pods)
 
 
@@ -167,7 +167,7 @@ def _find_port(pod: Object, port: int | str | None) -> int:
 
 def price_pod(pod: Object, prices: Prices) -> Decimal:
     """Returns the price per hour of the pod's requests, or 0 if it has none."""
-    requests = pod_requests(objects.spec(pod))
+    requests = pod_requests(spec_of(pod))
     return (
         Decimal(requests.get("cpu", 0)) / 1000 * prices.cpu
         + Decimal(requests.get("memory", 0)) / 10**9 * prices.memory_gb
@@ -176,7 +176,7 @@ def price_pod(pod: Object, prices: Prices) -> Decimal:
 
 def read_action(deployment: Object | None) -> Action | None:
     """Returns the last action from the Deployment's annotation. Returns None for an annotation that a user damaged."""
-    text = objects.annotations(deployment).get(revisions.SLA_ACTION) if deployment is not None else None
+    text = annotations_of(deployment).get(revisions.SLA_ACTION) if deployment is not None else None
     try:
         return parse_action(orjson.loads(text)) if text else None
     except (ValueError, KeyError, TypeError, AttributeError):

@@ -17,15 +17,17 @@ from collections.abc import Mapping, Sequence
 from dataclasses import field
 from datetime import datetime, timedelta
 
+from k8sfromscratch.api import volume_fields
 from k8sfromscratch.api.conditions import is_condition_true
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, spec_of, status_of
+from k8sfromscratch.api.pods.spec import is_terminal
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import NODES, VOLUME_ATTACHMENTS
 from k8sfromscratch.api.times import parse_time, seconds_until
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.nodes.taints import OUT_OF_SERVICE, taints_of
 from k8sfromscratch.core.controllers.plan import Create, Delete, Emit, Patch, Plan, Step, earliest
-from k8sfromscratch.core.volumes import csi, fields
+from k8sfromscratch.core.volumes import csi
 
 FORCE_DETACH_S = 360.0
 ATTACH_TIMEOUT_S = 120.0
@@ -64,10 +66,10 @@ def must_attach(volume: Object, csi_driver: Object | None) -> bool:
 
 def needs_volumes(pod: Object) -> bool:
     """Returns whether the pod's volumes must stay attached: its containers have not ended."""
-    if objects.status(pod).get("phase") in ("Succeeded", "Failed"):
+    if is_terminal(pod):
         return False
-    containers = objects.status(pod).get("containerStatuses") or ()
-    return not objects.is_deleting(pod) or any("running" in (c.get("state") or {}) for c in containers)
+    containers = status_of(pod).get("containerStatuses") or ()
+    return not is_deleting(pod) or any("running" in (c.get("state") or {}) for c in containers)
 
 
 def attachment_of(volume: Object, node_name: str) -> str:
@@ -84,10 +86,10 @@ def plan(state: NodeVolumes, now: datetime, *, is_forced_after_timeout: bool = T
     """The volumes that the node may use: name of the VolumeAttachment -> unique name."""
     is_out_of_service = state.node is not None and any(t["key"] == OUT_OF_SERVICE for t in taints_of(state.node))
     for name, attachment in state.attachments.items():
-        if objects.is_deleting(attachment):
+        if is_deleting(attachment):
             continue
         if name in state.wanted:
-            if objects.status(attachment).get("attached"):
+            if status_of(attachment).get("attached"):
                 attached[name] = _unique_name(state.wanted[name].volume)
             else:
                 problem, wait_s = _explain_pending(attachment, now)
@@ -106,7 +108,7 @@ def plan(state: NodeVolumes, now: datetime, *, is_forced_after_timeout: bool = T
 
 def _read_names(state: NodeVolumes, field_name: str) -> dict[str, str]:
     """Returns the CSI volumes in a list of the node's status: name of the VolumeAttachment -> unique name."""
-    listed = objects.status(state.node or {}).get(field_name) or ()
+    listed = status_of(state.node or {}).get(field_name) or ()
     names = [entry["name"] if isinstance(entry, dict) else entry for entry in listed]
     found = {}
     for unique_name in names:
@@ -126,13 +128,13 @@ def _unique_name(volume: Object) -> str:
 
 def _plan_missing(state: NodeVolumes) -> list[Step]:
     """Returns the steps for wanted volumes without a VolumeAttachment."""
-    if state.node is None or objects.annotations(state.node).get(csi.MANAGED_ATTACHMENT) != "true":
+    if state.node is None or annotations_of(state.node).get(csi.MANAGED_ATTACHMENT) != "true":
         return []
     steps: list[Step] = []
     for name, wanted in state.wanted.items():
         if name in state.attachments:
             continue
-        modes = fields.access_modes(wanted.volume)
+        modes = volume_fields.access_modes(wanted.volume)
         if wanted.is_attached_elsewhere and modes and SHARED_MODES.isdisjoint(modes):
             steps += _warn_of_other_node(wanted)
             continue
@@ -170,13 +172,13 @@ def _warn_of_other_node(wanted: WantedVolume) -> list[Step]:
 
 def _explain_pending(attachment: Object, now: datetime) -> tuple[str, float | None]:
     """Returns the problem of a volume that is not attached yet, and the time until a missing attacher is a problem."""
-    error = objects.status(attachment).get("attachError")
+    error = status_of(attachment).get("attachError")
     if error:
         return error.get("message") or "", None
     left_s = seconds_until(parse_time(objects.created_at(attachment)) + timedelta(seconds=ATTACH_TIMEOUT_S), now)
     if left_s > 0:
         return "", left_s
-    spec = objects.spec(attachment)
+    spec = spec_of(attachment)
     volume = spec["source"].get("persistentVolumeName", "")
     return f"timed out waiting for external-attacher of {spec['attacher']} CSI driver to attach volume {volume}", None
 
@@ -204,9 +206,7 @@ def _report(state: NodeVolumes, reported: Mapping[str, str], attached: Mapping[s
     if state.node is None or attached.keys() == reported.keys():
         return []
     others = [
-        entry
-        for entry in objects.status(state.node).get("volumesAttached") or ()
-        if entry["name"] not in reported.values()
+        entry for entry in status_of(state.node).get("volumesAttached") or () if entry["name"] not in reported.values()
     ]
     entries = [*others, *({"name": name, "devicePath": ""} for name in sorted(attached.values()))]
     patch = {"metadata": {"uid": objects.uid(state.node)}, "status": {"volumesAttached": entries or None}}

@@ -14,14 +14,14 @@ from collections.abc import Mapping, Sequence
 from dataclasses import field
 from typing import Any
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api import volume_fields
+from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, spec_of, status_of
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.plan import NOTHING, Emit, Plan, Step, Update
 from k8sfromscratch.core.controllers.volumes.volume_binder import set_phase
 from k8sfromscratch.core.newest_default import find_newest_default
-from k8sfromscratch.core.volumes import fields
 from k8sfromscratch.core.volumes.binding import bind_claim, bind_volume
 from k8sfromscratch.core.volumes.matching import explain_mismatch, find_reserved_volume, fitting_volumes
 from k8sfromscratch.core.volumes.provisioning import is_unrequested
@@ -50,14 +50,14 @@ def plan(claim: Object | None, around: Surroundings, now: str) -> Plan:
     """Returns the next steps for a claim. `now` is the time in the API's format."""
     if claim is None:
         return NOTHING
-    if fields.BIND_COMPLETED in fields.annotations(claim):
+    if volume_fields.BIND_COMPLETED in annotations_of(claim):
         return _plan_bound_claim(claim, around.named, now)
-    if objects.is_deleting(claim):
+    if is_deleting(claim):
         return NOTHING
     if claim["spec"].get("volumeName"):
         return _plan_claim_with_volume_name(claim, around.named, now)
-    storage_class = around.classes.get(fields.storage_class_of(claim))
-    is_delayed = fields.is_binding_delayed(storage_class)
+    storage_class = around.classes.get(volume_fields.storage_class_of(claim))
+    is_delayed = volume_fields.is_binding_delayed(storage_class)
     volume = find_reserved_volume(claim, around.reserved)
     if volume is None and not is_delayed:
         volume = next(iter(fitting_volumes(claim, around.free)), None)
@@ -65,15 +65,19 @@ def plan(claim: Object | None, around: Surroundings, now: str) -> Plan:
         return _bind(claim, volume, now)
     for planted in (volume for volume in around.reserved if is_unrequested(volume, claim)):
         text = (
-            f'volume "{objects.name(planted)}" is on the node {fields.annotations(planted)[fields.LOCAL_NODE]}, from'
+            f'volume "{objects.name(planted)}" is on the node {annotations_of(planted)[volume_fields.LOCAL_NODE]}, from'
             " which the claim did not request it; check this node, and delete the volume"
         )
         return _wait(claim, "Warning", "FailedBinding", text)
-    default = None if fields.has_class(claim) else find_newest_default(around.classes.values(), fields.DEFAULT_CLASS)
+    default = (
+        None
+        if volume_fields.has_class(claim)
+        else find_newest_default(around.classes.values(), volume_fields.DEFAULT_CLASS)
+    )
     if default is not None:
         spec = {**claim["spec"], "storageClassName": objects.name(default)}
         return Plan((Update(PERSISTENT_VOLUME_CLAIMS, objects.copy_with(claim, spec=spec)),))
-    if is_delayed and fields.SELECTED_NODE not in fields.annotations(claim):
+    if is_delayed and volume_fields.SELECTED_NODE not in annotations_of(claim):
         return _wait(claim, "Normal", *_explain_delay(around.pods))
     return _request_volume(claim, storage_class)
 
@@ -84,9 +88,9 @@ def _plan_bound_claim(claim: Object, volume: Object | None, now: str) -> Plan:
         return _lose(
             claim, "ClaimLost", "Bound claim has lost reference to PersistentVolume. Data on the volume is lost!"
         )
-    if volume is None or (objects.status(claim).get("phase") == "Lost" and is_unrequested(volume, claim)):
+    if volume is None or (status_of(claim).get("phase") == "Lost" and is_unrequested(volume, claim)):
         return _lose(claim, "ClaimLost", "Bound claim has lost its PersistentVolume. Data on the volume is lost!")
-    reference = fields.claim_ref(volume)
+    reference = volume_fields.claim_ref(volume)
     if reference is not None and reference.get("uid") != objects.uid(claim):
         text = "Two claims are bound to the same volume, this one is bound incorrectly"
         return _lose(claim, "ClaimMisbound", text)
@@ -96,10 +100,10 @@ def _plan_bound_claim(claim: Object, volume: Object | None, now: str) -> Plan:
 def _plan_claim_with_volume_name(claim: Object, volume: Object | None, now: str) -> Plan:
     if volume is None:
         return _set_pending(claim)
-    if fields.is_reserved_for(volume, claim):
+    if volume_fields.is_reserved_for(volume, claim):
         return _bind(claim, volume, now)
     name = objects.name(volume)
-    if fields.claim_ref(volume) is not None:
+    if volume_fields.claim_ref(volume) is not None:
         return _wait(claim, "Warning", "FailedBinding", f'volume "{name}" already bound to a different claim.')
     if mismatch := explain_mismatch(volume, claim):
         return _wait(claim, "Warning", "VolumeMismatch", f'Cannot bind to requested volume "{name}": {mismatch}')
@@ -108,7 +112,7 @@ def _plan_claim_with_volume_name(claim: Object, volume: Object | None, now: str)
 
 def _request_volume(claim: Object, storage_class: Object | None) -> Plan:
     """Writes the provisioner's name on the claim. Reports an event if no provisioner can help."""
-    name = fields.storage_class_of(claim)
+    name = volume_fields.storage_class_of(claim)
     if not name:
         text = "no persistent volumes available for this claim and no storage class is set"
         return _wait(claim, "Normal", "FailedBinding", text)
@@ -117,10 +121,10 @@ def _request_volume(claim: Object, storage_class: Object | None) -> Plan:
     provisioner = storage_class.get("provisioner", "")
     if provisioner.startswith("kubernetes.io/"):
         return _wait(claim, "Warning", "ProvisioningFailed", f"no volume plugin matched name: {provisioner}")
-    annotations = fields.annotations(claim)
-    if any(annotations.get(key) != provisioner for key in fields.PROVISIONERS):
+    annotations = annotations_of(claim)
+    if any(annotations.get(key) != provisioner for key in volume_fields.PROVISIONERS):
         changed = objects.copy_with(claim)
-        changed["metadata"]["annotations"] = {**annotations, **dict.fromkeys(fields.PROVISIONERS, provisioner)}
+        changed["metadata"]["annotations"] = {**annotations, **dict.fromkeys(volume_fields.PROVISIONERS, provisioner)}
         return Plan((Update(PERSISTENT_VOLUME_CLAIMS, changed),))
     text = (
         f"Waiting for a volume to be created either by the external provisioner '{provisioner}' or manually by the"
@@ -133,7 +137,7 @@ def _request_volume(claim: Object, storage_class: Object | None) -> Plan:
 def _explain_delay(pods: Sequence[Object]) -> tuple[str, str]:
     """Returns the reason and the message of the event for a claim that waits for its first pod."""
     waiting = sorted(
-        objects.name(pod) for pod in pods if objects.is_pod_active(pod) and not objects.spec(pod).get("nodeName")
+        objects.name(pod) for pod in pods if objects.is_pod_active(pod) and not spec_of(pod).get("nodeName")
     )
     if not waiting:
         return "WaitForFirstConsumer", "waiting for first consumer to be created before binding"
@@ -161,10 +165,10 @@ def _build_bound_status(claim: Object, volume: Object) -> dict[str, Any]:
     Its capacity is that of the file system, which can be smaller than a resized volume: the kubelet extends it until both
     are equal. The binder therefore sets the capacity only once.
     """
-    status = {**objects.status(claim), "phase": "Bound", "accessModes": list(fields.access_modes(volume))}
-    if objects.status(claim).get("phase") != "Bound":
+    status = {**status_of(claim), "phase": "Bound", "accessModes": list(volume_fields.access_modes(volume))}
+    if status_of(claim).get("phase") != "Bound":
         status["capacity"] = dict(volume["spec"].get("capacity") or {})
-        if before := fields.annotations(volume).get(fields.SIZE_BEFORE_EXPANSION):
+        if before := annotations_of(volume).get(volume_fields.SIZE_BEFORE_EXPANSION):
             status["capacity"]["storage"] = before
         if volume["spec"].get("volumeAttributesClassName"):
             status["currentVolumeAttributesClassName"] = volume["spec"]["volumeAttributesClassName"]
@@ -187,14 +191,14 @@ def _lose(claim: Object, reason: str, message: str) -> Plan:
 
 
 def _without_volume(claim: Object, phase: str) -> dict[str, Any]:
-    status = {**objects.status(claim), "phase": phase}
+    status = {**status_of(claim), "phase": phase}
     for key in ("accessModes", "capacity", "currentVolumeAttributesClassName"):
         status.pop(key, None)
     return status
 
 
 def _set_status(claim: Object, status: Mapping[str, Any], done: Emit | None = None) -> tuple[Step, ...]:
-    if status == objects.status(claim):
+    if status == status_of(claim):
         return ()
     changed = objects.copy_with(claim, status=dict(status))
     return (Update(PERSISTENT_VOLUME_CLAIMS, changed, subresource="status", done=done),)

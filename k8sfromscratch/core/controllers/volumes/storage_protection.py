@@ -12,13 +12,14 @@ from collections.abc import Iterable, Sequence
 from datetime import datetime
 
 from k8sfromscratch.api.conditions import condition_of
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, spec_of, status_of
+from k8sfromscratch.api.pods.spec import is_terminal
 from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, VOLUME_ATTRIBUTES_CLASSES
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.times import format_time
+from k8sfromscratch.api.volume_fields import PV_FINALIZER, PVC_FINALIZER, VAC_FINALIZER, claim_names
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.plan import NOTHING, Patch, Plan, Update
-from k8sfromscratch.core.volumes.fields import PV_FINALIZER, PVC_FINALIZER, VAC_FINALIZER, claim_names
 
 UNUSED = "Unused"
 
@@ -42,9 +43,9 @@ def plan_usage(claim: Object | None, pods: Iterable[Object], now: datetime) -> P
     `pods` are the pods that refer to the claim. Pending pods count as users, pods that have ended do not. A claim
     that is being deleted does not change.
     """
-    if claim is None or objects.is_deleting(claim):
+    if claim is None or is_deleting(claim):
         return NOTHING
-    is_used = any(objects.status(pod).get("phase") not in ("Succeeded", "Failed") for pod in pods)
+    is_used = any(not is_terminal(pod) for pod in pods)
     status, reason = ("False", "PodUsingPVC") if is_used else ("True", "NoPodsUsingPVC")
     if (condition_of(claim, UNUSED) or {}).get("status") == status:
         return NOTHING
@@ -68,7 +69,7 @@ def plan_volume(volume: Object | None) -> Plan:
     return (
         NOTHING
         if volume is None
-        else _plan(PERSISTENT_VOLUMES, volume, PV_FINALIZER, objects.status(volume).get("phase") == "Bound")
+        else _plan(PERSISTENT_VOLUMES, volume, PV_FINALIZER, status_of(volume).get("phase") == "Bound")
     )
 
 
@@ -78,7 +79,7 @@ def plan_class(attributes: Object | None, claims: Iterable[Object], volumes: Ite
         return NOTHING
     in_use = (
         any(objects.name(attributes) in classes_of(obj) for obj in (*claims, *volumes))
-        if objects.is_deleting(attributes)
+        if is_deleting(attributes)
         else False
     )
     return _plan(VOLUME_ATTRIBUTES_CLASSES, attributes, VAC_FINALIZER, in_use)
@@ -86,12 +87,12 @@ def plan_class(attributes: Object | None, claims: Iterable[Object], volumes: Ite
 
 def classes_of(obj: Object) -> set[str]:
     """Returns the names of the attributes classes that a claim or a volume refers to."""
-    status = objects.status(obj)
+    status = status_of(obj)
     target = (status.get("modifyVolumeStatus") or {}).get("targetVolumeAttributesClassName")
     return {
         name
         for name in (
-            objects.spec(obj).get("volumeAttributesClassName"),
+            spec_of(obj).get("volumeAttributesClassName"),
             status.get("currentVolumeAttributesClassName"),
             target,
         )
@@ -101,16 +102,16 @@ def classes_of(obj: Object) -> set[str]:
 
 def waits_for_pods(claim: Object | None) -> bool:
     """Returns whether the claim is being deleted and has the finalizer. Only then `plan_claim` needs the pods."""
-    return claim is not None and objects.is_deleting(claim) and PVC_FINALIZER in objects.finalizers(claim)
+    return claim is not None and is_deleting(claim) and PVC_FINALIZER in objects.finalizers(claim)
 
 
 def is_claim_used_by(pod: Object, claim: Object) -> bool:
-    return bool(objects.spec(pod).get("nodeName")) and objects.name(claim) in claim_names(pod)
+    return bool(spec_of(pod).get("nodeName")) and objects.name(claim) in claim_names(pod)
 
 
 def _plan(resource: Resource, obj: Object, finalizer: str, in_use: bool) -> Plan:
     finalizers = objects.finalizers(obj)
-    if objects.is_deleting(obj):
+    if is_deleting(obj):
         if finalizer not in finalizers or in_use:
             return NOTHING
         wanted = [name for name in finalizers if name != finalizer]

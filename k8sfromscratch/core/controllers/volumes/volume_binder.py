@@ -15,12 +15,12 @@ from collections.abc import Callable
 from datetime import datetime
 from typing import Literal
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api import volume_fields
+from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, status_of
 from k8sfromscratch.api.registry import PERSISTENT_VOLUMES
 from k8sfromscratch.api.times import parse_optional_time
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.plan import NOTHING, Delete, Emit, Plan, Step, Update
-from k8sfromscratch.core.volumes import fields
 from k8sfromscratch.core.volumes.binding import unbind_volume
 from k8sfromscratch.core.volumes.matching import has_same_mode
 from k8sfromscratch.core.volumes.provisioning import FINALIZER, must_delete
@@ -38,7 +38,7 @@ def plan(volume: Object | None, claim: Object | None, now: str) -> Plan:
     """
     if volume is None:
         return NOTHING
-    reference = fields.claim_ref(volume)
+    reference = volume_fields.claim_ref(volume)
     if reference is None or not reference.get("uid"):
         return Plan(set_phase(volume, "Available", now))
     if claim is None or objects.uid(claim) != reference["uid"]:
@@ -56,15 +56,15 @@ def plan_local_deletion(volume: Object, has_node: Callable[[str], bool], now: da
 
     Returns None unless the volume waits for the provisioner of a node. `has_node` returns whether a Node exists.
     """
-    node = fields.annotations(volume).get(fields.LOCAL_NODE)
-    provisioner = fields.annotations(volume).get(fields.PROVISIONED_BY)
+    node = annotations_of(volume).get(volume_fields.LOCAL_NODE)
+    provisioner = annotations_of(volume).get(volume_fields.PROVISIONED_BY)
     if node is None or provisioner is None or not must_delete(volume, provisioner):
         return None
-    released = parse_optional_time(objects.status(volume).get("lastPhaseTransitionTime"))
+    released = parse_optional_time(status_of(volume).get("lastPhaseTransitionTime"))
     if has_node(node) or (released is not None and (now - released).total_seconds() < NODE_CHECK_S):
         return Plan(requeue_after_s=NODE_CHECK_S, is_routine=True)
     metadata = volume["metadata"]
-    if not objects.is_deleting(volume):
+    if not is_deleting(volume):
         return Plan((Delete(PERSISTENT_VOLUMES, None, metadata["name"], metadata["uid"], metadata["resourceVersion"]),))
     if FINALIZER not in (metadata.get("finalizers") or ()):
         return NOTHING
@@ -79,7 +79,7 @@ def is_claim_missing(volume: Object, claim: Object | None) -> bool:
     The caller must then read the claim from the apiserver: a cache can lack a new claim, and releasing its volume would
     delete the data.
     """
-    reference = fields.claim_ref(volume)
+    reference = volume_fields.claim_ref(volume)
     if reference is None or not reference.get("uid") or _is_released(volume):
         return False
     return claim is None or objects.uid(claim) != reference["uid"]
@@ -87,7 +87,7 @@ def is_claim_missing(volume: Object, claim: Object | None) -> bool:
 
 def set_phase(volume: Object, phase: Phase, now: str, message: str = "", done: Emit | None = None) -> tuple[Step, ...]:
     """Returns the update of the volume's phase, or no step if it has the phase."""
-    status = objects.status(volume)
+    status = status_of(volume)
     if status.get("phase") == phase:
         return ()
     changed = {key: value for key, value in status.items() if key not in ("message", "reason")}
@@ -101,7 +101,7 @@ def _is_released(volume: Object) -> bool:
 
     The phase of a volume that could not be deleted is Failed instead of Released, so that the user sees it.
     """
-    return objects.status(volume).get("phase") in ("Released", "Failed")
+    return status_of(volume).get("phase") in ("Released", "Failed")
 
 
 def _plan_released_volume(volume: Object, now: str) -> Plan:
@@ -118,12 +118,12 @@ def _plan_released_volume(volume: Object, now: str) -> Plan:
 
 
 def _has_external_deleter(volume: Object) -> bool:
-    return bool(fields.annotations(volume).get(fields.PROVISIONED_BY)) or "csi" in volume["spec"]
+    return bool(annotations_of(volume).get(volume_fields.PROVISIONED_BY)) or "csi" in volume["spec"]
 
 
 def _plan_superfluous_volume(volume: Object, now: str) -> Plan:
     """Releases a volume whose claim is bound to another one. Deletes it if it was created for this claim."""
-    is_provisioned = fields.PROVISIONED_BY in fields.annotations(volume)
+    is_provisioned = volume_fields.PROVISIONED_BY in annotations_of(volume)
     if is_provisioned and volume["spec"].get("persistentVolumeReclaimPolicy") == "Delete":
         return _plan_released_volume(volume, now)
     free = unbind_volume(volume)

@@ -3,13 +3,14 @@
 from collections.abc import Mapping
 from typing import Any
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, labels_of, spec_of
 from k8sfromscratch.api.registry import DAEMON_SETS
+from k8sfromscratch.api.selectors.labels import Requirement
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.nodes import taints
 from k8sfromscratch.core.controllers.workloads.history import REVISION_HASH
 from k8sfromscratch.core.patch.values import copy_object
-from k8sfromscratch.core.selectors.labels import Requirement
+from k8sfromscratch.core.pods.tolerations import find_tolerations
 
 _TOLERATED: tuple[tuple[str, str], ...] = (
     (taints.NOT_READY, "NoExecute"),
@@ -26,7 +27,7 @@ _TOLERATED_ON_HOST_NETWORK = (("node.kubernetes.io/network-unavailable", "NoSche
 
 def tolerations(daemon_set: Object) -> list[dict[str, Any]]:
     """Returns the tolerations of the template and those of every daemon pod."""
-    spec = objects.spec(daemon_set)["template"].get("spec") or {}
+    spec = spec_of(spec_of(daemon_set)["template"])
     from_template = list(spec.get("tolerations") or ())
     defaults = _TOLERATED + (_TOLERATED_ON_HOST_NETWORK if spec.get("hostNetwork") else ())
     added = [{"key": key, "operator": "Exists", "effect": effect} for key, effect in defaults]
@@ -38,7 +39,7 @@ def should_run(daemon_set: Object, node: Object) -> tuple[bool, bool]:
 
     A NoSchedule taint prevents new pods only. A NoExecute taint also ends existing pods.
     """
-    spec = objects.spec(daemon_set)["template"].get("spec") or {}
+    spec = spec_of(spec_of(daemon_set)["template"])
     if spec.get("nodeName") and spec["nodeName"] != objects.name(node):
         return False, False
     if not _matches_node_selection(spec, node):
@@ -47,13 +48,13 @@ def should_run(daemon_set: Object, node: Object) -> tuple[bool, bool]:
     untolerated = [
         taint
         for taint in taints.taints_of(node)
-        if taint["effect"] in ("NoSchedule", "NoExecute") and taints.first_toleration(tolerated, taint) is None
+        if taint["effect"] in ("NoSchedule", "NoExecute") and not find_tolerations(tolerated, taint)
     ]
     return not untolerated, not any(taint["effect"] == "NoExecute" for taint in untolerated)
 
 
 def _matches_node_selection(spec: Mapping[str, Any], node: Object) -> bool:
-    labels = objects.labels(node)
+    labels = labels_of(node)
     if any(labels.get(label) != value for label, value in (spec.get("nodeSelector") or {}).items()):
         return False
     required = ((spec.get("affinity") or {}).get("nodeAffinity") or {}).get(
@@ -70,7 +71,7 @@ def _term_matches(term: Mapping[str, Any], node: Object) -> bool:
     if not expressions and not fields:
         return False
     names = {"metadata.name": objects.name(node)}
-    return all(_build_requirement(e).matches(objects.labels(node)) for e in expressions) and all(
+    return all(_build_requirement(e).matches(labels_of(node)) for e in expressions) and all(
         _build_requirement(f).matches(names) for f in fields
     )
 
@@ -81,7 +82,7 @@ def _build_requirement(expression: Mapping[str, Any]) -> Requirement:
 
 def node_name_of(pod: Object) -> str:
     """Returns the name of the node on which a daemon pod runs, or to which its affinity assigns it."""
-    spec = objects.spec(pod)
+    spec = spec_of(pod)
     if spec.get("nodeName"):
         return str(spec["nodeName"])
     required = ((spec.get("affinity") or {}).get("nodeAffinity") or {}).get(
@@ -99,8 +100,8 @@ def build_daemon_pod(daemon_set: Object, node_name: str, digest: str) -> Object:
 
     The node affinity of the template is replaced, since `should_run` has already checked it.
     """
-    pod = objects.pod_from_template(objects.spec(daemon_set)["template"], DAEMON_SETS, daemon_set)
-    pod["metadata"]["labels"] = {**pod["metadata"].get("labels", {}), REVISION_HASH: digest}
+    pod = objects.pod_from_template(spec_of(daemon_set)["template"], DAEMON_SETS, daemon_set)
+    pod["metadata"]["labels"] = {**labels_of(pod), REVISION_HASH: digest}
     field = {"key": "metadata.name", "operator": "In", "values": [node_name]}
     affinity = copy_object(pod["spec"].get("affinity") or {})
     by_node = affinity.setdefault("nodeAffinity", {})

@@ -15,9 +15,11 @@ from datetime import datetime, timedelta
 from functools import partial
 from typing import Any
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, key_of, labels_of, spec_of, status_of
+from k8sfromscratch.api.pods.spec import is_terminal
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import DAEMON_SETS, PODS
+from k8sfromscratch.api.selectors.labels import is_empty
 from k8sfromscratch.api.times import parse_optional_time, seconds_until
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.adoption import claim
@@ -70,8 +72,8 @@ def plan(
     """
     if daemon_set is None:
         return NOTHING
-    selector = objects.spec(daemon_set).get("selector") or {}
-    if not selector.get("matchLabels") and not selector.get("matchExpressions"):
+    selector = spec_of(daemon_set).get("selector") or {}
+    if is_empty(selector):
         return Plan(
             (
                 Emit(
@@ -82,13 +84,13 @@ def plan(
                 ),
             )
         )
-    if objects.is_deleting(daemon_set):
+    if is_deleting(daemon_set):
         return NOTHING
     claims = claim(DAEMON_SETS, daemon_set, PODS, candidates)
     history = histories.build_history(DAEMON_SETS, daemon_set, revisions, namesakes, claims.mine)
     if history.collided:
-        collisions = objects.status(daemon_set).get("collisionCount", 0) + 1
-        return Plan((_update_status(daemon_set, {**objects.status(daemon_set), "collisionCount": collisions}),))
+        collisions = status_of(daemon_set).get("collisionCount", 0) + 1
+        return Plan((_update_status(daemon_set, {**status_of(daemon_set), "collisionCount": collisions}),))
     digest = histories.revision_hash(history.update)
     placements, to_delete, retry_in_s = _assign_pods_to_nodes(daemon_set, claims.mine, nodes, digest, now)
     missing = [placement.node for placement in placements if placement.wanted and not placement.occupied]
@@ -102,14 +104,14 @@ def plan(
     if to_delete:
         steps.append(Together(tuple(_delete_pod(daemon_set, pod) for pod in to_delete[:BURST_REPLICAS])))
     steps += histories.delete_surplus(
-        daemon_set, history.others, {objects.labels(pod).get(histories.REVISION_HASH, "") for pod in claims.mine}
+        daemon_set, history.others, {labels_of(pod).get(histories.REVISION_HASH, "") for pod in claims.mine}
     )
     status = _build_status(daemon_set, placements, digest, now)
 
     def conclude(failures: tuple[str, ...]) -> tuple[Step, ...]:
-        return () if status == objects.status(daemon_set) else (_update_status(daemon_set, status),)
+        return () if status == status_of(daemon_set) else (_update_status(daemon_set, status),)
 
-    min_ready_s = objects.spec(daemon_set).get("minReadySeconds", 0)
+    min_ready_s = spec_of(daemon_set).get("minReadySeconds", 0)
     waits = [
         left_s
         for pod in claims.mine
@@ -133,14 +135,14 @@ def _assign_pods_to_nodes(
     for node in sorted(nodes, key=objects.name):
         wanted, may_stay = should_run(daemon_set, node)
         node_pods = by_node.pop(objects.name(node), [])
-        present = [pod for pod in node_pods if not objects.is_deleting(pod)]
+        present = [pod for pod in node_pods if not is_deleting(pod)]
         if not may_stay:
             to_delete += present
             placements.append(Placement(objects.name(node), False, [], bool(node_pods)))
             continue
         alive = []
         for pod in present:
-            if objects.status(pod).get("phase") not in ("Failed", "Succeeded"):
+            if not is_terminal(pod):
                 alive.append(pod)
                 continue
             left_s = seconds_until(
@@ -161,7 +163,7 @@ def _assign_pods_to_nodes(
         pod
         for orphans in by_node.values()
         for pod in orphans
-        if not objects.spec(pod).get("nodeName") and not objects.is_deleting(pod)
+        if not spec_of(pod).get("nodeName") and not is_deleting(pod)
     ]
     return placements, to_delete, retry_in_s
 
@@ -170,7 +172,7 @@ def _plan_rollout(
     daemon_set: Object, placements: Sequence[Placement], digest: str, now: datetime
 ) -> tuple[list[str], list[Object]]:
     """Returns the next step of a rollout: names of nodes that get an additional pod, and pods to delete."""
-    strategy = objects.spec(daemon_set).get("updateStrategy") or {}
+    strategy = spec_of(daemon_set).get("updateStrategy") or {}
     if strategy.get("type") == "OnDelete":
         return [], []
     rolling = strategy.get("rollingUpdate") or {}
@@ -181,7 +183,7 @@ def _plan_rollout(
         unavailable = 1
 
     def ready(pod: Object) -> bool:
-        return objects.is_pod_available(pod, objects.spec(daemon_set).get("minReadySeconds", 0), now)
+        return objects.is_pod_available(pod, spec_of(daemon_set).get("minReadySeconds", 0), now)
 
     broken_old: list[Object] = []
     good_old: list[Object] = []
@@ -208,7 +210,7 @@ def _plan_rollout(
 
 
 def _template_hash(pod: Object) -> str:
-    return objects.labels(pod).get(histories.REVISION_HASH, "")
+    return labels_of(pod).get(histories.REVISION_HASH, "")
 
 
 def _create_pod(daemon_set: Object, node: str, digest: str) -> Create:
@@ -218,8 +220,8 @@ def _create_pod(daemon_set: Object, node: str, digest: str) -> Create:
 
 
 def _delete_pod(daemon_set: Object, pod: Object) -> Delete:
-    if objects.status(pod).get("phase") == "Failed":
-        text = f"Found failed daemon pod {objects.key(pod)} on node {node_name_of(pod)}, will try to kill it"
+    if status_of(pod).get("phase") == "Failed":
+        text = f"Found failed daemon pod {key_of(pod)} on node {node_name_of(pod)}, will try to kill it"
         done = Emit(daemon_set, "Warning", "FailedDaemonPod", text)
     else:
         done = Emit(daemon_set, "Normal", "SuccessfulDelete", f"Deleted pod: {CREATED_NAME}")
@@ -228,7 +230,7 @@ def _delete_pod(daemon_set: Object, pod: Object) -> Delete:
 
 
 def _build_status(daemon_set: Object, placements: Sequence[Placement], digest: str, now: datetime) -> dict[str, Any]:
-    min_ready_s = objects.spec(daemon_set).get("minReadySeconds", 0)
+    min_ready_s = spec_of(daemon_set).get("minReadySeconds", 0)
     desired = [placement for placement in placements if placement.wanted]
     newest = [placement.pods[-1] for placement in desired if placement.pods]
     available = sum(
@@ -245,7 +247,7 @@ def _build_status(daemon_set: Object, placements: Sequence[Placement], digest: s
         "updatedNumberScheduled": sum(_template_hash(pod) == digest for pod in newest),
         "numberAvailable": available,
         "numberUnavailable": len(desired) - available,
-        "collisionCount": objects.status(daemon_set).get("collisionCount"),
+        "collisionCount": status_of(daemon_set).get("collisionCount"),
     }
     return status | {field: value for field, value in optional.items() if value}
 

@@ -17,8 +17,10 @@ from datetime import datetime
 from typing import Any
 
 from k8sfromscratch.api.conditions import Condition, find_condition
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, spec_of, status_of
+from k8sfromscratch.api.pods.spec import is_terminal
 from k8sfromscratch.api.registry import DEPLOYMENTS, REPLICA_SETS
+from k8sfromscratch.api.selectors.labels import is_empty
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.adoption import claim
 from k8sfromscratch.core.controllers.plan import (
@@ -53,19 +55,19 @@ def plan(
     """
     if deployment is None:
         return NOTHING
-    selector = objects.spec(deployment).get("selector") or {}
-    if not selector.get("matchLabels") and not selector.get("matchExpressions"):
+    selector = spec_of(deployment).get("selector") or {}
+    if is_empty(selector):
         return _warn_selects_all(deployment)
     claims = claim(DEPLOYMENTS, deployment, REPLICA_SETS, candidates)
     new, olds = revisions.split_new_and_old(deployment, claims.mine)
     conditions = statuses.pause_conditions(deployment, now)
-    if objects.is_deleting(deployment):
+    if is_deleting(deployment):
         return _build_plan(
             deployment, claims.steps, statuses.build_status(deployment, conditions, new, olds, now), None, now
         )
 
     limit = sizing.read_bounds(deployment)
-    is_paused = bool(objects.spec(deployment).get("paused"))
+    is_paused = bool(spec_of(deployment).get("paused"))
     if is_paused or sizing.is_scaling_event(deployment, claims.mine):
         steps = _resize_sets(deployment, new, olds, sizing.scaled_sizes(deployment, limit, new, olds), limit)
         if is_paused:
@@ -107,12 +109,7 @@ def _rolling_sizes(limit: sizing.Bounds, new: Object, olds: Sequence[Object], is
 
 
 def _old_pods_run(new: Object | None, olds: Sequence[Object], pods_of: Callable[[Object], Sequence[Object]]) -> bool:
-    return any(
-        objects.status(pod).get("phase") not in ("Failed", "Succeeded")
-        for old in olds
-        if old is not new
-        for pod in pods_of(old)
-    )
+    return any(not is_terminal(pod) for old in olds if old is not new for pod in pods_of(old))
 
 
 def _warn_selects_all(deployment: Object) -> Plan:
@@ -123,9 +120,9 @@ def _warn_selects_all(deployment: Object) -> Plan:
         "This deployment is selecting all pods. A non-empty selector is required.",
     )
     generation = deployment["metadata"].get("generation", 0)
-    if objects.status(deployment).get("observedGeneration", 0) >= generation:
+    if status_of(deployment).get("observedGeneration", 0) >= generation:
         return Plan((warning,))
-    return Plan((warning, _update_status(deployment, {**objects.status(deployment), "observedGeneration": generation})))
+    return Plan((warning, _update_status(deployment, {**status_of(deployment), "observedGeneration": generation})))
 
 
 def _create_new_set(
@@ -145,8 +142,8 @@ def _create_new_set(
     wanted = revisions.build_new_set(deployment, olds, limit)
     name = objects.name(wanted)
     if namesake is not None:
-        collisions = objects.status(deployment).get("collisionCount", 0) + 1
-        return Plan((*before, _update_status(deployment, {**objects.status(deployment), "collisionCount": collisions})))
+        collisions = status_of(deployment).get("collisionCount", 0) + 1
+        return Plan((*before, _update_status(deployment, {**status_of(deployment), "collisionCount": collisions})))
     failed = Emit(
         deployment, "Warning", statuses.CREATE_ERROR, f'Failed to create new replica set "{name}": {ERROR_TEXT}'
     )
@@ -154,7 +151,7 @@ def _create_new_set(
         deployment, "Normal", "ScalingReplicaSet", f"Scaled up replica set {name} from 0 to {sizing.size(wanted)}"
     )
     create = Create(REPLICA_SETS, wanted, done if sizing.size(wanted) else None, failed)
-    revision = objects.annotations(wanted)[revisions.REVISION]
+    revision = annotations_of(wanted)[revisions.REVISION]
 
     def conclude(failures: tuple[str, ...]) -> tuple[Step, ...]:
         if failures:
@@ -181,15 +178,15 @@ def _resize_sets(
         annotations = (
             revisions.new_set_annotations(deployment, replica_set, olds)
             if replica_set is new
-            else objects.annotations(replica_set)
+            else annotations_of(replica_set)
         )
-        spec = objects.spec(replica_set)
+        spec = spec_of(replica_set)
         if objects.uid(replica_set) in sizes:
             annotations = {**annotations, **sizing.size_annotations(limit)}
             spec = {**spec, "replicas": sizes[objects.uid(replica_set)]}
-        if replica_set is new and spec.get("minReadySeconds", 0) != objects.spec(deployment).get("minReadySeconds", 0):
-            spec = {**spec, "minReadySeconds": objects.spec(deployment).get("minReadySeconds", 0)}
-        if spec == objects.spec(replica_set) and annotations == objects.annotations(replica_set):
+        if replica_set is new and spec.get("minReadySeconds", 0) != spec_of(deployment).get("minReadySeconds", 0):
+            spec = {**spec, "minReadySeconds": spec_of(deployment).get("minReadySeconds", 0)}
+        if spec == spec_of(replica_set) and annotations == annotations_of(replica_set):
             continue
         changed = objects.copy_with(replica_set, spec=spec)
         changed["metadata"]["annotations"] = annotations
@@ -236,7 +233,7 @@ def _build_plan(
         ),
         new,
     )
-    revision = objects.annotations(updated).get(revisions.REVISION) if updated is not None else None
+    revision = annotations_of(updated).get(revisions.REVISION) if updated is not None else None
 
     def conclude(failures: tuple[str, ...]) -> tuple[Step, ...]:
         return _final_steps(deployment, status, None if failures else revision)
@@ -250,9 +247,9 @@ def _final_steps(deployment: Object, status: Mapping[str, Any], revision: str | 
     The order matters: the status update needs the resourceVersion that was observed, and the patch changes it.
     """
     steps: list[Step] = []
-    if status != objects.status(deployment):
+    if status != status_of(deployment):
         steps.append(_update_status(deployment, status))
-    if revision is not None and objects.annotations(deployment).get(revisions.REVISION) != revision:
+    if revision is not None and annotations_of(deployment).get(revisions.REVISION) != revision:
         patch = {"metadata": {"uid": objects.uid(deployment), "annotations": {revisions.REVISION: revision}}}
         steps.append(Patch(DEPLOYMENTS, objects.namespace(deployment), objects.name(deployment), patch))
     return tuple(steps)

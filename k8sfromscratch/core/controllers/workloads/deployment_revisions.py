@@ -9,7 +9,7 @@ Deployment. Then an old ReplicaSet becomes the new one and gets the highest revi
 from collections.abc import Sequence
 from typing import Any
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, labels_of, metadata_of, spec_of, status_of
 from k8sfromscratch.api.registry import DEPLOYMENTS, REPLICA_SETS
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.workloads import deployment_sizes as sizing
@@ -42,12 +42,12 @@ def normalize_template(template: dict[str, Any]) -> dict[str, Any]:
     """Returns the template without the hash label and without empty metadata, so that equal templates compare
     as equal.
     """
-    metadata = {field: value for field, value in (template.get("metadata") or {}).items() if value}
+    metadata = {field: value for field, value in metadata_of(template).items() if value}
     labels = {label: value for label, value in (metadata.get("labels") or {}).items() if label != TEMPLATE_HASH}
     metadata.pop("labels", None)
     if labels:
         metadata["labels"] = labels
-    return {"metadata": metadata, "spec": template.get("spec") or {}}
+    return {"metadata": metadata, "spec": spec_of(template)}
 
 
 def split_new_and_old(deployment: Object, replica_sets: Sequence[Object]) -> tuple[Object | None, list[Object]]:
@@ -55,17 +55,17 @@ def split_new_and_old(deployment: Object, replica_sets: Sequence[Object]) -> tup
 
     If several have the current template, the oldest is the new one.
     """
-    wanted = normalize_template(objects.spec(deployment)["template"])
+    wanted = normalize_template(spec_of(deployment)["template"])
     ordered = objects.sort_by_age(replica_sets)
     new = next(
-        (replica_set for replica_set in ordered if normalize_template(objects.spec(replica_set)["template"]) == wanted),
+        (replica_set for replica_set in ordered if normalize_template(spec_of(replica_set)["template"]) == wanted),
         None,
     )
     return new, [replica_set for replica_set in ordered if replica_set is not new]
 
 
 def revision(replica_set: Object) -> int:
-    text = objects.annotations(replica_set).get(REVISION, "")
+    text = annotations_of(replica_set).get(REVISION, "")
     return int(text) if text.isascii() and text.isdigit() else 0
 
 
@@ -79,16 +79,16 @@ def new_set_name(deployment: Object) -> str:
 
 def _template_hash(deployment: Object) -> str:
     return compute_hash(
-        normalize_template(objects.spec(deployment)["template"]), objects.status(deployment).get("collisionCount")
+        normalize_template(spec_of(deployment)["template"]), status_of(deployment).get("collisionCount")
     )
 
 
 def build_new_set(deployment: Object, olds: Sequence[Object], limit: sizing.Bounds) -> Object:
     """Builds the ReplicaSet for the Deployment's current template, with as many replicas as maxSurge allows."""
-    spec = objects.spec(deployment)
+    spec = spec_of(deployment)
     label = {TEMPLATE_HASH: _template_hash(deployment)}
     template = copy_object(normalize_template(spec["template"]))
-    template["metadata"]["labels"] = {**template["metadata"].get("labels", {}), **label}
+    template["metadata"]["labels"] = {**labels_of(template), **label}
     selector = copy_object(spec.get("selector") or {})
     selector["matchLabels"] = {**(selector.get("matchLabels") or {}), **label}
     metadata = {
@@ -111,22 +111,20 @@ def build_new_set(deployment: Object, olds: Sequence[Object], limit: sizing.Boun
 
 def _copied_annotations(owner: Object) -> dict[str, str]:
     """Returns the annotations that a Deployment and its ReplicaSets share."""
-    return {
-        annotation: value for annotation, value in objects.annotations(owner).items() if annotation not in _NOT_COPIED
-    }
+    return {annotation: value for annotation, value in annotations_of(owner).items() if annotation not in _NOT_COPIED}
 
 
 def restore_annotations(deployment: Object, replica_set: Object) -> dict[str, str]:
     """Returns the Deployment's annotations after a rollback to the template of a ReplicaSet, whose annotations return
     too.
     """
-    kept = {name: value for name, value in objects.annotations(deployment).items() if name in _NOT_COPIED}
+    kept = {name: value for name, value in annotations_of(deployment).items() if name in _NOT_COPIED}
     return {**kept, **_copied_annotations(replica_set)}
 
 
 def new_set_annotations(deployment: Object, new: Object, olds: Sequence[Object]) -> dict[str, str]:
     """Returns the annotations for the existing new ReplicaSet: those of the Deployment, and the highest revision."""
-    annotations = {**objects.annotations(new), **_copied_annotations(deployment)}
+    annotations = {**annotations_of(new), **_copied_annotations(deployment)}
     current, wanted = revision(new), next_revision(olds)
     if current < wanted:
         if REVISION in annotations:
@@ -140,11 +138,11 @@ def new_set_annotations(deployment: Object, new: Object, olds: Sequence[Object])
 
 def surplus_sets(deployment: Object, olds: Sequence[Object]) -> list[Object]:
     """Returns the empty old ReplicaSets beyond `revisionHistoryLimit`, lowest revision first."""
-    limit = objects.spec(deployment).get("revisionHistoryLimit", 10)
-    kept = [old for old in olds if not objects.is_deleting(old)]
+    limit = spec_of(deployment).get("revisionHistoryLimit", 10)
+    kept = [old for old in olds if not is_deleting(old)]
     candidates = sorted(kept, key=lambda old: (revision(old), objects.created_at(old)))[: max(len(kept) - limit, 0)]
     return [
         old
         for old in candidates
-        if sizing.size(old) == 0 and objects.status(old).get("replicas", 0) == 0 and sizing.is_observed(old)
+        if sizing.size(old) == 0 and status_of(old).get("replicas", 0) == 0 and sizing.is_observed(old)
     ]

@@ -10,7 +10,7 @@ get all additional pods.
 
 from collections.abc import Mapping, Sequence
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, spec_of, status_of
 from k8sfromscratch.api.records import record
 from k8sfromscratch.core import objects
 
@@ -42,7 +42,7 @@ def read_bounds(deployment: Object) -> Bounds:
     maxSurge is rounded up, maxUnavailable is rounded down. If both are 0, maxUnavailable becomes 1, because the rollout
     could not progress otherwise.
     """
-    spec = objects.spec(deployment)
+    spec = spec_of(deployment)
     replicas = spec.get("replicas", 1)
     if is_recreate(deployment):
         return Bounds(replicas, 0, 0)
@@ -55,18 +55,18 @@ def read_bounds(deployment: Object) -> Bounds:
 
 
 def is_recreate(deployment: Object) -> bool:
-    return (objects.spec(deployment).get("strategy") or {}).get("type") == "Recreate"
+    return (spec_of(deployment).get("strategy") or {}).get("type") == "Recreate"
 
 
 def size(replica_set: Object) -> int:
-    return objects.spec(replica_set).get("replicas", 1)
+    return spec_of(replica_set).get("replicas", 1)
 
 
 def available_replicas(replica_set: Object) -> int:
     """Returns the number of available pods, but at most `spec.replicas`: the controller will delete the pods
     beyond it.
     """
-    return min(objects.status(replica_set).get("availableReplicas", 0), size(replica_set))
+    return min(status_of(replica_set).get("availableReplicas", 0), size(replica_set))
 
 
 def total_size(replica_sets: Sequence[Object]) -> int:
@@ -75,7 +75,7 @@ def total_size(replica_sets: Sequence[Object]) -> int:
 
 def is_observed(replica_set: Object) -> bool:
     """Returns whether the status belongs to the current spec."""
-    return objects.status(replica_set).get("observedGeneration", 0) >= replica_set["metadata"].get("generation", 0)
+    return status_of(replica_set).get("observedGeneration", 0) >= replica_set["metadata"].get("generation", 0)
 
 
 def surge_room(limit: Bounds, replica_sets: Sequence[Object]) -> int:
@@ -86,9 +86,7 @@ def surge_room(limit: Bounds, replica_sets: Sequence[Object]) -> int:
     """
     if not all(is_observed(replica_set) for replica_set in replica_sets):
         return 0
-    existing = sum(
-        max(size(replica_set), objects.status(replica_set).get("replicas", 0)) for replica_set in replica_sets
-    )
+    existing = sum(max(size(replica_set), status_of(replica_set).get("replicas", 0)) for replica_set in replica_sets)
     return max(limit.max_total - existing, 0)
 
 
@@ -130,7 +128,7 @@ def old_set_sizes(limit: Bounds, new: Object, olds: Sequence[Object]) -> Sizes:
 
 def is_scaling_event(deployment: Object, replica_sets: Sequence[Object]) -> bool:
     """Returns whether `spec.replicas` has changed since the active sets got their sizes."""
-    wanted = objects.spec(deployment).get("replicas", 1)
+    wanted = spec_of(deployment).get("replicas", 1)
     seen = (_read_number(replica_set, DESIRED_REPLICAS) for replica_set in active_sets(replica_sets))
     return any(value is not None and value != wanted for value in seen)
 
@@ -189,12 +187,12 @@ def _share(deployment: Object, limit: Bounds, replica_set: Object) -> int:
     """Returns the change of this set's size that keeps its fraction of the Deployment's maximum total."""
     if limit.replicas == 0:
         return -size(replica_set)
-    before = _read_number(replica_set, MAX_REPLICAS) or objects.status(deployment).get("replicas", 0) or limit.max_total
+    before = _read_number(replica_set, MAX_REPLICAS) or status_of(deployment).get("replicas", 0) or limit.max_total
     return (2 * size(replica_set) * limit.max_total + before) // (2 * before) - size(replica_set)
 
 
 def _read_number(replica_set: Object, annotation: str) -> int | None:
-    text = objects.annotations(replica_set).get(annotation, "")
+    text = annotations_of(replica_set).get(annotation, "")
     return int(text) if text.isascii() and text.isdigit() else None
 
 

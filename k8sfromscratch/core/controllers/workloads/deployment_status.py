@@ -10,7 +10,7 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from k8sfromscratch.api.conditions import Condition, condition_of, find_condition, with_condition, without_condition
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, spec_of, status_of
 from k8sfromscratch.api.times import format_time, parse_time, seconds_until
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.workloads import deployment_sizes as sizing
@@ -31,7 +31,7 @@ _COUNTS = ("replicas", "updatedReplicas", "readyReplicas", "availableReplicas", 
 
 
 def deadline_s(deployment: Object) -> int | None:
-    value = objects.spec(deployment).get("progressDeadlineSeconds", 600)
+    value = spec_of(deployment).get("progressDeadlineSeconds", 600)
     return None if value == NO_DEADLINE_S else value
 
 
@@ -66,12 +66,12 @@ def pause_conditions(deployment: Object, now: datetime) -> list[Condition]:
 
     Keeps a Progressing condition that timed out.
     """
-    conditions: list[Condition] = list(objects.status(deployment).get("conditions") or ())
+    conditions: list[Condition] = list(status_of(deployment).get("conditions") or ())
     progressing = find_condition(conditions, "Progressing")
     if deadline_s(deployment) is None or (progressing is not None and progressing.get("reason") == TIMED_OUT):
         return conditions
     was_paused = progressing is not None and progressing.get("reason") == PAUSED
-    is_paused = bool(objects.spec(deployment).get("paused"))
+    is_paused = bool(spec_of(deployment).get("paused"))
     if is_paused and not was_paused:
         return set_condition(conditions, "Progressing", "Unknown", PAUSED, "Deployment is paused", now)
     if was_paused and not is_paused:
@@ -84,18 +84,18 @@ def build_status(
 ) -> dict[str, Any]:
     """Builds the status from the counts of the ReplicaSets, with an updated Available condition."""
     sets = [*olds, new] if new is not None else list(olds)
-    replicas = sum(objects.status(replica_set).get("replicas", 0) for replica_set in sets)
-    available = sum(objects.status(replica_set).get("availableReplicas", 0) for replica_set in sets)
+    replicas = sum(status_of(replica_set).get("replicas", 0) for replica_set in sets)
+    available = sum(status_of(replica_set).get("availableReplicas", 0) for replica_set in sets)
     values = (
         replicas,
-        objects.status(new).get("replicas", 0) if new is not None else 0,
-        sum(objects.status(replica_set).get("readyReplicas", 0) for replica_set in sets),
+        status_of(new).get("replicas", 0) if new is not None else 0,
+        sum(status_of(replica_set).get("readyReplicas", 0) for replica_set in sets),
         available,
         max(replicas - available, 0),
     )
     status: dict[str, Any] = {"observedGeneration": deployment["metadata"].get("generation", 0)}
     status |= {field: value for field, value in zip(_COUNTS, values, strict=True) if value}
-    if collisions := objects.status(deployment).get("collisionCount"):
+    if collisions := status_of(deployment).get("collisionCount"):
         status["collisionCount"] = collisions
     if available >= sizing.read_bounds(deployment).min_available:
         conditions = set_condition(
@@ -135,7 +135,7 @@ def with_rollout_conditions(
             conditions = set_condition(
                 conditions, "Progressing", "True", COMPLETE, f"{subject} has successfully progressed.", now
             )
-        elif _has_progressed(objects.status(deployment), status):
+        elif _has_progressed(status_of(deployment), status):
             # Replaces an equal condition too, because the deadline counts from its lastUpdateTime.
             moved = new_condition("Progressing", "True", UPDATED, f"{subject} is progressing.", now)
             conditions = with_condition(conditions, moved)
@@ -160,7 +160,7 @@ def with_rollout_conditions(
 
 def is_complete(deployment: Object, status: dict[str, Any]) -> bool:
     """Returns whether all pods have the new template and are available, and no old pod is left."""
-    wanted = objects.spec(deployment).get("replicas", 1)
+    wanted = spec_of(deployment).get("replicas", 1)
     counts_fit = all(status.get(field, 0) == wanted for field in ("updatedReplicas", "replicas", "availableReplicas"))
     return counts_fit and status.get("observedGeneration", 0) >= deployment["metadata"].get("generation", 0)
 

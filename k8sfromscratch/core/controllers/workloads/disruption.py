@@ -16,7 +16,7 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from k8sfromscratch.api.conditions import with_condition
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, controller_of, is_deleting, key_of, spec_of, status_of
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import POD_DISRUPTION_BUDGETS
 from k8sfromscratch.api.times import format_time, parse_time, seconds_until
@@ -36,36 +36,35 @@ class Scales:
 
 
 def needs_scales(budget: Object) -> bool:
-    spec = objects.spec(budget)
+    spec = spec_of(budget)
     return "maxUnavailable" in spec or isinstance(spec.get("minAvailable"), str)
 
 
 def plan(budget: Object | None, pods: Sequence[Object], scales: Scales, now: datetime) -> Plan:
     """Returns the status update and events for a budget. `pods` are the pods that its selector matches."""
-    if budget is None or objects.is_deleting(budget):
+    if budget is None or is_deleting(budget):
         return NOTHING
     if scales.problem:
         reason = f"Failed to calculate the number of expected pods: {scales.problem}"
         event = Emit(budget, "Warning", "CalculateExpectedPodCountFailed", reason)
-        status = {**_copy_counts(objects.status(budget)), "disruptionsAllowed": 0}
+        status = {**_copy_counts(status_of(budget)), "disruptionsAllowed": 0}
         return _build_plan(
             budget, status, _condition(budget, "False", "SyncFailed", scales.problem, now), [event], None
         )
     events: list[Step] = []
     if not pods:
         events.append(Emit(budget, "Normal", "NoPods", "No matching pods found"))
-    if needs_scales(budget) and any(objects.controller_of(pod) is None for pod in pods):
+    if needs_scales(budget) and any(controller_of(pod) is None for pod in pods):
         text = (
             "Pods selected by this PodDisruptionBudget were found to be unmanaged. As a result, the status of the PDB"
             " cannot be calculated correctly, "
         )
         events.append(Emit(budget, "Warning", "UnmanagedPods", text + "which may result in undefined behavior."))
-    expected, desired = _required_pods(objects.spec(budget), len(pods), sum(scales.replicas.values()))
+    expected, desired = _required_pods(spec_of(budget), len(pods), sum(scales.replicas.values()))
     disrupted, recheck_in_s, not_deleted_events = _find_disrupted_pods(budget, pods, now)
     events += not_deleted_events
     healthy = sum(
-        objects.is_pod_ready(pod) and not objects.is_deleting(pod) and objects.name(pod) not in disrupted
-        for pod in pods
+        objects.is_pod_ready(pod) and not is_deleting(pod) and objects.name(pod) not in disrupted for pod in pods
     )
     allowed = max(healthy - desired, 0) if expected > 0 else 0
     status = {
@@ -102,20 +101,20 @@ def _find_disrupted_pods(
     """Returns the evicted pods that still exist, the seconds until the next check, and events for pods whose deletion
     never began.
     """
-    granted = objects.status(budget).get("disruptedPods") or {}
+    granted = status_of(budget).get("disruptedPods") or {}
     kept: dict[str, str] = {}
     recheck_in_s: float | None = None
     events: list[Step] = []
     for pod in pods:
         since = granted.get(objects.name(pod))
-        if since is None or objects.is_deleting(pod):
+        if since is None or is_deleting(pod):
             continue
         left_s = seconds_until(parse_time(since) + timedelta(seconds=DELETION_TIMEOUT_S), now)
         if left_s > 0:
             kept[objects.name(pod)] = since
             recheck_in_s = earliest(recheck_in_s, left_s)
         else:
-            text = f"Pod was expected by PDB {objects.key(budget)} to be deleted but it wasn't"
+            text = f"Pod was expected by PDB {key_of(budget)} to be deleted but it wasn't"
             events.append(Emit(pod, "Warning", "NotDeleted", text))
     return kept, recheck_in_s, events
 
@@ -141,7 +140,7 @@ def _condition(budget: Object, value: str, reason: str, message: str, now: datet
 def _build_plan(
     budget: Object, status: dict[str, Any], condition: Object, events: Sequence[Step], recheck_in_s: float | None
 ) -> Plan:
-    present = objects.status(budget)
+    present = status_of(budget)
     status["observedGeneration"] = budget["metadata"].get("generation", 0)
     status["conditions"] = with_condition(present.get("conditions") or (), condition)
     if status == present:

@@ -11,7 +11,7 @@ of its pods, and replaces none of them.
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, labels_of, spec_of, status_of
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import CONTROLLER_REVISIONS
 from k8sfromscratch.api.resource import Resource
@@ -38,11 +38,11 @@ class History:
 
 
 def revision_hash(revision: Object) -> str:
-    return objects.labels(revision).get(REVISION_HASH, "")
+    return labels_of(revision).get(REVISION_HASH, "")
 
 
 def template_patch(owner: Object) -> dict[str, Any]:
-    template = copy_object(objects.spec(owner).get("template") or {})
+    template = copy_object(spec_of(owner).get("template") or {})
     return {"spec": {"template": {**template, "$patch": "replace"}}}
 
 
@@ -76,7 +76,7 @@ def build_history(
         renumber = {"metadata": {"uid": objects.uid(present)}, "revision": number}
         step = Patch(CONTROLLER_REVISIONS, objects.namespace(present), objects.name(present), renumber)
         return History({**present, "revision": number}, others, (*claimed.steps, step))
-    digest = compute_hash(data, objects.status(owner).get("collisionCount"))
+    digest = compute_hash(data, status_of(owner).get("collisionCount"))
     name = f"{objects.name(owner)}-{digest}"
     namesake = namesakes.get(name)
     if namesake is not None and namesake.get("data") == data:
@@ -86,13 +86,11 @@ def build_history(
         "name": name,
         "namespace": objects.namespace(owner),
         "labels": {
-            **((objects.spec(owner)["template"].get("metadata") or {}).get("labels") or {}),
+            **labels_of(spec_of(owner)["template"]),
             REVISION_HASH: digest,
         },
         "annotations": {
-            k: v
-            for k, v in objects.annotations(owner).items()
-            if k != "kubectl.kubernetes.io/last-applied-configuration"
+            k: v for k, v in annotations_of(owner).items() if k != "kubectl.kubernetes.io/last-applied-configuration"
         },
         "ownerReferences": [objects.controller_reference(resource, owner)],
     }
@@ -124,7 +122,7 @@ def _select_in_use(equal: Sequence[Object], owner: Object, pods: Sequence[Object
 
 def delete_surplus(owner: Object, others: Sequence[Object], in_use: Collection[str]) -> tuple[Step, ...]:
     """Deletes the lowest revisions beyond `revisionHistoryLimit` that no pod uses. A negative limit keeps all."""
-    limit = objects.spec(owner).get("revisionHistoryLimit", 10)
+    limit = spec_of(owner).get("revisionHistoryLimit", 10)
     unused = [revision for revision in others if revision_hash(revision) not in in_use]
     doomed = unused[: max(len(unused) - limit, 0)] if limit >= 0 else []
     return tuple(

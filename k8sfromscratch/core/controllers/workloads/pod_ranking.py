@@ -22,7 +22,7 @@ from datetime import datetime
 from typing import Any
 
 from k8sfromscratch.api.conditions import condition_of
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, spec_of, status_of
 from k8sfromscratch.api.times import parse_time, seconds_until
 from k8sfromscratch.core import objects
 
@@ -34,25 +34,25 @@ def select_pods_to_delete(pods: Sequence[Object], related: Sequence[Object], cou
     """Returns the `count` pods to delete. `related` are the active pods of the workload; they are counted per node."""
     if count >= len(pods):
         return list(pods)
-    siblings = Counter(objects.spec(pod).get("nodeName", "") for pod in related)
+    siblings = Counter(spec_of(pod).get("nodeName", "") for pod in related)
     return sorted(pods, key=lambda pod: _rank(pod, siblings, now))[:count]
 
 
 def deletion_cost(pod: Object) -> int:
     """Returns the value of the annotation, or 0 if it is missing or not an integer."""
-    text = objects.annotations(pod).get(POD_DELETION_COST, "0")
+    text = annotations_of(pod).get(POD_DELETION_COST, "0")
     digits = text.removeprefix("-")
     return int(text) if digits.isascii() and digits.isdigit() else 0
 
 
 def _rank(pod: Object, siblings: Counter[str], now: datetime) -> tuple[Any, ...]:
-    node = objects.spec(pod).get("nodeName", "")
+    node = spec_of(pod).get("nodeName", "")
     ready = condition_of(pod, "Ready")
     is_ready = ready is not None and ready["status"] == "True"
-    restarts = max((s.get("restartCount", 0) for s in objects.status(pod).get("containerStatuses") or ()), default=0)
+    restarts = max((s.get("restartCount", 0) for s in status_of(pod).get("containerStatuses") or ()), default=0)
     return (
         bool(node),
-        _PHASE_ORDER.get(objects.status(pod).get("phase", "Pending"), 2),
+        _PHASE_ORDER.get(status_of(pod).get("phase", "Pending"), 2),
         is_ready,
         deletion_cost(pod),
         -siblings[node],

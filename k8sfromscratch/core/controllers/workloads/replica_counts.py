@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 import orjson
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, controller_of, labels_of, spec_of
 from k8sfromscratch.core import objects
 
 CONTROLLERS = ("ReplicaSet", "ReplicationController")
@@ -30,11 +30,11 @@ class ReplicaCounts(NamedTuple):
 
 def index_values(obj: Object) -> Iterable[str]:
     """Returns the index values of a pod that a ReplicaSet controls, and nothing for any other object."""
-    controller = objects.controller_of(obj) if obj.get("kind") == "Pod" else None
+    controller = controller_of(obj) if obj.get("kind") == "Pod" else None
     if controller is None or controller["kind"] not in CONTROLLERS or not objects.is_pod_active(obj):
         return ()
     uid = controller["uid"]
-    values = [f"{uid}/active", _labels_value(uid, objects.labels(obj))]
+    values = [f"{uid}/active", _labels_value(uid, labels_of(obj))]
     return [*values, f"{uid}/ready"] if objects.is_pod_ready(obj) else values
 
 
@@ -44,9 +44,9 @@ def read_counts(replica_set: Object, count: Callable[[str], int]) -> ReplicaCoun
     This is necessary if a pod's labels differ from the template's, or if `minReadySeconds` requires the time of
     readiness.
     """
-    uid, spec = objects.uid(replica_set), objects.spec(replica_set)
+    uid, spec = objects.uid(replica_set), spec_of(replica_set)
     active, ready = count(f"{uid}/active"), count(f"{uid}/ready")
-    template_labels = ((spec.get("template") or {}).get("metadata") or {}).get("labels") or {}
+    template_labels = labels_of(spec.get("template") or {})
     if count(_labels_value(uid, template_labels)) != active or (ready and spec.get("minReadySeconds")):
         return None
     return ReplicaCounts(active, active, ready, ready)

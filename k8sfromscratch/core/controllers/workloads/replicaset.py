@@ -9,9 +9,10 @@ from datetime import datetime
 from typing import Any
 
 from k8sfromscratch.api.conditions import find_condition, with_condition, without_condition
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, labels_of, spec_of, status_of
 from k8sfromscratch.api.registry import PODS, REPLICA_SETS
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.api.selectors.labels import matches
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.adoption import claim
@@ -31,7 +32,6 @@ from k8sfromscratch.core.controllers.plan import (
 )
 from k8sfromscratch.core.controllers.workloads.pod_ranking import select_pods_to_delete
 from k8sfromscratch.core.controllers.workloads.replica_counts import ReplicaCounts
-from k8sfromscratch.core.selectors.labels import matches
 
 BURST_REPLICAS = 500
 """Maximum number of pods that one plan creates or deletes. Upstream uses the same value."""
@@ -54,11 +54,11 @@ def plan(
         return NOTHING
     claims = claim(resource, replica_set, PODS, [pod for pod in candidates if objects.is_pod_active(pod)])
     active = claims.mine
-    excess = len(active) - objects.spec(replica_set).get("replicas", 1)
+    excess = len(active) - spec_of(replica_set).get("replicas", 1)
     changes: tuple[Step, ...] = ()
-    if excess > 0 and not objects.is_deleting(replica_set):
+    if excess > 0 and not is_deleting(replica_set):
         changes = (Together(_delete_pods(replica_set, active, related, min(excess, BURST_REPLICAS), now)),)
-    min_ready_s = objects.spec(replica_set).get("minReadySeconds", 0)
+    min_ready_s = spec_of(replica_set).get("minReadySeconds", 0)
     waits = [
         left_s for pod in active if (left_s := objects.available_in_s(pod, min_ready_s, now)) is not None and left_s > 0
     ]
@@ -78,8 +78,8 @@ def plan_by_counts(
 ) -> Plan | None:
     """Returns the same plan as `plan`, or None if pods must be deleted or adopted: `plan` must then read the pods."""
     selector = objects.selector(replica_set)
-    if counts.active > objects.spec(replica_set).get("replicas", 1) or any(
-        matches(selector, objects.labels(pod)) for pod in orphans
+    if counts.active > spec_of(replica_set).get("replicas", 1) or any(
+        matches(selector, labels_of(pod)) for pod in orphans
     ):
         return None
     return _build_plan(replica_set, counts, (), now, resource)
@@ -94,13 +94,13 @@ def _build_plan(
     requeue_after_s: float | None = None,
 ) -> Plan:
     """Builds the plan: `steps`, the creation of missing pods, and the status."""
-    missing = objects.spec(replica_set).get("replicas", 1) - counts.active
-    if missing > 0 and not objects.is_deleting(replica_set):
+    missing = spec_of(replica_set).get("replicas", 1) - counts.active
+    if missing > 0 and not is_deleting(replica_set):
         steps = (*steps, Together(_create_pods(resource, replica_set, min(missing, BURST_REPLICAS)), slow_start=True))
 
     def conclude(failures: tuple[str, ...]) -> tuple[Step, ...]:
         status = build_status(replica_set, counts, missing, failures, now)
-        if status == objects.status(replica_set):
+        if status == status_of(replica_set):
             return ()
         return (Update(resource, objects.copy_with(replica_set, status=status), subresource="status"),)
 
@@ -108,18 +108,18 @@ def _build_plan(
 
 
 def _count_pods(replica_set: Object, active: Sequence[Object], now: datetime) -> ReplicaCounts:
-    spec = objects.spec(replica_set)
-    selector = {"matchLabels": ((spec.get("template") or {}).get("metadata") or {}).get("labels") or {}}
+    spec = spec_of(replica_set)
+    selector = {"matchLabels": labels_of(spec.get("template") or {})}
     return ReplicaCounts(
         active=len(active),
-        fully_labeled=sum(matches(selector, objects.labels(pod)) for pod in active),
+        fully_labeled=sum(matches(selector, labels_of(pod)) for pod in active),
         ready=sum(objects.is_pod_ready(pod) for pod in active),
         available=sum(objects.is_pod_available(pod, spec.get("minReadySeconds", 0), now) for pod in active),
     )
 
 
 def _create_pods(resource: Resource, replica_set: Object, count: int) -> tuple[Write, ...]:
-    pod = objects.pod_from_template(objects.spec(replica_set).get("template") or {}, resource, replica_set)
+    pod = objects.pod_from_template(spec_of(replica_set).get("template") or {}, resource, replica_set)
     done = Emit(replica_set, "Normal", "SuccessfulCreate", f"Created pod: {CREATED_NAME}")
     failed = Emit(replica_set, "Warning", "FailedCreate", f"Error creating: {ERROR_TEXT}")
     return tuple(Create(PODS, pod, done, failed) for _ in range(count))
@@ -147,7 +147,7 @@ def build_status(
     }
     status: dict[str, Any] = {"replicas": counts.active, **{field: count for field, count in counters.items() if count}}
     status["observedGeneration"] = replica_set["metadata"].get("generation", 0)
-    conditions = objects.status(replica_set).get("conditions") or ()
+    conditions = status_of(replica_set).get("conditions") or ()
     reason = "FailedCreate" if missing > 0 else "FailedDelete"
     present = find_condition(conditions, "ReplicaFailure")
     if not (failures and missing):

@@ -14,7 +14,7 @@ from collections.abc import Mapping
 from functools import partial
 from typing import Any
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, labels_of, spec_of
 from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PODS, STATEFUL_SETS
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.core import objects
@@ -34,7 +34,7 @@ def ordinal(stateful_set: Object, pod: Object) -> int | None:
 
 
 def first_ordinal(stateful_set: Object) -> int:
-    return (objects.spec(stateful_set).get("ordinals") or {}).get("start", 0)
+    return (spec_of(stateful_set).get("ordinals") or {}).get("start", 0)
 
 
 def _build_pod(stateful_set: Object, index: int, revision: Object) -> Object:
@@ -43,16 +43,16 @@ def _build_pod(stateful_set: Object, index: int, revision: Object) -> Object:
     del pod["metadata"]["generateName"]
     pod["metadata"]["name"] = name
     pod["metadata"]["labels"] = {
-        **pod["metadata"].get("labels", {}),
+        **labels_of(pod),
         POD_NAME: name,
         POD_INDEX: str(index),
         REVISION_HASH: objects.name(revision),
     }
     spec = pod["spec"]
     spec["hostname"] = name
-    if objects.spec(stateful_set).get("serviceName"):
-        spec["subdomain"] = objects.spec(stateful_set)["serviceName"]
-    names = [claim["metadata"]["name"] for claim in objects.spec(stateful_set).get("volumeClaimTemplates") or ()]
+    if spec_of(stateful_set).get("serviceName"):
+        spec["subdomain"] = spec_of(stateful_set)["serviceName"]
+    names = [claim["metadata"]["name"] for claim in spec_of(stateful_set).get("volumeClaimTemplates") or ()]
     claims = {volume: claim_name(stateful_set, index, volume) for volume in names}
     if claims:
         others = [volume for volume in spec.get("volumes") or () if volume["name"] not in claims]
@@ -75,7 +75,7 @@ def _build_claim(stateful_set: Object, name: str, template: Object) -> Object:
         metadata["annotations"] = dict(wanted["annotations"])
     if _deletes_claims(stateful_set, "whenDeleted"):
         metadata["ownerReferences"] = [_reference(STATEFUL_SETS, stateful_set)]
-    spec = copy_object(template.get("spec") or {})
+    spec = copy_object(spec_of(template))
     return {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": spec}
 
 
@@ -91,7 +91,7 @@ def create_pod(stateful_set: Object, index: int, revision: Object, claims: Mappi
 def create_claims(stateful_set: Object, index: int, claims: Mapping[str, Object]) -> list[Step]:
     """Returns the steps that create the missing claims of a pod."""
     steps: list[Step] = []
-    for template in objects.spec(stateful_set).get("volumeClaimTemplates") or ():
+    for template in spec_of(stateful_set).get("volumeClaimTemplates") or ():
         name = claim_name(stateful_set, index, objects.name(template))
         if name in claims:
             continue
@@ -109,7 +109,7 @@ def has_ending_claim(stateful_set: Object, index: int, claims: Mapping[str, Obje
     The garbage collector deletes a claim whose owner, an earlier pod of the same name, is gone.
     """
     return any(
-        objects.is_deleting(claim) or any(reference["kind"] == "Pod" for reference in objects.owner_references(claim))
+        is_deleting(claim) or any(reference["kind"] == "Pod" for reference in objects.owner_references(claim))
         for claim in _existing_claims(stateful_set, index, claims)
     )
 
@@ -143,13 +143,13 @@ def assign_claims(
 
 
 def _existing_claims(stateful_set: Object, index: int, claims: Mapping[str, Object]) -> list[Object]:
-    templates = objects.spec(stateful_set).get("volumeClaimTemplates") or ()
+    templates = spec_of(stateful_set).get("volumeClaimTemplates") or ()
     names = [claim_name(stateful_set, index, template["metadata"]["name"]) for template in templates]
     return [claims[name] for name in names if name in claims]
 
 
 def _deletes_claims(stateful_set: Object, event: str) -> bool:
-    return (objects.spec(stateful_set).get("persistentVolumeClaimRetentionPolicy") or {}).get(event) == "Delete"
+    return (spec_of(stateful_set).get("persistentVolumeClaimRetentionPolicy") or {}).get(event) == "Delete"
 
 
 def _reference(resource: Resource, owner: Object) -> dict[str, Any]:

@@ -14,7 +14,8 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import Any
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, key_of, labels_of, spec_of, status_of
+from k8sfromscratch.api.pods.spec import is_terminal
 from k8sfromscratch.api.registry import PODS, STATEFUL_SETS
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.adoption import claim
@@ -47,22 +48,22 @@ def plan(
     `candidates` are pods that it controls or that have no controller. `claims` are the PersistentVolumeClaims of its
     namespace, by name. For `revisions` and `namesakes`, see `history.build_history`.
     """
-    if stateful_set is None or objects.is_deleting(stateful_set):
+    if stateful_set is None or is_deleting(stateful_set):
         return NOTHING
     claimed = claim(
         STATEFUL_SETS, stateful_set, PODS, candidates, adoptable=lambda pod: ordinal(stateful_set, pod) is not None
     )
     history = histories.build_history(STATEFUL_SETS, stateful_set, revisions, namesakes, claimed.mine)
     if history.collided:
-        collisions = objects.status(stateful_set).get("collisionCount", 0) + 1
-        return Plan((_update_status(stateful_set, {**objects.status(stateful_set), "collisionCount": collisions}),))
+        collisions = status_of(stateful_set).get("collisionCount", 0) + 1
+        return Plan((_update_status(stateful_set, {**status_of(stateful_set), "collisionCount": collisions}),))
     pods = {index: pod for pod in claimed.mine if (index := ordinal(stateful_set, pod)) is not None}
     update_name = objects.name(history.update)
     current = next(
         (
             revision
             for revision in history.others
-            if objects.name(revision) == objects.status(stateful_set).get("currentRevision")
+            if objects.name(revision) == status_of(stateful_set).get("currentRevision")
         ),
         history.update,
     )
@@ -72,7 +73,7 @@ def plan(
         *_assign_all_claims(stateful_set, pods, claims),
         *_next_steps(stateful_set, pods, claims, history, current, now),
     )
-    in_use = {objects.labels(pod).get(REVISION_HASH, "") for pod in pods.values()} | {objects.name(current)}
+    in_use = {labels_of(pod).get(REVISION_HASH, "") for pod in pods.values()} | {objects.name(current)}
     unused = [revision for revision in history.others if objects.name(revision) not in in_use]
     cleanup = (
         () if any(not isinstance(step, Emit) for step in steps) else histories.delete_surplus(stateful_set, unused, ())
@@ -80,9 +81,9 @@ def plan(
     status = _build_status(stateful_set, pods, objects.name(current), update_name, now)
 
     def conclude(failures: tuple[str, ...]) -> tuple[Step, ...]:
-        return () if status == objects.status(stateful_set) else (_update_status(stateful_set, status),)
+        return () if status == status_of(stateful_set) else (_update_status(stateful_set, status),)
 
-    min_ready_s = objects.spec(stateful_set).get("minReadySeconds", 0)
+    min_ready_s = spec_of(stateful_set).get("minReadySeconds", 0)
     waits = [
         left_s
         for pod in pods.values()
@@ -92,7 +93,7 @@ def plan(
 
 
 def _assign_all_claims(stateful_set: Object, pods: Mapping[int, Object], claims: Mapping[str, Object]) -> list[Step]:
-    spec = objects.spec(stateful_set)
+    spec = spec_of(stateful_set)
     if not spec.get("volumeClaimTemplates"):
         return []
     start = first_ordinal(stateful_set)
@@ -113,7 +114,7 @@ def _next_steps(
     now: datetime,
 ) -> list[Step]:
     """Returns the changes that are allowed now: for one pod with OrderedReady, for all pods with Parallel."""
-    spec = objects.spec(stateful_set)
+    spec = spec_of(stateful_set)
     is_ordered = spec.get("podManagementPolicy", "OrderedReady") == "OrderedReady"
     start = first_ordinal(stateful_set)
     wanted = range(start, start + spec.get("replicas", 1))
@@ -126,11 +127,11 @@ def _next_steps(
                 steps += create_pod(
                     stateful_set, index, _select_revision(stateful_set, index, history, current), claims
                 )
-        elif objects.status(pod).get("phase") in ("Failed", "Succeeded"):
-            steps += [] if objects.is_deleting(pod) else [_recreate_pod(stateful_set, pod)]
-        elif not objects.is_deleting(pod) and objects.is_pod_available(pod, min_ready_s, now):
+        elif is_terminal(pod):
+            steps += [] if is_deleting(pod) else [_recreate_pod(stateful_set, pod)]
+        elif not is_deleting(pod) and objects.is_pod_available(pod, min_ready_s, now):
             continue
-        elif objects.status(pod).get("phase") == "Pending" and not objects.is_deleting(pod):
+        elif status_of(pod).get("phase") == "Pending" and not is_deleting(pod):
             steps += create_claims(stateful_set, index, claims)
         if is_ordered or len(steps) >= STEPS_MAX:
             return steps
@@ -140,7 +141,7 @@ def _next_steps(
         pod = pods[index]
         if is_ordered and not _is_healthy(pod) and index != unhealthy[-1]:
             return steps
-        if not objects.is_deleting(pod):
+        if not is_deleting(pod):
             steps.append(_delete_pod(stateful_set, pod))
         if is_ordered:
             return steps
@@ -153,7 +154,7 @@ def _update_pods(
     stateful_set: Object, pods: Mapping[int, Object], wanted: range, update_name: str, now: datetime
 ) -> list[Step]:
     """Deletes pods of the old revision, from the last ordinal down to the partition, up to maxUnavailable at once."""
-    spec = objects.spec(stateful_set)
+    spec = spec_of(stateful_set)
     rolling = (spec.get("updateStrategy") or {}).get("rollingUpdate") or {}
     budget = max(objects.resolve_percentage(rolling.get("maxUnavailable", 1), len(wanted), round_up=False), 1)
     steps: list[Step] = []
@@ -161,23 +162,23 @@ def _update_pods(
         if budget == 0:
             break
         pod = pods.get(index)
-        updated = pod is not None and objects.labels(pod).get(REVISION_HASH) == update_name
+        updated = pod is not None and labels_of(pod).get(REVISION_HASH) == update_name
         if pod is not None and updated and objects.is_pod_available(pod, spec.get("minReadySeconds", 0), now):
             continue
         budget -= 1
-        if pod is not None and not updated and not objects.is_deleting(pod):
+        if pod is not None and not updated and not is_deleting(pod):
             steps.append(_delete_pod(stateful_set, pod))
     return steps
 
 
 def _select_revision(stateful_set: Object, index: int, history: History, current: Object) -> Object:
     """Returns the revision for a new pod: the current one below the partition, otherwise the update revision."""
-    rolling = (objects.spec(stateful_set).get("updateStrategy") or {}).get("rollingUpdate") or {}
+    rolling = (spec_of(stateful_set).get("updateStrategy") or {}).get("rollingUpdate") or {}
     return current if index < first_ordinal(stateful_set) + rolling.get("partition", 0) else history.update
 
 
 def _is_healthy(pod: Object) -> bool:
-    return objects.is_pod_ready(pod) and not objects.is_deleting(pod)
+    return objects.is_pod_ready(pod) and not is_deleting(pod)
 
 
 def _delete_pod(stateful_set: Object, pod: Object) -> Delete:
@@ -188,7 +189,7 @@ def _delete_pod(stateful_set: Object, pod: Object) -> Delete:
 
 
 def _recreate_pod(stateful_set: Object, pod: Object) -> Delete:
-    text = f"StatefulSet {objects.key(stateful_set)} is recreating failed Pod {objects.name(pod)}"
+    text = f"StatefulSet {key_of(stateful_set)} is recreating failed Pod {objects.name(pod)}"
     done = Emit(stateful_set, "Warning", "RecreatingFailedPod", text)
     return Delete(PODS, objects.namespace(pod), objects.name(pod), objects.uid(pod), done=done)
 
@@ -196,19 +197,19 @@ def _recreate_pod(stateful_set: Object, pod: Object) -> Delete:
 def _build_status(
     stateful_set: Object, pods: Mapping[int, Object], current_name: str, update_name: str, now: datetime
 ) -> dict[str, Any]:
-    spec = objects.spec(stateful_set)
-    alive = [pod for pod in pods.values() if objects.status(pod).get("phase") not in ("Failed", "Succeeded")]
-    settled = [pod for pod in alive if not objects.is_deleting(pod)]
+    spec = spec_of(stateful_set)
+    alive = [pod for pod in pods.values() if not is_terminal(pod)]
+    settled = [pod for pod in alive if not is_deleting(pod)]
     ready = sum(objects.is_pod_ready(pod) for pod in alive)
-    updated = sum(objects.labels(pod).get(REVISION_HASH) == update_name for pod in settled)
+    updated = sum(labels_of(pod).get(REVISION_HASH) == update_name for pod in settled)
     on_delete = (spec.get("updateStrategy") or {}).get("type") == "OnDelete"
     if updated == ready == len(alive) == spec.get("replicas", 1) and not on_delete:
         current_name = update_name
     counts = {
         "readyReplicas": ready,
-        "currentReplicas": sum(objects.labels(pod).get(REVISION_HASH) == current_name for pod in settled),
+        "currentReplicas": sum(labels_of(pod).get(REVISION_HASH) == current_name for pod in settled),
         "updatedReplicas": updated,
-        "collisionCount": objects.status(stateful_set).get("collisionCount", 0),
+        "collisionCount": status_of(stateful_set).get("collisionCount", 0),
     }
     return {
         "observedGeneration": stateful_set["metadata"].get("generation", 0),

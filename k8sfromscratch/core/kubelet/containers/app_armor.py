@@ -3,8 +3,8 @@
 The field replaced the annotation in v1.30.
 """
 
-from k8sfromscratch.api.objects import Object
-from k8sfromscratch.core.pods import spec
+from k8sfromscratch.api.objects import Object, annotations_of
+from k8sfromscratch.api.pods import spec
 
 _ANNOTATION = "container.apparmor.security.beta.kubernetes.io/"
 
@@ -16,7 +16,7 @@ def profile_of(pod: Object, container: Object) -> Object | None:
     """
     container_profile: Object | None = (container.get("securityContext") or {}).get("appArmorProfile")
     pod_profile: Object | None = (pod["spec"].get("securityContext") or {}).get("appArmorProfile")
-    annotation = (pod["metadata"].get("annotations") or {}).get(f"{_ANNOTATION}{container['name']}", "")
+    annotation = annotations_of(pod).get(f"{_ANNOTATION}{container['name']}", "")
     return container_profile or _from_annotation(annotation) or pod_profile
 
 

@@ -16,10 +16,10 @@ If the processor is busy, Burstable pods together get what they request, and Bes
 from collections.abc import Iterable, Mapping
 
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.pods.qos import compute_qos_class
+from k8sfromscratch.api.pods import spec
+from k8sfromscratch.api.pods.resources import compute_qos_class
 from k8sfromscratch.api.quantity import parse_bytes, parse_cpu_m
 from k8sfromscratch.core.kubelet.containers.resources import CPU_SHARES_MIN, cpu_shares
-from k8sfromscratch.core.pods import spec
 from k8sfromscratch.core.pods.requests import pod_requests
 
 ROOT = "/kubepods"

@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods import spec
 from k8sfromscratch.core.kubelet.containers.app_armor import profile_of
 from k8sfromscratch.core.kubelet.containers.cgroup_tree import pod_group
 from k8sfromscratch.core.kubelet.containers.environment import ConfigError, expand_words
@@ -31,7 +32,6 @@ from k8sfromscratch.core.kubelet.containers.runtime_config import (
 )
 from k8sfromscratch.core.kubelet.containers.sysctls import to_dotted
 from k8sfromscratch.core.kubelet.runtime_state import PodRuntime
-from k8sfromscratch.core.pods import spec
 
 SPEC_HASH_ANNOTATION = "io.kubernetes.container.hash"
 RESOURCES_ANNOTATION = "io.kubernetes.container.resources"

@@ -12,9 +12,9 @@ from dataclasses import dataclass, field
 from decimal import ROUND_CEILING, Decimal
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.quantity import parse_quantity
 from k8sfromscratch.core.kubelet.containers.env_file import find_variable
-from k8sfromscratch.core.pods import spec
 
 EXPANDED_MAX = 128 * 1024
 """Characters that references may insert into one text. Linux starts no program with a longer argument or variable."""

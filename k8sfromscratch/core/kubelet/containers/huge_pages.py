@@ -7,9 +7,10 @@ the node's memory.
 from collections.abc import Collection, Mapping
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods import spec
+from k8sfromscratch.api.pods.resources import amounts_of
 from k8sfromscratch.api.quantity import format_quantity, parse_bytes
 from k8sfromscratch.core.kubelet.containers.environment import ConfigError
-from k8sfromscratch.core.pods import spec
 
 PREFIX, MEDIUM = "hugepages-", "HugePages"
 _UNITS = ("B", "KB", "MB", "GB")
@@ -25,7 +26,7 @@ def find_limits(container: Object, page_sizes: Collection[int]) -> dict[str, int
 
     `page_sizes` are those of the node, in bytes. A container that requests none cannot use any.
     """
-    limits: Mapping[str, object] = (container.get("resources") or {}).get("limits") or {}
+    limits: Mapping[str, object] = amounts_of(container, "limits")
     return {_name_size(size): parse_bytes(str(limits.get(name_resource(size), "0"))) for size in page_sizes}
 
 
@@ -37,7 +38,7 @@ def find_page_bytes(pod: Object, volume: Object) -> int:
     requested = {
         parse_bytes(name.removeprefix(PREFIX))
         for container in spec.all_containers(pod)
-        for name in (container.get("resources") or {}).get("limits") or {}
+        for name in amounts_of(container, "limits")
         if name.startswith(PREFIX)
     }
     medium = volume["emptyDir"]["medium"]

@@ -4,8 +4,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods import spec
 from k8sfromscratch.core.kubelet.containers.runtime_config import Dns
-from k8sfromscratch.core.pods import spec
 
 HOSTNAME_LENGTH_MAX = 63
 SEARCHES_MAX, SEARCH_CHARACTERS_MAX, SERVERS_MAX = 32, 2048, 3

@@ -4,7 +4,7 @@ Sources: the kernel's cgroup documentation, and upstream's kubelet for the const
 """
 
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.pods.qos import compute_qos_class
+from k8sfromscratch.api.pods.resources import compute_qos_class
 from k8sfromscratch.api.quantity import parse_bytes, parse_cpu_m
 from k8sfromscratch.core.kubelet.containers.runtime_config import Resources
 from k8sfromscratch.core.pods.requests import pod_requests

@@ -10,8 +10,9 @@ from collections.abc import Collection, Mapping, Set
 from dataclasses import dataclass
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods import spec
+from k8sfromscratch.api.pods.resources import amounts_of
 from k8sfromscratch.api.quantity import parse_bytes
-from k8sfromscratch.core.pods import spec
 
 
 class DevicesUnavailable(Exception):
@@ -162,6 +163,6 @@ class DeviceTable:
 
 def requested_devices(container: Object, resources: Collection[str]) -> dict[str, int]:
     """Returns how many devices of these resources the container requests. Requests and limits are always equal."""
-    limits = (container.get("resources") or {}).get("limits") or {}
+    limits = amounts_of(container, "limits")
     amounts = {name: parse_bytes(str(limits[name])) for name in resources if name in limits}
     return {name: amount for name, amount in amounts.items() if amount}

@@ -3,14 +3,14 @@
 Sources: the API reference of ContainerStatus, and upstream's kubelet for reasons and messages.
 """
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, status_of
+from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.core.kubelet.lifecycle.probes import health_before_probes
 from k8sfromscratch.core.kubelet.lifecycle.report import Report
 from k8sfromscratch.core.kubelet.lifecycle.resize import PodResources, desired_resources
 from k8sfromscratch.core.kubelet.lifecycle.restarts import awaits_restart, is_restarted
 from k8sfromscratch.core.kubelet.runtime_state import Container, ContainerState, Waiting
-from k8sfromscratch.core.pods import spec
 
 LOST_EXIT_CODE = 137
 _LOST = {
@@ -111,7 +111,7 @@ def _started_after_deletion(pod: Object, container: Object, old: Object) -> bool
 
     Without a readiness probe, it is not ready.
     """
-    return spec.is_deleting(pod) and not container.get("readinessProbe") and not old.get("ready")
+    return is_deleting(pod) and not container.get("readinessProbe") and not old.get("ready")
 
 
 def _container_state(pod: Object, container: Object, current: Container | None, old: Object, report: Report) -> Object:
@@ -169,7 +169,7 @@ def find_container_status(pod: Object, name: str) -> Object:
 
 def list_container_statuses(pod: Object) -> list[Object]:
     """Returns the statuses of the containers of all types."""
-    status = pod.get("status") or {}
+    status = status_of(pod)
     return [
         each
         for key in ("initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses")

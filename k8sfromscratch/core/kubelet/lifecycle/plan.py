@@ -26,7 +26,8 @@ from collections.abc import Mapping
 from dataclasses import field
 from datetime import datetime, timedelta
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, spec_of, status_of
+from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.times import parse_optional_time
 from k8sfromscratch.core.kubelet.lifecycle.actions import (
@@ -49,7 +50,6 @@ from k8sfromscratch.core.kubelet.lifecycle.restarts import (
     is_restarting_all,
 )
 from k8sfromscratch.core.kubelet.runtime_state import Container, ContainerState, Ending, Health, PodRuntime, Waiting
-from k8sfromscratch.core.pods import spec
 
 GRACE_MIN_S = 1.0
 """Minimum time between SIGTERM and SIGKILL, even if the pod's grace period has passed."""
@@ -107,15 +107,15 @@ def plan(pod: Object, situation: Situation, backoff: CrashBackoff, now: datetime
 
 
 def must_end(pod: Object) -> bool:
-    return spec.is_deleting(pod) or spec.is_terminal(pod)
+    return is_deleting(pod) or spec.is_terminal(pod)
 
 
 def find_ending(pod: Object, situation: Situation, now: datetime) -> tuple[Ending | None, datetime | None]:
     """Returns why the pod must end although it is not deleted, or None, and the time at which its deadline ends."""
     if situation.ending is not None:
         return situation.ending, None
-    limit_s = pod.get("spec", {}).get("activeDeadlineSeconds")
-    started = parse_optional_time(pod.get("status", {}).get("startTime"))
+    limit_s = spec_of(pod).get("activeDeadlineSeconds")
+    started = parse_optional_time(status_of(pod).get("startTime"))
     if limit_s is None or started is None or must_end(pod):
         return None, None
     deadline = started + timedelta(seconds=int(limit_s))

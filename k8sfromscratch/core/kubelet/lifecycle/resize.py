@@ -21,11 +21,11 @@ from decimal import Decimal
 from typing import Any, Literal, TypeAlias
 
 from k8sfromscratch.api.conditions import condition_of
-from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.pods.qos import compute_qos_class
+from k8sfromscratch.api.objects import Object, spec_of, status_of
+from k8sfromscratch.api.pods import spec
+from k8sfromscratch.api.pods.resources import compute_qos_class
 from k8sfromscratch.api.quantity import parse_quantity
 from k8sfromscratch.core.kubelet.runtime_state import ContainerState, PodRuntime
-from k8sfromscratch.core.pods import spec
 from k8sfromscratch.core.pods.requests import amount_of, pod_requests
 
 RESIZE_PENDING = "PodResizePending"
@@ -56,7 +56,7 @@ def desired_resources(pod: Object) -> PodResources:
     """Returns the resources in the pod's specification. Ephemeral containers cannot have any."""
     containers = spec.init_containers(pod) + spec.regular_containers(pod)
     found = {c["name"]: c.get("resources") or {} for c in containers}
-    return {**found, "": pod["spec"]["resources"]} if pod.get("spec", {}).get("resources") else found
+    return {**found, "": pod["spec"]["resources"]} if spec_of(pod).get("resources") else found
 
 
 def allocated_resources(pod: Object) -> PodResources:
@@ -66,7 +66,7 @@ def allocated_resources(pod: Object) -> PodResources:
     equal to the desired ones, the limits are too, because a node allocates all changes together.
     """
     desired = desired_resources(pod)
-    status = pod.get("status") or {}
+    status = status_of(pod)
     reported = {
         s["name"]: s for key in ("containerStatuses", "initContainerStatuses") for s in status.get(key) or () if s
     }
@@ -171,7 +171,7 @@ def _find_exclusive(pod: Object, allocated: PodResources, exclusive: Collection[
 def _find_obstacle(
     node: Object, wanted: Mapping[str, int], present: Mapping[str, int], used: Mapping[str, int]
 ) -> PendingResize | None:
-    allocatable = (node.get("status") or {}).get("allocatable") or {}
+    allocatable = status_of(node).get("allocatable") or {}
     capacity = {name: amount_of(name, allocatable.get(name, "0")) for name in RESIZABLE}
     increased = [name for name in RESIZABLE if wanted.get(name, 0) > present.get(name, 0)]
     for name in increased:

@@ -20,9 +20,9 @@ before the end of the container with this rule belong to the last run of the pod
 from datetime import datetime
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.records import record
 from k8sfromscratch.core.kubelet.runtime_state import Container, ContainerState, PodRuntime
-from k8sfromscratch.core.pods import spec
 
 RESTART, RESTART_ALL = "Restart", "RestartAllContainers"
 

@@ -9,8 +9,9 @@ from datetime import datetime
 from typing import Any
 
 from k8sfromscratch.api.conditions import conditions_by_type, conditions_of
-from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.pods.qos import compute_qos_class
+from k8sfromscratch.api.objects import Object, spec_of, status_of
+from k8sfromscratch.api.pods import spec
+from k8sfromscratch.api.pods.resources import compute_qos_class
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.core.kubelet.lifecycle.container_status import (
     allocated_to,
@@ -21,14 +22,13 @@ from k8sfromscratch.core.kubelet.lifecycle.report import Report
 from k8sfromscratch.core.kubelet.lifecycle.resize import RESIZE_IN_PROGRESS, RESIZE_PENDING, is_resizing
 from k8sfromscratch.core.kubelet.lifecycle.restarts import can_restart_all, is_restarting_all, restarts_after
 from k8sfromscratch.core.kubelet.runtime_state import Ending
-from k8sfromscratch.core.pods import spec
 
 OWNED_CONDITIONS = ("PodReadyToStartContainers", "Initialized", "Ready", "ContainersReady", "PodScheduled")
 """The conditions that the kubelet sets, in the order of its reports."""
 
 
 def build_pod_status(pod: Object, report: Report, now: datetime) -> Object:
-    old = pod.get("status") or {}
+    old = status_of(pod)
     if report.ending is not None and report.ending.rejected:
         return _rejected(pod, report.ending, now)
     if spec.is_terminal(pod) and not old.get("containerStatuses") and not report.runtime.containers:
@@ -77,7 +77,7 @@ def _rejected(pod: Object, ending: Ending, now: datetime) -> Object:
 
     Its conditions do not change, since it never had a sandbox or a container.
     """
-    started = (pod.get("status") or {}).get("startTime") or format_time(now)
+    started = status_of(pod).get("startTime") or format_time(now)
     status = {
         "phase": "Failed",
         "reason": ending.reason,
@@ -95,7 +95,7 @@ def _pod_ips(pod: Object, report: Report) -> list[str]:
     sandbox = report.runtime.sandbox
     if sandbox is not None and sandbox.ips:
         return list(sandbox.ips)
-    return [entry["ip"] for entry in (pod.get("status") or {}).get("podIPs") or []]
+    return [entry["ip"] for entry in status_of(pod).get("podIPs") or []]
 
 
 # Phase
@@ -110,7 +110,7 @@ def _phase(pod: Object, init: list[Object], regular: list[Object], report: Repor
         return str(pod["status"]["phase"])
     if report.ending is not None:
         # The pod has failed, whatever the exit codes are. The phase Failed is final, so it is set only after the end.
-        return "Failed" if report.ended else str((pod.get("status") or {}).get("phase") or "Pending")
+        return "Failed" if report.ended else str(status_of(pod).get("phase") or "Pending")
     if report.ended:
         return "Succeeded" if regular and all(_exit_code(s) == 0 for s in regular) else "Failed"
     if any(c.must_restart for c in report.runtime.containers):
@@ -254,7 +254,7 @@ def _ready(pod: Object, containers: tuple[bool, str, str]) -> tuple[bool, str, s
     if not containers[0]:
         return containers
     conditions = {kind: c["status"] for kind, c in conditions_by_type(conditions_of(pod)).items()}
-    for gate in pod.get("spec", {}).get("readinessGates") or []:
+    for gate in spec_of(pod).get("readinessGates") or []:
         name = gate["conditionType"]
         if name not in conditions:
             return (

@@ -3,9 +3,9 @@
 from typing import Any
 
 from k8sfromscratch.api.conditions import conditions_by_type
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, status_of
+from k8sfromscratch.api.pods import spec
 from k8sfromscratch.core.kubelet.lifecycle.resize import RESIZE_IN_PROGRESS, RESIZE_PENDING
-from k8sfromscratch.core.pods import spec
 
 TEMPORARY = (RESIZE_PENDING, RESIZE_IN_PROGRESS)
 """Conditions that the kubelet removes when they no longer apply."""
@@ -17,7 +17,7 @@ def build_status_patch(pod: Object, status: Object) -> Object | None:
     Conditions are merged by their type, so conditions of other components stay. Addresses would be merged, too, so
     podIPs and hostIPs are replaced as a whole.
     """
-    old = pod.get("status") or {}
+    old = status_of(pod)
     if spec.is_terminal(pod):
         # The phase is final. A status from before another client has set it must not revert it.
         status = {**status, "phase": old["phase"]}

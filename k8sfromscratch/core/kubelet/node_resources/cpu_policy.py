@@ -11,14 +11,14 @@ containers. If the shared processors change, the kubelet must move all running c
 from collections.abc import Mapping, Sequence, Set
 
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.pods.qos import compute_qos_class
+from k8sfromscratch.api.pods import spec
+from k8sfromscratch.api.pods.resources import amounts_of, compute_qos_class
 from k8sfromscratch.api.quantity import parse_cpu_m
 from k8sfromscratch.core.kubelet.node_resources.cpu_lists import CpuSet, format_cpu_list
 from k8sfromscratch.core.kubelet.node_resources.cpu_options import CpuOptions, take_cpus
 from k8sfromscratch.core.kubelet.node_resources.cpu_topology import CpuTopology
 from k8sfromscratch.core.kubelet.node_resources.errors import InvalidState, SmtAlignmentError
 from k8sfromscratch.core.kubelet.node_resources.hints import Hints, build_hints, sum_requests
-from k8sfromscratch.core.pods import spec
 
 Owner = tuple[str, str]
 """The UID of a pod, and the name of one of its containers."""
@@ -138,7 +138,7 @@ def count_exclusive_cpus(pod: Object, container: Object) -> int:
 
     This is 0 if its pod is not Guaranteed, if it requests parts of a processor, and if the pod has resources as a whole.
     """
-    requests = (container.get("resources") or {}).get("requests") or {}
+    requests = amounts_of(container, "requests")
     cpu_m = parse_cpu_m(str(requests.get("cpu", "0")))
     if not cpu_m or cpu_m % 1000 or pod["spec"].get("resources") or compute_qos_class(pod) != "Guaranteed":
         return 0

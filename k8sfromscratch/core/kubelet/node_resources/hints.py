@@ -16,8 +16,8 @@ from dataclasses import dataclass
 from itertools import combinations
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods import spec
 from k8sfromscratch.core.kubelet.node_resources.errors import TopologyAffinityError
-from k8sfromscratch.core.pods import spec
 
 Nodes = frozenset[int]
 SINGLE, RESTRICTED, BEST_EFFORT = "single-numa-node", "restricted", "best-effort"

@@ -12,12 +12,12 @@ from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass, replace
 
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.pods.qos import compute_qos_class
+from k8sfromscratch.api.pods import spec
+from k8sfromscratch.api.pods.resources import amounts_of, compute_qos_class
 from k8sfromscratch.api.quantity import format_quantity, parse_bytes
 from k8sfromscratch.core.kubelet.containers.huge_pages import PREFIX
 from k8sfromscratch.core.kubelet.node_resources.errors import AllocationFailed
 from k8sfromscratch.core.kubelet.node_resources.hints import Hint, Hints, Nodes, list_sets, sum_requests
-from k8sfromscratch.core.pods import spec
 
 MEMORY = "memory"
 Owner = tuple[str, str]
@@ -166,7 +166,7 @@ def _list_earlier(pod: Object, container: Object) -> list[Owner]:
 
 def read_memory_requests(pod: Object, container: Object) -> dict[str, int]:
     """Returns the bytes that a container must have in its NUMA nodes, by type. Empty if its pod is not Guaranteed."""
-    requests = (container.get("resources") or {}).get("requests") or {}
+    requests = amounts_of(container, "requests")
     if pod["spec"].get("resources") or compute_qos_class(pod) != "Guaranteed":
         return {}
     amounts = {name: parse_bytes(str(text)) for name, text in requests.items() if name == MEMORY or PREFIX in name}

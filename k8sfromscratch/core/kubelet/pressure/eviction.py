@@ -14,11 +14,12 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods import spec
+from k8sfromscratch.api.pods.resources import amounts_of
 from k8sfromscratch.api.quantity import format_quantity
 from k8sfromscratch.core.kubelet.pressure.signals import Observation, is_critical
 from k8sfromscratch.core.kubelet.pressure.thresholds import SIGNALS, Threshold
 from k8sfromscratch.core.kubelet.runtime_state import Ending
-from k8sfromscratch.core.pods import spec
 from k8sfromscratch.core.pods.requests import amount_of, pod_requests
 
 EVICTED = "Evicted"
@@ -64,7 +65,7 @@ def build_eviction(
     )
     for container in spec.regular_containers(usage.pod):
         used = usage.containers.get(container["name"], {}).get(resource)
-        request = ((container.get("resources") or {}).get("requests") or {}).get(resource, "0")
+        request = amounts_of(container, "requests").get(resource, "0")
         if used is not None and used > amount_of(resource, request):
             message += (
                 f"Container {container['name']} was using {_format(used, resource)}, request is {request}, has larger"

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.pods.qos import compute_qos_class
+from k8sfromscratch.api.pods.resources import compute_qos_class
 from k8sfromscratch.api.pods.static_pods import is_static_pod
 from k8sfromscratch.core.kubelet.containers.resources import CRITICAL_PRIORITY
 from k8sfromscratch.core.kubelet.pressure.thresholds import CONDITIONS, SIGNALS, Amount, Threshold

@@ -7,11 +7,12 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods import spec
+from k8sfromscratch.api.pods.resources import amounts_of
 from k8sfromscratch.api.quantity import format_quantity, parse_bytes
 from k8sfromscratch.core.kubelet.pressure.eviction import EVICTED, IMMEDIATE_GRACE_S
 from k8sfromscratch.core.kubelet.pressure.signals import is_critical
 from k8sfromscratch.core.kubelet.runtime_state import Ending
-from k8sfromscratch.core.pods import spec
 
 STORAGE = "ephemeral-storage"
 
@@ -72,11 +73,11 @@ def _total_limit_bytes(pod: Object) -> int:
 
     Init containers run one after another, before the others.
     """
-    together = [*spec.regular_containers(pod), *spec.sidecars(pod)]
+    together = spec.long_running_containers(pod)
     sizes = [sum(parse_bytes(_container_limit(c) or "0") for c in together)]
     return max(sizes + [parse_bytes(_container_limit(c) or "0") for c in spec.init_containers(pod)])
 
 
 def _container_limit(container: Object) -> str:
-    limit = str(((container.get("resources") or {}).get("limits") or {}).get(STORAGE) or "")
+    limit = str(amounts_of(container, "limits").get(STORAGE) or "")
     return limit if limit and parse_bytes(limit) else ""

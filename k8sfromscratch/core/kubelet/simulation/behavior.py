@@ -13,10 +13,10 @@ from collections.abc import Callable, Mapping
 from dataclasses import field, replace
 from typing import Any
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of
+from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.quantity import parse_bytes, parse_cpu_m
 from k8sfromscratch.api.records import record
-from k8sfromscratch.core.pods import spec
 
 PREFIX = "k8sfromscratch.io/simulated-"
 
@@ -218,7 +218,7 @@ def behavior_of(pod: Object, container: Object) -> Behavior:
     ends = spec.container_policy(pod, container) != "Always" if is_regular else not spec.is_sidecar(container)
     behavior = Behavior(ends=ends, run_s=0.0 if is_init and ends else None)
     found: dict[str, Any] = {}
-    for key, text in (pod["metadata"].get("annotations") or {}).items():
+    for key, text in annotations_of(pod).items():
         if not key.startswith(PREFIX):
             continue
         name, dot, of = key.removeprefix(PREFIX).partition(".")

@@ -11,10 +11,9 @@ from collections.abc import Iterable, Mapping
 
 from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.errors import BadRequest
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, controller_uid_of, is_deleting
 from k8sfromscratch.api.quantity import parse_cpu_m
 from k8sfromscratch.core.kubelet.simulation.behavior import PREFIX
-from k8sfromscratch.core.pods import spec
 
 LOAD_CPU = f"{PREFIX}load-cpu"
 
@@ -35,7 +34,7 @@ def share_load_m(pods: Iterable[Object], workloads: Iterable[Object]) -> dict[st
     shares: dict[str, int] = {}
     for uid, group in groups.items():
         load_m = _parse_load_m(by_uid[uid])
-        ready = [pod for pod in group if is_condition_true(pod, "Ready") and not spec.is_deleting(pod)]
+        ready = [pod for pod in group if is_condition_true(pod, "Ready") and not is_deleting(pod)]
         shares |= {pod["metadata"]["uid"]: 0 for pod in group}
         shares |= {pod["metadata"]["uid"]: load_m // len(ready) for pod in ready}
     return shares
@@ -45,8 +44,7 @@ def _find_top_owner(obj: Object, by_uid: Mapping[str, Object]) -> Object | None:
     """Returns the Deployment of a ReplicaSet's pod, and otherwise the pod's own controller."""
     found = None
     while obj is not None:
-        references = obj["metadata"].get("ownerReferences") or ()
-        uid = next((reference["uid"] for reference in references if reference.get("controller")), "")
+        uid = controller_uid_of(obj)
         if uid not in by_uid:
             break
         obj = found = by_uid[uid]
@@ -54,7 +52,7 @@ def _find_top_owner(obj: Object, by_uid: Mapping[str, Object]) -> Object | None:
 
 
 def _load_of(workload: Object) -> str:
-    return str((workload["metadata"].get("annotations") or {}).get(LOAD_CPU, ""))
+    return str(annotations_of(workload).get(LOAD_CPU, ""))
 
 
 def _parse_load_m(workload: Object) -> int:

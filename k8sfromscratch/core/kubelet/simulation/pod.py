@@ -15,7 +15,8 @@ from dataclasses import field, replace
 from datetime import datetime, timedelta
 from typing import Any
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, status_of
+from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.records import mutable_record, record
 from k8sfromscratch.api.times import parse_optional_time
 from k8sfromscratch.core.kubelet.lifecycle.actions import (
@@ -42,7 +43,6 @@ from k8sfromscratch.core.kubelet.runtime_state import (
     Waiting,
 )
 from k8sfromscratch.core.kubelet.simulation.behavior import Behavior, InvalidBehavior, behavior_of
-from k8sfromscratch.core.pods import spec
 
 RUNTIME_NAME = "simulated"
 TERMINATED, KILLED = 143, 137
@@ -264,7 +264,7 @@ def _ended(container: Container, at: datetime, exit_code: int, reason: str = "")
 
 def runtime_from_status(pod: Object, ips: tuple[str, ...]) -> PodRuntime:
     """Returns the containers that the pod's status describes, so that a restart of the process does not restart them."""
-    status = pod.get("status") or {}
+    status = status_of(pod)
     began = parse_optional_time(status.get("startTime"))
     listed = list_container_statuses(pod)
     if began is None or not any(str(s.get("containerID", "")).startswith(f"{RUNTIME_NAME}://") for s in listed):

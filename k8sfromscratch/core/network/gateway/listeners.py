@@ -10,11 +10,11 @@ from typing import Any
 
 from k8sfromscratch.api.errors import BadRequest
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.selectors.labels import matches
 from k8sfromscratch.core.network.gateway.conditions import Condition
 from k8sfromscratch.core.network.gateway.references import GROUP, Reference, describe_missing_grant, is_permitted
 from k8sfromscratch.core.network.ingress.cluster import ObjectLookup, name_file
 from k8sfromscratch.core.network.ingress.routes import HOST
-from k8sfromscratch.core.selectors.labels import matches
 
 HTTP, HTTPS, TLS = "HTTP", "HTTPS", "TLS"
 REQUEST_KINDS = ("HTTPRoute", "GRPCRoute")

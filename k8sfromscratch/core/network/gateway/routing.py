@@ -13,7 +13,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, key_of, status_of
 from k8sfromscratch.core.network.gateway.budget import Budget
 from k8sfromscratch.core.network.gateway.conditions import Condition
 from k8sfromscratch.core.network.gateway.filters import Table
@@ -91,7 +91,7 @@ def build_gateway_routing(gateways: Iterable[Object], routes: Iterable[Object], 
             if accepted.is_true and listener.is_served:
                 new = StreamTable(listener.port) if listener.protocol == TLS else PortTable(listener.port)
                 ports.setdefault(listener.port, new).hosts[listener.hostname] = {}
-        routing.gateways[_key(gateway)] = GatewayState(gateway, accepted, listeners, ports)
+        routing.gateways[key_of(gateway)] = GatewayState(gateway, accepted, listeners, ports)
     for route in sorted(routes, key=_age):
         parents = [(ref, state) for ref in _parent_refs(route) if (state := _find_gateway(routing, route, ref))]
         if parents or _has_own_status(route):
@@ -110,7 +110,7 @@ def _attach(
     accepted, chosen = _select_listeners(route, ref, state, sources)
     if accepted.is_true and not compiled.rules:
         accepted, chosen = Condition("Accepted", False, "UnsupportedValue", "; ".join(compiled.dropped)), []
-    key = f"{route['kind']}/{_key(route)}"
+    key = f"{route['kind']}/{key_of(route)}"
     chosen = [(listener, hostnames) for listener, hostnames in chosen if key not in listener.routes]
     if chosen and (problem := budget.take(route["metadata"]["namespace"], compiled, [names for _, names in chosen])):
         accepted, chosen = Condition("Accepted", False, "UnsupportedValue", problem), []
@@ -158,7 +158,7 @@ def _parent_refs(route: Object) -> Sequence[Mapping[str, Any]]:
 
 
 def _has_own_status(route: Object) -> bool:
-    return any(item["controllerName"] == CONTROLLER for item in (route.get("status") or {}).get("parents") or ())
+    return any(item["controllerName"] == CONTROLLER for item in status_of(route).get("parents") or ())
 
 
 def _find_gateway(routing: GatewayRouting, route: Object, ref: Mapping[str, Any]) -> GatewayState | None:
@@ -167,12 +167,8 @@ def _find_gateway(routing: GatewayRouting, route: Object, ref: Mapping[str, Any]
     return routing.gateways.get(f"{ref.get('namespace') or route['metadata']['namespace']}/{ref['name']}")
 
 
-def _key(obj: Object) -> str:
-    return f"{obj['metadata']['namespace']}/{obj['metadata']['name']}"
-
-
 def _age(obj: Object) -> tuple[str, str]:
-    return obj["metadata"].get("creationTimestamp") or "", _key(obj)
+    return obj["metadata"].get("creationTimestamp") or "", key_of(obj)
 
 
 def _build_hosts(hosts: Mapping[str, Mapping[str, Mapping[str, list[tuple[Match, int]]]]]) -> Table:

@@ -10,7 +10,7 @@ import hashlib
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, spec_of
 from k8sfromscratch.core.network.gateway.routing import GatewayState
 
 MANAGED_BY = "gateway.k8sfromscratch.io"
@@ -33,7 +33,7 @@ def name_service(key: str) -> str:
 
 def read_ports(service: Mapping[str, Any] | None) -> dict[int, int]:
     """Returns the ports of a Gateway's Service: port for clients -> port of nginx."""
-    return {port["port"]: port["targetPort"] for port in ((service or {}).get("spec") or {}).get("ports") or ()}
+    return {port["port"]: port["targetPort"] for port in spec_of(service or {}).get("ports") or ()}
 
 
 def requested_address(gateway: Object) -> str:

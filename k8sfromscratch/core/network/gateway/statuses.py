@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, status_of
 from k8sfromscratch.core.network.gateway.conditions import Condition, render_conditions
 from k8sfromscratch.core.network.gateway.references import GROUP
 from k8sfromscratch.core.network.gateway.routing import CONTROLLER, GatewayState, ParentState
@@ -65,7 +65,7 @@ def build_gateway_status(state: GatewayState, service: Object | None, problem: s
     gateway = state.gateway
     addresses = [{"type": "IPAddress", "value": address} for address in addresses_of(service or {})]
     programmed = _check_address(state, addresses, problem)
-    before = {item["name"]: item for item in (gateway.get("status") or {}).get("listeners") or ()}
+    before = {item["name"]: item for item in status_of(gateway).get("listeners") or ()}
     return {
         "addresses": addresses,
         "conditions": _render([state.accepted, programmed], gateway, _conditions(gateway), now),
@@ -85,7 +85,7 @@ def build_gateway_status(state: GatewayState, service: Object | None, problem: s
 
 def build_route_status(route: Object, parents: Sequence[ParentState], now: str) -> Object:
     """Keeps the entries of other controllers."""
-    present = (route.get("status") or {}).get("parents") or []
+    present = status_of(route).get("parents") or []
     own = [item for item in present if item["controllerName"] == CONTROLLER]
     built = []
     for parent in parents:
@@ -112,7 +112,7 @@ def _check_address(state: GatewayState, addresses: Sequence[Mapping[str, Any]], 
 
 
 def _conditions(obj: Object) -> Sequence[Mapping[str, Any]]:
-    return (obj.get("status") or {}).get("conditions") or ()
+    return status_of(obj).get("conditions") or ()
 
 
 def _render(conditions: Sequence[Condition], obj: Object, present: Sequence[Mapping[str, Any]], now: str) -> list[Any]:

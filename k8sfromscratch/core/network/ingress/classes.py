@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, spec_of
 
 DEFAULT_CLASS = "ingressclass.kubernetes.io/is-default-class"
 OLD_ANNOTATION = "kubernetes.io/ingress.class"
@@ -15,12 +15,12 @@ def select_ingresses(ingresses: Iterable[Object], classes: Iterable[Object], con
     The apiserver sets the default class of a new Ingress. Those that are older than the default class have none; they
     belong to the controller of the default class, too.
     """
-    own = {c["metadata"]["name"]: c for c in classes if (c.get("spec") or {}).get("controller") == controller}
-    has_default = any((c["metadata"].get("annotations") or {}).get(DEFAULT_CLASS) == "true" for c in own.values())
+    own = {c["metadata"]["name"]: c for c in classes if spec_of(c).get("controller") == controller}
+    has_default = any(annotations_of(c).get(DEFAULT_CLASS) == "true" for c in own.values())
 
     def is_own(ingress: Object) -> bool:
-        annotations = ingress["metadata"].get("annotations") or {}
-        name = (ingress.get("spec") or {}).get("ingressClassName") or annotations.get(OLD_ANNOTATION)
+        annotations = annotations_of(ingress)
+        name = spec_of(ingress).get("ingressClassName") or annotations.get(OLD_ANNOTATION)
         return name in own if name else has_default
 
-    return [i for i in ingresses if not i["metadata"].get("deletionTimestamp") and is_own(i)]
+    return [i for i in ingresses if not is_deleting(i) and is_own(i)]

@@ -5,8 +5,9 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from k8sfromscratch.api.objects import Object
-from k8sfromscratch.core.network.service_endpoints import list_slice_ports
+from k8sfromscratch.api.objects import Object, spec_of
+from k8sfromscratch.core.network.families import format_host
+from k8sfromscratch.core.network.service_endpoints import find_port_endpoints, is_draining, is_ready
 
 FILE_NAME_MAX = 200
 """Length of a file name without its suffix."""
@@ -48,22 +49,18 @@ def find_port(cluster: ObjectLookup, namespace: str, name: str, wanted: str | in
 
 def find_backends(cluster: ObjectLookup, namespace: str, name: str, port: Mapping[str, Any]) -> tuple[str, ...]:
     """Returns the endpoints of a Service as `ADDRESS:PORT`, or the addresses of its external name. Raises MissingPort."""
-    spec = (cluster.service(namespace, name) or {}).get("spec") or {}
+    spec = spec_of(cluster.service(namespace, name) or {})
     if spec.get("type") != EXTERNAL_NAME:
         return find_endpoints(cluster.slices(namespace, name), port.get("name") or "")
     target = port.get("targetPort")
     number = target if isinstance(target, int) and target else port["port"]
-    return tuple(_join(address, number) for address in cluster.external(spec["externalName"]))
+    return tuple(format_host(address, number) for address in cluster.external(spec["externalName"]))
 
 
 def find_servers(cluster: ObjectLookup, namespace: str, name: str, port: Mapping[str, Any]) -> tuple[str, ...]:
     """Returns the cluster IP of a Service as `ADDRESS:PORT`, or the backends of one without it. Raises MissingPort."""
-    address = ((cluster.service(namespace, name) or {}).get("spec") or {}).get("clusterIP") or "None"
-    return find_backends(cluster, namespace, name, port) if address == "None" else (_join(address, port["port"]),)
-
-
-def _join(address: str, port: int) -> str:
-    return f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
+    address = spec_of(cluster.service(namespace, name) or {}).get("clusterIP") or "None"
+    return find_backends(cluster, namespace, name, port) if address == "None" else (format_host(address, port["port"]),)
 
 
 def name_file(namespace: str, secret_name: str, suffix: str) -> str:
@@ -78,17 +75,12 @@ def name_file(namespace: str, secret_name: str, suffix: str) -> str:
 
 def find_endpoints(slices: Iterable[Object], port_name: str) -> tuple[str, ...]:
     """Returns the ready endpoints as `ADDRESS:PORT`, or the terminating ones that still serve if no other is ready."""
-    ready, serving = set(), set()
-    for item in slices:
-        if item.get("addressType") == "FQDN":  # the API does not check to which addresses such names lead
-            continue
-        numbers = [p["port"] for p in list_slice_ports(item) if (p.get("name") or "") == port_name]
-        for endpoint in item.get("endpoints") or ():
-            conditions = endpoint.get("conditions") or {}
-            for address in endpoint.get("addresses") or ():
-                servers = {_join(address, number) for number in numbers}
-                if conditions.get("ready") is not False:
-                    ready |= servers
-                elif conditions.get("serving"):
-                    serving |= servers
+    ready: set[str] = set()
+    serving: set[str] = set()
+    for endpoint, number in find_port_endpoints(slices, port_name):
+        servers = {format_host(address, number) for address in endpoint.get("addresses") or ()}
+        if is_ready(endpoint):
+            ready |= servers
+        elif is_draining(endpoint):
+            serving |= servers
     return tuple(sorted(ready or serving))

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, spec_of, status_of
 from k8sfromscratch.core.network.families import parse_address, parse_network
 
 Address = IPv4Address | IPv6Address
@@ -32,7 +32,7 @@ def list_networks(nodes: Iterable[Object]) -> list[Network]:
     """Returns the addresses of the nodes, and the networks of their pods."""
     found: list[Network] = []
     for node in nodes:
-        spec, status = node.get("spec") or {}, node.get("status") or {}
+        spec, status = spec_of(node), status_of(node)
         texts = [item["address"] for item in status.get("addresses") or () if item["type"].endswith("IP")]
         for text in (*texts, *(spec.get("podCIDRs") or ())):
             with suppress(ValueError):  # the apiserver does not check the addresses of nodes
@@ -42,7 +42,7 @@ def list_networks(nodes: Iterable[Object]) -> list[Network]:
 
 def shrink_node(node: Object) -> Object:
     """Keeps only what `list_networks` needs. The list of images is long."""
-    networks, addresses = (node.get("spec") or {}).get("podCIDRs"), (node.get("status") or {}).get("addresses")
+    networks, addresses = spec_of(node).get("podCIDRs"), status_of(node).get("addresses")
     return {"metadata": node["metadata"], "spec": {"podCIDRs": networks}, "status": {"addresses": addresses}}
 
 

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, spec_of
 from k8sfromscratch.core.network.ingress.annotations import Invalid, Options, read_options
 from k8sfromscratch.core.network.ingress.cluster import MissingPort, ObjectLookup, find_backends, find_port, name_file
 
@@ -109,7 +109,7 @@ def build_routing(ingresses: Iterable[Object], cluster: ObjectLookup) -> Routing
         reader = _Reader(ingress, cluster, routing, routing.problems.setdefault(key, []))
         try:
             reader.check_rules()
-            options, ignored = read_options(ingress["metadata"].get("annotations") or {})
+            options, ignored = read_options(annotations_of(ingress))
             if ignored:
                 reader.report(
                     "UnsupportedAnnotation", f"these annotations have no effect: {', '.join(sorted(ignored))}"
@@ -129,7 +129,7 @@ class _Reader:
     """Adds one Ingress to the routing."""
 
     def __init__(self, ingress: Object, cluster: ObjectLookup, routing: Routing, problems: list[Problem]) -> None:
-        self._namespace, self._spec = ingress["metadata"]["namespace"], ingress.get("spec") or {}
+        self._namespace, self._spec = ingress["metadata"]["namespace"], spec_of(ingress)
         self._owner = f"{self._namespace}/{ingress['metadata']['name']}"
         self._cluster, self._routing, self._problems = cluster, routing, problems
 

@@ -21,6 +21,7 @@ from typing import Annotated, Any, Literal
 
 from pydantic import AfterValidator, Field
 
+from k8sfromscratch.api.objects import annotations_of
 from k8sfromscratch.core.configuration import ConfigurationError
 from k8sfromscratch.core.configuration_model import ConfigurationModel
 from k8sfromscratch.core.network.families import get_version, parse_address, parse_network, select_family
@@ -109,7 +110,7 @@ def assign_addresses(
     All addresses come from one pool. With the policy PreferDualStack, one family is enough if no pool has both. `used`
     contains the addresses of all other Services. Raises Refused.
     """
-    annotations, spec = service["metadata"].get("annotations") or {}, service["spec"]
+    annotations, spec = annotations_of(service), service["spec"]
     versions = [int(family.removeprefix("IPv")) for family in spec.get("ipFamilies") or ("IPv4",)]
     requested = (_find(annotations, ADDRESS_ANNOTATIONS) or spec.get("loadBalancerIP") or "").split(",")
     requested = [_normalize(address) for address in requested if address.strip()]

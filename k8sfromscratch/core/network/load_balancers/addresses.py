@@ -15,7 +15,7 @@ announce nothing. `announcer` selects one of the others.
 
 from collections.abc import Iterable, Mapping
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, labels_of, status_of
 from k8sfromscratch.api.records import record
 from k8sfromscratch.core.network.families import get_version, read_addresses
 from k8sfromscratch.core.network.proxy.services import ServicePort
@@ -38,7 +38,7 @@ class HealthCheck:
 
 def addresses_of(service: Object) -> list[str]:
     """Returns the addresses in the Service's status in their canonical spelling. Omits other texts."""
-    ingress = ((service.get("status") or {}).get("loadBalancer") or {}).get("ingress") or ()
+    ingress = (status_of(service).get("loadBalancer") or {}).get("ingress") or ()
     return [*read_addresses(item.get("ip") or "" for item in ingress)]
 
 
@@ -49,7 +49,7 @@ def find_announceable(
 
     `ports` contains the Service ports of each IP family, 4 and 6.
     """
-    if node is None or node["metadata"].get("deletionTimestamp") or EXCLUDED in (node["metadata"].get("labels") or {}):
+    if node is None or is_deleting(node) or EXCLUDED in labels_of(node):
         return {}
     reachable = {
         (port.name.partition(":")[0], version)
@@ -60,7 +60,7 @@ def find_announceable(
     return {
         address: service
         for service in services
-        if ANNOTATION in (service["metadata"].get("annotations") or {})
+        if ANNOTATION in annotations_of(service)
         for address in addresses_of(service)
         if (f"{service['metadata']['namespace']}/{service['metadata']['name']}", get_version(address)) in reachable
     }

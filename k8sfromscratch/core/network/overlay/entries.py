@@ -17,6 +17,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
+from k8sfromscratch.api.objects import annotations_of, spec_of
 from k8sfromscratch.core.network.families import parse_address, parse_network
 
 PREFIX = "flannel.alpha.coreos.com"
@@ -125,7 +126,7 @@ def build_annotations(
 
 def read_subnet(node: Mapping[str, Any], family: Family = IPV4) -> str:
     """Returns the node's range of this family, or an empty string if it has none yet. Raises ValueError."""
-    spec = node.get("spec") or {}
+    spec = spec_of(node)
     subnets = spec.get("podCIDRs") or filter(None, [spec.get("podCIDR")])
     return next((subnet for subnet in subnets if (":" in subnet) == (family is IPV6)), "")
 
@@ -138,7 +139,7 @@ def read_peer(node: Mapping[str, Any], vni: int, family: Family = IPV4, backend:
     """
     name = node["metadata"]["name"]
     subnet = read_subnet(node, family)
-    annotations = node["metadata"].get("annotations") or {}
+    annotations = annotations_of(node)
     if not subnet or annotations.get(BACKEND_TYPE) != backend or family.public_ip not in annotations:
         return None
     try:

@@ -7,10 +7,12 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
+from k8sfromscratch.api.objects import spec_of, status_of
+from k8sfromscratch.api.pods.spec import is_terminal, long_running_containers
 from k8sfromscratch.api.pods.static_pods import MIRROR_ANNOTATION
+from k8sfromscratch.api.selectors.labels import EVERYTHING, Selector, parse_object
 from k8sfromscratch.core.network.families import parse_address, read_addresses
 from k8sfromscratch.core.network.policies.ranges import AddressRange, read_block
-from k8sfromscratch.core.selectors.labels import EVERYTHING, Selector, parse_object
 
 PORT_MAX = 65535
 Labels = Mapping[str, str]
@@ -112,7 +114,7 @@ class Policy:
 
 
 def read_policy(obj: Mapping[str, Any]) -> Policy:
-    metadata, spec = obj["metadata"], obj.get("spec") or {}
+    metadata, spec = obj["metadata"], spec_of(obj)
     namespace, types = metadata["namespace"], spec.get("policyTypes") or ()
     return Policy(
         namespace,
@@ -125,11 +127,10 @@ def read_policy(obj: Mapping[str, Any]) -> Policy:
 
 def read_pod(obj: Mapping[str, Any]) -> PolicyPod | None:
     """Returns None if the pod has no address of its own: it uses the node's network or has ended."""
-    metadata, spec, status = obj["metadata"], obj.get("spec") or {}, obj.get("status") or {}
-    if spec.get("hostNetwork") or status.get("phase") in ("Succeeded", "Failed"):
+    metadata, spec, status = obj["metadata"], spec_of(obj), status_of(obj)
+    if spec.get("hostNetwork") or is_terminal(obj):
         return None
     addresses = [entry["ip"] for entry in status.get("podIPs") or () if entry.get("ip")]
-    sidecars = (c for c in spec.get("initContainers") or () if c.get("restartPolicy") == "Always")
     return PolicyPod(
         metadata["namespace"],
         metadata.get("labels") or {},
@@ -137,7 +138,7 @@ def read_pod(obj: Mapping[str, Any]) -> PolicyPod | None:
         tuple(read_addresses(addresses or [status.get("podIP") or ""])),
         tuple(
             (PortName((port.get("protocol") or "TCP").lower(), port["name"]), port["containerPort"])
-            for container in (*(spec.get("containers") or ()), *sidecars)
+            for container in long_running_containers(obj)
             for port in container.get("ports") or ()
             if port.get("name")
         ),
@@ -148,7 +149,7 @@ def read_pod(obj: Mapping[str, Any]) -> PolicyPod | None:
 
 def reduce_pod(obj: Mapping[str, Any]) -> dict[str, Any]:
     """Returns the parts of a Pod that `read_pod` uses. An agent that watches all pods then needs little memory."""
-    metadata, spec, status = obj["metadata"], obj.get("spec") or {}, obj.get("status") or {}
+    metadata, spec, status = obj["metadata"], spec_of(obj), status_of(obj)
 
     def reduce_containers(key: str) -> list[dict[str, Any]]:
         return [

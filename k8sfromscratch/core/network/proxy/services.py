@@ -15,13 +15,18 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from k8sfromscratch.api.objects import spec_of, status_of
 from k8sfromscratch.api.records import record
 from k8sfromscratch.core.network.families import parse_network
-from k8sfromscratch.core.network.service_endpoints import list_slice_ports
+from k8sfromscratch.core.network.service_endpoints import (
+    find_port_endpoints,
+    find_service_keys,
+    is_draining,
+    is_ready,
+)
 
 Object = Mapping[str, Any]
 
-SERVICE_NAME_LABEL = "kubernetes.io/service-name"
 PROXY_NAME_LABEL = "service.kubernetes.io/service-proxy-name"
 HEADLESS_LABEL = "service.kubernetes.io/headless"
 
@@ -93,22 +98,15 @@ def build_service_ports(
     return ports
 
 
-def find_service_keys(endpoint_slice: Object) -> list[str]:
-    """Returns a list with `NAMESPACE/NAME` of the slice's Service, or an empty one."""
-    meta = endpoint_slice["metadata"]
-    name = (meta.get("labels") or {}).get(SERVICE_NAME_LABEL)
-    return [f"{meta['namespace']}/{name}"] if name else []
-
-
 def _build_ports_of_service(
     service: Object, by_service: Mapping[str, list[Object]], node: str, version: int, zone: str
 ) -> Iterable[ServicePort]:
-    meta, spec = service["metadata"], service.get("spec") or {}
+    meta, spec = service["metadata"], spec_of(service)
     labels = meta.get("labels") or {}
     cluster_ip = next(iter(_read_addresses(spec.get("clusterIPs") or [spec.get("clusterIP") or ""], version)), "")
     if not cluster_ip or spec.get("type") == "ExternalName" or PROXY_NAME_LABEL in labels or HEADLESS_LABEL in labels:
         return
-    ingress = ((service.get("status") or {}).get("loadBalancer") or {}).get("ingress") or ()
+    ingress = (status_of(service).get("loadBalancer") or {}).get("ingress") or ()
     balanced = (
         [i["ip"] for i in ingress if i.get("ip") and i.get("ipMode", "VIP") == "VIP"]
         if spec.get("type") == "LoadBalancer"
@@ -170,28 +168,13 @@ def _find_endpoints(
     Slices may overlap for a short time while a slice is split.
     """
     found: dict[tuple[str, int], tuple[Endpoint, bool, bool, Object | None]] = {}
-    for item in slices:
-        number = next(
-            (
-                p["port"]
-                for p in list_slice_ports(item)
-                if (p.get("name") or "") == name and (p.get("protocol") or "TCP") == protocol
-            ),
-            None,
-        )
-        if not number:
-            continue
-        for endpoint in item.get("endpoints") or ():
-            conditions = endpoint.get("conditions") or {}
-            terminating = bool(conditions.get("terminating"))
-            ready = conditions.get("ready") is not False and not terminating
-            serving = terminating and bool(conditions.get("serving", True))
-            for address in _read_addresses((endpoint.get("addresses") or ())[:1], version):
-                key = (address, int(number))
-                known = found.get(key)
-                if known is None or (ready and not known[1]):
-                    made = Endpoint(address, int(number), endpoint.get("nodeName") == node)
-                    found[key] = made, ready, serving, endpoint.get("hints")
+    for endpoint, number in find_port_endpoints(slices, name, protocol):
+        ready = is_ready(endpoint)
+        for address in _read_addresses((endpoint.get("addresses") or ())[:1], version):
+            known = found.get((address, number))
+            if known is None or (ready and not known[1]):
+                target = Endpoint(address, number, endpoint.get("nodeName") == node)
+                found[address, number] = target, ready, is_draining(endpoint), endpoint.get("hints")
     return list(found.values())
 
 

@@ -11,7 +11,9 @@ from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
 from k8sfromscratch.api.conditions import is_condition_true
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, controller_of, is_deleting, spec_of, status_of
+from k8sfromscratch.api.pods.spec import is_terminal
+from k8sfromscratch.core.network.service_endpoints import is_ready
 
 _NO_OBJECT: Mapping[str, Any] = {"metadata": {}, "spec": {}, "status": {}}
 
@@ -28,14 +30,14 @@ def describe(obj: Object) -> str:
 
 def is_finished(obj: Object) -> bool:
     """Returns whether nothing more is expected to happen to the object: all its pods run, or it has completed."""
-    if obj["metadata"].get("deletionTimestamp"):
+    if is_deleting(obj):
         return False
-    spec, status = obj.get("spec") or {}, obj.get("status") or {}
+    spec, status = spec_of(obj), status_of(obj)
     if status.get("observedGeneration", obj["metadata"].get("generation", 0)) < obj["metadata"].get("generation", 0):
         return False
     match obj["kind"]:
         case "Pod":
-            return status.get("phase") in ("Succeeded", "Failed") or is_condition_true(obj, "Ready")
+            return is_terminal(obj) or is_condition_true(obj, "Ready")
         case "Deployment":
             counts = {status.get(name) or 0 for name in ("replicas", "updatedReplicas", "availableReplicas")}
             return "observedGeneration" in status and counts == {spec.get("replicas", 1)}
@@ -78,10 +80,10 @@ def find_steps(old: Object | None, new: Object | None) -> Iterator[ObjectStep]:
 def _find_workload_steps(old: Object | None, new: Object) -> Iterator[ObjectStep]:
     component = f"{new['kind'].lower()} controller"
     if old is not None and new["metadata"].get("ownerReferences"):
-        before, after = ((obj.get("spec") or {}).get("replicas") for obj in (old, new))
+        before, after = (spec_of(obj).get("replicas") for obj in (old, new))
         if before != after:
             yield ObjectStep(find_creator(new), f"scales {describe(new)} from {before} to {after}")
-    if new["metadata"].get("deletionTimestamp") and not (old or _NO_OBJECT)["metadata"].get("deletionTimestamp"):
+    if is_deleting(new) and not is_deleting(old or _NO_OBJECT):
         yield ObjectStep(component, f"{describe(new)} waits for its finalizers")
     if old is not None and not is_finished(old) and is_finished(new) and not new["metadata"].get("ownerReferences"):
         is_failed = new["kind"] == "Job" and is_condition_true(new, "Failed")
@@ -89,12 +91,12 @@ def _find_workload_steps(old: Object | None, new: Object) -> Iterator[ObjectStep
 
 
 def _find_pod_steps(old: Mapping[str, Any], new: Object) -> Iterator[ObjectStep]:
-    name, node = describe(new), (new.get("spec") or {}).get("nodeName") or ""
-    status, before = new.get("status") or {}, old.get("status") or {}
-    if node and not (old.get("spec") or {}).get("nodeName"):
+    name, node = describe(new), spec_of(new).get("nodeName") or ""
+    status, before = status_of(new), status_of(old)
+    if node and not spec_of(old).get("nodeName"):
         yield ObjectStep("scheduler", f"assigns {name} to {node}")
     kubelet = _find_kubelet(new)
-    if new["metadata"].get("deletionTimestamp") and not old["metadata"].get("deletionTimestamp"):
+    if is_deleting(new) and not is_deleting(old):
         yield ObjectStep(kubelet, f"stops {name}")
     if _is_new(old, new, "PodReadyToStartContainers"):
         yield ObjectStep(kubelet, f"has created the network of {name}")
@@ -107,7 +109,7 @@ def _find_pod_steps(old: Mapping[str, Any], new: Object) -> Iterator[ObjectStep]
     if _is_new(old, new, "Ready"):
         yield ObjectStep(kubelet, f"{name} is ready")
     phase = status.get("phase")
-    if phase != before.get("phase") and phase in ("Succeeded", "Failed"):
+    if phase != before.get("phase") and is_terminal(new):
         yield ObjectStep(kubelet, f"{name} has {'completed' if phase == 'Succeeded' else 'failed'}", phase == "Failed")
 
 
@@ -128,7 +130,7 @@ def _find_container_steps(
 def find_creator(obj: Object) -> str:
     """Returns the component that creates the object: the controller of its owner, or the client that has written it."""
     owners = obj["metadata"].get("ownerReferences") or ()
-    owner = next((owner for owner in owners if owner.get("controller")), owners[0] if owners else None)
+    owner = controller_of(obj) or next(iter(owners), None)
     if owner is not None:
         # Services own their EndpointSlices, but no controller has this name.
         return "endpointslice controller" if owner["kind"] == "Service" else f"{owner['kind'].lower()} controller"
@@ -144,7 +146,7 @@ def _find_deleter(obj: Object) -> str:
 
 
 def _find_kubelet(pod: Object) -> str:
-    return f"kubelet {(pod.get('spec') or {}).get('nodeName') or ''}".rstrip()
+    return f"kubelet {spec_of(pod).get('nodeName') or ''}".rstrip()
 
 
 def _is_new(old: Mapping[str, Any], new: Object, condition: str) -> bool:
@@ -152,6 +154,4 @@ def _is_new(old: Mapping[str, Any], new: Object, condition: str) -> bool:
 
 
 def _count_ready(slice_: Mapping[str, Any]) -> int:
-    return sum(
-        (endpoint.get("conditions") or {}).get("ready") is not False for endpoint in slice_.get("endpoints") or ()
-    )
+    return sum(map(is_ready, slice_.get("endpoints") or ()))

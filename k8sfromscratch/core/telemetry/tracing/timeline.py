@@ -12,7 +12,7 @@ therefore wait until a request names them or their owner.
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, spec_of
 from k8sfromscratch.core.telemetry.tracing.object_steps import (
     ObjectStep,
     describe,
@@ -192,4 +192,4 @@ def _find_subject(obj: Object) -> str:
 
 def _has_endpoints(obj: Object) -> bool:
     """Returns whether a controller creates an EndpointSlice for the object."""
-    return obj["kind"] == "Service" and bool((obj.get("spec") or {}).get("selector"))
+    return obj["kind"] == "Service" and bool(spec_of(obj).get("selector"))

@@ -4,10 +4,10 @@ import asyncio
 
 import pytest
 
+from k8sfromscratch.api.selectors.field_reader import FieldReader
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.store import cache as cache_module
 from k8sfromscratch.components.apiserver.store.cache import Listener, ResourceCache
-from k8sfromscratch.core.selectors.field_reader import FieldReader
 from tests.support.faults.virtual import run_virtual
 
 STORED = b'{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"%b"}}'

@@ -20,9 +20,9 @@ from k8sfromscratch.api.registry import (
     STATEFUL_SETS,
     STORAGE_CLASSES,
 )
+from k8sfromscratch.api.volume_fields import LOCAL_PROVISIONER
 from k8sfromscratch.components.local_volumes.backend import Directories, SimulatedDirectories
 from k8sfromscratch.components.local_volumes.provisioner import Provisioner
-from k8sfromscratch.core.volumes.fields import LOCAL_PROVISIONER
 from tests.support.faults.killer import Killer
 
 NODE_NAMES = ("n1-1", "n2-1")

@@ -13,13 +13,13 @@ from k8sfromscratch.api.registry import (
     STATEFUL_SETS,
     STORAGE_CLASSES,
 )
+from k8sfromscratch.api.volume_fields import LOCAL_PROVISIONER
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.controller_manager.app import run_controllers
 from k8sfromscratch.components.controller_manager.options import Options
 from k8sfromscratch.components.local_volumes.backend import Directories
 from k8sfromscratch.components.local_volumes.provisioner import Provisioner
 from k8sfromscratch.components.scheduler.app import run_scheduler
-from k8sfromscratch.core.volumes.fields import LOCAL_PROVISIONER
 
 CLASS = {
     "apiVersion": "storage.k8s.io/v1",

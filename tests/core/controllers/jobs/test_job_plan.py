@@ -7,6 +7,7 @@ import hypothesis.strategies as st
 import pytest
 from hypothesis import given, settings
 
+from k8sfromscratch.api.objects import is_deleting
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.jobs import job, job_pods
 from k8sfromscratch.core.controllers.plan import Confirm, Create, Delete, Emit, Patch, Together, Update
@@ -64,7 +65,7 @@ class World:
                         if key in ("finalizers", "ownerReferences")
                     }
                 )
-                if objects.is_deleting(pod):
+                if is_deleting(pod):
                     del self.pods[write.name]
             case Update():
                 self.job = write.object
@@ -85,11 +86,7 @@ class World:
 
     @property
     def running(self):
-        return [
-            name
-            for name, pod in self.pods.items()
-            if pod["status"]["phase"] == "Running" and not objects.is_deleting(pod)
-        ]
+        return [name for name, pod in self.pods.items() if pod["status"]["phase"] == "Running" and not is_deleting(pod)]
 
     def settle(self):
         for _ in range(8):
@@ -310,9 +307,7 @@ def test_each_success_is_counted_once_even_if_pods_are_deleted(make, parallelism
         names = (
             world.running
             if action != "delete-done"
-            else [
-                n for n, p in world.pods.items() if p["status"]["phase"] == "Succeeded" and not objects.is_deleting(p)
-            ]
+            else [n for n, p in world.pods.items() if p["status"]["phase"] == "Succeeded" and not is_deleting(p)]
         )
         if action == "step" or not names:
             world.step()

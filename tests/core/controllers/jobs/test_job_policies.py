@@ -2,6 +2,7 @@
 
 import pytest
 
+from k8sfromscratch.api.objects import annotations_of
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.jobs import job_pods, job_policies
 from tests.core.controllers.jobs.test_job_plan import World, a_job
@@ -99,7 +100,7 @@ def test_the_number_of_failures_survives_the_deletion_of_pods(make):
     for failures in range(3):
         world.settle()
         (name,) = world.running
-        assert objects.annotations(world.pods[name])[FAILURES] == str(failures)
+        assert annotations_of(world.pods[name])[FAILURES] == str(failures)
         fail(world, name)
         world.settle()
         if failures < 2:

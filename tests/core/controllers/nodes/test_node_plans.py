@@ -7,6 +7,7 @@ import pytest
 from k8sfromscratch.core.controllers.nodes import node_ipam, node_lifecycle, pod_gc, taint_eviction, taints
 from k8sfromscratch.core.controllers.nodes.node_lifecycle import Monitoring, ZoneState
 from k8sfromscratch.core.controllers.plan import Delete, Emit, Patch, Together, Update
+from k8sfromscratch.core.pods.tolerations import find_tolerations
 
 OPTIONS = Monitoring()
 
@@ -175,7 +176,7 @@ UNREACHABLE = {"key": taints.UNREACHABLE, "effect": "NoExecute"}
     ],
 )
 def test_tolerations(toleration, tolerated):
-    assert taints.tolerates(toleration, UNREACHABLE) is tolerated
+    assert bool(find_tolerations([toleration], UNREACHABLE)) is tolerated
 
 
 @pytest.mark.parametrize(

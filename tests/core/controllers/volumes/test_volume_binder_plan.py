@@ -6,10 +6,10 @@ import hypothesis.strategies as st
 import pytest
 from hypothesis import given, settings
 
+from k8sfromscratch.api import volume_fields
 from k8sfromscratch.core.controllers.plan import Emit, Update
 from k8sfromscratch.core.controllers.volumes import claim_binder, volume_binder
 from k8sfromscratch.core.controllers.volumes.claim_binder import Surroundings
-from k8sfromscratch.core.volumes import fields
 
 NOW = "2026-03-01T12:00:00Z"
 SIZES = ("1Gi", "2Gi", "1500Mi")
@@ -69,15 +69,15 @@ class World:
         claim = self.claims[name]
         around = Surroundings(
             named=self.volumes.get(claim["spec"].get("volumeName", "")),
-            reserved=[v for v in self.volumes.values() if (fields.claim_ref(v) or {}).get("name") == name],
-            free=[v for v in self.volumes.values() if fields.claim_ref(v) is None],
+            reserved=[v for v in self.volumes.values() if (volume_fields.claim_ref(v) or {}).get("name") == name],
+            free=[v for v in self.volumes.values() if volume_fields.claim_ref(v) is None],
             classes=self.classes,
             pods=self.pods,
         )
         return claim_binder.plan(claim, around, NOW)
 
     def plan_volume(self, name):
-        reference = fields.claim_ref(self.volumes[name]) or {}
+        reference = volume_fields.claim_ref(self.volumes[name]) or {}
         return volume_binder.plan(self.volumes[name], self.claims.get(reference.get("name")), NOW)
 
     def apply(self, plan):
@@ -268,7 +268,7 @@ def test_the_capacity_of_a_bound_claim_is_not_overwritten(make):
 
 def test_a_new_claim_gets_the_size_of_a_file_system_that_was_not_resized(make):
     """The volume's former claim was deleted before a node extended the file system."""
-    unfinished = {fields.SIZE_BEFORE_EXPANSION: "1Gi"}
+    unfinished = {volume_fields.SIZE_BEFORE_EXPANSION: "1Gi"}
     world = World(make, claim_of(make), volume_of(make, size="5Gi", annotations=unfinished)).settle()
     assert world.claims["data"]["status"]["capacity"] == {"storage": "1Gi"}
 
@@ -277,7 +277,11 @@ def test_a_new_claim_gets_the_size_of_a_file_system_that_was_not_resized(make):
     "spec, annotations, phases",
     [
         ({}, {}, ["Released"]),
-        ({"persistentVolumeReclaimPolicy": "Delete"}, {fields.PROVISIONED_BY: "example.com/disks"}, ["Released"]),
+        (
+            {"persistentVolumeReclaimPolicy": "Delete"},
+            {volume_fields.PROVISIONED_BY: "example.com/disks"},
+            ["Released"],
+        ),
         ({"persistentVolumeReclaimPolicy": "Delete", "csi": {}}, {}, ["Released"]),
         ({"persistentVolumeReclaimPolicy": "Delete"}, {}, ["Released", "Failed"]),
         ({"persistentVolumeReclaimPolicy": "Recycle"}, {}, ["Released", "Failed"]),
@@ -307,7 +311,7 @@ def test_a_new_claim_of_the_same_name_does_not_get_the_old_volume(make):
 def test_a_volume_whose_claim_has_another_one_becomes_free(make):
     world = bound(make)
     reference = world.volumes["v"]["spec"]["claimRef"]
-    by_controller = volume_of(make, "w", claimRef=reference, annotations={fields.BOUND_BY_CONTROLLER: "yes"})
+    by_controller = volume_of(make, "w", claimRef=reference, annotations={volume_fields.BOUND_BY_CONTROLLER: "yes"})
     by_user = volume_of(make, "x", claimRef=reference)
     world.volumes |= {"w": by_controller, "x": by_user}
     world.settle()
@@ -323,7 +327,7 @@ def test_a_superfluous_provisioned_volume_is_released(make):
         "w",
         claimRef=world.volumes["v"]["spec"]["claimRef"],
         persistentVolumeReclaimPolicy="Delete",
-        annotations={fields.PROVISIONED_BY: "example.com/disks"},
+        annotations={volume_fields.PROVISIONED_BY: "example.com/disks"},
     )
     world.volumes["w"] = extra
     assert world.settle().phase("w") == "Released"
@@ -368,19 +372,19 @@ def test_any_order_of_events_leads_to_a_correct_binding(make, changes, data):
     world.settle()
     owners = [v["spec"]["claimRef"]["uid"] for v in world.volumes.values() if v["status"]["phase"] == "Bound"]
     assert len(owners) == len(set(owners))
-    free = [v for v in world.volumes.values() if fields.claim_ref(v) is None]
+    free = [v for v in world.volumes.values() if volume_fields.claim_ref(v) is None]
     for claim in world.claims.values():
         phase, name = claim["status"]["phase"], claim["spec"].get("volumeName")
         volume = world.volumes.get(name)
         if phase == "Bound":
             assert volume["spec"]["claimRef"]["uid"] == claim["metadata"]["uid"]
             assert set(claim["spec"]["accessModes"]) <= set(volume["spec"]["accessModes"])
-            assert fields.capacity_of(volume) >= fields.requested_size(claim)
+            assert volume_fields.capacity_of(volume) >= volume_fields.requested_size(claim)
         elif phase == "Lost":
             assert volume is None or volume["spec"].get("claimRef", {}).get("uid") != claim["metadata"]["uid"]
         else:
             assert not any(
                 set(claim["spec"]["accessModes"]) <= set(v["spec"]["accessModes"])
-                and fields.capacity_of(v) >= fields.requested_size(claim)
+                and volume_fields.capacity_of(v) >= volume_fields.requested_size(claim)
                 for v in free
             )

@@ -5,6 +5,7 @@ from functools import partial
 import hypothesis.strategies as st
 from hypothesis import given, settings
 
+from k8sfromscratch.api.objects import controller_of
 from k8sfromscratch.client.store import Store
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.workloads import replica_counts, replicaset
@@ -46,7 +47,7 @@ def test_plans_from_counts_equal_plans_from_pods(make, drawn, replicas, min_read
         owner = {"nobody": None, "other": other}.get(kind, replica_set)
         going = {"deletionTimestamp": make.at(0)} if kind == "going" else {}
         pods.append(make.pod(f"p{number}", phase=phase, ready=ready, owner=owner, labels=labels, **going))
-    orphans = [pod for pod in pods if objects.controller_of(pod) is None]
+    orphans = [pod for pod in pods if controller_of(pod) is None]
     quick = plan_by_counts(replica_set, store_of(pods), orphans, make.now)
     candidates = [pod for pod in pods if pod in orphans or objects.is_controlled_by(pod, replica_set)]
     full = replicaset.plan(replica_set, candidates, candidates, make.now)

@@ -11,6 +11,7 @@ import itertools
 import hypothesis.strategies as st
 from hypothesis import given, settings
 
+from k8sfromscratch.api.objects import spec_of
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.plan import Create, Delete, Patch, Plan, Together, Update
 from k8sfromscratch.core.controllers.workloads import deployment, deployment_sizes, replicaset
@@ -78,7 +79,7 @@ class World:
                 }
             case Update() if write.resource.kind == "ReplicaSet":
                 before = self.sets[objects.name(write.object)]
-                generation = before["metadata"]["generation"] + (objects.spec(before) != objects.spec(write.object))
+                generation = before["metadata"]["generation"] + (spec_of(before) != spec_of(write.object))
                 self.sets[objects.name(write.object)] = {
                     **write.object,
                     "metadata": {**write.object["metadata"], "generation": generation},
@@ -147,7 +148,7 @@ def test_a_rolling_update_keeps_both_limits_and_completes(make, replicas, surge,
                 world.set_ready(argument, False)
             case "roll":
                 world.roll(f"i:{argument}")
-        wanted = sum(objects.spec(one)["replicas"] for one in world.sets.values())
+        wanted = sum(spec_of(one)["replicas"] for one in world.sets.values())
         assert wanted <= limit.max_total, "never more than replicas + maxSurge are asked for"
         assert len(world.pods) <= limit.max_total, "never more than replicas + maxSurge exist"
         if world.available < before and action != "broken":

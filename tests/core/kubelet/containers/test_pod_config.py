@@ -2,7 +2,8 @@
 
 import pytest
 
-from k8sfromscratch.api.pods.qos import compute_qos_class
+from k8sfromscratch.api.pods.resources import compute_qos_class
+from k8sfromscratch.api.pods.spec import port_number
 from k8sfromscratch.core.kubelet.containers.container_config import (
     ImageUser,
     NodeFacts,
@@ -23,7 +24,6 @@ from k8sfromscratch.core.kubelet.containers.runtime_config import (
 )
 from k8sfromscratch.core.kubelet.lifecycle.probes import HealthTally, UnsupportedProbe
 from k8sfromscratch.core.kubelet.runtime_state import Health
-from k8sfromscratch.core.pods.spec import port_number
 from tests.support.fakes.pod_machine import make_pod
 
 GI = 1 << 30

@@ -17,6 +17,7 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.lab.record import LabRecord
+from k8sfromscratch.linux import kernel_tables
 from tests.e2e.lab.conftest import Lab, Namespace
 from tests.e2e.lab.csi_example import installed_driver
 from tests.e2e.lab.storage.test_lab_volumes import database
@@ -43,10 +44,9 @@ def read_mounts(process: int) -> list[Mount]:
     """Returns the driver's volumes in the mount table of a machine. `process` is its systemd-nspawn."""
     (system,) = Path(f"/proc/{process}/task/{process}/children").read_text().split()
     found = []
-    for line in Path(f"/proc/{system}/mountinfo").read_text().splitlines():
-        _, _, _, source, target, *_ = line.split(" ")
-        if volume := _VOLUME.search(source):
-            found.append((volume[1], target))  # contains the uid of the pod
+    for mount in kernel_tables.read_mounts(system):
+        if volume := _VOLUME.search(mount.root):
+            found.append((volume[1], mount.point))  # contains the uid of the pod
     return found
 
 

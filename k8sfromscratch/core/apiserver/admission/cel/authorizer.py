@@ -18,12 +18,12 @@ from typing import Any
 from k8sfromscratch.api.errors import BadRequest
 from k8sfromscratch.api.names import check_dns_label, check_dns_subdomain
 from k8sfromscratch.api.registry import NAMESPACES
+from k8sfromscratch.api.selectors import fields
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
 from k8sfromscratch.core.apiserver.authz.service_accounts import build_account_groups
 from k8sfromscratch.core.apiserver.authz.types import Attributes, Decision, UserInfo
 from k8sfromscratch.core.cel import BOOL, STRING, CelEvaluationError, Overload, opaque
 from k8sfromscratch.core.cel.values import Opaque
-from k8sfromscratch.core.selectors import fields
 
 Authorize = Callable[[Attributes], Decision]
 """Decides whether a user may do something, like the apiserver decides about requests."""

@@ -9,12 +9,12 @@ from collections.abc import Iterator
 from typing import Any
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods.spec import CONTAINER_FIELDS
 from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
 from k8sfromscratch.core.view import View
 
 _ALWAYS = "Always"
-_CONTAINERS = ("initContainers", "containers", "ephemeralContainers")
 
 
 class AlwaysPullImages:
@@ -54,7 +54,7 @@ def _is_ignored(request: AdmissionRequest) -> bool:
 
 def _list_images(pod: Object) -> set[str]:
     spec = pod["spec"]
-    images = {container.get("image", "") for kind in _CONTAINERS for container in spec.get(kind) or ()}
+    images = {container.get("image", "") for kind in CONTAINER_FIELDS for container in spec.get(kind) or ()}
     return images | {
         volume["image"].get("reference", "") for volume in spec.get("volumes") or () if volume.get("image")
     }
@@ -63,7 +63,7 @@ def _list_images(pod: Object) -> set[str]:
 def _list_pull_policies(pod: Object | None) -> Iterator[tuple[str, dict[str, Any], str]]:
     """Yields the path of each pull policy, the object that contains it, and its field."""
     spec = pod["spec"] if pod is not None else {}
-    for kind in _CONTAINERS:
+    for kind in CONTAINER_FIELDS:
         for index, container in enumerate(spec.get(kind) or ()):
             yield f"spec.{kind}[{index}]", container, "imagePullPolicy"
     for index, volume in enumerate(spec.get("volumes") or ()):

@@ -15,7 +15,7 @@ from cryptography import x509
 
 from k8sfromscratch.api import errors
 from k8sfromscratch.api.errors import Cause
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, spec_of, status_of
 from k8sfromscratch.api.registry import CERTIFICATE_SIGNING_REQUESTS, CLUSTER_TRUST_BUNDLES, POD_CERTIFICATE_REQUESTS
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
 from k8sfromscratch.core.apiserver.authz.chain import MASTERS_GROUP
@@ -65,7 +65,7 @@ class CertificateSigning:
             or request.obj is None
         ):
             return
-        before, after = request.old.get("status") or {}, request.obj.get("status") or {}
+        before, after = status_of(request.old), status_of(request.obj)
         if all(before.get(part) == after.get(part) for part in ("certificate", "certificateChain", "conditions")):
             return
         signer = _read_signer(request.old)
@@ -110,7 +110,7 @@ class CertificateSubjectRestriction:
         if _read_signer(request.obj) != CLIENT_SIGNER:
             return
         try:
-            parsed = x509.load_pem_x509_csr(base64.b64decode((request.obj.get("spec") or {}).get("request") or ""))
+            parsed = x509.load_pem_x509_csr(base64.b64decode(spec_of(request.obj).get("request") or ""))
         except (ValueError, binascii.Error) as error:
             raise request.forbidden(f"failed to parse CSR: {error}") from error
         if any(
@@ -137,7 +137,7 @@ class CertificateRequester:
             user = request.user
             extra = {key: list(values) for key, values in user.extra.items()}
             identity = {"username": user.name, "uid": user.uid, "groups": list(user.groups), "extra": extra}
-            spec = {key: value for key, value in (request.obj.get("spec") or {}).items() if key not in _REQUESTER}
+            spec = {key: value for key, value in spec_of(request.obj).items() if key not in _REQUESTER}
             request.obj["spec"] = spec | {key: value for key, value in identity.items() if value}
         elif request.old is not None and "spec" in request.old:
             request.obj["spec"] = request.old["spec"]
@@ -151,8 +151,8 @@ class CertificateRequester:
         ):
             return
         causes = _find_decision_faults(
-            request.obj.get("status") or {},
-            request.old.get("status") or {},
+            status_of(request.obj),
+            status_of(request.old),
             is_approval=request.subresource == "approval",
         )
         if causes:
@@ -210,4 +210,4 @@ def has_signer_right(authorize: Authorize, user: UserInfo, verb: str, signer: st
 
 
 def _read_signer(obj: Object) -> str:
-    return str((obj.get("spec") or {}).get("signerName") or "")
+    return str(spec_of(obj).get("signerName") or "")

@@ -17,7 +17,7 @@ from typing import cast
 
 from k8sfromscratch.api import errors
 from k8sfromscratch.api.errors import Cause
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, status_of
 from k8sfromscratch.api.registry import RESOURCE_CLAIMS
 from k8sfromscratch.api.validation.field import forbidden
 from k8sfromscratch.core.apiserver.admission.plugins.certificates import Authorize
@@ -44,7 +44,7 @@ class ClaimStatusRights:
     def validate(self, request: AdmissionRequest, view: View) -> None:
         if request.resource != RESOURCE_CLAIMS or request.subresource != "status" or request.obj is None:
             return
-        before, after = ((claim or {}).get("status") or {} for claim in (request.old, request.obj))
+        before, after = (status_of(claim or {}) for claim in (request.old, request.obj))
         causes = [
             *self._check_binding(request, view, before, after),
             *self._check_drivers(request, view, before, after),

@@ -3,6 +3,7 @@
 Source: plugin/pkg/admission/network/defaultingressclass.
 """
 
+from k8sfromscratch.api.objects import annotations_of
 from k8sfromscratch.api.registry import INGRESS_CLASSES, INGRESSES
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
 from k8sfromscratch.core.newest_default import find_newest_default
@@ -21,9 +22,7 @@ class DefaultIngressClass:
             return
         assert request.obj is not None
         ingress, spec = request.obj, request.obj.setdefault("spec", {})
-        if spec.get("ingressClassName") is not None or CLASS_ANNOTATION in (
-            ingress["metadata"].get("annotations") or {}
-        ):
+        if spec.get("ingressClassName") is not None or CLASS_ANNOTATION in annotations_of(ingress):
             return
         default = find_newest_default(view.list(INGRESS_CLASSES), (MARK,))
         if default is not None:

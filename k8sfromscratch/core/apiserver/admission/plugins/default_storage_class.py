@@ -6,10 +6,10 @@ Source: plugin/pkg/admission/storage/storageclass/setdefault.
 """
 
 from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, STORAGE_CLASSES
+from k8sfromscratch.api.volume_fields import DEFAULT_CLASS, has_class
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
 from k8sfromscratch.core.newest_default import find_newest_default
 from k8sfromscratch.core.view import View
-from k8sfromscratch.core.volumes.fields import DEFAULT_CLASS, has_class
 
 
 class DefaultStorageClass:

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 
 from k8sfromscratch.api import errors
 from k8sfromscratch.api.errors import Cause
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, labels_of, spec_of
 from k8sfromscratch.api.registry import DEVICE_CLASSES, NAMESPACES, RESOURCE_CLAIM_TEMPLATES, RESOURCE_CLAIMS
 from k8sfromscratch.api.validation.field import forbidden, invalid, iterate_items
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
@@ -29,14 +29,14 @@ class DeviceSelectors:
             return
         if request.old is not None and request.old.get("spec") == request.obj.get("spec"):
             return
-        spec = request.obj.get("spec") or {}
+        spec = spec_of(request.obj)
         options: list[tuple[str, Object]] = []
         if request.resource == DEVICE_CLASSES:
             options.append(("spec", spec))
         elif request.resource == RESOURCE_CLAIMS:
             options += _list_options(spec, "spec")
         elif request.resource == RESOURCE_CLAIM_TEMPLATES:
-            options += _list_options(spec.get("spec") or {}, "spec.spec")
+            options += _list_options(spec_of(spec), "spec.spec")
         causes = [cause for at, option in options for cause in _check_selectors(option, at)]
         admin = [at for at, option in options if option.get("adminAccess")]
         if admin and not _is_admin_namespace(view, request.namespace):
@@ -67,4 +67,4 @@ def _check_selectors(option: Object, path: str) -> Iterable[Cause]:
 
 def _is_admin_namespace(view: View, name: str) -> bool:
     namespace = view.get(NAMESPACES, name)
-    return namespace is not None and (namespace["metadata"].get("labels") or {}).get(ADMIN_LABEL) == "true"
+    return namespace is not None and labels_of(namespace).get(ADMIN_LABEL) == "true"

@@ -5,7 +5,7 @@ This plugin is disabled by default.
 Source: plugin/pkg/admission/extendedresourcetoleration.
 """
 
-from k8sfromscratch.api.pods.extended_resources import is_extended
+from k8sfromscratch.api.pods.resources import amounts_of, is_extended
 from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
 from k8sfromscratch.core.view import View
@@ -26,7 +26,7 @@ class ExtendedResourceToleration:
         spec = pod["spec"]
         wanted: set[str] = set()
         for container in [*(spec.get("containers") or ()), *(spec.get("initContainers") or ())]:
-            wanted |= {name for name in (container.get("resources") or {}).get("requests") or {} if is_extended(name)}
+            wanted |= {name for name in amounts_of(container, "requests") if is_extended(name)}
         tolerations = list(spec.get("tolerations") or ())
         for name in sorted(wanted):
             toleration = {"key": name, "operator": "Exists", "effect": "NoSchedule"}

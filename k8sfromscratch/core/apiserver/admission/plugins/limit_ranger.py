@@ -9,7 +9,7 @@ Source: plugin/pkg/admission/limitranger.
 from collections.abc import Mapping
 from decimal import ROUND_CEILING, Decimal
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, spec_of
 from k8sfromscratch.api.registry import LIMIT_RANGES, PERSISTENT_VOLUME_CLAIMS, PODS
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
 from k8sfromscratch.core.quota.amounts import Amount, Amounts, parse, sum_pod_limits, sum_pod_requests
@@ -35,7 +35,7 @@ class LimitRanger:
             return
         assert request.obj is not None
         for limit_range in view.list(LIMIT_RANGES, request.namespace):
-            items = (limit_range.get("spec") or {}).get("limits") or ()
+            items = spec_of(limit_range).get("limits") or ()
             problems = [
                 text
                 for item in items
@@ -47,7 +47,7 @@ class LimitRanger:
 
 def _is_checked(request: AdmissionRequest) -> bool:
     """Returns whether the plugin checks the request: new and resized pods, and claims."""
-    if request.obj is None or (request.old is not None and request.old["metadata"].get("deletionTimestamp")):
+    if request.obj is None or (request.old is not None and is_deleting(request.old)):
         return False
     if request.resource == PODS:
         return (request.operation, request.subresource) in (("CREATE", ""), ("UPDATE", "resize"))
@@ -61,7 +61,7 @@ def _is_checked(request: AdmissionRequest) -> bool:
 def _set_defaults(pod: Object, limit_range: Object) -> None:
     requests: dict[str, str] = {}
     limits: dict[str, str] = {}
-    for item in (limit_range.get("spec") or {}).get("limits") or ():
+    for item in spec_of(limit_range).get("limits") or ():
         if item.get("type") == "Container":
             requests |= item.get("defaultRequest") or {}
             limits |= item.get("default") or {}
@@ -73,7 +73,7 @@ def _set_defaults(pod: Object, limit_range: Object) -> None:
             )
     if changes:
         pod["metadata"]["annotations"] = {
-            **(pod["metadata"].get("annotations") or {}),
+            **annotations_of(pod),
             ANNOTATION: f"LimitRanger plugin set: {'; '.join(changes)}",
         }
 

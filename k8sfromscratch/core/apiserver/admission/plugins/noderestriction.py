@@ -13,7 +13,7 @@ from collections.abc import Mapping, Sequence
 from cryptography import x509
 
 from k8sfromscratch.api import errors
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, labels_of, metadata_of, spec_of, status_of
 from k8sfromscratch.api.pods.static_pods import MIRROR_ANNOTATION, is_mirror_pod
 from k8sfromscratch.api.registry import (
     CSI_DRIVERS,
@@ -23,6 +23,7 @@ from k8sfromscratch.api.registry import (
     PODS,
     SERVICE_ACCOUNTS,
 )
+from k8sfromscratch.api.volume_fields import ephemeral_claim_name
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
 from k8sfromscratch.core.apiserver.authz.node import LEASE_NAMESPACE, NODE_USER_PREFIX, NODES_GROUP
 from k8sfromscratch.core.pods.references import list_pod_references
@@ -93,7 +94,7 @@ class NodeRestriction:
             case "csinodes.storage.k8s.io", _:
                 _check_name(request, node, "CSINode")
             case "resourceslices.resource.k8s.io", _:
-                if request.operation == "CREATE" and ((request.obj or {}).get("spec") or {}).get("nodeName") != node:
+                if request.operation == "CREATE" and spec_of(request.obj or {}).get("nodeName") != node:
                     raise request.forbidden(
                         "can only create ResourceSlice with the same NodeName as the requesting node"
                     )
@@ -163,25 +164,23 @@ def _check_pod_status(request: AdmissionRequest, node: str) -> None:
         raise request.forbidden(f'unexpected operation "{request.operation}"')
     if request.old["spec"].get("nodeName") != node:
         raise request.forbidden(f'node "{node}" can only update pod status for pods with spec.nodeName set to itself')
-    if (request.old["metadata"].get("labels") or {}) != (request.obj["metadata"].get("labels") or {}):
+    if labels_of(request.old) != labels_of(request.obj):
         raise request.forbidden(f'node "{node}" cannot update labels through pod status')
-    claims = [(obj.get("status") or {}).get("resourceClaimStatuses") or [] for obj in (request.old, request.obj)]
+    claims = [status_of(obj).get("resourceClaimStatuses") or [] for obj in (request.old, request.obj)]
     if claims[0] != claims[1]:
         raise request.forbidden(f'node "{node}" cannot update resource claim statuses')
 
 
 def _check_node(request: AdmissionRequest, node: str) -> None:
-    name = request.name or (request.obj or {}).get("metadata", {}).get("name", "")
+    name = request.name or metadata_of(request.obj or {}).get("name", "")
     if name != node:
         raise request.forbidden(f'node "{node}" is not allowed to modify node "{name}"')
     new, old = request.obj, request.old
     if new is None or request.operation not in ("CREATE", "UPDATE"):
         return
-    if (new.get("spec") or {}).get("configSource") and (
-        new["spec"]["configSource"] != ((old or {}).get("spec") or {}).get("configSource")
-    ):
+    if spec_of(new).get("configSource") and (new["spec"]["configSource"] != spec_of(old or {}).get("configSource")):
         raise request.forbidden(f'node "{node}" is not allowed to set a configSource')
-    labels, old_labels = new["metadata"].get("labels") or {}, (old or {}).get("metadata", {}).get("labels") or {}
+    labels, old_labels = labels_of(new), labels_of(old or {})
     changed = [key for key in {**labels, **old_labels} if labels.get(key) != old_labels.get(key)]
     forbidden_labels = sorted(key for key in changed if not is_label_allowed(key))
     if forbidden_labels:
@@ -189,7 +188,7 @@ def _check_node(request: AdmissionRequest, node: str) -> None:
         raise request.forbidden(f'node "{node}" is not allowed to {what}: {", ".join(forbidden_labels)}')
     if old is None:
         return
-    if ((new.get("spec") or {}).get("taints") or []) != ((old.get("spec") or {}).get("taints") or []):
+    if (spec_of(new).get("taints") or []) != (spec_of(old).get("taints") or []):
         raise request.forbidden(f'node "{node}" is not allowed to modify taints')
     if (new["metadata"].get("ownerReferences") or []) != (old["metadata"].get("ownerReferences") or []):
         raise request.forbidden(f'node "{node}" is not allowed to modify ownerReferences')
@@ -224,13 +223,13 @@ def _remove_resize_fields(claim: Object) -> Object:
     metadata = {
         key: value for key, value in claim["metadata"].items() if key not in ("resourceVersion", "managedFields")
     }
-    status = {key: value for key, value in (claim.get("status") or {}).items() if key not in _CLAIM_STATUS_FIELDS}
+    status = {key: value for key, value in status_of(claim).items() if key not in _CLAIM_STATUS_FIELDS}
     return {"metadata": metadata, "spec": claim.get("spec"), "status": status}
 
 
 def _check_token(request: AdmissionRequest, node: str, view: View) -> None:
     """Checks a TokenRequest. A kubelet can request tokens only for its own pods, and for audiences that they use."""
-    spec = (request.obj or {}).get("spec") or {}
+    spec = spec_of(request.obj or {})
     ref = spec.get("boundObjectRef") or {}
     if ref.get("apiVersion") != "v1" or ref.get("kind") != "Pod" or not ref.get("name"):
         raise request.forbidden("node requested token not bound to a pod")
@@ -260,7 +259,7 @@ def _list_audiences(pod: Object, view: View) -> set[str]:
         for source in (volume.get("projected") or {}).get("sources") or ():
             audiences.add((source.get("serviceAccountToken") or {}).get("audience") or "")
         driver = view.get(CSI_DRIVERS, _find_driver(volume, pod, view))
-        for wanted in ((driver or {}).get("spec") or {}).get("tokenRequests") or ():
+        for wanted in spec_of(driver or {}).get("tokenRequests") or ():
             audiences.add(wanted.get("audience") or "")
     return audiences
 
@@ -270,22 +269,22 @@ def _find_driver(volume: Object, pod: Object, view: View) -> str:
     if "csi" in volume:
         return str(volume["csi"].get("driver", ""))
     name = (volume.get("persistentVolumeClaim") or {}).get("claimName") or (
-        f"{pod['metadata']['name']}-{volume['name']}" if "ephemeral" in volume else ""
+        ephemeral_claim_name(pod, volume) if "ephemeral" in volume else ""
     )
     claim = view.get(PERSISTENT_VOLUME_CLAIMS, name, pod["metadata"]["namespace"]) if name else None
-    bound = ((claim or {}).get("spec") or {}).get("volumeName")
+    bound = spec_of(claim or {}).get("volumeName")
     persistent = view.get(PERSISTENT_VOLUMES, bound) if bound else None
-    return str((((persistent or {}).get("spec") or {}).get("csi") or {}).get("driver", ""))
+    return str((spec_of(persistent or {}).get("csi") or {}).get("driver", ""))
 
 
 def _check_name(request: AdmissionRequest, node: str, kind: str) -> None:
-    name = request.name or (request.obj or {}).get("metadata", {}).get("name", "")
+    name = request.name or metadata_of(request.obj or {}).get("name", "")
     if name != node:
         raise request.forbidden(f"can only access {kind} with the same name as the requesting node")
 
 
 def _check_signing_request(request: AdmissionRequest, node: str) -> None:
-    spec = (request.obj or {}).get("spec") or {}
+    spec = spec_of(request.obj or {})
     if request.operation != "CREATE" or spec.get("signerName") not in _NODE_SIGNERS:
         return
     if _read_common_name(request, spec.get("request", "")) != NODE_USER_PREFIX + node:
@@ -294,7 +293,7 @@ def _check_signing_request(request: AdmissionRequest, node: str) -> None:
 
 def _check_pod_certificate_request(request: AdmissionRequest, node: str, view: View) -> None:
     """Checks that the certificate is for a pod of the node, and that the fields of the request match this pod."""
-    spec = (request.obj or {}).get("spec") or {}
+    spec = spec_of(request.obj or {})
     if spec.get("nodeName") != node:
         reason = (
             f'PodCertificateRequest.Spec.NodeName="{spec.get("nodeName")}", which is not the requesting node "{node}"'
@@ -308,7 +307,7 @@ def _check_pod_certificate_request(request: AdmissionRequest, node: str, view: V
         "podUID": pod["metadata"].get("uid"),
         "nodeName": pod["spec"].get("nodeName"),
         "serviceAccountName": pod["spec"].get("serviceAccountName") or "default",
-        "serviceAccountUID": (account or {}).get("metadata", {}).get("uid"),
+        "serviceAccountUID": metadata_of(account or {}).get("uid"),
     }
     for key, value in expected.items():
         if spec.get(key) != value:

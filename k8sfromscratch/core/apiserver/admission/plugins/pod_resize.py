@@ -3,7 +3,7 @@
 from decimal import Decimal
 
 from k8sfromscratch.api.errors import Forbidden
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, labels_of, status_of
 from k8sfromscratch.api.quantity import parse_quantity
 from k8sfromscratch.api.registry import NODES, PODS
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
@@ -29,11 +29,11 @@ class PodResizeValidator:
         node = view.get(NODES, name)
         if node is None:
             raise request.forbidden(f'node "{name}" not found')
-        system = (node["metadata"].get("labels") or {}).get(OS_LABEL, "linux")
+        system = labels_of(node).get(OS_LABEL, "linux")
         if system != "linux":
             why = f'pod resize is only supported on linux nodes, node "{name}" is "{system}"'
             raise _with_cause(request.forbidden(why), "UnsupportedPlatform")
-        if shortages := _find_shortages(pod, (node.get("status") or {}).get("allocatable") or {}):
+        if shortages := _find_shortages(pod, status_of(node).get("allocatable") or {}):
             why = f"node didn't have enough allocatable resources: {'; '.join(shortages)}"
             raise _with_cause(request.forbidden(why), "NodeCapacity")
 

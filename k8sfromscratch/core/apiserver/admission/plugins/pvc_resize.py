@@ -3,12 +3,12 @@
 Source: plugin/pkg/admission/storage/persistentvolume/resize.
 """
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, spec_of, status_of
 from k8sfromscratch.api.quantity import parse_quantity
 from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, STORAGE_CLASSES
+from k8sfromscratch.api.volume_fields import storage_class_of
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
 from k8sfromscratch.core.view import View
-from k8sfromscratch.core.volumes.fields import storage_class_of
 
 
 class PersistentVolumeClaimResize:
@@ -29,7 +29,7 @@ class PersistentVolumeClaimResize:
             return
         if parse_quantity(_read_size(new)) <= parse_quantity(_read_size(old)):
             return
-        if (old.get("status") or {}).get("phase") != "Bound":
+        if status_of(old).get("phase") != "Bound":
             raise request.forbidden("Only bound persistent volume claims can be expanded")
         class_name, old_name = storage_class_of(new), storage_class_of(old)
         storage_class = view.get(STORAGE_CLASSES, class_name) if class_name and class_name == old_name else None
@@ -41,5 +41,5 @@ class PersistentVolumeClaimResize:
 
 
 def _read_size(claim: Object) -> str:
-    requests = ((claim.get("spec") or {}).get("resources") or {}).get("requests") or {}
+    requests = (spec_of(claim).get("resources") or {}).get("requests") or {}
     return str(requests.get("storage", "0"))

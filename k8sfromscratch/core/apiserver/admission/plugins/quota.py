@@ -14,11 +14,12 @@ Source: apiserver/pkg/admission/plugin/resourcequota.
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, status_of
+from k8sfromscratch.api.pods.resources import add_amounts
 from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PODS, SERVICES
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
-from k8sfromscratch.core.quota.amounts import ZERO, Amounts, add, format_amounts, parse, subtract
+from k8sfromscratch.core.quota.amounts import ZERO, Amounts, format_amounts, parse, subtract
 from k8sfromscratch.core.quota.scopes import matches
 from k8sfromscratch.core.quota.usage import find_kind, find_missing, is_limited, measure_usage
 
@@ -74,7 +75,7 @@ def find_quotas(request: AdmissionRequest, quotas: Iterable[Object]) -> list[Obj
 
 def charge(request: AdmissionRequest, quota: Object, more: Amounts) -> Object:
     """Returns the quota with the additional usage. Raises Forbidden if this exceeds its limits."""
-    status = quota.get("status") or {}
+    status = status_of(quota)
     hard, used = parse(status.get("hard")), parse(status.get("used"))
     requested = {name: amount for name, amount in more.items() if name in hard}
     exceeded = sorted(
@@ -90,11 +91,11 @@ def charge(request: AdmissionRequest, quota: Object, more: Amounts) -> Object:
         raise request.forbidden(f"exceeded quota: {quota['metadata']['name']}, {', '.join(parts)}")
     if not requested:
         return quota
-    return {**quota, "status": {**status, "used": format_amounts(add(used, requested))}}
+    return {**quota, "status": {**status, "used": format_amounts(add_amounts(used, requested))}}
 
 
 def _read_limits(quota: Object) -> Mapping[str, str]:
-    return (quota.get("status") or {}).get("hard") or {}
+    return status_of(quota).get("hard") or {}
 
 
 def _applies_to(resource: Resource, name: str) -> bool:

@@ -16,7 +16,7 @@ Source: plugin/pkg/admission/serviceaccount.
 from collections.abc import Callable
 
 from k8sfromscratch.api import errors
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of
 from k8sfromscratch.api.pods.static_pods import is_mirror_pod
 from k8sfromscratch.api.registry import PODS, SERVICE_ACCOUNTS
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
@@ -72,7 +72,7 @@ class ServiceAccount:
             return
         if not is_mirror_pod(pod):
             account = _find_account(request, view)
-            if (account["metadata"].get("annotations") or {}).get(ENFORCE_ANNOTATION) == "true":
+            if annotations_of(account).get(ENFORCE_ANNOTATION) == "true":
                 raise _build_refusal(
                     request,
                     f'the annotation {ENFORCE_ANNOTATION}="true" of its service account is deprecated and not'

@@ -7,9 +7,9 @@ Source: plugin/pkg/admission/storage/storageobjectinuseprotection.
 """
 
 from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, VOLUME_ATTRIBUTES_CLASSES
+from k8sfromscratch.api.volume_fields import PV_FINALIZER, PVC_FINALIZER, VAC_FINALIZER
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
 from k8sfromscratch.core.view import View
-from k8sfromscratch.core.volumes.fields import PV_FINALIZER, PVC_FINALIZER, VAC_FINALIZER
 
 _FINALIZERS = {
     PERSISTENT_VOLUME_CLAIMS: PVC_FINALIZER,

@@ -9,6 +9,7 @@ from dataclasses import field
 from typing import Any
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods.spec import CONTAINER_FIELDS
 from k8sfromscratch.api.records import mutable_record, record
 
 
@@ -29,7 +30,7 @@ class Subject:
 
     @property
     def containers(self) -> list[Object]:
-        kinds = ("initContainers", "containers", "ephemeralContainers")
+        kinds = CONTAINER_FIELDS
         return [container for kind in kinds for container in self.spec.get(kind) or ()]
 
     @property

@@ -14,7 +14,7 @@ Source: k8s.io/pod-security-admission/admission.
 from collections.abc import Callable, Mapping
 
 from k8sfromscratch.api import errors
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, metadata_of, spec_of
 from k8sfromscratch.api.registry import (
     CRON_JOBS,
     DAEMON_SETS,
@@ -48,11 +48,11 @@ _IGNORED_SUBRESOURCES = frozenset({"exec", "attach", "binding", "eviction", "log
 
 
 def _read_template(obj: Object) -> Object | None:
-    return (obj.get("spec") or {}).get("template")
+    return spec_of(obj).get("template")
 
 
 def _read_cron_job_template(obj: Object) -> Object | None:
-    return _read_template((obj.get("spec") or {}).get("jobTemplate") or {})
+    return _read_template(spec_of(obj).get("jobTemplate") or {})
 
 
 TEMPLATES: Mapping[Resource, Callable[[Object], Object | None]] = {
@@ -104,7 +104,7 @@ class PodSecurity:
     @staticmethod
     def _validate_namespace(request: AdmissionRequest, namespace: Object, view: View) -> None:
         policy, causes = parse_policy(namespace["metadata"].get("labels"))
-        before, old_causes = parse_policy(((request.old or {}).get("metadata") or {}).get("labels"))
+        before, old_causes = parse_policy(metadata_of(request.old or {}).get("labels"))
         if causes and (request.old is None or causes != old_causes):
             raise errors.invalid(NAMESPACES.kind, request.name, NAMESPACES.group, causes)
         new, old = policy.enforce, before.enforce
@@ -121,11 +121,11 @@ class PodSecurity:
 
 def _find_policy(request: AdmissionRequest, view: View) -> Policy:
     namespace = view.get(NAMESPACES, request.namespace)
-    return parse_policy((namespace or {}).get("metadata", {}).get("labels"))[0]
+    return parse_policy(metadata_of(namespace or {}).get("labels"))[0]
 
 
 def _build_subject(pod: Object) -> Subject:
-    return Subject(pod.get("metadata") or {}, pod.get("spec") or {})
+    return Subject(metadata_of(pod), spec_of(pod))
 
 
 def _warn(request: AdmissionRequest, subject: Subject, standard: Standard) -> None:
@@ -188,8 +188,4 @@ def _is_significant(pod: Object, old: Object) -> bool:
 
 
 def _read_seccomp_annotations(pod: Object) -> dict[str, str]:
-    return {
-        key: value
-        for key, value in (pod["metadata"].get("annotations") or {}).items()
-        if "seccomp.security.alpha.kubernetes.io/" in key
-    }
+    return {key: value for key, value in annotations_of(pod).items() if "seccomp.security.alpha.kubernetes.io/" in key}

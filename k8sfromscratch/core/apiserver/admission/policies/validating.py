@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 from typing import Any, ClassVar
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.selectors.labels import EVERYTHING, Selector, parse_object
 from k8sfromscratch.core.apiserver.admission.cel.expressions import Evaluation
 from k8sfromscratch.core.apiserver.admission.webhooks.matching import Rule, parse_rule
 from k8sfromscratch.core.cel import (
@@ -22,7 +23,6 @@ from k8sfromscratch.core.cel import (
     STRING,
     CelEvaluationError,
 )
-from k8sfromscratch.core.selectors.labels import EVERYTHING, Selector, parse_object
 
 _MESSAGE_BYTES_MAX = 5 * 1024
 

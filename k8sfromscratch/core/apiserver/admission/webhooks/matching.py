@@ -20,8 +20,8 @@ from k8sfromscratch.api import errors
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import MUTATING_WEBHOOK_CONFIGURATIONS, NAMESPACES, VALIDATING_WEBHOOK_CONFIGURATIONS
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.api.selectors.labels import EVERYTHING, Selector, parse_object
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
-from k8sfromscratch.core.selectors.labels import EVERYTHING, Selector, parse_object
 from k8sfromscratch.core.view import View
 
 _ADMISSION_GROUP = "admissionregistration.k8s.io"

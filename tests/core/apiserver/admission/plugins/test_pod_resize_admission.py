@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.api.errors import Forbidden
-from k8sfromscratch.api.pods.reserved_requests import build_reserved_spec
+from k8sfromscratch.api.pods.resources import build_reserved_spec
 from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.core.apiserver.admission.plugins.pod_resize import PodResizeValidator
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest

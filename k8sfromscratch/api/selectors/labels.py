@@ -4,7 +4,7 @@ env=prod,tier in (a, b),!canary,version notin (1)      selects labels that meet 
 """
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from k8sfromscratch.api.bounded_cache import cached
@@ -38,7 +38,7 @@ class Requirement:
             case "DoesNotExist":
                 return value is None
             case _:
-                return _compare_numbers(value, self.operator, self.values)
+                return compare_numbers(value, self.operator, self.values)
 
 
 @record
@@ -94,6 +94,32 @@ def matches(selector: Mapping[str, Any] | None, labels: Mapping[str, str] | None
     """
     compiled = parse_object(selector)
     return compiled is not None and compiled.matches(labels)
+
+
+def is_empty(selector: Mapping[str, Any]) -> bool:
+    return not selector.get("matchLabels") and not selector.get("matchExpressions")
+
+
+def normalize(selector: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Returns a metav1.LabelSelector. Services and ReplicationControllers have an older form that contains only labels."""
+    is_older = any(isinstance(value, str) for value in selector.values())
+    return {"matchLabels": selector} if is_older else selector
+
+
+def format_selector(selector: Mapping[str, Any]) -> str:
+    """Formats a selector of either form as text, sorted by key: `app=web,tier in (a,b)`."""
+    selector = normalize(selector)
+    terms = [(key, f"{key}={value}") for key, value in (selector.get("matchLabels") or {}).items()]
+    for expression in selector.get("matchExpressions") or ():
+        key, values = expression.get("key", ""), ",".join(sorted(expression.get("values") or ()))
+        text = {
+            "In": f"{key} in ({values})",
+            "NotIn": f"{key} notin ({values})",
+            "Exists": key,
+            "DoesNotExist": f"!{key}",
+        }
+        terms.append((key, text.get(expression.get("operator"), "")))
+    return ",".join(text for _, text in sorted(terms))
 
 
 def _split_tokens(text: str) -> list[str]:
@@ -176,9 +202,10 @@ def _expect(text: str, tokens: Sequence[str], position: int, wanted: str) -> int
     return position + 1
 
 
-def _compare_numbers(value: str | None, operator: str, bounds: frozenset[str]) -> bool:
+def compare_numbers(value: str | None, operator: str, bounds: Iterable[str]) -> bool:
+    """Evaluates Gt or Lt. Returns False if the value or the bound is not an integer."""
     try:
-        have, bound = int(value or ""), int(next(iter(bounds)))
+        have, bound = int(value or ""), int(next(iter(bounds), ""))
     except ValueError:
         return False
     return have > bound if operator == "Gt" else have < bound

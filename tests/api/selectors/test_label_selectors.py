@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from k8sfromscratch.api.errors import BadRequest
-from k8sfromscratch.core.selectors.labels import EVERYTHING, matches, parse, parse_object
+from k8sfromscratch.api.selectors.labels import EVERYTHING, matches, parse, parse_object
 
 LABELS = {"app": "web", "tier": "front", "version": "7"}
 

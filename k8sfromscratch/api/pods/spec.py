@@ -10,22 +10,25 @@ A pod has four types of containers. Their names are unique in the pod.
 """
 
 import hashlib
+from collections.abc import Mapping
+from typing import Any
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting, metadata_of, spec_of, status_of
 
 DEFAULT_GRACE_S = 30
+CONTAINER_FIELDS = ("initContainers", "containers", "ephemeralContainers")
 
 
-def regular_containers(pod: Object) -> list[Object]:
-    return list(pod.get("spec", {}).get("containers") or [])
+def regular_containers(pod: Mapping[str, Any]) -> list[Object]:
+    return list(spec_of(pod).get("containers") or [])
 
 
-def init_containers(pod: Object) -> list[Object]:
+def init_containers(pod: Mapping[str, Any]) -> list[Object]:
     """Returns the init containers in their order, including sidecars."""
-    return list(pod.get("spec", {}).get("initContainers") or [])
+    return list(spec_of(pod).get("initContainers") or [])
 
 
-def is_sidecar(container: Object) -> bool:
+def is_sidecar(container: Mapping[str, Any]) -> bool:
     """Returns whether an init container is a sidecar."""
     return container.get("restartPolicy") == "Always"
 
@@ -35,15 +38,20 @@ def is_run_once(pod: Object, container: Object) -> bool:
     return container in init_containers(pod) and not is_sidecar(container)
 
 
-def sidecars(pod: Object) -> list[Object]:
+def sidecars(pod: Mapping[str, Any]) -> list[Object]:
     return [c for c in init_containers(pod) if is_sidecar(c)]
 
 
-def ephemeral_containers(pod: Object) -> list[Object]:
-    return list(pod.get("spec", {}).get("ephemeralContainers") or [])
+def long_running_containers(pod: Mapping[str, Any]) -> list[Object]:
+    """Returns the regular containers, then the sidecars. Their ports are the ports of the pod."""
+    return regular_containers(pod) + sidecars(pod)
 
 
-def all_containers(pod: Object) -> list[Object]:
+def ephemeral_containers(pod: Mapping[str, Any]) -> list[Object]:
+    return list(spec_of(pod).get("ephemeralContainers") or [])
+
+
+def all_containers(pod: Mapping[str, Any]) -> list[Object]:
     return init_containers(pod) + regular_containers(pod) + ephemeral_containers(pod)
 
 
@@ -67,14 +75,14 @@ def find_container(pod: Object, name: str) -> Object | None:
 
 def field_path(pod: Object, name: str) -> str:
     """Returns the path of a container in the pod for its events: `spec.initContainers{one}`."""
-    for field in ("initContainers", "containers", "ephemeralContainers"):
-        if any(container["name"] == name for container in pod.get("spec", {}).get(field) or ()):
+    for field in CONTAINER_FIELDS:
+        if any(container["name"] == name for container in spec_of(pod).get(field) or ()):
             return f"spec.{field}{{{name}}}"
     return ""
 
 
 def restart_policy(pod: Object) -> str:
-    return str(pod.get("spec", {}).get("restartPolicy") or "Always")
+    return str(spec_of(pod).get("restartPolicy") or "Always")
 
 
 def container_policy(pod: Object, container: Object) -> str:
@@ -95,21 +103,17 @@ def spec_hash(container: Object) -> str:
     return hashlib.sha256(f"{container['name']}\0{container.get('image', '')}".encode()).hexdigest()[:8]
 
 
-def is_deleting(pod: Object) -> bool:
-    return bool(pod.get("metadata", {}).get("deletionTimestamp"))
-
-
-def is_terminal(pod: Object) -> bool:
+def is_terminal(pod: Mapping[str, Any]) -> bool:
     """Returns whether the pod has succeeded or failed. Such a pod never runs again."""
-    return pod.get("status", {}).get("phase") in ("Succeeded", "Failed")
+    return status_of(pod).get("phase") in ("Succeeded", "Failed")
 
 
 def grace_s(pod: Object) -> int:
     """Returns the seconds between SIGTERM and SIGKILL: the value of the deletion, else that of the pod."""
-    deletion = pod.get("metadata", {}).get("deletionGracePeriodSeconds")
+    deletion = metadata_of(pod).get("deletionGracePeriodSeconds")
     if is_deleting(pod) and deletion is not None:
         return int(deletion)
-    own = pod.get("spec", {}).get("terminationGracePeriodSeconds")
+    own = spec_of(pod).get("terminationGracePeriodSeconds")
     return DEFAULT_GRACE_S if own is None else int(own)
 
 
@@ -123,11 +127,7 @@ def has_strict_groups(pod: Object) -> bool:
 
 
 def is_on_host_network(pod: Object) -> bool:
-    return bool(pod.get("spec", {}).get("hostNetwork"))
-
-
-def pod_key(pod: Object) -> str:
-    return f"{pod['metadata']['namespace']}/{pod['metadata']['name']}"
+    return bool(spec_of(pod).get("hostNetwork"))
 
 
 def port_number(container: Object, port: int | str) -> int:

@@ -5,7 +5,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from k8sfromscratch.api.errors import BadRequest
-from k8sfromscratch.core.selectors.fields import parse
+from k8sfromscratch.api.selectors.fields import parse
 
 POD = {"metadata.name": "web", "status.phase": "Running", "spec.nodeName": ""}
 

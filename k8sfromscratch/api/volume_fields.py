@@ -4,7 +4,7 @@ from collections.abc import Collection
 from decimal import Decimal
 from typing import Any
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of, controller_of, spec_of
 from k8sfromscratch.api.quantity import parse_quantity
 
 CLASS = "volume.beta.kubernetes.io/storage-class"
@@ -37,23 +37,14 @@ PVC_FINALIZER, PV_FINALIZER = "kubernetes.io/pvc-protection", "kubernetes.io/pv-
 VAC_FINALIZER = "kubernetes.io/vac-protection"
 
 
-def annotations(obj: Object) -> dict[str, str]:
-    return obj["metadata"].get("annotations") or {}
-
-
-def key_of(obj: Object) -> str:
-    """Returns the claim's `namespace/name`."""
-    return f"{obj['metadata']['namespace']}/{obj['metadata']['name']}"
-
-
 def storage_class_of(obj: Object) -> str:
     """Returns the class of a claim or a volume, or an empty string."""
-    return str(annotations(obj).get(CLASS, (obj.get("spec") or {}).get("storageClassName")) or "")
+    return str(annotations_of(obj).get(CLASS, spec_of(obj).get("storageClassName")) or "")
 
 
 def has_class(claim: Object) -> bool:
     """Returns whether the claim names a class. An empty name counts: it selects volumes without a class."""
-    return CLASS in annotations(claim) or claim["spec"].get("storageClassName") is not None
+    return CLASS in annotations_of(claim) or claim["spec"].get("storageClassName") is not None
 
 
 def requested_size(claim: Object) -> Decimal:
@@ -70,7 +61,7 @@ def access_modes(obj: Object) -> Collection[str]:
 
 
 def is_fully_bound(claim: Object) -> bool:
-    return bool(claim["spec"].get("volumeName")) and BIND_COMPLETED in annotations(claim)
+    return bool(claim["spec"].get("volumeName")) and BIND_COMPLETED in annotations_of(claim)
 
 
 def is_binding_delayed(storage_class: Object | None) -> bool:
@@ -97,7 +88,7 @@ def is_reserved_for(volume: Object, claim: Object) -> bool:
 def claim_names(pod: Object) -> dict[str, bool]:
     """Returns the claims in the pod's volumes, by name, and whether each was generated for an ephemeral volume."""
     names = {}
-    for volume in (pod.get("spec") or {}).get("volumes") or ():
+    for volume in spec_of(pod).get("volumes") or ():
         if volume.get("persistentVolumeClaim"):
             names[volume["persistentVolumeClaim"]["claimName"]] = False
         elif "ephemeral" in volume:
@@ -111,5 +102,5 @@ def ephemeral_claim_name(pod: Object, volume: Object) -> str:
 
 def is_owned_by_pod(claim: Object, pod_uid: str) -> bool:
     """Returns whether the claim was created for this pod, as the claim of an ephemeral volume must be."""
-    owners = claim["metadata"].get("ownerReferences") or ()
-    return any(owner.get("controller") and owner["uid"] == pod_uid for owner in owners)
+    owner = controller_of(claim)
+    return owner is not None and owner["uid"] == pod_uid
