@@ -10,6 +10,7 @@ from k8sfromscratch.api.defaults.fill import get_or_create, iterate_objects, set
 from k8sfromscratch.api.defaults.images import choose_pull_policy
 from k8sfromscratch.api.objects import Object, status_of
 from k8sfromscratch.api.pods.resources import sum_container_requests
+from k8sfromscratch.api.pods.spec import CONTAINER_FIELDS
 from k8sfromscratch.api.quantity import Form, canonicalize_quantity, format_quantity, parse_quantity
 from k8sfromscratch.api.schema.known_specs import KnownSpecs, encode_spec
 
@@ -62,7 +63,7 @@ def set_pod_template_defaults(owner: Object) -> None:
 def set_pod_spec_defaults(spec: Object) -> None:
     set_if_empty(spec, dnsPolicy="ClusterFirst", restartPolicy="Always", schedulerName="default-scheduler")
     set_if_absent(spec, securityContext={}, terminationGracePeriodSeconds=GRACE_PERIOD_S)
-    for container in iterate_objects(spec, "initContainers", "containers", "ephemeralContainers"):
+    for container in iterate_objects(spec, *CONTAINER_FIELDS):
         set_container_defaults(container)
     for volume in iterate_objects(spec, "volumes"):
         volumes.set_volume_defaults(volume)

@@ -16,6 +16,7 @@ from typing import Any
 from k8sfromscratch.api.objects import Object, is_deleting, metadata_of, spec_of, status_of
 
 DEFAULT_GRACE_S = 30
+TERMINAL_PHASES = ("Succeeded", "Failed")
 CONTAINER_FIELDS = ("initContainers", "containers", "ephemeralContainers")
 
 
@@ -105,7 +106,7 @@ def spec_hash(container: Object) -> str:
 
 def is_terminal(pod: Mapping[str, Any]) -> bool:
     """Returns whether the pod has succeeded or failed. Such a pod never runs again."""
-    return status_of(pod).get("phase") in ("Succeeded", "Failed")
+    return status_of(pod).get("phase") in TERMINAL_PHASES
 
 
 def grace_s(pod: Object) -> int:

@@ -8,6 +8,7 @@ from hypothesis import strategies as st
 
 from k8sfromscratch.api.errors import BadRequest
 from k8sfromscratch.api.selectors.labels import EVERYTHING, matches, parse, parse_object
+from k8sfromscratch.core.apiserver.verbs.scale import build_scale
 
 LABELS = {"app": "web", "tier": "front", "version": "7"}
 
@@ -139,3 +140,15 @@ def test_selectors_agree_with_the_simple_implementation(terms: list[Term], label
     assert parse(",".join(format_term(term) for term in terms)).matches(labels) == all(
         matches_simply(term, labels) for term in terms
     )
+
+
+@pytest.mark.parametrize(
+    ("selector", "text"),
+    [
+        ({"matchLabels": {"b": "1"}, "matchExpressions": [{"key": "a", "operator": "Exists"}]}, "a,b=1"),
+        ({"b": "1", "a": "2"}, "a=2,b=1"),
+        ({"matchLabels": "x"}, "matchLabels=x"),
+    ],
+)
+def test_the_selector_of_a_scale_is_sorted_by_key(selector: dict, text: str) -> None:
+    assert build_scale({"metadata": {"name": "web"}, "spec": {"selector": selector}})["status"]["selector"] == text

@@ -189,7 +189,7 @@ def _restart_conditions(pod: Object, phase: str, report: Report, now: datetime) 
     if not can_restart_all(pod):
         return []
     name, wanted = "AllContainersRestarting", (False, "", "")
-    if phase in ("Succeeded", "Failed"):
+    if phase in spec.TERMINAL_PHASES:
         wanted = (False, "PodCompleted" if phase == "Succeeded" else "PodFailed", "")
     elif is_restarting_all(pod, report.runtime):
         wanted = (True, "RestartAllContainersStarted", "container exited with restart policy rule")

@@ -172,7 +172,8 @@ UNREACHABLE = {"key": taints.UNREACHABLE, "effect": "NoExecute"}
         ({"key": taints.UNREACHABLE, "value": "x"}, False),
         ({"key": taints.NOT_READY, "operator": "Exists"}, False),
         ({"key": taints.UNREACHABLE, "operator": "Exists", "effect": "NoSchedule"}, False),
-        ({"value": ""}, False),
+        ({"value": ""}, True),
+        ({"key": taints.UNREACHABLE, "operator": "Unknown"}, False),
     ],
 )
 def test_tolerations(toleration, tolerated):
