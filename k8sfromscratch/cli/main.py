@@ -4,8 +4,6 @@ To add a command, add a line to `COMMANDS`, and a module with two functions:
 
     add_arguments(parser)   defines the arguments; `options` has those that several commands share
     run(arguments)          runs the command, and returns the exit code
-
-`kfs --help` and the reference in the documentation are generated from them.
 """
 
 import argparse
@@ -35,7 +33,7 @@ COMMANDS = {
         "write the programs that envtest and kube-api-test start, and print the variables that select them",
     ),
 }
-"""For each command, its module in this package and its line in `kfs --help`."""
+"""For each command, its module in this package and its line in `kfs --help` and in the generated reference."""
 
 INTERRUPTED = 130
 """Exit code that shells use for a program that Ctrl-C ended."""

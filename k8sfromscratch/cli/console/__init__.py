@@ -19,10 +19,14 @@ A process on the user's machine serves the page, and not the apiserver, for thes
 """
 
 import argparse
+import asyncio
 import sys
 from pathlib import Path
 
 from k8sfromscratch.cli import options
+from k8sfromscratch.cli.console.serve import serve_console
+from k8sfromscratch.component_base import logs
+from k8sfromscratch.component_base.errors import Fatal
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -50,12 +54,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(arguments: argparse.Namespace) -> int:
     """Serves the console until Ctrl-C, and returns the exit code. Prints errors as one line with a remedy."""
-    import asyncio
-
-    from k8sfromscratch.cli.console.serve import serve_console
-    from k8sfromscratch.component_base import logs
-    from k8sfromscratch.component_base.errors import Fatal
-
     if bool(arguments.oidc_issuer_url) != bool(arguments.oidc_client_id):
         print("kfs: --oidc-issuer-url and --oidc-client-id must be specified together", file=sys.stderr)
         return 2

@@ -1,4 +1,4 @@
-"""Converts a container's configuration of CRI to a description for the package `container`."""
+"""Converts a container's configuration of CRI to a description for the package `native_runtime`."""
 
 import os
 import stat
