@@ -103,7 +103,7 @@ def _check_file(path: str, model: type[ConfigurationModel]) -> str:
 
 
 class ClusterSettings(BaseModel):
-    """Settings of a cluster that do not depend on where its machines come from. Files are those of the control host."""
+    """Settings of a cluster that are the same for all kinds of machines. Files are those of the control host."""
 
     model_config = ConfigDict(extra="forbid", frozen=True)
 

@@ -37,7 +37,7 @@ def list_slice_ports(endpoint_slice: Mapping[str, Any]) -> list[Object]:
 
 
 def list_endpoints(endpoint_slice: Mapping[str, Any]) -> list[Object]:
-    """Returns the endpoints, or none for the type FQDN: the API does not check to which addresses names lead."""
+    """Returns the endpoints, except those of the type FQDN: the API does not check to which addresses names lead."""
     return [] if endpoint_slice.get("addressType") == "FQDN" else endpoint_slice.get("endpoints") or []
 
 
