@@ -18,31 +18,31 @@ from roles.lib.cluster import is_monitored
 from roles.log_collector import log_collector
 from roles.node import node
 from roles.pki import pki
-from roles.preflight import passed, preflight, python, release
+from roles.preflight import get_python_version, get_release, has_passed, preflight
 from roles.registry import registry
 from roles.runtime import runtime
 
 preflight()
 
-if passed():
+if has_passed():
     try:
-        _made = artifacts.ensure(python(), monitoring=is_monitored())
+        _artifacts = artifacts.ensure(get_python_version(), monitoring=is_monitored())
     except (LabError, OSError) as _error:
         # pyinfra prints errors of this type without a traceback.
         raise PyinfraError(f"this host cannot build the files for the machines: {_error}") from _error
-    _wheel = _made.environment.identity
-    base(_made.environment)
+    _wheel = _artifacts.environment.identity
+    base(_artifacts.environment)
     pki()
     if "masters" in host.groups:
         # The masters start the services that the workers wait for.
         etcd(wheel=_wheel)
         control_plane(wheel=_wheel)
         addons(
-            image=_made.image("addons").reference,
-            prometheus=_made.image("prometheus").reference if is_monitored() else "",
+            image=_artifacts.image("addons").reference,
+            prometheus=_artifacts.image("prometheus").reference if is_monitored() else "",
         )
         registry()
-    runtime(images=_made.images, wheel=_wheel, release=release())
+    runtime(images=_artifacts.images, wheel=_wheel, release=get_release())
     node(wheel=_wheel)
     log_collector(wheel=_wheel)
     checks()

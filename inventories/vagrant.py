@@ -14,7 +14,7 @@ from k8sfromscratch.provisioning.errors import LabError
 
 try:
     _spec = load_spec()
-    _running = vagrant.machines()
+    _running = vagrant.list_running_machines()
 except LabError as _error:
     raise SystemExit(str(_error)) from None
 if not _running:

@@ -57,7 +57,7 @@ def up(spec: ClusterSpec) -> int:
     fixed_fields.check(spec)
     provider = provider_for(spec)
     console = Console(highlight=False, soft_wrap=True)
-    with _exclusive():
+    with _lock_lab():
         console.print(
             f"Lab {spec.name!r}: {spec.masters} masters, {spec.workers} workers, {spec.provider} machines,"
             f" {spec.runtime}"
@@ -65,13 +65,13 @@ def up(spec: ClusterSpec) -> int:
         if provider.needs_image_build():
             console.print("This run first builds the image of the machines, which takes some minutes.")
         surplus = spec.surplus(provider.names())
-        with Progress(_new_log(), console) as shown:
-            status = _provision(provider, shown)
-            took_s = time.monotonic() - shown.began_s
-        shown.timings.save(LAB_DIR / "logs" / "phases.json", took_s)
-        shown.summary()
+        with Progress(_create_log_path(), console) as progress:
+            status = _provision(provider, progress)
+            took_s = time.monotonic() - progress.began_s
+        progress.timings.save(LAB_DIR / "logs" / "phases.json", took_s)
+        progress.summary()
         if status != 0:
-            console.print(f"The deployment failed. Run the command again to continue. Complete log: {shown.log}")
+            console.print(f"The deployment failed. Run the command again to continue. Complete log: {progress.log}")
             return status
         if surplus:
             console.print(f"Draining and removing {', '.join(surplus)}: no longer in the configuration")
@@ -84,13 +84,13 @@ def up(spec: ClusterSpec) -> int:
     return 0
 
 
-def _provision(provider: Provider, shown: Progress) -> int:
+def _provision(provider: Provider, progress: Progress) -> int:
     """Starts the provisioner, prepares this host while it loads, and then displays its events. Returns its exit
     code.
     """
-    reading, writing = os.pipe()
-    command = [sys.executable, "-m", "k8sfromscratch.lab.deployment.main", provider.inventory, str(writing)]
-    with shown.log.open("ab") as log, os.fdopen(reading) as events:
+    read_fd, write_fd = os.pipe()
+    command = [sys.executable, "-m", "k8sfromscratch.lab.deployment.main", provider.inventory, str(write_fd)]
+    with progress.log.open("ab") as log, os.fdopen(read_fd) as events:
         child = subprocess.Popen(
             command,
             cwd=ROOT,
@@ -98,13 +98,13 @@ def _provision(provider: Provider, shown: Progress) -> int:
             stdin=subprocess.PIPE,
             stdout=log,
             stderr=subprocess.STDOUT,
-            pass_fds=[writing],
+            pass_fds=[write_fd],
         )
-        os.close(writing)
+        os.close(write_fd)
         try:
-            shown.handle(Event("begin", THIS_HOST, "Prepare"))
+            progress.handle(Event("begin", THIS_HOST, "Prepare"))
             _prepare(provider)
-            shown.handle(Event("done", THIS_HOST, "Prepare"))
+            progress.handle(Event("done", THIS_HOST, "Prepare"))
             assert child.stdin is not None
             try:
                 child.stdin.write(b"go\n")
@@ -112,7 +112,7 @@ def _provision(provider: Provider, shown: Progress) -> int:
             except BrokenPipeError:
                 pass  # the provisioner has already ended: its log contains the reason
             for line in events:
-                shown.handle(Event.from_line(line))
+                progress.handle(Event.from_line(line))
             return child.wait()
         finally:
             if child.stdin is not None and not child.stdin.closed:
@@ -129,7 +129,7 @@ def _prepare(provider: Provider) -> None:
 
 
 @contextmanager
-def _exclusive() -> Iterator[None]:
+def _lock_lab() -> Iterator[None]:
     """Ensures that only one process creates or removes the lab. The kernel releases the lock if the process ends for
     any reason.
     """
@@ -144,7 +144,7 @@ def _exclusive() -> Iterator[None]:
         yield
 
 
-def _new_log() -> Path:
+def _create_log_path() -> Path:
     """Returns the file for this run's log. Deletes all but the last few logs."""
     directory = LAB_DIR / "logs"
     ensure_private_directory(directory)
@@ -154,14 +154,14 @@ def _new_log() -> Path:
 
 
 def down(spec: ClusterSpec) -> int:
-    with _exclusive():
+    with _lock_lab():
         if LabRecord.load().provider == "" and LabRecord.load().network is None:
             shutil.rmtree(LAB_DIR, ignore_errors=True)  # left by a run that ended before it created anything
-            _say("No lab exists.")
+            _print_now("No lab exists.")
             return 0
         provider_for(spec).tear_down()
         shutil.rmtree(LAB_DIR)
-    _say("The lab is removed: machines, bridge, firewall rules, cgroups, keys and certificates.")
+    _print_now("The lab is removed: machines, bridge, firewall rules, cgroups, keys and certificates.")
     return 0
 
 
@@ -180,7 +180,7 @@ def _reject_external_machines(spec: ClusterSpec) -> ClusterSpec:
     return spec
 
 
-def _say(text: str) -> None:
+def _print_now(text: str) -> None:
     print(text, flush=True)
 
 

@@ -58,7 +58,7 @@ class LabConnector(SSHConnector):
     def connect(self) -> None:
         try:
             spec = load_spec()
-            if _provider(spec).ensure(spec.machine(self.host.data.node_name)):
+            if _get_provider(spec).ensure(spec.machine(self.host.data.node_name)):
                 logger.info(f"{self.host.print_prefix}machine started")
         except (LabError, OSError) as error:
             # An OSError comes from this host, for example because its disk is full.
@@ -67,18 +67,22 @@ class LabConnector(SSHConnector):
         keep_alive(self, unanswered_s=UNANSWERED_S)
 
     def is_running(self) -> bool:
-        return _provider(load_spec()).names().get(self.host.data.node_name, False)
+        return _get_provider(load_spec()).names().get(self.host.data.node_name, False)
 
     def put_file(self, filename_or_io: Any, remote_filename: str, *more: Any, **arguments: Any) -> bool:
         """Uploads a file by SFTP. If the machine can already read the file, creates a symbolic link to it instead."""
-        seen = _provider(load_spec()).path_on_machine(Path(filename_or_io)) if isinstance(filename_or_io, str) else None
-        if seen is None:
-            return super().put_file(filename_or_io, remote_filename, *more, **arguments)
-        done, _ = self.run_shell_command(
-            StringCommand("ln", "--symbolic", "--force", QuoteString(seen), QuoteString(remote_filename))
+        visible_path = (
+            _get_provider(load_spec()).path_on_machine(Path(filename_or_io))
+            if isinstance(filename_or_io, str)
+            else None
         )
-        return done
+        if visible_path is None:
+            return super().put_file(filename_or_io, remote_filename, *more, **arguments)
+        succeeded, _ = self.run_shell_command(
+            StringCommand("ln", "--symbolic", "--force", QuoteString(visible_path), QuoteString(remote_filename))
+        )
+        return succeeded
 
 
-def _provider(spec: ClusterSpec) -> Provider:
+def _get_provider(spec: ClusterSpec) -> Provider:
     return _providers.setdefault(spec, provider_for(spec))

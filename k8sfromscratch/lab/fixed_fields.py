@@ -53,7 +53,7 @@ def save(spec: ClusterSpec, record: LabRecord) -> None:
     """Saves the fields in the record before the first object is created. In a later run, `spec` may contain values of
     CLUSTER_FIELDS that are not in the record; the preflight then rejects them.
     """
-    known = [field for field in CLUSTER_FIELDS if not record.made_with or field in record.made_with]
-    fields = (*FIELDS, *known, *spec.provider_class.fixed_fields)
+    cluster_fields = [field for field in CLUSTER_FIELDS if not record.made_with or field in record.made_with]
+    fields = (*FIELDS, *cluster_fields, *spec.provider_class.fixed_fields)
     record.provider = spec.provider
     record.made_with = {field: str(getattr(spec, field)) for field in fields}

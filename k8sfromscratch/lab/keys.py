@@ -39,9 +39,9 @@ def _ensure_key(file: Path, comment: str) -> None:
     """
     if not file.exists() or not file.with_suffix(".pub").exists():
         file.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
-        fresh = file.with_name(f"{file.name}.new")
-        for half in (file, fresh, fresh.with_suffix(".new.pub")):
+        new_file = file.with_name(f"{file.name}.new")
+        for half in (file, new_file, new_file.with_suffix(".new.pub")):
             half.unlink(missing_ok=True)
-        run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", comment, "-f", fresh])
-        fresh.with_suffix(".new.pub").replace(file.with_suffix(".pub"))
-        fresh.replace(file)
+        run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", comment, "-f", new_file])
+        new_file.with_suffix(".new.pub").replace(file.with_suffix(".pub"))
+        new_file.replace(file)

@@ -22,7 +22,7 @@ from typing import Any
 from k8sfromscratch.lab.record import LabRecord, NetworkRecord
 from k8sfromscratch.lab.spec import ClusterSpec
 from k8sfromscratch.provisioning.errors import LabError, SpecError
-from k8sfromscratch.provisioning.shell import attempt, has, run
+from k8sfromscratch.provisioning.shell import attempt, is_installed, run
 
 IPTABLES = ("iptables", "ip6tables")
 INOTIFY_MINIMA = {
@@ -73,7 +73,7 @@ def check_bridge(spec: ClusterSpec) -> None:
     removing it would remove their bridge.
     """
     bridge = bridge_name(spec)
-    plugged = _plugged_into(bridge) if LabRecord.load().network is None else []
+    plugged = _list_bridge_ports(bridge) if LabRecord.load().network is None else []
     if plugged:
         raise LabError(
             f"the bridge {bridge} already exists with {', '.join(plugged)}, and this lab did not create it: remove that"
@@ -81,9 +81,9 @@ def check_bridge(spec: ClusterSpec) -> None:
         )
 
 
-def _plugged_into(bridge: str) -> list[str]:
-    shown = attempt(["ip", "-json", "link", "show", "master", bridge])
-    return [link["ifname"] for link in json.loads(shown.stdout or "[]")] if shown.returncode == 0 else []
+def _list_bridge_ports(bridge: str) -> list[str]:
+    result = attempt(["ip", "-json", "link", "show", "master", bridge])
+    return [link["ifname"] for link in json.loads(result.stdout or "[]")] if result.returncode == 0 else []
 
 
 def bridge_name(spec: ClusterSpec) -> str:
@@ -97,16 +97,16 @@ def ensure(spec: ClusterSpec) -> None:
         if record.network is None:
             record.network = NetworkRecord(bridge=bridge_name(spec), nft_table=f"{spec.name}-lab")
         network = record.network
-        if network.sysctls.get("net/ipv4/ip_forward") is None and _sysctl("net/ipv4/ip_forward") != "1":
-            network.sysctls["net/ipv4/ip_forward"] = _sysctl("net/ipv4/ip_forward")
-        programs = [program for program in IPTABLES if _forward_chain_filters(program)]
+        if network.sysctls.get("net/ipv4/ip_forward") is None and _read_sysctl("net/ipv4/ip_forward") != "1":
+            network.sysctls["net/ipv4/ip_forward"] = _read_sysctl("net/ipv4/ip_forward")
+        programs = [program for program in IPTABLES if _is_forwarding_filtered(program)]
         if programs:
             network.iptables_chain = chain
     _ensure_bridge(spec)
     _set_sysctl("net/ipv4/ip_forward", "1")
     for key, minimum in INOTIFY_MINIMA.items():
         # These limits are not reset later, because other programs may rely on them by then.
-        if int(_sysctl(key)) < minimum:
+        if int(_read_sysctl(key)) < minimum:
             _set_sysctl(key, str(minimum))
     run(["nft", "-f", "-"], stdin=_nft_rules(spec, network.nft_table))
     for program in programs:
@@ -126,7 +126,7 @@ def remove() -> None:
         attempt([program, "-w", "-F", network.iptables_chain])
         attempt([program, "-w", "-X", network.iptables_chain])
     # The kernel removes a machine's network namespace with a delay, and its end of the network cable with it.
-    for link in _plugged_into(network.bridge):
+    for link in _list_bridge_ports(network.bridge):
         attempt(["ip", "link", "delete", link])
     attempt(["ip", "link", "delete", network.bridge])
     for key, value in network.sysctls.items():
@@ -170,14 +170,14 @@ table inet {table} {{
 """
 
 
-def _forward_chain_filters(program: str) -> bool:
+def _is_forwarding_filtered(program: str) -> bool:
     """Returns whether the FORWARD chain of iptables or ip6tables can drop packets. If it has no rules, we add none,
     because that would create the table.
     """
-    if not has(program):
+    if not is_installed(program):
         return False
-    shown = attempt([program, "-w", "-S", "FORWARD"])
-    return shown.returncode == 0 and shown.stdout.strip() not in ("", "-P FORWARD ACCEPT")
+    result = attempt([program, "-w", "-S", "FORWARD"])
+    return result.returncode == 0 and result.stdout.strip() not in ("", "-P FORWARD ACCEPT")
 
 
 def _ensure_iptables(program: str, bridge: str, chain: str) -> None:
@@ -194,7 +194,7 @@ def _ensure_iptables(program: str, bridge: str, chain: str) -> None:
         run([program, "-w", "-I", "FORWARD", "1", "-j", chain])
 
 
-def _sysctl(key: str) -> str:
+def _read_sysctl(key: str) -> str:
     return Path("/proc/sys", key).read_text().strip()
 
 

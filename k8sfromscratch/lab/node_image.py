@@ -15,7 +15,7 @@ from pathlib import Path
 from k8sfromscratch.provisioning.artifacts import layers
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 from k8sfromscratch.provisioning.paths import CACHE_DIR
-from k8sfromscratch.provisioning.shell import need_root, run_alone
+from k8sfromscratch.provisioning.shell import require_root, run_alone
 
 BUILD_S = 1800
 """Limit for building a root file system. It takes 20 s, but 10 minutes if other programs use all processors."""
@@ -106,7 +106,7 @@ def make_root(debian: str, root: Path, packages: Sequence[str], files: Mapping[s
     """Creates a Debian root file system with these packages and files. The shell script `setup` runs at the end with
     the root as its argument.
     """
-    need_root("building a root file system (mmdebstrap)")
+    require_root("building a root file system (mmdebstrap)")
     source = root.with_suffix(".files")
     for leftover in (root, source):
         shutil.rmtree(leftover, ignore_errors=True)

@@ -36,7 +36,9 @@ def remove_workers(provider: Provider, names: Sequence[str]) -> None:
 
 def drain(provider: Provider, running: Sequence[str]) -> None:
     """Drains the running nodes that are ready. On other nodes, no kubelet would stop the pods."""
-    nodes = json.loads(run([*_kubectl(provider), "get", "nodes", "--output=json"]))["items"] if running else []
+    nodes = (
+        json.loads(run([*_build_kubectl_argv(provider), "get", "nodes", "--output=json"]))["items"] if running else []
+    )
     ready = [node["metadata"]["name"] for node in nodes if is_condition_true(node, "Ready")]
     drained = [name for name in running if name in ready]
     if not drained:
@@ -44,9 +46,9 @@ def drain(provider: Provider, running: Sequence[str]) -> None:
     # Removing the machine deletes emptyDir volumes and pods without a controller in any case.
     options = ["--ignore-daemonsets", "--delete-emptydir-data", "--force", f"--timeout={DRAIN_TIMEOUT_S}s"]
     try:
-        run([*_kubectl(provider), "drain", *drained, *options], timeout_s=DRAIN_TIMEOUT_S + 60)
+        run([*_build_kubectl_argv(provider), "drain", *drained, *options], timeout_s=DRAIN_TIMEOUT_S + 60)
     except BaseException as error:
-        attempt([*_kubectl(provider), "uncordon", *drained])
+        attempt([*_build_kubectl_argv(provider), "uncordon", *drained])
         if isinstance(error, CommandFailed):
             raise LabError(
                 f"{', '.join(drained)} cannot be drained, so the machines remain: {error}\nMove these pods"
@@ -58,13 +60,13 @@ def drain(provider: Provider, running: Sequence[str]) -> None:
 def _delete_nodes(provider: Provider) -> None:
     """Deletes the nodes of removed machines. Otherwise the cluster would list them as NotReady forever."""
     left = LabRecord.load().left
-    back = {machine.name for machine in provider.spec.machines}
-    if gone := [name for name in left if name not in back]:
-        run([*_kubectl(provider), "delete", "node", "--ignore-not-found", *gone])
+    configured = {machine.name for machine in provider.spec.machines}
+    if gone := [name for name in left if name not in configured]:
+        run([*_build_kubectl_argv(provider), "delete", "node", "--ignore-not-found", *gone])
     if left:
         with LabRecord.locked() as record:
             record.left = []
 
 
-def _kubectl(provider: Provider) -> list[str]:
+def _build_kubectl_argv(provider: Provider) -> list[str]:
     return [str(kubectl.ensure()), f"--kubeconfig={provider.kubeconfig}"]

@@ -117,12 +117,12 @@ def cloud_init(spec: ClusterSpec, machine: Machine, mac_address: str, *, name_se
         "routes": [{"to": "0.0.0.0/0", "via": str(spec.gateway)}],
         "nameservers": {"addresses": [line.split()[1] for line in name_servers.splitlines()]},
     }
-    said = f"#cloud-config\n{json.dumps(user_data, indent=1)}\n"
+    cloud_config = f"#cloud-config\n{json.dumps(user_data, indent=1)}\n"
     # cloud-init runs once for each instance ID, so changed data needs a new ID.
-    instance = f"{spec.name}-{machine.name}-{hashlib.sha256(said.encode()).hexdigest()[:12]}"
+    instance = f"{spec.name}-{machine.name}-{hashlib.sha256(cloud_config.encode()).hexdigest()[:12]}"
     return {
         "meta-data": json.dumps({"instance-id": instance, "local-hostname": machine.name}) + "\n",
-        "user-data": said,
+        "user-data": cloud_config,
         "network-config": json.dumps({"version": 2, "ethernets": {"lab": interface}}, indent=1) + "\n",
     }
 

@@ -5,7 +5,7 @@ from typing import Any
 
 from pyinfra.connectors.ssh import SSHConnector
 
-ASKED_EVERY_S = 5
+KEEPALIVE_INTERVAL_S = 5
 
 
 def keep_alive(connector: SSHConnector, *, unanswered_s: int) -> None:
@@ -13,7 +13,9 @@ def keep_alive(connector: SSHConnector, *, unanswered_s: int) -> None:
     transport = connector.client.get_transport() if connector.client is not None else None
     if transport is None:
         return
-    transport.set_keepalive(ASKED_EVERY_S)
-    wire: Any = transport.sock
-    if hasattr(wire, "setsockopt"):  # a connection through another machine (ProxyJump, ProxyCommand) is not a socket
-        wire.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, unanswered_s * 1000)
+    transport.set_keepalive(KEEPALIVE_INTERVAL_S)
+    connection: Any = transport.sock
+    if hasattr(
+        connection, "setsockopt"
+    ):  # a connection through another machine (ProxyJump, ProxyCommand) is not a socket
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, unanswered_s * 1000)

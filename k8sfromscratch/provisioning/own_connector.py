@@ -61,13 +61,15 @@ class OwnConnector(SSHConnector):
         try:
             super().connect()
         except PyinfraError as error:
-            said = unreachable[self.host.name] = f"{self.data['ssh_hostname']}: {explain_ssh_error(str(error.args[0]))}"
-            raise ConnectError(said) from error
+            reason = unreachable[self.host.name] = (
+                f"{self.data['ssh_hostname']}: {explain_ssh_error(str(error.args[0]))}"
+            )
+            raise ConnectError(reason) from error
         keep_alive(self, unanswered_s=UNANSWERED_S)
-        made = self.run_shell_command(
+        mkdir_result = self.run_shell_command(
             StringCommand(f"umask 077; mkdir -p {UPLOADS} && chmod 700 {UPLOADS} && cd {UPLOADS} && pwd")
         )
-        self._uploads = made[1].stdout.strip()
+        self._uploads = mkdir_result[1].stdout.strip()
 
     def run_shell_command(self, command: StringCommand, *words: Any, **arguments: Any) -> Any:
         """Runs a command. If sudo needs a password, stores pyinfra's helper program in the user's upload directory.
@@ -86,5 +88,7 @@ class OwnConnector(SSHConnector):
         *words: Any,
         **more: Any,
     ) -> bool:
-        there = remote_temp_filename or f"{UPLOADS}/{self.host.get_temp_filename(remote_filename).rpartition('/')[2]}"
-        return bool(super().put_file(filename_or_io, remote_filename, there, *words, **more))
+        upload_path = (
+            remote_temp_filename or f"{UPLOADS}/{self.host.get_temp_filename(remote_filename).rpartition('/')[2]}"
+        )
+        return bool(super().put_file(filename_or_io, remote_filename, upload_path, *words, **more))

@@ -99,11 +99,11 @@ class OwnMachines(ClusterSettings):
     def _check_machines(self) -> "OwnMachines":
         check_odd(len(self.masters))
         machines = [*self.masters, *self.workers]
-        for what in ("name", "address", "address_ipv6"):
-            values = [value for machine in machines if (value := getattr(machine, what)) is not None]
+        for field in ("name", "address", "address_ipv6"):
+            values = [value for machine in machines if (value := getattr(machine, field)) is not None]
             twice = sorted({str(value) for value in values if values.count(value) > 1})
             if twice:
-                raise ValueError(f"{what} {', '.join(twice)} is used twice")
+                raise ValueError(f"{field} {', '.join(twice)} is used twice")
         for setting in ("pod_cidr", "service_cidr"):
             network: IPv4Network = getattr(self, setting)
             inside = [f"{machine.name} ({machine.address})" for machine in machines if machine.address in network]

@@ -40,14 +40,14 @@ def run(
     """Returns the standard output of a program. Raises CommandFailed with the command line and the error output if the
     program fails.
     """
-    done = attempt(argv, stdin=stdin, timeout_s=timeout_s, cwd=cwd, env=env)
-    if done.returncode != 0:
-        said = done.stderr.strip() or done.stdout.strip()
-        if len(said) > 2 * _PART_CHARS:
+    result = attempt(argv, stdin=stdin, timeout_s=timeout_s, cwd=cwd, env=env)
+    if result.returncode != 0:
+        output = result.stderr.strip() or result.stdout.strip()
+        if len(output) > 2 * _PART_CHARS:
             # `kubectl drain`, for example, prints the cause first, and then its consequences for each pod.
-            said = f"{said[:_PART_CHARS]}\n[…]\n{said[-_PART_CHARS:]}"
-        raise CommandFailed(f"{shlex.join(map(str, argv))} ended with {done.returncode}: {said}")
-    return done.stdout
+            output = f"{output[:_PART_CHARS]}\n[…]\n{output[-_PART_CHARS:]}"
+        raise CommandFailed(f"{shlex.join(map(str, argv))} ended with {result.returncode}: {output}")
+    return result.stdout
 
 
 def run_alone(argv: Sequence[str | Path], *, timeout_s: float, env: Mapping[str, str] | None = None) -> str:
@@ -58,7 +58,7 @@ def run_alone(argv: Sequence[str | Path], *, timeout_s: float, env: Mapping[str,
     delete the files of the host together with the unfinished directory.
     """
     if shutil.which(str(argv[0])) is None:
-        raise _missing(str(argv[0]))
+        raise _build_missing_tool_error(str(argv[0]))
     return run([*_ALONE, *argv], timeout_s=timeout_s, env=env)
 
 
@@ -77,24 +77,24 @@ def attempt(
             words, input=stdin, capture_output=True, text=True, timeout=timeout_s, cwd=cwd, env=env, check=False
         )
     except FileNotFoundError as error:
-        raise _missing(words[0]) from error
+        raise _build_missing_tool_error(words[0]) from error
     except subprocess.TimeoutExpired as error:
         raise CommandFailed(f"{shlex.join(words)} did not end within {timeout_s:g} s") from error
 
 
-def _missing(program: str) -> MissingTool:
+def _build_missing_tool_error(program: str) -> MissingTool:
     return MissingTool(f"the program {program!r} is not installed; `make lab` as root installs all required programs")
 
 
-def need_root(what: str) -> None:
+def require_root(action: str) -> None:
     """Raises MissingTool if the user is not root. Call it before programs whose own error message does not mention
     root.
     """
     if os.geteuid() != 0:
         raise MissingTool(
-            f"{what} needs root: run the command with sudo. The result is cached and built again only after changes"
+            f"{action} needs root: run the command with sudo. The result is cached and built again only after changes"
         )
 
 
-def has(program: str) -> bool:
+def is_installed(program: str) -> bool:
     return shutil.which(program) is not None

@@ -90,7 +90,7 @@ def build_monitoring(image: str) -> str:
     )
 
 
-class Unapplied(FactBase[list[str]]):
+class UnappliedObjects(FactBase[list[str]]):
     """Names of the objects in the manifests that are missing or different in the cluster. Contains "unknown" if the
     cluster does not respond.
     """
@@ -109,5 +109,5 @@ class Unapplied(FactBase[list[str]]):
 
 @operation()
 def applied(manifests: Sequence[str]) -> Generator[str, None, None]:
-    if host.get_fact(Unapplied, manifests=list(manifests)):
+    if host.get_fact(UnappliedObjects, manifests=list(manifests)):
         yield f"{PYTHON} {SCRIPT} {' '.join(manifests)}"

@@ -17,7 +17,7 @@ from pyinfra.context import host
 from k8sfromscratch.provisioning.artifacts.environment import VENV, Environment
 from roles.lib.cluster import get_setting, node_of
 from roles.lib.commands import PUBLIC, File, Steps
-from roles.lib.facts import MissingModules, MissingPackages, MissingUsers, Texts
+from roles.lib.facts import FirstLines, MissingModules, MissingPackages, MissingUsers
 from roles.lib.files import files
 from roles.lib.services import PROBE
 
@@ -106,7 +106,7 @@ def kernel() -> Generator[Steps, None, None]:
         commands.append(f"modprobe --all {' '.join(missing)}")
     wanted = list_sysctls()
     paths = {key: "/proc/sys/" + key.replace(".", "/") for key in wanted}
-    present = host.get_fact(Texts, paths=list(paths.values()))
+    present = host.get_fact(FirstLines, paths=list(paths.values()))
     commands += [
         f"sysctl --quiet --write {key}={value}" for key, value in wanted.items() if present.get(paths[key]) != value
     ]
@@ -126,20 +126,20 @@ def environment(wanted: Environment) -> Generator[Any, None, None]:
     repeated.
     """
     stamps = {"dependencies": f"{VENV}/dependencies.stamp", "project": f"{VENV}/project.stamp"}
-    present = host.get_fact(Texts, paths=list(stamps.values()))
+    present = host.get_fact(FirstLines, paths=list(stamps.values()))
     new_dependencies = present.get(stamps["dependencies"]) != wanted.dependencies_hash
     if new_dependencies:
         fresh = f"rm -rf {VENV} && {wanted.interpreter} -m venv --without-pip {VENV}"
         stamp = f"echo {wanted.dependencies_hash} > {stamps['dependencies']}"
-        yield from _unpacked(wanted.dependencies, wanted, wanted.site, before=fresh, after=stamp)
+        yield from _unpack(wanted.dependencies, wanted, wanted.site, before=fresh, after=stamp)
     if new_dependencies or present.get(stamps["project"]) != wanted.project_hash:
-        gone = f"rm -rf {wanted.site}/k8sfromscratch {wanted.site}/k8sfromscratch-*"
+        remove_project = f"rm -rf {wanted.site}/k8sfromscratch {wanted.site}/k8sfromscratch-*"
         stamp = f"echo {wanted.project_hash} > {stamps['project']}"
-        yield from _unpacked(wanted.project, wanted, f"{wanted.site}/k8sfromscratch", before=gone, after=stamp)
+        yield from _unpack(wanted.project, wanted, f"{wanted.site}/k8sfromscratch", before=remove_project, after=stamp)
 
 
-def _unpacked(archive: Path, wanted: Environment, what: str, *, before: str, after: str) -> Generator[Any, None, None]:
-    there = f"/var/tmp/{archive.name}"
-    yield FileUploadCommand(str(archive), there)
-    compiling = [] if wanted.compiled else [f"{PYTHON} -m compileall -q -j 0 {what}"]
-    yield Steps(before, f"tar -xzf {there} -C {wanted.site} && rm {there}", *compiling, after)
+def _unpack(archive: Path, wanted: Environment, part: str, *, before: str, after: str) -> Generator[Any, None, None]:
+    upload_path = f"/var/tmp/{archive.name}"
+    yield FileUploadCommand(str(archive), upload_path)
+    compiling = [] if wanted.compiled else [f"{PYTHON} -m compileall -q -j 0 {part}"]
+    yield Steps(before, f"tar -xzf {upload_path} -C {wanted.site} && rm {upload_path}", *compiling, after)

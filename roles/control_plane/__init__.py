@@ -18,14 +18,14 @@ from roles.control_plane.flags import (
 from roles.lib.cluster import get_setting
 from roles.lib.component import component_unit
 from roles.lib.files import files
-from roles.lib.services import answers, healthy, removed_services, services
+from roles.lib.services import build_http_check, healthy, removed_services, services
 from roles.pki import REMOTE, authority, kubeconfig, signing_authority, trusted_authorities
 
 
 @deploy("Control plane")
 def control_plane(wheel: str) -> None:
     is_single = get_setting("control_plane") == "single"
-    own = apiserver_files(APISERVER)
+    server_files = apiserver_files(APISERVER)
     manager_user, scheduler_user = (APISERVER, APISERVER) if is_single else (CONTROLLER_MANAGER, SCHEDULER)
     manager_config = kubeconfig(
         "controller-manager",
@@ -36,9 +36,9 @@ def control_plane(wheel: str) -> None:
     scheduler_config = kubeconfig(
         "scheduler", user="system:kube-scheduler", at="/etc/kubernetes/scheduler.kubeconfig", owner=scheduler_user
     )
-    of_scheduler = [scheduler_config, *scheduler_files(scheduler_user)]
+    scheduler_inputs = [scheduler_config, *scheduler_files(scheduler_user)]
     signing = signing_authority(manager_user)
-    files(name="Certificates and kubeconfigs", wanted=[*own, *signing, manager_config, *of_scheduler])
+    files(name="Certificates and kubeconfigs", wanted=[*server_files, *signing, manager_config, *scheduler_inputs])
     apiserver = [*apiserver_argv(), *NO_PROFILES]
     manager = [*controller_manager_argv(manager_config), *NO_PROFILES]
     scheduler = [*scheduler_argv(scheduler_config), *NO_PROFILES]
@@ -49,7 +49,7 @@ def control_plane(wheel: str) -> None:
             "control_plane",
             package="k8sfromscratch.embedded",
             argv=[APISERVER, *apiserver, CONTROLLER_MANAGER, *manager, SCHEDULER, *scheduler],
-            reads=[authority(), *own, *signing, manager_config, *of_scheduler],
+            reads=[authority(), *server_files, *signing, manager_config, *scheduler_inputs],
             wheel=wheel,
             description="Kubernetes API server, controller manager and scheduler",
         )
@@ -60,7 +60,7 @@ def control_plane(wheel: str) -> None:
             APISERVER,
             "apiserver",
             argv=apiserver,
-            reads=[authority(), *own],
+            reads=[authority(), *server_files],
             wheel=wheel,
             description="Kubernetes API server",
         )
@@ -80,7 +80,7 @@ def control_plane(wheel: str) -> None:
                 SCHEDULER,
                 "scheduler",
                 argv=scheduler,
-                reads=[trusted_authorities(), *of_scheduler],
+                reads=[trusted_authorities(), *scheduler_inputs],
                 wheel=wheel,
                 description="Kubernetes scheduler",
             ),
@@ -95,8 +95,8 @@ def _serve(unit: str) -> None:
     healthy(
         name="etcd and kube-apiserver are well",
         units={
-            "etcd.service": answers("http://127.0.0.1:2381/health"),
-            f"{APISERVER}.service": answers("https://127.0.0.1:6443/readyz", ca=f"{REMOTE}/ca.crt"),
+            "etcd.service": build_http_check("http://127.0.0.1:2381/health"),
+            f"{APISERVER}.service": build_http_check("https://127.0.0.1:6443/readyz", ca=f"{REMOTE}/ca.crt"),
         },
         timeout_s=120,
     )

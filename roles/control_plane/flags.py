@@ -92,9 +92,9 @@ def _etcd_servers() -> list[str]:
     """Returns the URLs of all etcd members. The one on this machine is first, because the apiserver prefers the first
     that is available.
     """
-    own = node_of(host)
-    others = [master for master in masters() if master != own]
-    return [f"https://{master.address}:2379" for master in (own, *others)]
+    own_node = node_of(host)
+    others = [master for master in masters() if master != own_node]
+    return [f"https://{master.address}:2379" for master in (own_node, *others)]
 
 
 def controller_manager_argv(config: File) -> list[str]:
@@ -109,7 +109,7 @@ def controller_manager_argv(config: File) -> list[str]:
         use_service_account_credentials=True,
         node_monitor_grace_period=host.data.node_monitor_grace_period_s,
         **_secure_port(),
-        **_leases(),
+        **_build_lease_flags(),
     ).argv()
 
 
@@ -121,7 +121,7 @@ def scheduler_files(owner: str) -> list[File]:
 
 def scheduler_argv(config: File) -> list[str]:
     profiles = SCHEDULER_CONFIGURATION if scheduler_files(config.owner) else ""
-    return SchedulerFlags(kubeconfig=config.path, config=profiles, **_secure_port(), **_leases()).argv()
+    return SchedulerFlags(kubeconfig=config.path, config=profiles, **_secure_port(), **_build_lease_flags()).argv()
 
 
 def _secure_port() -> dict[str, Any]:
@@ -133,13 +133,13 @@ def _secure_port() -> dict[str, Any]:
     }
 
 
-def _leases() -> dict[str, Any]:
+def _build_lease_flags() -> dict[str, Any]:
     """Returns the flags for leader election. On slow machines, a leader may not renew its lease within the default
     times and would restart again and again.
     """
-    times = max(1.0, (getattr(host.data, "patience", None) or 1) / 2)
+    factor = max(1.0, (getattr(host.data, "patience", None) or 1) / 2)
     return {
-        "leader_elect_lease_duration": LEASE_DURATION_S * times,
-        "leader_elect_renew_deadline": RENEW_DEADLINE_S * times,
-        "leader_elect_retry_period": RETRY_PERIOD_S * times,
+        "leader_elect_lease_duration": LEASE_DURATION_S * factor,
+        "leader_elect_renew_deadline": RENEW_DEADLINE_S * factor,
+        "leader_elect_retry_period": RETRY_PERIOD_S * factor,
     }

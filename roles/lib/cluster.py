@@ -51,12 +51,12 @@ def nodes() -> list[Node]:
     return [node_of(host) for host in inventory]
 
 
-def unreachable(host: Host) -> bool:
+def is_unreachable(host: Host) -> bool:
     """Returns whether connecting to the host failed in this run. Hosts that `--limit` excludes were not tried."""
     return state.is_host_in_limit(host) and host not in state.activated_hosts
 
 
-def balanced() -> bool:
+def uses_balancer() -> bool:
     """Returns whether this machine's components use a local load balancer for the apiservers.
 
     It is not necessary with a single master, or if `api_address` is not a master's address and therefore an external
@@ -71,9 +71,9 @@ def is_monitored() -> bool:
     return bool(get_setting("monitoring"))
 
 
-def api_server() -> str:
+def select_apiserver_url() -> str:
     """Returns the URL at which this machine's components reach an apiserver."""
-    me = node_of(host)
-    if me in masters():
-        return f"https://{me.address}:{API_PORT}"
-    return f"https://127.0.0.1:{BALANCER_PORT}" if balanced() else f"https://{host.data.api_address}:{API_PORT}"
+    own_node = node_of(host)
+    if own_node in masters():
+        return f"https://{own_node.address}:{API_PORT}"
+    return f"https://127.0.0.1:{BALANCER_PORT}" if uses_balancer() else f"https://{host.data.api_address}:{API_PORT}"

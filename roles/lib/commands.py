@@ -46,14 +46,14 @@ class Steps(StringCommand):
     def __init__(self, *commands: str, files: Sequence[File] = ()) -> None:
         self.commands = commands
         self.files = tuple(files)
-        words = " && ".join((*_placing(files), *commands))
+        words = " && ".join((*_build_move_commands(files), *commands))
         if files:
             super().__init__(words, _stdin=archive(files))
         else:
             super().__init__(words)
 
 
-def _placing(files: Sequence[File]) -> Iterable[str]:
+def _build_move_commands(files: Sequence[File]) -> Iterable[str]:
     if not files:
         return
     # If the owner does not exist on the machine, tar would use root, so this is checked first.

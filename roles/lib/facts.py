@@ -26,10 +26,10 @@ class Files(FactBase[dict[str, FileState]]):
         """Starts each program only once with all existing files, because starting programs takes longer than their
         work.
         """
-        there = (
+        select_existing = (
             f'set --; for f in {" ".join(map(shlex.quote, paths))}; do if [ -f "$f" ]; then set -- "$@" "$f"; fi; done'
         )
-        return f'{there}; if [ $# != 0 ]; then sha256sum -- "$@" && stat -c \'%a %U %G %n\' -- "$@"; fi'
+        return f'{select_existing}; if [ $# != 0 ]; then sha256sum -- "$@" && stat -c \'%a %U %G %n\' -- "$@"; fi'
 
     def process(self, output: list[str]) -> dict[str, FileState]:
         """Parses the output: first one line with a checksum for each file, then one with its attributes, in the same
@@ -43,7 +43,7 @@ class Files(FactBase[dict[str, FileState]]):
         return found
 
 
-class Texts(FactBase[dict[str, str]]):
+class FirstLines(FactBase[dict[str, str]]):
     """First line of each existing file, for stamps and values below /proc/sys."""
 
     default = dict
@@ -137,11 +137,13 @@ class Units(FactBase[dict[str, UnitState]]):
         line that systemctl prints after each unit.
         """
         inputs = "(MainPID=0) ;; (MainPID=*) grep -z ^KFS_INPUTS= /proc/${line#*=}/environ | tr '\\0' '\\n' ;;"
-        shown = f"systemctl show --property=Id,ActiveState,UnitFileState,NeedDaemonReload,MainPID {' '.join(units)}"
-        return f'{shown} | while IFS= read -r line; do echo "$line"; case $line in {inputs} esac; done; true'
+        show_command = (
+            f"systemctl show --property=Id,ActiveState,UnitFileState,NeedDaemonReload,MainPID {' '.join(units)}"
+        )
+        return f'{show_command} | while IFS= read -r line; do echo "$line"; case $line in {inputs} esac; done; true'
 
     def process(self, output: list[str]) -> dict[str, UnitState]:
-        shown: dict[str, dict[str, str]] = {}
+        properties: dict[str, dict[str, str]] = {}
         values: dict[str, str] = {}
         for line in output:
             if not line:
@@ -150,7 +152,7 @@ class Units(FactBase[dict[str, UnitState]]):
             name, _, value = line.partition("=")
             values[name] = value
             if name == "Id":
-                shown[value] = values
+                properties[value] = values
         return {
             unit: UnitState(
                 active=values.get("ActiveState") == "active",
@@ -158,11 +160,11 @@ class Units(FactBase[dict[str, UnitState]]):
                 needs_reload=values.get("NeedDaemonReload") == "yes",
                 inputs=values.get("KFS_INPUTS", ""),
             )
-            for unit, values in shown.items()
+            for unit, values in properties.items()
         }
 
 
-class Answers(FactBase[bool]):
+class CommandSucceeds(FactBase[bool]):
     """Whether a shell command succeeds, for example a health check."""
 
     default = bool

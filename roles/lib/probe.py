@@ -34,7 +34,7 @@ Check = Callable[[float], bool]
 """Receives the factor for its time limit."""
 
 
-class Failed(Exception):
+class CheckFailed(Exception):
     """A check received a wrong response."""
 
 
@@ -56,18 +56,18 @@ def get(url: str, tls: Any, timeout_s: float) -> tuple[int, bytes]:
 
 
 def answers(url: str, ca: str = "") -> Check:
-    tls = trusting(cafile=ca) if ca else None
+    tls = build_tls_context(cafile=ca) if ca else None
 
     def check(patience: float) -> bool:
         status, body = get(url, tls, ANSWER_S * patience)
         if status != 200:
-            raise Failed(f"{url}: {status} {body.decode(errors='replace').strip()[-300:]}")
+            raise CheckFailed(f"{url}: {status} {body.decode(errors='replace').strip()[-300:]}")
         return True
 
     return check
 
 
-def trusting(**authority: str) -> Any:
+def build_tls_context(**authority: str) -> Any:
     import ssl
 
     return ssl.create_default_context(**authority)
@@ -82,7 +82,7 @@ def node_is_ready(name: str) -> Check:
 
     config = yaml.safe_load(KUBECONFIG.read_text())
     cluster, user = config["clusters"][0]["cluster"], config["users"][0]["user"]
-    tls = trusting(cadata=base64.b64decode(cluster["certificate-authority-data"]).decode())
+    tls = build_tls_context(cadata=base64.b64decode(cluster["certificate-authority-data"]).decode())
     with tempfile.NamedTemporaryFile() as pair:
         pair.write(base64.b64decode(user["client-certificate-data"]) + base64.b64decode(user["client-key-data"]))
         pair.flush()
@@ -91,17 +91,17 @@ def node_is_ready(name: str) -> Check:
     def check(patience: float) -> bool:
         status, body = get(f"{cluster['server']}/api/v1/nodes/{name}", tls, ANSWER_S * patience)
         if status != 200:
-            raise Failed(f"the apiserver returned status {status}")
+            raise CheckFailed(f"the apiserver returned status {status}")
         conditions = {condition["type"]: condition for condition in json.loads(body)["status"].get("conditions", [])}
         ready = conditions.get("Ready", {"status": "Unknown", "message": "the kubelet has not reported yet"})
         if ready["status"] != "True":
-            raise Failed(f"node {name} is not Ready: {ready.get('message', '')}")
+            raise CheckFailed(f"node {name} is not Ready: {ready.get('message', '')}")
         return True
 
     return check
 
 
-def dns_says(server: str, name: str, address: str) -> Check:
+def dns_resolves(server: str, name: str, address: str) -> Check:
     """Returns a check that the DNS server responds with exactly one record of the expected address, A or AAAA."""
     family, kind = (socket.AF_INET6, 28) if ":" in address else (socket.AF_INET, 1)
     question = (
@@ -128,7 +128,7 @@ def dns_says(server: str, name: str, address: str) -> Check:
 
 def succeeds(*command: str) -> Check:
     def check(patience: float) -> bool:
-        done = subprocess.run(
+        result = subprocess.run(
             command,
             stdout=subprocess.DEVNULL,
             stderr=subprocess.PIPE,
@@ -136,24 +136,24 @@ def succeeds(*command: str) -> Check:
             timeout=COMMAND_S * patience,
             check=False,
         )
-        if done.returncode != 0:
-            raise Failed(done.stderr.strip()[-300:])
+        if result.returncode != 0:
+            raise CheckFailed(result.stderr.strip()[-300:])
         return True
 
     return check
 
 
-KINDS: dict[str, Callable[..., Check]] = {"http": answers, "node": node_is_ready, "dns": dns_says, "run": succeeds}
+KINDS: dict[str, Callable[..., Check]] = {"http": answers, "node": node_is_ready, "dns": dns_resolves, "run": succeeds}
 
 
-def wait(make: Callable[[], Check], until_s: float, every_s: float, patience: float = 1) -> str | None:
+def wait(create_check: Callable[[], Check], until_s: float, every_s: float, patience: float = 1) -> str | None:
     """Returns None when the check succeeds, or the last problem when the time is over. Creating the check is also
     repeated, because the files that it reads may not exist yet.
     """
     check: Check | None = None
     while True:
         try:
-            check = check or make()
+            check = check or create_check()
             if check(patience):
                 return None
             why = "the response is wrong"
@@ -164,7 +164,7 @@ def wait(make: Callable[[], Check], until_s: float, every_s: float, patience: fl
         time.sleep(every_s)
 
 
-def asked(words: list[str]) -> tuple[dict[str, str], list[tuple[str, list[str]]]]:
+def parse_arguments(words: list[str]) -> tuple[dict[str, str], list[tuple[str, list[str]]]]:
     """Parses the arguments into options and (unit, check) pairs."""
     options: dict[str, str] = {}
     while words and words[0].startswith("--"):
@@ -182,7 +182,7 @@ def asked(words: list[str]) -> tuple[dict[str, str], list[tuple[str, list[str]]]
 
 
 def main(argv: list[str]) -> int:
-    options, checks = asked(list(argv))
+    options, checks = parse_arguments(list(argv))
     within_s, every_s = float(options.get("--within", 0)), float(options.get("--every", 1))
     until_s = time.monotonic() + within_s
     for unit, (kind, *arguments) in checks:

@@ -17,7 +17,7 @@ from pyinfra.context import ctx_host, host
 
 from k8sfromscratch.provisioning.artifacts.environment import VENV
 from roles.lib.commands import File, Steps
-from roles.lib.facts import Answers, Files, Units
+from roles.lib.facts import CommandSucceeds, Files, Units
 from roles.lib.files import is_as_wanted, render
 
 UNIT_DIRECTORY = "/etc/systemd/system"
@@ -38,8 +38,8 @@ def unit(template: str, reads: Sequence[File | str] = (), **values: Any) -> str:
     """
     body = render(f"systemd/{template}", inputs="@inputs@", **values)
     digest = hashlib.sha256(body.encode())
-    for thing in reads:
-        digest.update(b"\0" + (thing.sha256 if isinstance(thing, File) else thing).encode())
+    for dependency in reads:
+        digest.update(b"\0" + (dependency.sha256 if isinstance(dependency, File) else dependency).encode())
     return body.replace("@inputs@", digest.hexdigest()[:20])
 
 
@@ -92,10 +92,10 @@ def healthy(units: Mapping[str, str], timeout_s: int = 60) -> Generator[str, Non
     would slow it down further.
     """
     patience = get_patience()
-    slow = (f"--patience={patience:g}",) if patience > 1 else ()
-    if host.get_fact(Answers, check=probe(units, *slow)):
+    patience_option = (f"--patience={patience:g}",) if patience > 1 else ()
+    if host.get_fact(CommandSucceeds, check=probe(units, *patience_option)):
         return
-    yield probe(units, *slow, f"--within={timeout_s * patience:g}", f"--every={POLL_S * patience:g}")
+    yield probe(units, *patience_option, f"--within={timeout_s * patience:g}", f"--every={POLL_S * patience:g}")
 
 
 def probe(units: Mapping[str, str], *options: str) -> str:
@@ -105,6 +105,6 @@ def probe(units: Mapping[str, str], *options: str) -> str:
     )
 
 
-def answers(url: str, *, ca: str = "") -> str:
+def build_http_check(url: str, *, ca: str = "") -> str:
     """Returns the check that the URL returns status 200."""
     return shlex.join(filter(None, ("http", url, ca)))

@@ -18,10 +18,12 @@ def log_collector(wheel: str) -> None:
     if not endpoint:
         removed_services(name="No log collector", units=[UNIT])
         return
-    me = node_of(host)
+    own_node = node_of(host)
     # The role `node` writes this file. A kubelet may read the pods of its node.
-    access = kubeconfig(f"kubelet-{me.name}", user=f"system:node:{me.name}", at="/etc/kubernetes/kubelet.kubeconfig")
-    flags = LogCollectorFlags(endpoint=endpoint, kubeconfig=access.path, node_name=me.name)
+    access = kubeconfig(
+        f"kubelet-{own_node.name}", user=f"system:node:{own_node.name}", at="/etc/kubernetes/kubelet.kubeconfig"
+    )
+    flags = LogCollectorFlags(endpoint=endpoint, kubeconfig=access.path, node_name=own_node.name)
     text = component_unit(
         "log-collector",
         "log_collector",

@@ -18,10 +18,10 @@ from k8sfromscratch.components.cri_dockerd.config import DockerFlags
 from k8sfromscratch.components.flannel.config import FlannelFlags
 from k8sfromscratch.components.kubelet.config import KubeletFlags
 from k8sfromscratch.components.proxy.config import ProxyFlags
-from roles.lib.cluster import API_PORT, BALANCER_PORT, balanced, get_setting, is_monitored, masters, node_of
+from roles.lib.cluster import API_PORT, BALANCER_PORT, get_setting, is_monitored, masters, node_of, uses_balancer
 from roles.lib.component import component_unit
 from roles.lib.files import files
-from roles.lib.services import answers, healthy, services
+from roles.lib.services import build_http_check, healthy, services
 from roles.pki import REMOTE, authority, certificate, kubeconfig
 from roles.runtime import uses_docker
 
@@ -36,14 +36,14 @@ CRITICAL_PART = 1 / 3
 
 @deploy("Node")
 def node(wheel: str) -> None:
-    me = node_of(host)
+    own_node = node_of(host)
     # Docker has no CRI socket, but cri-dockerd has one.
     runtime = {"container_runtime_endpoint": DockerFlags().container_runtime_endpoint} if uses_docker() else {}
-    serving = certificate(f"kubelet-server-{me.name}", at="kubelet", owner="root")
+    serving = certificate(f"kubelet-server-{own_node.name}", at="kubelet", owner="root")
     configs = {
         name: kubeconfig(certificate_name, user=user, at=f"/etc/kubernetes/{name}.kubeconfig")
         for name, certificate_name, user in (
-            ("kubelet", f"kubelet-{me.name}", f"system:node:{me.name}"),
+            ("kubelet", f"kubelet-{own_node.name}", f"system:node:{own_node.name}"),
             ("kube-proxy", "kube-proxy", "system:kube-proxy"),
         )
     }
@@ -53,13 +53,13 @@ def node(wheel: str) -> None:
         wanted=[*serving, *configs.values()],
         unwanted=["/etc/kubernetes/flannel.kubeconfig"],
     )
-    if balanced():
+    if uses_balancer():
         # Must be between operations of all hosts. Otherwise pyinfra may run operations for workers only before the
         # masters start their apiservers.
         _balancer(wheel)
     proxy = ProxyFlags(
         kubeconfig=configs["kube-proxy"].path,
-        hostname_override=me.name,
+        hostname_override=own_node.name,
         cluster_cidr=host.data.pod_cidr.split(","),
         **({"metrics_bind_address": "0.0.0.0:10249"} if is_monitored() else {}),
     )
@@ -67,9 +67,9 @@ def node(wheel: str) -> None:
         # The Node authorizer allows a kubelet to read only its own node. kube-proxy may read all nodes and change none.
         kubeconfig_file=configs["kube-proxy"].path,
         node_kubeconfig_file=configs["kubelet"].path,
-        node_name=me.name,
-        public_ip=me.find_ip(4),
-        public_ipv6=me.find_ip(6),
+        node_name=own_node.name,
+        public_ip=own_node.find_ip(4),
+        public_ipv6=own_node.find_ip(6),
         cluster_cidr=host.data.pod_cidr.split(","),
         backend=get_setting("backend"),
         direct_routing=bool(get_setting("direct_routing")),
@@ -108,9 +108,9 @@ def node(wheel: str) -> None:
     healthy(
         name="kubelet, kube-proxy and flannel are healthy",
         units={
-            "kubelet.service": answers("http://127.0.0.1:10248/healthz"),
-            "flanneld.service": answers("http://127.0.0.1:10247/healthz"),
-            "kube-proxy.service": answers("http://127.0.0.1:10256/healthz"),
+            "kubelet.service": build_http_check("http://127.0.0.1:10248/healthz"),
+            "flanneld.service": build_http_check("http://127.0.0.1:10247/healthz"),
+            "kube-proxy.service": build_http_check("http://127.0.0.1:10256/healthz"),
         },
         # flannel needs the control plane, and a worker may reach this point long before it is ready.
         timeout_s=180,
@@ -118,11 +118,11 @@ def node(wheel: str) -> None:
 
 
 def _kubelet_flags(kubeconfig_path: str, runtime: Mapping[str, str]) -> KubeletFlags:
-    me = node_of(host)
+    own_node = node_of(host)
     flags = KubeletFlags(
         kubeconfig=kubeconfig_path,
-        hostname_override=me.name,
-        node_ip=[*me.ips],
+        hostname_override=own_node.name,
+        node_ip=[*own_node.ips],
         cluster_dns=[host.data.dns_address],
         cluster_domain=host.data.cluster_domain,
         tls_cert_file=f"{REMOTE}/kubelet.crt",
@@ -171,5 +171,5 @@ def _balancer(wheel: str) -> None:
     services(name="apiserver-balancer", units={"apiserver-balancer.service": text})
     healthy(
         name="An apiserver is reachable",
-        units={"apiserver-balancer.service": answers("http://127.0.0.1:10246/healthz")},
+        units={"apiserver-balancer.service": build_http_check("http://127.0.0.1:10246/healthz")},
     )

@@ -2,7 +2,7 @@
 
 Each deployment checks them, and copies them to the machines that need them.
 
-`wanted` returns the list. `python -m k8sfromscratch.components.pki` creates missing and renews expiring certificates in
+`build_pki_spec` lists them. `python -m k8sfromscratch.components.pki` creates missing and renews expiring certificates in
 the directory `pki_directory` of the inventory's data. It does not change other files, so machines only see real
 changes. The private keys of the CAs remain on the control host, except `signer-ca`. The controller manager uses it to
 sign approved certificate requests, and the apiserver accepts its certificates from clients and kubelets. Other roles
@@ -24,7 +24,7 @@ from pyinfra.api.exceptions import PyinfraError
 from pyinfra.context import host
 
 from k8sfromscratch.provisioning.permissions import make_private
-from roles.lib.cluster import API_PORT, Node, api_server, get_setting, masters, nodes
+from roles.lib.cluster import API_PORT, Node, get_setting, masters, nodes, select_apiserver_url
 from roles.lib.commands import PUBLIC, File
 from roles.lib.files import files, render
 from roles.pki.identity import AUTHORITIES
@@ -46,20 +46,20 @@ def pki() -> None:
 
 def authority() -> File:
     """Returns the CA certificate that clients use to verify the apiserver."""
-    return File(f"{REMOTE}/ca.crt", _text("ca.crt"), mode=PUBLIC)
+    return File(f"{REMOTE}/ca.crt", _read_pki_file("ca.crt"), mode=PUBLIC)
 
 
 def trusted_authorities() -> File:
     """Returns the CA certificates that the apiserver accepts for users and kubelets: the cluster's CA, and the CA for
     signed requests.
     """
-    return File(f"{REMOTE}/trusted-ca.crt", _text("ca.crt") + _text("signer-ca.crt"), mode=PUBLIC)
+    return File(f"{REMOTE}/trusted-ca.crt", _read_pki_file("ca.crt") + _read_pki_file("signer-ca.crt"), mode=PUBLIC)
 
 
 def signing_authority(owner: str) -> list[File]:
     return [
-        File(f"{REMOTE}/signer-ca.crt", _text("signer-ca.crt"), mode=PUBLIC),
-        File(f"{REMOTE}/signer-ca.key", _text("signer-ca.key"), owner=owner, group=owner),
+        File(f"{REMOTE}/signer-ca.crt", _read_pki_file("signer-ca.crt"), mode=PUBLIC),
+        File(f"{REMOTE}/signer-ca.key", _read_pki_file("signer-ca.key"), owner=owner, group=owner),
     ]
 
 
@@ -68,20 +68,20 @@ def certificate(name: str, at: str, owner: str, *, authority: str | None = None)
     key.
     """
     found = [
-        File(f"{REMOTE}/{at}.crt", _text(f"{name}.crt"), mode=PUBLIC),
-        File(f"{REMOTE}/{at}.key", _text(f"{name}.key"), owner=owner, group=owner),
+        File(f"{REMOTE}/{at}.crt", _read_pki_file(f"{name}.crt"), mode=PUBLIC),
+        File(f"{REMOTE}/{at}.key", _read_pki_file(f"{name}.key"), owner=owner, group=owner),
     ]
     return (
         found
         if authority is None
-        else [File(f"{REMOTE}/{authority}.crt", _text(f"{authority}.crt"), mode=PUBLIC), *found]
+        else [File(f"{REMOTE}/{authority}.crt", _read_pki_file(f"{authority}.crt"), mode=PUBLIC), *found]
     )
 
 
 def service_account_keys(owner: str) -> list[File]:
     return [
-        File(f"{REMOTE}/sa.pub", _text("sa.pub"), mode=PUBLIC),
-        File(f"{REMOTE}/sa.key", _text("sa.key"), owner=owner, group=owner),
+        File(f"{REMOTE}/sa.pub", _read_pki_file("sa.pub"), mode=PUBLIC),
+        File(f"{REMOTE}/sa.key", _read_pki_file("sa.key"), owner=owner, group=owner),
     ]
 
 
@@ -89,13 +89,13 @@ def encryption_configuration(owner: str) -> File:
     """Returns the configuration for the encryption of Secrets in etcd. All masters use the same key. It is created once
     and stored next to the CAs' keys.
     """
-    content = render("encryption.yaml.j2", key=_text("encryption.secret").strip())
+    content = render("encryption.yaml.j2", key=_read_pki_file("encryption.secret").strip())
     return File(ENCRYPTION_CONFIGURATION, content, owner=owner, group=owner)
 
 
 def kubeconfig(name: str, *, user: str, at: str, owner: str = "root") -> File:
     """Returns a kubeconfig with the client certificate `name`, for a component on this machine."""
-    return File(at, _kubeconfig(name, user, {host.data.cluster_name: api_server()}), owner=owner, group=owner)
+    return File(at, _kubeconfig(name, user, {host.data.cluster_name: select_apiserver_url()}), owner=owner, group=owner)
 
 
 def administrators_kubeconfig() -> File:
@@ -118,20 +118,20 @@ def _administrators_clusters() -> dict[str, str]:
 def _kubeconfig(name: str, user: str, clusters: Mapping[str, str]) -> str:
     """Renders a kubeconfig. `clusters` maps names to URLs of the apiserver. The current context uses the first."""
 
-    def encoded(file: str) -> str:
-        return base64.b64encode(_text(file).encode()).decode()
+    def encode_file(file: str) -> str:
+        return base64.b64encode(_read_pki_file(file).encode()).decode()
 
     return render(
         "kubeconfig.j2",
         clusters=clusters,
-        ca=encoded("ca.crt"),
+        ca=encode_file("ca.crt"),
         user=user,
-        certificate=encoded(f"{name}.crt"),
-        key=encoded(f"{name}.key"),
+        certificate=encode_file(f"{name}.crt"),
+        key=encode_file(f"{name}.key"),
     )
 
 
-def wanted() -> dict[str, Any]:
+def build_pki_spec() -> dict[str, Any]:
     """Returns all CAs, certificates and keys of the cluster, in the format of the pki component."""
     certificates: list[dict[str, Any]] = [
         # kubeadm does the same. A ClusterRoleBinding grants the administrators' rights, so they can be revoked. Members
@@ -211,20 +211,20 @@ def _server(name: str, node: Node, *, common_name: str, authority: str = "ca", *
     }
 
 
-def _text(file: str) -> str:
+def _read_pki_file(file: str) -> str:
     with _LOCK:
-        directory = _ensured(host.data.pki_directory, json.dumps(wanted(), indent=1))
+        directory = _ensure_certificates(host.data.pki_directory, json.dumps(build_pki_spec(), indent=1))
     return (directory / file).read_text()
 
 
 @cache
-def _ensured(directory: str, spec: str) -> Path:
+def _ensure_certificates(directory: str, spec: str) -> Path:
     """Creates the certificates once in each run, because all hosts share the process and the inventory."""
     place = Path(directory)
     command = [sys.executable, "-m", "k8sfromscratch.components.pki", "ensure", f"--dir={place}", "--spec=/dev/stdin"]
-    done = subprocess.run(command, input=spec, capture_output=True, text=True, check=False)
-    if done.returncode != 0:
-        raise PyinfraError(f"creating the certificates failed: {done.stderr.strip()}")
+    result = subprocess.run(command, input=spec, capture_output=True, text=True, check=False)
+    if result.returncode != 0:
+        raise PyinfraError(f"creating the certificates failed: {result.stderr.strip()}")
     (place / SPEC).write_text(spec)
     make_private([place.resolve(), *(path for path in place.rglob("*") if path.suffix not in (".crt", ".pub"))])
     for name in _UNWANTED:

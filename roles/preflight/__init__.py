@@ -22,46 +22,48 @@ from rich.table import Table
 from k8sfromscratch.provisioning.artifacts.wheelhouse import NODE_PYTHON
 from k8sfromscratch.provisioning.own_connector import unreachable as reasons
 from roles.base import list_modules, list_packages, list_sysctls
-from roles.lib.cluster import balanced, node_of, unreachable
+from roles.lib.cluster import is_unreachable, node_of, uses_balancer
 from roles.preflight.machine_facts import MachineFacts, ReadMachineFacts
 from roles.preflight.releases import PYTHONS
-from roles.preflight.requirements import NO_SUDO, Wanted, problems
+from roles.preflight.requirements import NO_SUDO, Requirements, find_unmet_requirements
 from roles.preflight.survey import UNREACHABLE, guard_cluster
 from roles.runtime import runtime_packages
 
-_found: dict[str, list[str]] = {}
+_problems_by_host: dict[str, list[str]] = {}
 """Problems of each host. pyinfra runs the deploy file once for each host in the same process."""
-_facts: dict[str, MachineFacts] = {}
+_facts_by_host: dict[str, MachineFacts] = {}
 
 
 @deploy("Preflight")
 def preflight() -> None:
     unread = guard_cluster()
-    _found[host.name] = [unread] if unread else _look()
+    _problems_by_host[host.name] = [unread] if unread else _check_machine()
     expected = {each.name for each in state.activated_hosts}
-    if expected <= _found.keys():
-        away = {each.name: [reasons.get(each.name, UNREACHABLE)] for each in inventory if unreachable(each)}
-        if away or any(_found.values()):
-            show({**_found, **away}, Console(stderr=True))
+    if expected <= _problems_by_host.keys():
+        unreachable_hosts = {
+            each.name: [reasons.get(each.name, UNREACHABLE)] for each in inventory if is_unreachable(each)
+        }
+        if unreachable_hosts or any(_problems_by_host.values()):
+            print_problems({**_problems_by_host, **unreachable_hosts}, Console(stderr=True))
     refuse(name="The machine meets the requirements")
 
 
-def passed() -> bool:
+def has_passed() -> bool:
     """Returns whether this host has no problems."""
-    return not _found[host.name]
+    return not _problems_by_host[host.name]
 
 
-def release() -> str:
+def get_release() -> str:
     """Returns this host's release: `debian 13`."""
-    return _facts[host.name].release
+    return _facts_by_host[host.name].release
 
 
-def python() -> str:
+def get_python_version() -> str:
     """Returns the Python version of this host's release."""
-    return PYTHONS.get(release(), NODE_PYTHON)
+    return PYTHONS.get(get_release(), NODE_PYTHON)
 
 
-def _look() -> list[str]:
+def _check_machine() -> list[str]:
     before_s = time.time()
     facts = host.get_fact(
         ReadMachineFacts,
@@ -72,16 +74,16 @@ def _look() -> list[str]:
     after_s = time.time()
     if not isinstance(facts, MachineFacts):
         return [NO_SUDO]
-    _facts[host.name] = facts
+    _facts_by_host[host.name] = facts
     ranges = {
         setting: [ip_network(text) for text in getattr(host.data, setting).split(",")]
         for setting in ("pod_cidr", "service_cidr")
     }
-    me = node_of(host)
+    own_node = node_of(host)
     # Masters also run a kubelet, so the workers' ports apply to every machine.
-    groups = {*host.groups, "workers", *(["balanced"] if balanced() else [])}
-    wanted = Wanted(frozenset(groups), (me.address, *me.ips), ranges, list_sysctls())
-    return problems(facts, wanted, (before_s, after_s))
+    groups = {*host.groups, "workers", *(["balanced"] if uses_balancer() else [])}
+    wanted = Requirements(frozenset(groups), (own_node.address, *own_node.ips), ranges, list_sysctls())
+    return find_unmet_requirements(facts, wanted, (before_s, after_s))
 
 
 @operation()
@@ -89,22 +91,27 @@ def refuse() -> Generator[StringCommand, None, None]:
     """Fails on a machine with problems. The problems of all hosts are known when the operation runs, because pyinfra
     has prepared all hosts by then.
     """
-    said = _found[host.name]
+    host_problems = _problems_by_host[host.name]
     masters = inventory.get_group("masters")
     untried = [each for each in masters if not state.is_host_in_limit(each)]
     reached = {each.name for each in masters if each in state.activated_hosts}
-    if not said and not untried and reached <= _found.keys() and not any(_found[name] == [] for name in reached):
-        said = ["no master meets the requirements"]
-    if said:
-        text = "; ".join(said).replace("'", "'\"'\"'")
+    if (
+        not host_problems
+        and not untried
+        and reached <= _problems_by_host.keys()
+        and not any(_problems_by_host[name] == [] for name in reached)
+    ):
+        host_problems = ["no master meets the requirements"]
+    if host_problems:
+        text = "; ".join(host_problems).replace("'", "'\"'\"'")
         yield StringCommand(f"echo 'preflight: {text}' >&2; exit 1")
 
 
-def show(found: dict[str, list[str]], console: Console) -> None:
+def print_problems(problems_by_host: dict[str, list[str]], console: Console) -> None:
     table = Table(title="Preflight", title_justify="left", box=None, pad_edge=False, padding=(0, 2, 0, 0))
     table.add_column("HOST", no_wrap=True)
     table.add_column("PROBLEM", overflow="fold")
-    for name, said in sorted(found.items()):
-        for number, problem in enumerate(said or ["none"]):
-            table.add_row(name if number == 0 else "", problem, style="red" if said else "green")
+    for name, host_problems in sorted(problems_by_host.items()):
+        for number, problem in enumerate(host_problems or ["none"]):
+            table.add_row(name if number == 0 else "", problem, style="red" if host_problems else "green")
     console.print(table)

@@ -44,55 +44,55 @@ class ControlHost:
     """True if a deployment from this directory has reached a working apiserver."""
 
 
-def find_problems(machines: Sequence[Machine], here: ControlHost) -> list[str]:
+def find_problems(machines: Sequence[Machine], control_host: ControlHost) -> list[str]:
     """Returns the problems of the first guard that finds any, because later ones would report their consequences."""
-    for guard in (_keys, _settings, _members, _etcd_data, _nodes):
-        if found := list(dict.fromkeys(guard(machines, here))):
+    for guard in (_check_keys, _check_settings, _check_members, _check_etcd_data, _check_nodes):
+        if found := list(dict.fromkeys(guard(machines, control_host))):
             return found
     return []
 
 
-def _read(machines: Iterable[Machine]) -> list[tuple[Machine, Installation]]:
+def _list_installations(machines: Iterable[Machine]) -> list[tuple[Machine, Installation]]:
     return [(machine, machine.found) for machine in machines if isinstance(machine.found, Installation)]
 
 
-def _keys(machines: Sequence[Machine], here: ControlHost) -> Iterable[str]:
-    used = [(machine, found) for machine, found in _read(machines) if found.keys or found.has_etcd_data]
+def _check_keys(machines: Sequence[Machine], control_host: ControlHost) -> Iterable[str]:
+    used = [(machine, found) for machine, found in _list_installations(machines) if found.keys or found.has_etcd_data]
     if not used:
         return
-    missing = [name for name in IDENTITY if name not in here.keys]
+    missing = [name for name in IDENTITY if name not in control_host.keys]
     masters = [machine.found for machine in machines if machine.is_master]
     if all(isinstance(found, Installation) and found.members and ENCRYPTION_KEY not in found.keys for found in masters):
         missing = [name for name in missing if name != ENCRYPTION_KEY]  # release c1b8014 encrypted nothing
     restore = "copy the directory from the checkout that created the cluster, or from a backup"
     if missing:
-        lacks = "contains no keys" if not here.keys else f"lacks {', '.join(missing)}"
+        lacks = "contains no keys" if not control_host.keys else f"lacks {', '.join(missing)}"
         yield (
-            f"{here.pki_directory} {lacks}, but a cluster is installed on"
+            f"{control_host.pki_directory} {lacks}, but a cluster is installed on"
             f" {', '.join(machine.node.name for machine, _ in used)}. New keys would lock out its users or make its"
             f" Secrets unreadable: {restore}. To create a new cluster, reinstall the machines (lab: `make lab-down`)"
         )
     for machine, found in used:
-        if differing := [name for name, key in found.keys.items() if here.keys.get(name, key) != key]:
+        if differing := [name for name, key in found.keys.items() if control_host.keys.get(name, key) != key]:
             yield (
-                f"{machine.node.name} has other keys than {here.pki_directory} ({', '.join(differing)}): {restore}. If"
+                f"{machine.node.name} has other keys than {control_host.pki_directory} ({', '.join(differing)}): {restore}. If"
                 f" the machine belongs to another cluster, remove it from the list, or {REINSTALL}"
             )
 
 
-def _settings(machines: Sequence[Machine], here: ControlHost) -> Iterable[str]:
-    running = [pair for _, found in _read(machines) for pair in found.settings.items()]
-    changed = {name: value for name, value in running if value != here.settings[name]}
+def _check_settings(machines: Sequence[Machine], control_host: ControlHost) -> Iterable[str]:
+    running = [pair for _, found in _list_installations(machines) for pair in found.settings.items()]
+    changed = {name: value for name, value in running if value != control_host.settings[name]}
     if "service_cidr" in changed:
         changed.pop("dns_address", None)  # it changes with service_cidr
     for name, value in changed.items():
-        yield f"{name} is {value} in the running cluster and cannot be changed (got {here.settings[name]}): restore it"
+        yield f"{name} is {value} in the running cluster and cannot be changed (got {control_host.settings[name]}): restore it"
 
 
-def _members(machines: Sequence[Machine], _here: ControlHost) -> Iterable[str]:
+def _check_members(machines: Sequence[Machine], _control_host: ControlHost) -> Iterable[str]:
     """A member with data ignores its flags for the initial cluster, so other masters would form a second cluster."""
     masters = {machine.node.name: machine.node.address for machine in machines if machine.is_master}
-    for _, found in _read(machines):
+    for _, found in _list_installations(machines):
         if found.has_etcd_data and found.members and found.members != masters:
             yield (
                 f"etcd was created with the masters {_describe(found.members)}, but the list has {_describe(masters)}."
@@ -105,16 +105,18 @@ def _describe(addresses: Mapping[str, str]) -> str:
     return ", ".join(f"{name} ({address})" for name, address in sorted(addresses.items()))
 
 
-def _etcd_data(machines: Sequence[Machine], here: ControlHost) -> Iterable[str]:
+def _check_etcd_data(machines: Sequence[Machine], control_host: ControlHost) -> Iterable[str]:
     """A master without data starts a new, empty cluster. That is correct only if it has never been a member."""
     masters = [machine for machine in machines if machine.is_master]
-    empty = [(machine, found) for machine, found in _read(masters) if not found.has_etcd_data]
-    if len(empty) == len(_read(masters)):
-        yield from _new_cluster(machines, here)
+    empty = [(machine, found) for machine, found in _list_installations(masters) if not found.has_etcd_data]
+    if len(empty) == len(_list_installations(masters)):
+        yield from _check_new_cluster(machines, control_host)
         return
     nodes = _list_nodes(machines)
     # Data without a unit are restored from a backup.
-    has_worked = any(found.has_joined or (found.has_etcd_data and not found.members) for _, found in _read(machines))
+    has_worked = any(
+        found.has_joined or (found.has_etcd_data and not found.members) for _, found in _list_installations(machines)
+    )
     for machine, found in empty:
         name = machine.node.name
         if machine.is_excluded:
@@ -132,7 +134,7 @@ def _etcd_data(machines: Sequence[Machine], here: ControlHost) -> Iterable[str]:
             )
 
 
-def _new_cluster(machines: Sequence[Machine], here: ControlHost) -> Iterable[str]:
+def _check_new_cluster(machines: Sequence[Machine], control_host: ControlHost) -> Iterable[str]:
     """Checks a deployment in which no master that was read has data."""
     masters = [machine for machine in machines if machine.is_master]
     if unread := [machine for machine in masters if isinstance(machine.found, str)]:
@@ -144,34 +146,34 @@ def _new_cluster(machines: Sequence[Machine], here: ControlHost) -> Iterable[str
         return
     problem = f"the masters ({', '.join(machine.node.name for machine in masters)}) have no data of etcd"
     restore = "restore the list of masters, or restore their /var/lib/etcd from a backup"
-    if joined := [machine.node.name for machine, found in _read(machines) if found.has_joined]:
+    if joined := [machine.node.name for machine, found in _list_installations(machines) if found.has_joined]:
         yield (
             f"{problem}, but a cluster has run on {', '.join(joined)}. An empty cluster would replace it: {restore}."
             " To create a new cluster, reinstall all machines (lab: `make lab-down`)"
         )
         return
-    is_same = here.masters == {machine.node.name for machine in masters} and all(
-        machine.node.address in here.nodes.get(machine.node.name, ()) for machine in masters
+    is_same = control_host.masters == {machine.node.name for machine in masters} and all(
+        machine.node.address in control_host.nodes.get(machine.node.name, ()) for machine in masters
     )
-    is_reinstalled = is_same and len(_read(machines)) == len(machines)
-    if here.has_kubeconfig and here.masters and not is_reinstalled:
+    is_reinstalled = is_same and len(_list_installations(machines)) == len(machines)
+    if control_host.has_kubeconfig and control_host.masters and not is_reinstalled:
         yield (
-            f"{problem}, but {here.pki_directory} belongs to a cluster that may still run on other machines: {restore}."
+            f"{problem}, but {control_host.pki_directory} belongs to a cluster that may still run on other machines: {restore}."
             " To create a new cluster, choose another `cluster` or `directory` (lab: `make lab-down`)"
         )
 
 
 def _list_nodes(machines: Sequence[Machine]) -> Mapping[str, frozenset[str]] | None:
     """Returns the nodes that an apiserver has listed, or None if none has responded."""
-    return next((found.nodes for _, found in _read(machines) if found.nodes is not None), None)
+    return next((found.nodes for _, found in _list_installations(machines) if found.nodes is not None), None)
 
 
-def _nodes(machines: Sequence[Machine], here: ControlHost) -> Iterable[str]:
+def _check_nodes(machines: Sequence[Machine], control_host: ControlHost) -> Iterable[str]:
     """Two nodes with one address, or two machines with one name, break the routes to their pods."""
     nodes, source = _list_nodes(machines), "in the cluster"
     if nodes is None:
-        has_worked = any(found.has_joined for _, found in _read(machines))
-        nodes, source = here.nodes if has_worked else {}, "in the last deployment (no apiserver responds)"
+        has_worked = any(found.has_joined for _, found in _list_installations(machines))
+        nodes, source = control_host.nodes if has_worked else {}, "in the last deployment (no apiserver responds)"
     for machine in machines:
         node, found = machine.node, machine.found
         # If the address is not the machine's, the list names a wrong machine. `requirements` rejects only that one.
@@ -180,7 +182,7 @@ def _nodes(machines: Sequence[Machine], here: ControlHost) -> Iterable[str]:
                 yield (
                     f"{node.name} ({_join(node.ips)}) is installed as the node {found.node_name}"
                     f" ({_join(found.node_ips)}). A node cannot change its name or address: restore the list, or"
-                    f" {_remove(found.node_name)} and {REINSTALL}"
+                    f" {_describe_removal(found.node_name)} and {REINSTALL}"
                 )
             continue
         for name, addresses in nodes.items():
@@ -189,7 +191,7 @@ def _nodes(machines: Sequence[Machine], here: ControlHost) -> Iterable[str]:
             if is_moved or is_taken:
                 yield (
                     f"{node.name} ({_join(node.ips)}) has the {'name' if is_moved else 'address'} of the node {name}"
-                    f" ({_join(addresses)}) {source}: restore the list, or {_remove(name)}"
+                    f" ({_join(addresses)}) {source}: restore the list, or {_describe_removal(name)}"
                 )
 
 
@@ -197,5 +199,5 @@ def _join(addresses: Iterable[str]) -> str:
     return ", ".join(sorted(addresses))
 
 
-def _remove(name: str) -> str:
+def _describe_removal(name: str) -> str:
     return f"remove the old node (`kubectl drain {name}`, `kubectl delete node {name}`)"

@@ -114,7 +114,7 @@ def parse(lines: Iterable[str]) -> MachineFacts:
         key, _, value = line.partition("=")
         values.setdefault(key, []).append(value.strip())
 
-    def one(key: str) -> str:
+    def get_value(key: str) -> str:
         return values.get(key, [""])[-1]
 
     def pairs(key: str) -> list[tuple[str, str]]:
@@ -123,28 +123,28 @@ def parse(lines: Iterable[str]) -> MachineFacts:
         ]
 
     return MachineFacts(
-        release=one("release"),
-        architecture=one("architecture"),
-        uid=int(one("uid") or 0),
-        systemd=one("systemd"),
-        memory_mb=int(one("memory_kb") or 0) // 1024,
+        release=get_value("release"),
+        architecture=get_value("architecture"),
+        uid=int(get_value("uid") or 0),
+        systemd=get_value("systemd"),
+        memory_mb=int(get_value("memory_kb") or 0) // 1024,
         disk_mb={where: int(free_kb) // 1024 for where, free_kb in pairs("disk") if free_kb.isdigit()},
-        deployed=one("deployed") == "yes",
-        clock_s=float(one("clock") or 0),
-        swap=one("swap") == "on",
-        apt=one("no_apt") == "",
+        deployed=get_value("deployed") == "yes",
+        clock_s=float(get_value("clock") or 0),
+        swap=get_value("swap") == "on",
+        apt=get_value("no_apt") == "",
         missing_modules=tuple(values.get("no_module", ())),
         missing_controllers=tuple(values.get("no_controller", ())),
         missing_packages=tuple(values.get("no_package", ())),
-        sysctls_writable=one("read_only_sysctls") == "",
+        sysctls_writable=get_value("read_only_sysctls") == "",
         sysctls=tuple((file, *rest.split(" ", 1)) for file, rest in pairs("sysctl") if " " in rest),
         addresses=tuple(pairs("address")),
         routes=tuple(pairs("route")),
-        has_ipv6_default=one("ipv6_default") == "yes",
+        has_ipv6_default=get_value("ipv6_default") == "yes",
         name_servers=tuple(values.get("name_server", ())),
         ports={
-            int(port): who.partition('"')[2].partition('"')[0] or "another program"
-            for port, who in pairs("port")
+            int(port): process_name.partition('"')[2].partition('"')[0] or "another program"
+            for port, process_name in pairs("port")
             if port.isdigit()
         },
     )

@@ -14,7 +14,7 @@ PYTHONS = {
 """ID and VERSION_ID of os-release → Python version of the environment."""
 
 
-def known() -> str:
+def describe_supported_releases() -> str:
     """Returns the supported releases as text: `debian 12, 13; ubuntu 22.04, 24.04`."""
     versions: dict[str, list[str]] = {}
     for release in PYTHONS:

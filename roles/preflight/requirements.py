@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 
 from roles.preflight.machine_facts import MachineFacts
-from roles.preflight.releases import PYTHONS, known
+from roles.preflight.releases import PYTHONS, describe_supported_releases
 
 MEMORY_MB = {"masters": 900, "workers": 450}
 DISK_MB = 1500
@@ -51,7 +51,7 @@ Network = IPv4Network | IPv6Network
 
 
 @dataclass(frozen=True)
-class Wanted:
+class Requirements:
     """Requirements for a machine. `groups` contains its groups in the inventory and "balanced" if it has a load
     balancer. `addresses` are those at which other machines reach it. `ranges` contains the cluster's address ranges by
     the name of their setting, one for each IP family.
@@ -63,7 +63,7 @@ class Wanted:
     sysctls: Mapping[str, str]
 
 
-def problems(facts: MachineFacts, wanted: Wanted, asked_s: tuple[float, float]) -> list[str]:
+def find_unmet_requirements(facts: MachineFacts, requirements: Requirements, asked_s: tuple[float, float]) -> list[str]:
     """Returns the problems of a machine.
 
     `asked_s` is the control host's time before and after the machine was read, because a slow machine needs some time
@@ -73,17 +73,17 @@ def problems(facts: MachineFacts, wanted: Wanted, asked_s: tuple[float, float]) 
         # Other users cannot read all facts.
         return [NOT_ROOT.format(uid=facts.uid)]
     return [
-        *_system(facts),
-        *_room(facts, wanted),
-        *_clock(facts, asked_s),
-        *_kernel(facts, wanted),
-        *_network(facts, wanted),
+        *_check_system(facts),
+        *_check_resources(facts, requirements),
+        *_check_clock(facts, asked_s),
+        *_check_kernel(facts, requirements),
+        *_check_network(facts, requirements),
     ]
 
 
-def _system(facts: MachineFacts) -> Iterable[str]:
+def _check_system(facts: MachineFacts) -> Iterable[str]:
     if facts.release not in PYTHONS:
-        yield f"release {facts.release or 'unknown'} is not supported: use {known()}"
+        yield f"release {facts.release or 'unknown'} is not supported: use {describe_supported_releases()}"
     if facts.architecture != "x86_64":
         yield (
             f"architecture {facts.architecture or 'unknown'} is not supported: use x86_64, which the container images"
@@ -94,33 +94,33 @@ def _system(facts: MachineFacts) -> Iterable[str]:
     if not facts.apt:
         yield "apt-get is missing, which installs packages"
     if facts.missing_packages:
-        where = "enable the component universe, or " if facts.release.startswith("ubuntu") else ""
+        mount_point = "enable the component universe, or " if facts.release.startswith("ubuntu") else ""
         yield (
-            f"packages {', '.join(facts.missing_packages)} are neither installed nor in apt's lists: {where}`apt-get"
+            f"packages {', '.join(facts.missing_packages)} are neither installed nor in apt's lists: {mount_point}`apt-get"
             " update`, or install them"
         )
 
 
-def _room(facts: MachineFacts, wanted: Wanted) -> Iterable[str]:
-    memory_mb = max((MEMORY_MB[group] for group in wanted.groups if group in MEMORY_MB), default=0)
+def _check_resources(facts: MachineFacts, requirements: Requirements) -> Iterable[str]:
+    memory_mb = max((MEMORY_MB[group] for group in requirements.groups if group in MEMORY_MB), default=0)
     if facts.memory_mb < memory_mb:
         yield f"memory is {facts.memory_mb} MB: at least {memory_mb} MB are needed"
     needed_mb = DEPLOYED_DISK_MB if facts.deployed else DISK_MB
-    for where, free_mb in facts.disk_mb.items():
+    for mount_point, free_mb in facts.disk_mb.items():
         if free_mb < needed_mb:
-            yield f"{where} has {free_mb} MB free: at least {needed_mb} MB are needed"
+            yield f"{mount_point} has {free_mb} MB free: at least {needed_mb} MB are needed"
     if facts.swap:
         yield "swap is on: run `swapoff --all` and remove it from /etc/fstab"
 
 
-def _clock(facts: MachineFacts, asked_s: tuple[float, float]) -> Iterable[str]:
+def _check_clock(facts: MachineFacts, asked_s: tuple[float, float]) -> Iterable[str]:
     before_s, after_s = asked_s
     apart_s = min(facts.clock_s - before_s, 0.0) or max(facts.clock_s - after_s, 0.0)
     if abs(apart_s) > CLOCK_APART_S:
         yield f"the clock differs by {apart_s:+.0f} s from this host's: correct it, preferably with NTP on both"
 
 
-def _kernel(facts: MachineFacts, wanted: Wanted) -> Iterable[str]:
+def _check_kernel(facts: MachineFacts, requirements: Requirements) -> Iterable[str]:
     if facts.missing_modules:
         yield f"the kernel lacks the modules {', '.join(facts.missing_modules)}: use a kernel that contains them"
     if facts.missing_controllers:
@@ -131,30 +131,36 @@ def _kernel(facts: MachineFacts, wanted: Wanted) -> Iterable[str]:
     if not facts.sysctls_writable:
         yield "/proc/sys cannot be written: a container needs permission to change the sysctls of its network"
     for file, key, value in facts.sysctls:
-        right = wanted.sysctls.get(key.replace("/", "."))
-        if right is not None and value != right:
-            yield f"{file} sets {key} = {value} at every boot: remove it, because {right} is required"
+        expected = requirements.sysctls.get(key.replace("/", "."))
+        if expected is not None and value != expected:
+            yield f"{file} sets {key} = {value} at every boot: remove it, because {expected} is required"
 
 
-def _network(facts: MachineFacts, wanted: Wanted) -> Iterable[str]:
+def _check_network(facts: MachineFacts, requirements: Requirements) -> Iterable[str]:
     addresses = [address for address, _ in facts.addresses]
-    for address in dict.fromkeys(wanted.addresses):
+    for address in dict.fromkeys(requirements.addresses):
         if address not in addresses:
             yield f"node_address {address} is not one of the machine's: {', '.join(addresses) or 'none'}"
-    if any(":" in address for address in wanted.addresses) and not facts.has_ipv6_default:
+    if any(":" in address for address in requirements.addresses) and not facts.has_ipv6_default:
         yield "the machine has no default route for IPv6, without which it cannot reach Services: add one"
-    ports = {port: what for group in wanted.groups for port, what in PORTS.get(group, {}).items()}
-    for port, what in sorted(ports.items()):
+    ports = {port: component for group in requirements.groups for port, component in PORTS.get(group, {}).items()}
+    for port, component in sorted(ports.items()):
         if port in facts.ports:
-            yield f"port {port} for {what} is in use by {facts.ports[port]}: stop that program"
-    for setting, range_ in [(setting, range_) for setting, ranges in wanted.ranges.items() for range_ in ranges]:
+            yield f"port {port} for {component} is in use by {facts.ports[port]}: stop that program"
+    for setting, range_ in [(setting, range_) for setting, ranges in requirements.ranges.items() for range_ in ranges]:
         # Addresses within an overlapping route are not reported again.
-        routed = [(_network_of(to), to, device) for to, device in facts.routes if not device.startswith(OWN_DEVICES)]
-        taken = [
-            (network, to, device) for network, to, device in routed if network is not None and network.overlaps(range_)
+        routed = [
+            (_network_of(destination), destination, device)
+            for destination, device in facts.routes
+            if not device.startswith(OWN_DEVICES)
         ]
-        for _, to, device in taken:
-            yield f"{setting} {range_} overlaps {to}, which the machine routes to {device}: choose another range"
+        taken = [
+            (network, destination, device)
+            for network, destination, device in routed
+            if network is not None and network.overlaps(range_)
+        ]
+        for _, destination, device in taken:
+            yield f"{setting} {range_} overlaps {destination}, which the machine routes to {device}: choose another range"
         for address, device in facts.addresses:
             inside = ip_address(address) in range_ and not device.startswith(OWN_DEVICES)
             if inside and not any(ip_address(address) in network for network, _, _ in taken):

@@ -17,7 +17,7 @@ from pyinfra.context import ctx_host, host, inventory, state
 
 from k8sfromscratch.lab.connector import LabConnector
 from k8sfromscratch.provisioning.own_connector import unreachable as reasons
-from roles.lib.cluster import node_of, unreachable
+from roles.lib.cluster import is_unreachable, node_of
 from roles.pki import read_last_deployment
 from roles.pki.identity import read_fingerprints
 from roles.preflight.guards import ControlHost, Machine, find_problems
@@ -71,7 +71,7 @@ def _read_all(hosts: list[Host]) -> dict[Host, Installation | str]:
 def _read(machine: Host) -> Installation | str:
     """Returns the machine's state, or the reason why it cannot be read."""
     if state.is_host_in_limit(machine):
-        return reasons.get(machine.name, UNREACHABLE) if unreachable(machine) else _read_connected(machine)
+        return reasons.get(machine.name, UNREACHABLE) if is_unreachable(machine) else _read_connected(machine)
     if isinstance(machine.connector, LabConnector) and not machine.connector.is_running():
         return "it does not run, and --limit excludes it"  # connecting would create or start it
     try:

@@ -102,15 +102,15 @@ def load_images(wanted: Sequence[Image]) -> Generator[Any, None, None]:
     missing = {
         f"/var/tmp/{image.archive.name}": image for image in wanted if present.get(image.reference) != image.digest
     }
-    for there, image in missing.items():
-        yield FileUploadCommand(str(image.archive), there)
+    for upload_path, image in missing.items():
+        yield FileUploadCommand(str(image.archive), upload_path)
     ctr = "ctr --namespace k8s.io images"
     if missing:
         yield Steps(
             *(
-                f"{ctr} import {unpacking}{shlex.quote(there)}"
+                f"{ctr} import {unpacking}{shlex.quote(upload_path)}"
                 f" && {ctr} label {shlex.quote(image.reference)} io.cri-containerd.pinned=pinned"
-                f" && rm {shlex.quote(there)}"
-                for there, image in missing.items()
+                f" && rm {shlex.quote(upload_path)}"
+                for upload_path, image in missing.items()
             )
         )

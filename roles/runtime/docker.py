@@ -56,9 +56,12 @@ def load_docker_images(wanted: Sequence["Image"]) -> Generator[Any, None, None]:
         for image in wanted
         if image.reference not in present or present[image.reference] != image.config_digest
     }
-    for there, image in missing.items():
-        yield FileUploadCommand(str(image.archive), there)
+    for upload_path, image in missing.items():
+        yield FileUploadCommand(str(image.archive), upload_path)
     if missing:
         yield Steps(
-            *(f"docker load --quiet --input {shlex.quote(there)} && rm {shlex.quote(there)}" for there in missing)
+            *(
+                f"docker load --quiet --input {shlex.quote(upload_path)} && rm {shlex.quote(upload_path)}"
+                for upload_path in missing
+            )
         )

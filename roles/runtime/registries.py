@@ -37,8 +37,8 @@ def docker_registries() -> tuple[tuple[str, ...], list[File]]:
 
 
 def _read_files() -> dict[str, str]:
-    own = {f"{registry_address()}:{REGISTRY_PORT}/ca.crt": authority().content} if has_registry() else {}
-    return {**_read_users_files(get_setting("registries")), **own}
+    own_registry_files = {f"{registry_address()}:{REGISTRY_PORT}/ca.crt": authority().content} if has_registry() else {}
+    return {**_read_users_files(get_setting("registries")), **own_registry_files}
 
 
 @cache

@@ -10,7 +10,7 @@ from pyinfra.connectors.ssh import SSHConnector
 
 from k8sfromscratch.lab import connector
 from k8sfromscratch.lab.connector import LabConnector
-from k8sfromscratch.lab.deployment.events import CONNECT_REMEDY, fatal, remedy_for
+from k8sfromscratch.lab.deployment.events import CONNECT_REMEDY, build_fatal_event, find_remedy
 from k8sfromscratch.provisioning.artifacts import build as artifacts
 from k8sfromscratch.provisioning.errors import CommandFailed, MissingTool
 from k8sfromscratch.provisioning.paths import ROOT
@@ -31,8 +31,8 @@ def test_errors_of_this_host_have_no_traceback(monkeypatch: pytest.MonkeyPatch, 
         raise error
 
     monkeypatch.setattr(preflight, "preflight", lambda: None)
-    monkeypatch.setattr(preflight, "passed", lambda: True)
-    monkeypatch.setattr(preflight, "python", lambda: "3.11")
+    monkeypatch.setattr(preflight, "has_passed", lambda: True)
+    monkeypatch.setattr(preflight, "get_python_version", lambda: "3.11")
     monkeypatch.setattr(artifacts, "ensure", fails)
     monkeypatch.setattr(cluster, "is_monitored", lambda: False)
     with pytest.raises(PyinfraError) as raised:
@@ -49,20 +49,20 @@ def test_a_machine_that_does_not_fit_on_this_host_counts_as_unreachable(
         def ensure(self, _machine: Any) -> bool:
             raise FULL
 
-    monkeypatch.setattr(connector, "_provider", lambda _spec: Full())
+    monkeypatch.setattr(connector, "_get_provider", lambda _spec: Full())
     monkeypatch.setattr(SSHConnector, "connect", lambda _self: pytest.fail("it is not there"))
     machine = LabConnector.__new__(LabConnector)
     machine.host = SimpleNamespace(data=SimpleNamespace(node_name="worker-1"))
     with pytest.raises(ConnectError, match="No space left on device: '/var/cache/wheels'") as raised:
         machine.connect()
-    assert "free some space" in remedy_for([str(raised.value)], CONNECT_REMEDY)
+    assert "free some space" in find_remedy([str(raised.value)], CONNECT_REMEDY)
 
 
 @pytest.mark.parametrize(
     "said", ["Authentication error (username=root)", "SSH host key error (Host key for 10.89.0.11 does not match.)"]
 )
 def test_a_machine_with_other_keys_is_reported_with_a_remedy(said: str) -> None:
-    assert ".lab/ssh" in remedy_for([said], CONNECT_REMEDY) and "make lab-down" in remedy_for([said], CONNECT_REMEDY)
+    assert ".lab/ssh" in find_remedy([said], CONNECT_REMEDY) and "make lab-down" in find_remedy([said], CONNECT_REMEDY)
 
 
 @pytest.mark.parametrize(
@@ -78,5 +78,5 @@ def test_a_machine_with_other_keys_is_reported_with_a_remedy(said: str) -> None:
     ],
 )
 def test_an_error_that_ends_the_whole_run_is_reported_with_a_remedy(error: Exception, cause: str, remedy: str) -> None:
-    told = fatal(error, foreseen=not isinstance(error, KeyError))
+    told = build_fatal_event(error, foreseen=not isinstance(error, KeyError))
     assert (told.what, told.host, told.cause) == ("failed", "this host", cause) and told.remedy.startswith(remedy)

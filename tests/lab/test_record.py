@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.lab.providers.nspawn.provider import _start_time
+from k8sfromscratch.lab.providers.nspawn.provider import _read_start_time
 from k8sfromscratch.lab.record import LabRecord, MachineRecord
 from k8sfromscratch.provisioning.errors import LabError
 
@@ -39,6 +39,6 @@ def test_an_unreadable_record_is_kept_and_named(tmp_path: Path, text: str, said:
 
 
 def test_the_start_time_distinguishes_processes() -> None:
-    assert _start_time(os.getpid()) == _start_time(os.getpid())
-    assert _start_time(os.getpid()) != _start_time(1)
-    assert _start_time(2**22 + 1) is None
+    assert _read_start_time(os.getpid()) == _read_start_time(os.getpid())
+    assert _read_start_time(os.getpid()) != _read_start_time(1)
+    assert _read_start_time(2**22 + 1) is None

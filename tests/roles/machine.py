@@ -15,18 +15,18 @@ from typing import Any
 from pyinfra.api.command import FileUploadCommand, FunctionCommand
 from pyinfra.context import ctx_host, ctx_inventory, ctx_state
 
-from roles.addons import Unapplied
+from roles.addons import UnappliedObjects
 from roles.lib.commands import Steps
 from roles.lib.facts import (
-    Answers,
+    CommandSucceeds,
     ContainerdImages,
     Files,
     FileState,
+    FirstLines,
     MissingModules,
     MissingPackages,
     MissingUsers,
     ReadableFiles,
-    Texts,
     Units,
     UnitState,
 )
@@ -89,15 +89,15 @@ class Machine:
     _FACTS: Any = field(
         default_factory=lambda: {
             Files: Machine._files,
-            Texts: Machine._texts,
+            FirstLines: Machine._texts,
             Units: Machine._units,
             MissingPackages: lambda self, packages: [each for each in packages if each not in self.packages],
             MissingUsers: lambda self, users: [each for each in users if each not in self.users],
             MissingModules: lambda self, modules: [],
             ContainerdImages: lambda self: self.images,
-            Answers: lambda self, check: self.healthy,
+            CommandSucceeds: lambda self, check: self.healthy,
             ReadableFiles: lambda self, patterns: [],
-            Unapplied: lambda self, manifests: [] if self.applied else list(manifests),
+            UnappliedObjects: lambda self, manifests: [] if self.applied else list(manifests),
         }
     )
 

@@ -122,11 +122,11 @@ class Facts:
                 for path in arguments["paths"]
                 if (state := self._file(path, self._entry(name, path))) is not None
             }
-        if name == "Texts":
+        if name == "FirstLines":
             return {path: str(text) for path in arguments["paths"] if (text := self._entry(name, path)) != "absent"}
         if name == "Units":
             return {unit: self._unit(unit, self._entry(name, unit)) for unit in arguments["units"]}
-        if name == "Answers":
+        if name == "CommandSucceeds":
             (entry,) = self._matching(name, arguments["check"])
             return entry
         if name.startswith("Missing"):
@@ -144,7 +144,7 @@ class Facts:
         for name, given in self._given.items():
             if (name, "") not in self._asked:
                 found.append(name)
-            elif name in ("Files", "Texts", "Units", "Answers"):
+            elif name in ("Files", "FirstLines", "Units", "CommandSucceeds"):
                 found += [f"{name}: {key}" for key in given if (name, key) not in self._asked]
         return found
 

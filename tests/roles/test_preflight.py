@@ -22,10 +22,10 @@ from roles.lib.component import component_unit
 from roles.preflight import installation
 from roles.preflight.installation import ReadInstallation
 from roles.preflight.machine_facts import MachineFacts, ReadMachineFacts, parse
-from roles.preflight.requirements import Wanted, problems
+from roles.preflight.requirements import Requirements, find_unmet_requirements
 from tests.roles.recorded import read_lines
 
-WANTED = Wanted(
+WANTED = Requirements(
     frozenset({"masters", "workers"}),
     ("192.0.2.11",),
     {"pod_cidr": [ip_network("10.244.0.0/16")], "service_cidr": [ip_network("10.96.0.0/16")]},
@@ -35,8 +35,8 @@ NOW_S = 1_700_000_000.0
 GOOD = replace(parse(read_lines("machine-master-1")), clock_s=NOW_S + 1)
 
 
-def judged(facts: MachineFacts, wanted: Wanted = WANTED) -> list[str]:
-    return problems(facts, wanted, (NOW_S, NOW_S + 2))
+def judged(facts: MachineFacts, wanted: Requirements = WANTED) -> list[str]:
+    return find_unmet_requirements(facts, wanted, (NOW_S, NOW_S + 2))
 
 
 @pytest.mark.parametrize("release", ["debian 12", "debian 13", "ubuntu 22.04", "ubuntu 24.04"])
@@ -153,7 +153,7 @@ def test_a_dual_stack_machine_needs_an_address_and_a_route_of_each_family() -> N
 
 
 def test_a_slow_response_does_not_count_as_a_clock_difference() -> None:
-    assert problems(replace(GOOD, clock_s=NOW_S + 15), WANTED, (NOW_S, NOW_S + 30)) == []
+    assert find_unmet_requirements(replace(GOOD, clock_s=NOW_S + 15), WANTED, (NOW_S, NOW_S + 30)) == []
 
 
 def test_a_worker_has_lower_requirements() -> None:
@@ -235,7 +235,7 @@ def test_the_script_runs_on_this_machine() -> None:
 
 def test_all_hosts_are_in_one_table() -> None:
     console = Console(file=io.StringIO(), width=120)
-    preflight.show({"worker-1": ["swap is on", "no apt"], "master-1": []}, console)
+    preflight.print_problems({"worker-1": ["swap is on", "no apt"], "master-1": []}, console)
     assert isinstance(console.file, io.StringIO)
     assert [line.split() for line in console.file.getvalue().splitlines()] == [
         ["Preflight"],

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from roles.lib import probe as program
-from roles.lib.services import answers, probe
+from roles.lib.services import build_http_check, probe
 
 
 class Server(ThreadingHTTPServer):
@@ -128,20 +128,20 @@ def test_dns_must_return_the_expected_address(
         thread = threading.Thread(target=answer)
         thread.start()
         monkeypatch.setattr(program, "DNS_PORT", server.getsockname()[1])
-        assert program.dns_says("127.0.0.1", "kubernetes.default.svc.cluster.local", "10.96.0.1")(1) is holds
+        assert program.dns_resolves("127.0.0.1", "kubernetes.default.svc.cluster.local", "10.96.0.1")(1) is holds
         thread.join()
 
 
 def test_the_roles_use_checks_that_the_probe_knows() -> None:
     line = probe(
         {
-            "kube-apiserver.service": answers("https://127.0.0.1:6443/readyz", ca="/etc/ca.crt"),
+            "kube-apiserver.service": build_http_check("https://127.0.0.1:6443/readyz", ca="/etc/ca.crt"),
             "containerd.service": "run ctr version",
         },
         "--within=60",
     )
     _python, _script, *words = line.split()
-    options, checks = program.asked(words)
+    options, checks = program.parse_arguments(words)
     assert options == {"--within": "60"}
     assert checks == [
         ("kube-apiserver.service", ["http", "https://127.0.0.1:6443/readyz", "/etc/ca.crt"]),
@@ -161,4 +161,4 @@ def test_the_roles_use_checks_that_the_probe_knows() -> None:
 )
 def test_unknown_arguments_are_rejected(words: list[str]) -> None:
     with pytest.raises(SystemExit):
-        program.asked(list(words))
+        program.parse_arguments(list(words))

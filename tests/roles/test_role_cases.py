@@ -90,7 +90,7 @@ def outcome(
     if case.role == "preflight":
         monkeypatch.setattr(preflight.time, "time", lambda: NOW_S)
         monkeypatch.setattr(preflight, "guard_cluster", lambda: "")  # see test_guards.py
-        monkeypatch.setattr(preflight, "_facts", {})
+        monkeypatch.setattr(preflight, "_facts_by_host", {})
         monkeypatch.setattr(
             preflight,
             "_found",
@@ -141,9 +141,9 @@ def test_every_case_belongs_to_a_known_role() -> None:
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        ("about: x\nfacts: {Answers: {all: true}}\n", "asserts nothing"),
+        ("about: x\nfacts: {CommandSucceeds: {all: true}}\n", "asserts nothing"),
         ("about: x\noperations: []\n", "gives no facts"),
-        ("facts: {Answers: {all: true}}\noperations: []\n", "what is it about"),
+        ("facts: {CommandSucceeds: {all: true}}\noperations: []\n", "what is it about"),
         ("about: x\nfact: {}\noperations: []\n", "unknown: fact"),
         ("about: x\nfacts: {A: 1}\noperations: []\nrefuses: y\n", "asserts nothing"),
     ],
@@ -158,10 +158,14 @@ def test_a_case_without_effect_is_an_error(tmp_path: Path, text: str, said: str)
 @pytest.mark.parametrize(
     ("role", "facts", "said"),
     [
-        ("checks", "{Files: {all: as wanted}}", "the role asks Answers"),
-        ("checks", "{Answers: {kubelet.service: true}}", "0 entries of the case are about it"),
-        ("checks", "{Answers: {kubelet.service: true, node: true, all: true}}", "2 entries of the case are about it"),
-        ("checks", "{Answers: {all: true}, Units: {}}", "the role never asks Units"),
+        ("checks", "{Files: {all: as wanted}}", "the role asks CommandSucceeds"),
+        ("checks", "{CommandSucceeds: {kubelet.service: true}}", "0 entries of the case are about it"),
+        (
+            "checks",
+            "{CommandSucceeds: {kubelet.service: true, node: true, all: true}}",
+            "2 entries of the case are about it",
+        ),
+        ("checks", "{CommandSucceeds: {all: true}, Units: {}}", "the role never asks Units"),
         ("pki", "{Files: {/etc/passwd: as wanted}}", "the role asks Files of /etc/kubernetes/pki/ca.crt"),
         ("pki", "{Files: {all: as wanted, /etc/passwd: absent}}", "the role never asks Files: /etc/passwd"),
         ("pki", "{Files: {all: {mode: '600'}}}", "not a state"),

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from k8sfromscratch.native_runtime.image_archive import ArchivedImage, InvalidArchive, read_images
 from k8sfromscratch.provisioning.errors import LabError
-from k8sfromscratch.provisioning.shell import attempt, has, run
+from k8sfromscratch.provisioning.shell import attempt, is_installed, run
 
 ENGINES = ("docker", "podman")
 SAVE_TIMEOUT_S = 1800
@@ -50,7 +50,7 @@ def _save(name: str, archive: Path) -> None:
     """Saves an image of Docker or Podman."""
     problems = []
     for engine in ENGINES:
-        if not has(engine):
+        if not is_installed(engine):
             continue
         found = attempt([engine, "image", "inspect", "--format", "{{.Id}}", name])
         if found.returncode == 0:

@@ -13,7 +13,7 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import IO, Literal
 
-What = Literal["begin", "step", "done", "failed", "lost"]
+EventKind = Literal["begin", "step", "done", "failed", "lost"]
 THIS_HOST = "this host"
 
 
@@ -28,7 +28,7 @@ class Event:
     lost      the connection to the machine broke
     """
 
-    what: What
+    what: EventKind
     host: str
     phase: str
     operation: str = ""
@@ -109,11 +109,12 @@ class Timings:
 
     def save(self, file: Path, took_s: float) -> None:
         file.write_text(
-            json.dumps({"took_s": round(took_s, 3), "spans": [_rounded(span) for span in self.spans]}, indent=1) + "\n"
+            json.dumps({"took_s": round(took_s, 3), "spans": [_round_span(span) for span in self.spans]}, indent=1)
+            + "\n"
         )
 
 
-def _rounded(span: Span) -> dict[str, object]:
+def _round_span(span: Span) -> dict[str, object]:
     return {"host": span.host, "phase": span.phase, "from_s": round(span.from_s, 3), "took_s": round(span.took_s, 3)}
 
 
@@ -141,21 +142,21 @@ REMEDIES = (
 )
 
 
-def remedy_for(
+def find_remedy(
     cause: Iterable[str], otherwise: str = "correct the problem, then run the command again to continue"
 ) -> str:
     text = "\n".join(cause)
     return next((remedy for sign, remedy in REMEDIES if sign in text), otherwise)
 
 
-def fatal(error: Exception, *, foreseen: bool) -> Event:
+def build_fatal_event(error: Exception, *, foreseen: bool) -> Event:
     """Returns the event for an error that ended the deployment on all machines.
 
     The error's text determines the remedy. `foreseen` is false for errors that are our bugs. Their cause begins with
     the error's type.
     """
     cause = str(error) if foreseen else f"{type(error).__name__}: {error}"
-    remedy = remedy_for(
+    remedy = find_remedy(
         [cause], "see the log" if foreseen else "this is a bug in the lab: the log contains the traceback"
     )
     return Event("failed", THIS_HOST, "Deploy", cause=cause, remedy=remedy)

@@ -21,7 +21,7 @@ from pyinfra.api.operations import run_host_op
 from pyinfra.api.state import State
 from pyinfra.context import ctx_host, ctx_state
 
-from k8sfromscratch.lab.deployment.events import Event, EventWriter, remedy_for
+from k8sfromscratch.lab.deployment.events import Event, EventWriter, find_remedy
 
 CAUSE_LINES = 25
 """Maximum number of lines that are shown of a failed operation's output."""
@@ -58,48 +58,48 @@ class Lanes:
         self._finished = dict.fromkeys(self.state.inventory, 0)
         self.state.is_executing = True
         with ctx_state.use(self.state):
-            everyone = self._active(self.state.inventory)
-            self._run_on_hosts(order[0], everyone)
-            if len(self._active(everyone)) < len(everyone):
+            all_hosts = self._filter_active(self.state.inventory)
+            self._run_on_hosts(order[0], all_hosts)
+            if len(self._filter_active(all_hosts)) < len(all_hosts):
                 return  # hosts that failed to start are already reported and do not stop the others
-            masters = [host for host in everyone if "masters" in host.groups]
-            lanes = [lane for lane in (masters, *([host] for host in everyone if host not in masters)) if lane]
-            last = self._phase(order[-1])
-            checks = next(place for place, op in enumerate(order) if self._phase(op) == last)
+            masters = [host for host in all_hosts if "masters" in host.groups]
+            lanes = [lane for lane in (masters, *([host] for host in all_hosts if host not in masters)) if lane]
+            last = self._get_phase(order[-1])
+            checks = next(place for place, op in enumerate(order) if self._get_phase(op) == last)
             for part in (order[1:checks], order[checks:]):
-                gevent.joinall([gevent.spawn(self._lane, lane, part) for lane in lanes], raise_error=True)
-            for host in self._active(everyone):
+                gevent.joinall([gevent.spawn(self._run_lane, lane, part) for lane in lanes], raise_error=True)
+            for host in self._filter_active(all_hosts):
                 self.event_writer.send(
                     Event("done", host.data.node_name, "", place=self._finished[host], of=self._totals[host])
                 )
 
-    def _lane(self, hosts: Sequence[Host], order: Sequence[str]) -> None:
+    def _run_lane(self, hosts: Sequence[Host], order: Sequence[str]) -> None:
         for op in order:
-            self._run_on_hosts(op, self._active(hosts))
+            self._run_on_hosts(op, self._filter_active(hosts))
 
-    def _phase(self, op: str) -> str:
-        return self._title(op).rpartition(" | ")[0]
+    def _get_phase(self, op: str) -> str:
+        return self._get_title(op).rpartition(" | ")[0]
 
-    def _title(self, op: str) -> str:
+    def _get_title(self, op: str) -> str:
         return ", ".join(sorted(self.state.get_op_meta(op).names))
 
-    def _active(self, hosts: Iterable[Host]) -> list[Host]:
+    def _filter_active(self, hosts: Iterable[Host]) -> list[Host]:
         return [host for host in hosts if host in self.state.active_hosts]
 
     def _run_on_hosts(self, op: str, hosts: Sequence[Host]) -> None:
         """Runs one operation on the hosts that have it: in parallel, or one after the other if it is serial."""
-        having = [host for host in hosts if op in self.state.ops[host]]
+        hosts_with_op = [host for host in hosts if op in self.state.ops[host]]
         if self.state.get_op_meta(op).global_arguments["_serial"]:
-            for host in having:
+            for host in hosts_with_op:
                 self._run_on_host(op, host)
         else:
-            gevent.joinall([gevent.spawn(self._run_on_host, op, host) for host in having], raise_error=True)
+            gevent.joinall([gevent.spawn(self._run_on_host, op, host) for host in hosts_with_op], raise_error=True)
 
     def _run_on_host(self, op: str, host: Host) -> None:
-        phase, _, operation = self._title(op).rpartition(" | ")
+        phase, _, operation = self._get_title(op).rpartition(" | ")
         name = host.data.node_name
         self.event_writer.begin_phase(name, phase, self._finished[host], self._totals[host])
-        broke = ""
+        connection_error = ""
         try:
             with ctx_host.use(host):
                 # If a fact cannot be read, pyinfra marks the host as failed, and continues with the fact's default.
@@ -107,7 +107,7 @@ class Lanes:
         except Exception as error:
             # The machine has ended. paramiko raises many types of exceptions in this case, and pyinfra does not catch
             # them all.
-            succeeded, broke = False, f"{CONNECTION_BROKE}: {type(error).__name__} {error}".strip()
+            succeeded, connection_error = False, f"{CONNECTION_BROKE}: {type(error).__name__} {error}".strip()
         self._finished[host] += 1
         if succeeded:
             changed = bool(self.state.ops[host][op].operation_meta._commands)
@@ -117,18 +117,27 @@ class Lanes:
             return
         self.state.failed_hosts.add(host)
         self.state.active_hosts.discard(host)
-        said = [] if broke else _output(self.state, op, host)
-        if broke or not (said or is_connected(host)):
+        output = [] if connection_error else _read_output(self.state, op, host)
+        if connection_error or not (output or is_connected(host)):
             self.event_writer.send(
-                Event("lost", name, phase, operation, cause=broke or CONNECTION_BROKE, remedy=CONNECTION_BROKE_REMEDY)
+                Event(
+                    "lost",
+                    name,
+                    phase,
+                    operation,
+                    cause=connection_error or CONNECTION_BROKE,
+                    remedy=CONNECTION_BROKE_REMEDY,
+                )
             )
         else:
-            cause = said or ["the operation printed nothing; the complete log may contain the reason"]
+            cause = output or ["the operation printed nothing; the complete log may contain the reason"]
             self.event_writer.send(
-                Event("failed", name, phase, operation, cause="\n".join(cause[-CAUSE_LINES:]), remedy=remedy_for(cause))
+                Event(
+                    "failed", name, phase, operation, cause="\n".join(cause[-CAUSE_LINES:]), remedy=find_remedy(cause)
+                )
             )
 
 
-def _output(state: State, op: str, host: Host) -> list[str]:
+def _read_output(state: State, op: str, host: Host) -> list[str]:
     meta = state.ops[host][op].operation_meta
     return [line for line in (*meta.stdout_lines, *meta.stderr_lines) if line.strip()] if meta.is_complete() else []

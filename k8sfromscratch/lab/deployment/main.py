@@ -33,7 +33,14 @@ from pyinfra_cli.util import load_deploy_file
 
 from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.lab.deployment.lanes import Lanes, is_connected, report_unreadable
-from k8sfromscratch.lab.deployment.events import CONNECT_REMEDY, THIS_HOST, Event, EventWriter, fatal, remedy_for
+from k8sfromscratch.lab.deployment.events import (
+    CONNECT_REMEDY,
+    THIS_HOST,
+    Event,
+    EventWriter,
+    build_fatal_event,
+    find_remedy,
+)
 from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.lab.providers.table import provider_for
 from k8sfromscratch.lab.spec import load_spec
@@ -59,9 +66,11 @@ def provision(inventory_file: str, event_writer: EventWriter) -> int:
 def _deploy(state: State, event_writer: EventWriter) -> int:
     state.set_stage(StateStage.Connect)
     # If a machine may exist, no key may be created until the preflight has read it.
-    early = [gevent.spawn(_make_certificates, state, event_writer)] if provider_for(load_spec()).is_new() else []
+    pki_greenlets = (
+        [gevent.spawn(_make_certificates, state, event_writer)] if provider_for(load_spec()).is_new() else []
+    )
     gevent.joinall([gevent.spawn(_connect, host, event_writer) for host in state.inventory], raise_error=True)
-    gevent.joinall(early, raise_error=True)
+    gevent.joinall(pki_greenlets, raise_error=True)
     for host in state.inventory:
         if host.connected:
             state.activate_host(host)
@@ -74,9 +83,9 @@ def _deploy(state: State, event_writer: EventWriter) -> int:
     try:
         load_deploy_file(state, "deploy.py")
     except UnexpectedExternalError as error:  # its text cannot be printed
-        lost = [host for host in connected if not is_connected(host)]
-        report_unreadable(lost, event_writer)
-        if not lost:
+        disconnected = [host for host in connected if not is_connected(host)]
+        report_unreadable(disconnected, event_writer)
+        if not disconnected:
             raise error.exception from error
         return 1
     report_unreadable(connected - state.active_hosts, event_writer)
@@ -101,7 +110,7 @@ def _connect(host: Host, event_writer: EventWriter) -> None:
                 "Machine",
                 "boot and connect",
                 cause=str(error),
-                remedy=remedy_for([str(error)], CONNECT_REMEDY),
+                remedy=find_remedy([str(error)], CONNECT_REMEDY),
             )
         )
     else:
@@ -133,7 +142,7 @@ def main(argv: Sequence[str]) -> int:
             return provision(inventory, event_writer)
         except Exception as error:
             traceback.print_exc()
-            event_writer.send(fatal(error, foreseen=isinstance(error, PyinfraError | LabError)))
+            event_writer.send(build_fatal_event(error, foreseen=isinstance(error, PyinfraError | LabError)))
             return 1
 
 

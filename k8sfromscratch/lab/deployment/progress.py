@@ -34,8 +34,8 @@ class Row:
 
 
 class Progress:
-    """Use it as a context manager around the deployment: `with Progress(log, console) as shown:
-    shown.handle(event)`.
+    """Use it as a context manager around the deployment: `with Progress(log, console) as progress:
+    progress.handle(event)`.
     """
 
     def __init__(self, log: Path, console: Console, *, began_s: float | None = None) -> None:
@@ -54,7 +54,10 @@ class Progress:
         self._stream = self.log.open("a")
         if self.console.is_terminal:
             self._live = Live(
-                get_renderable=self._table, console=self.console, refresh_per_second=REFRESHES_PER_S, transient=True
+                get_renderable=self._build_table,
+                console=self.console,
+                refresh_per_second=REFRESHES_PER_S,
+                transient=True,
             )
             self._live.start()
         return self
@@ -97,19 +100,19 @@ class Progress:
             table.add_row(phase, f"{from_s:.1f} s", f"{to_s - from_s:.1f} s")
         self.console.print(table)
         for event in self.failures:
-            what = " | ".join(filter(None, (event.phase, event.operation)))
-            self.console.print(f"[bold red]{escape(event.host)}: {escape(what)} failed[/]", highlight=False)
+            step = " | ".join(filter(None, (event.phase, event.operation)))
+            self.console.print(f"[bold red]{escape(event.host)}: {escape(step)} failed[/]", highlight=False)
             for line in event.cause.splitlines():
                 self.console.print(f"    {line}", highlight=False, markup=False)
             self.console.print(f"  What to do: {event.remedy}", highlight=False, markup=False)
 
     def _write(self, event: Event) -> None:
         if self._stream is not None:
-            said = " ".join(filter(None, (event.phase, event.operation, event.cause.replace("\n", " / "))))
-            self._stream.write(f"# {event.at_s - self.began_s:.3f} {event.host} {event.what} {said}\n")
+            message = " ".join(filter(None, (event.phase, event.operation, event.cause.replace("\n", " / "))))
+            self._stream.write(f"# {event.at_s - self.began_s:.3f} {event.host} {event.what} {message}\n")
             self._stream.flush()
 
-    def _table(self) -> Table:
+    def _build_table(self) -> Table:
         table = Table.grid(padding=(0, 1))
         table.add_column(width=2)
         marks = {"done": "[green]✓[/]", "failed": "[red]✗[/]", "lost": "[red]✗[/]"}

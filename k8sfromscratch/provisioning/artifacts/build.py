@@ -31,17 +31,17 @@ def ensure(python: str = NODE_PYTHON, *, monitoring: bool = False) -> Artifacts:
     they contain their own Python. With `monitoring`, they include Prometheus.
     """
     with _LOCK:
-        return Artifacts(_environment(python), _images(("prometheus",) if monitoring else ()))
+        return Artifacts(_ensure_environment(python), _ensure_images(("prometheus",) if monitoring else ()))
 
 
 @cache
-def _environment(python: str) -> Environment:
+def _ensure_environment(python: str) -> Environment:
     with cache_lock("environment"):
         return environment.ensure(wheelhouse.ensure(python))
 
 
 @cache
-def _images(optional: tuple[str, ...]) -> tuple[Image, ...]:
-    made = _environment(NODE_PYTHON)
+def _ensure_images(optional: tuple[str, ...]) -> tuple[Image, ...]:
+    node_environment = _ensure_environment(NODE_PYTHON)
     with cache_lock("images"):
-        return tuple(images.ensure(made, optional))
+        return tuple(images.ensure(node_environment, optional))

@@ -19,7 +19,7 @@ from pathlib import Path
 from k8sfromscratch.provisioning.artifacts import layers, wheelhouse
 from k8sfromscratch.provisioning.artifacts.wheelhouse import Wheelhouse
 from k8sfromscratch.provisioning.paths import CACHE_DIR
-from k8sfromscratch.provisioning.shell import attempt, has, run
+from k8sfromscratch.provisioning.shell import attempt, is_installed, run
 
 VENV = "/opt/k8sfromscratch"
 """Path of the environment on the machines."""
@@ -64,12 +64,12 @@ class Environment:
 
 
 def ensure(wheels: Wheelhouse) -> Environment:
-    compiler = _interpreter(wheels.python)
+    compiler = _find_interpreter(wheels.python)
     directory = CACHE_DIR / "environment"
     directory.mkdir(parents=True, exist_ok=True)
     dependencies = directory / f"dependencies-{wheels.python}-{wheels.dependencies_hash}"
     project = directory / f"project-{wheels.python}-{wheels.project_hash}"
-    made = Environment(
+    environment = Environment(
         wheels.python,
         SHIPPED / f"{dependencies.name}.tar.gz",
         wheels.dependencies_hash,
@@ -85,43 +85,43 @@ def ensure(wheels: Wheelhouse) -> Environment:
         run(["tar", "-xf", wheels.dependencies, "-C", gathered])
         # The wheels include pip, which the machines do not need.
         chosen = sorted(file for file in gathered.iterdir() if not file.name.startswith("pip-"))
-        fresh = _install(chosen, made, dependencies, compiler)
-        _make_venv(made, fresh)
-        (fresh / VENV[1:] / "dependencies.stamp").write_text(f"{made.dependencies_hash}\n")
+        fresh = _install(chosen, environment, dependencies, compiler)
+        _make_venv(environment, fresh)
+        (fresh / VENV[1:] / "dependencies.stamp").write_text(f"{environment.dependencies_hash}\n")
         fresh.rename(dependencies)
         shutil.rmtree(gathered)
     if not project.exists():
-        fresh = _install([wheels.project], made, project, compiler)
-        (fresh / VENV[1:] / "project.stamp").write_text(f"{made.project_hash}\n")
+        fresh = _install([wheels.project], environment, project, compiler)
+        (fresh / VENV[1:] / "project.stamp").write_text(f"{environment.project_hash}\n")
         fresh.rename(project)
-    _archive(made, dependencies, made.dependencies)
-    _archive(made, project, made.project)
-    layers.prune(directory, made.trees, f"*-{wheels.python}-*")
+    _write_archive(environment, dependencies, environment.dependencies)
+    _write_archive(environment, project, environment.project)
+    layers.prune(directory, environment.trees, f"*-{wheels.python}-*")
     for old in SHIPPED.glob(f"*-{wheels.python}-*.tar.gz"):
-        if old not in (made.dependencies, made.project):
+        if old not in (environment.dependencies, environment.project):
             old.unlink()
-    return made
+    return environment
 
 
-def _interpreter(version: str) -> str | None:
+def _find_interpreter(version: str) -> str | None:
     """Returns a Python of this version on this host, or None. The program is tested, because a program on PATH may
     start another version or fail.
     """
     if f"{sys.version_info.major}.{sys.version_info.minor}" == version:
         return sys.executable
     name = f"python{version}"
-    works = (
-        has(name)
+    is_usable = (
+        is_installed(name)
         and attempt([name, "-c", "import sys; print('%d.%d' % sys.version_info[:2])"]).stdout.strip() == version
     )
-    return name if works else None
+    return name if is_usable else None
 
 
-def _install(wheels: Sequence[Path], made: Environment, tree: Path, compiler: str | None) -> Path:
+def _install(wheels: Sequence[Path], environment: Environment, tree: Path, compiler: str | None) -> Path:
     """Installs the wheels into a temporary directory next to `tree` and returns it."""
     fresh = tree.with_name(tree.name + ".new")
     shutil.rmtree(fresh, ignore_errors=True)
-    site = fresh / made.site[1:]
+    site = fresh / environment.site[1:]
     site.mkdir(parents=True)
     quiet = [
         "--quiet",
@@ -135,7 +135,17 @@ def _install(wheels: Sequence[Path], made: Environment, tree: Path, compiler: st
     # on.
     quiet.append("--ignore-requires-python")
     run(
-        [sys.executable, "-m", "pip", "install", *quiet, *wheelhouse.for_nodes(made.python), "--target", site, *wheels],
+        [
+            sys.executable,
+            "-m",
+            "pip",
+            "install",
+            *quiet,
+            *wheelhouse.for_nodes(environment.python),
+            "--target",
+            site,
+            *wheels,
+        ],
         timeout_s=600,
     )
     shutil.rmtree(site / "bin", ignore_errors=True)  # scripts for this host's Python
@@ -161,20 +171,20 @@ def _install(wheels: Sequence[Path], made: Environment, tree: Path, compiler: st
     return fresh
 
 
-def _make_venv(made: Environment, root: Path) -> None:
+def _make_venv(environment: Environment, root: Path) -> None:
     """Creates the files that `python3 -m venv --without-pip` would create on a machine."""
     venv = root / VENV[1:]
     (venv / "bin").mkdir()
-    (venv / "bin/python").symlink_to(made.interpreter)
-    for name in ("python3", f"python{made.python}"):
+    (venv / "bin/python").symlink_to(environment.interpreter)
+    for name in ("python3", f"python{environment.python}"):
         (venv / "bin" / name).symlink_to("python")
     (venv / "lib64").symlink_to("lib")
     (venv / "pyvenv.cfg").write_text(
-        f"home = /usr/bin\ninclude-system-site-packages = false\nversion = {made.python}\n"
+        f"home = /usr/bin\ninclude-system-site-packages = false\nversion = {environment.python}\n"
     )
 
 
-def _archive(made: Environment, tree: Path, archive: Path) -> None:
+def _write_archive(environment: Environment, tree: Path, archive: Path) -> None:
     if not archive.exists():
         SHIPPED.mkdir(parents=True, exist_ok=True)
         fresh = archive.with_suffix(".new")
@@ -187,7 +197,7 @@ def _archive(made: Environment, tree: Path, archive: Path) -> None:
                 "-cf",
                 fresh,
                 "-C",
-                tree / made.site[1:],
+                tree / environment.site[1:],
                 ".",
             ],
             timeout_s=300,

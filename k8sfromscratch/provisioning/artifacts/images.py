@@ -30,7 +30,7 @@ from k8sfromscratch.provisioning.artifacts.oci import (
 )
 from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.paths import CACHE_DIR, ROOT
-from k8sfromscratch.provisioning.shell import need_root, run, run_alone
+from k8sfromscratch.provisioning.shell import require_root, run, run_alone
 
 RECIPES = ROOT / "images"
 FORMAT = "-docker"
@@ -123,10 +123,10 @@ def _build(recipe: Recipe, reference: str, archive: Path, environment: Environme
     work.mkdir(parents=True)
     SHIPPED.mkdir(parents=True, exist_ok=True)
     try:
-        base_key = _key(
+        base_key = _hash_inputs(
             recipe.model_dump_json(exclude={"reference", "entrypoint", "cmd", "env", "user", "wheels", "without"})
         )
-        base = _base(recipe, cache / f"base-{base_key}")
+        base = _ensure_base(recipe, cache / f"base-{base_key}")
         layers = [make_layer(base, cache / f"layer-{base_key}.tar.gz")]
         if recipe.wheels:
             layers += _wheel_layers(recipe, environment, cache, work)
@@ -136,15 +136,15 @@ def _build(recipe: Recipe, reference: str, archive: Path, environment: Environme
         shutil.rmtree(work, ignore_errors=True)
 
 
-def _key(*inputs: str) -> str:
+def _hash_inputs(*inputs: str) -> str:
     return hashlib.sha256("\0".join(inputs).encode()).hexdigest()[:12]
 
 
-def _base(recipe: Recipe, base: Path) -> Path:
+def _ensure_base(recipe: Recipe, base: Path) -> Path:
     """Returns the directory tree with the recipe's packages. It is cached for further images with the same packages."""
     if base.exists():
         return base
-    need_root("building the container images (mmdebstrap)")
+    require_root("building the container images (mmdebstrap)")
     extracted, kept = base.with_suffix(".extracted"), base.with_suffix(".kept")
     for leftover in (extracted, kept):
         shutil.rmtree(leftover, ignore_errors=True)
@@ -169,12 +169,12 @@ def _base(recipe: Recipe, base: Path) -> Path:
         shutil.rmtree(extracted)
     else:
         extracted.rename(kept)
-    _adjust(recipe, kept)
+    _adjust_tree(recipe, kept)
     kept.rename(base)
     return base
 
 
-def _adjust(recipe: Recipe, tree: Path) -> None:
+def _adjust_tree(recipe: Recipe, tree: Path) -> None:
     for pattern in recipe.drop:
         for dropped in sorted(tree.glob(pattern)):
             if dropped.is_dir() and not dropped.is_symlink():
@@ -216,7 +216,7 @@ def _wheel_layers(recipe: Recipe, environment: Environment, cache: Path, work: P
     one.
     """
     project, dependencies = environment.trees
-    key = _key(environment.dependencies_hash, *recipe.without)
+    key = _hash_inputs(environment.dependencies_hash, *recipe.without)
     without = [f"{environment.site[1:]}/{pattern}" for pattern in recipe.without]
     return [
         make_layer(dependencies, cache / f"layer-{key}.tar.gz", without),

@@ -46,24 +46,24 @@ def make_layer(tree: Path, file: Path, without: Sequence[str] = ()) -> Layer:
 
     `without` contains globs of paths that are left out with everything below them.
     """
-    note = file.with_suffix(".diff_id")
-    if not (file.exists() and note.exists()):
+    diff_id_file = file.with_suffix(".diff_id")
+    if not (file.exists() and diff_id_file.exists()):
         file.parent.mkdir(parents=True, exist_ok=True)
         plain = _tar_of(tree, without)
-        note.write_text("sha256:" + hashlib.sha256(plain).hexdigest())
+        diff_id_file.write_text("sha256:" + hashlib.sha256(plain).hexdigest())
         fresh = file.with_suffix(".new")
         fresh.write_bytes(gzip.compress(plain, GZIP_LEVEL, mtime=0))
         fresh.replace(file)
-    return Layer(file, note.read_text())
+    return Layer(file, diff_id_file.read_text())
 
 
-def write_archive(archive: Path, reference: str, made: Sequence[Layer], config: ImageConfig) -> None:
+def write_archive(archive: Path, reference: str, image_layers: Sequence[Layer], config: ImageConfig) -> None:
     """Writes the archive of an image for linux/amd64. The lowest layer comes first.
 
     `reference` is the complete name (`docker.io/library/busybox:latest`).
     """
-    layers = [Blob("application/vnd.oci.image.layer.v1.tar+gzip", layer.file.read_bytes()) for layer in made]
-    diff_ids = [layer.diff_id for layer in made]
+    layers = [Blob("application/vnd.oci.image.layer.v1.tar+gzip", layer.file.read_bytes()) for layer in image_layers]
+    diff_ids = [layer.diff_id for layer in image_layers]
     image = Blob(
         "application/vnd.oci.image.config.v1+json",
         _json(

@@ -13,7 +13,7 @@ import pytest
 from rich.console import Console
 
 import k8sfromscratch.lab.__main__ as lab_main
-from k8sfromscratch.lab.deployment.events import Event, EventWriter, Timings, remedy_for
+from k8sfromscratch.lab.deployment.events import Event, EventWriter, Timings, find_remedy
 from k8sfromscratch.lab.deployment.progress import Progress
 from k8sfromscratch.lab.providers.libvirt import box
 from k8sfromscratch.lab.providers.vagrant import hooks as vagrant_hooks
@@ -91,9 +91,9 @@ def test_events_pass_the_pipe_completely_and_a_phase_begins_once() -> None:
 
 
 def test_remedies_match_their_causes() -> None:
-    assert "free some space" in remedy_for(["tar: write error: No space left on device"])
-    assert "name servers" in remedy_for(["W: Temporary failure resolving 'deb.debian.org'"])
-    assert "run the command again to continue" in remedy_for(["something unheard of"])
+    assert "free some space" in find_remedy(["tar: write error: No space left on device"])
+    assert "name servers" in find_remedy(["W: Temporary failure resolving 'deb.debian.org'"])
+    assert "run the command again to continue" in find_remedy(["something unheard of"])
 
 
 @pytest.mark.parametrize(
@@ -144,10 +144,10 @@ def test_a_bug_is_not_reported_as_an_error_of_this_host() -> None:
 def test_a_second_run_at_the_same_time_is_rejected(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setattr(lab_main, "LAB_DIR", tmp_path)
     with (
-        lab_main._exclusive(),
+        lab_main._lock_lab(),
         pytest.raises(LabError, match="another `make lab` or `make lab-down` is running"),
-        lab_main._exclusive(),
+        lab_main._lock_lab(),
     ):
         pytest.fail("two at a time")
-    with lab_main._exclusive():
+    with lab_main._lock_lab():
         assert (tmp_path / "up.lock").exists()

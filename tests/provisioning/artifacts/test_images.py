@@ -38,7 +38,7 @@ def test_a_wrong_recipe_names_the_field(tmp_path: Path) -> None:
 def test_wget_of_busybox_takes_a_timeout(needs: Callable[..., None], tmp_path: Path) -> None:
     """Some releases of Debian have one that crashes."""
     needs("mmdebstrap", root=True)
-    base = images._base(load_recipe(RECIPES / "busybox.yaml"), tmp_path / "base")
+    base = images._ensure_base(load_recipe(RECIPES / "busybox.yaml"), tmp_path / "base")
     with socket.create_server(("127.0.0.1", 0)) as server:
         address = f"127.0.0.1:{server.getsockname()[1]}"
         wget = ["chroot", str(base), "wget", "-T", "60", "-q", "-O", "-", f"http://{address}/"]
@@ -62,7 +62,7 @@ def test_a_user_without_root_gets_an_error_before_anything_is_built(
     with pytest.raises(
         MissingTool, match=r"building the container images \(mmdebstrap\) needs root: run the command with sudo"
     ):
-        images._base(load_recipe(next(RECIPES.glob("*.yaml"))), tmp_path / "base")
+        images._ensure_base(load_recipe(next(RECIPES.glob("*.yaml"))), tmp_path / "base")
     with pytest.raises(
         MissingTool, match=r"building a root file system \(mmdebstrap\) needs root: run the command with sudo"
     ):

@@ -115,8 +115,8 @@ def name(debian: str = DEBIAN) -> str:
 
 def ensure(debian: str = DEBIAN) -> Box:
     """Builds the box if it does not exist. Removes boxes with older recipes."""
-    called = name(debian)
-    digest = called.rpartition("-")[2]
+    box_name = name(debian)
+    digest = box_name.rpartition("-")[2]
     directory = CACHE_DIR / "box" / digest
     with cache_lock("box"):
         if not directory.exists():
@@ -129,7 +129,7 @@ def ensure(debian: str = DEBIAN) -> Box:
                 if other != directory:
                     shutil.rmtree(other)
     return Box(
-        called,
+        box_name,
         directory / "box.img",
         directory / "vmlinuz",
         directory / "initrd.img",

@@ -99,16 +99,16 @@ class Host:
         it, and removing the lab deletes all its volumes.
         """
         pool = self._find("storage pool", lambda: self._connection.storagePoolLookupByName(name))
-        there = (
+        existing = (
             None
             if pool is None
             else ElementTree.fromstring(self._call(f"storage pool {name}", lambda: pool.XMLDesc(0))).findtext(
                 "target/path", ""
             )
         )
-        if there is not None and normpath(there) != normpath(path):
+        if existing is not None and normpath(existing) != normpath(path):
             raise LabError(
-                f"libvirt has a storage pool {name!r} in {there}, not in {path}: run `make lab-down` if it is ours,"
+                f"libvirt has a storage pool {name!r} in {existing}, not in {path}: run `make lab-down` if it is ours,"
                 " otherwise remove it or set LAB_NAME"
             )
 
@@ -129,12 +129,12 @@ class Host:
     def free_bytes(self, pool: str) -> int:
         """Returns the current free space. Other programs write to the same file system."""
 
-        def ask() -> int:
+        def read_free_bytes() -> int:
             found = self._pool(pool)
             found.refresh(0)
             return int(found.info()[3])
 
-        return self._call(f"storage pool {pool}", ask)
+        return self._call(f"storage pool {pool}", read_free_bytes)
 
     def volume_path(self, pool: str, name: str) -> str | None:
         found = self._find("volume", lambda: self._pool(pool).storageVolLookupByName(name))
@@ -143,8 +143,8 @@ class Host:
     def create_volume(self, pool: str, name: str, *, format: str, capacity_bytes: int, backing: str = "") -> str:
         """Creates a volume, which must not exist. Returns its path on the host."""
         xml = render("volume", volume=name, format=format, capacity_bytes=capacity_bytes, backing=backing)
-        made = self._call(f"volume {name}", lambda: self._pool(pool).createXML(xml, 0))
-        return str(self._call(f"volume {name}", made.path))
+        new_volume = self._call(f"volume {name}", lambda: self._pool(pool).createXML(xml, 0))
+        return str(self._call(f"volume {name}", new_volume.path))
 
     def fill_volume(self, pool: str, name: str, content: Iterable[bytes]) -> None:
         def send() -> None:
@@ -162,17 +162,17 @@ class Host:
 
         self._call(f"volume {name}", send)
 
-    def rename_volume(self, pool: str, name: str, to: str) -> None:
+    def rename_volume(self, pool: str, name: str, new_name: str) -> None:
         """Copies the volume on the host and deletes the original, because libvirt cannot rename volumes."""
         xml = self._call(f"volume {name}", lambda: self._pool(pool).storageVolLookupByName(name).XMLDesc(0))
-        copied = xml.replace(f"<name>{name}</name>", f"<name>{to}</name>")
+        copied = xml.replace(f"<name>{name}</name>", f"<name>{new_name}</name>")
 
         def copy() -> None:
             source = self._pool(pool).storageVolLookupByName(name)
             self._pool(pool).createXMLFrom(copied, source, 0)
             source.delete(0)
 
-        self._call(f"volume {to}", copy)
+        self._call(f"volume {new_name}", copy)
 
     def volumes(self, pool: str) -> list[str]:
         found = self._find("storage pool", lambda: self._connection.storagePoolLookupByName(pool))
@@ -213,15 +213,15 @@ class Host:
         self._call(f"domain {name}", domain.create)
         return True
 
-    def multiply_processor_weight(self, name: str, times: int) -> None:
-        """Gives a domain that has just started `times` as much processor time as others if the host is busy.
+    def multiply_processor_weight(self, name: str, factor: int) -> None:
+        """Gives a domain that has just started `factor` times as much processor time as others if the host is busy.
 
         A libvirt that runs as a user has no weights, and keeps all domains equal.
         """
         domain = self._connection.lookupByName(name)
         try:
             shares = self._call(f"domain {name}", domain.schedulerParameters)["cpu_shares"]
-            self._call(f"domain {name}", lambda: domain.setSchedulerParameters({"cpu_shares": times * shares}))
+            self._call(f"domain {name}", lambda: domain.setSchedulerParameters({"cpu_shares": factor * shares}))
         except (CommandFailed, KeyError) as error:
             log.info("domain %s has the same processor weight as others: %s", name, error)
 
@@ -253,13 +253,13 @@ class Host:
     def _pool(self, name: str) -> Any:
         return self._connection.storagePoolLookupByName(name)
 
-    def _call(self, what: str, work: Callable[[], T]) -> T:
+    def _call(self, description: str, work: Callable[[], T]) -> T:
         try:
             return _run_in_thread(work)
         except _bindings().libvirtError as error:
-            raise CommandFailed(f"libvirt at {self.uri}: {what}: {error}") from error
+            raise CommandFailed(f"libvirt at {self.uri}: {description}: {error}") from error
 
-    def _find(self, what: str, look_up: Callable[[], T]) -> T | None:
+    def _find(self, description: str, look_up: Callable[[], T]) -> T | None:
         """Returns the result of `look_up`, or None if libvirt reports that the object does not exist."""
         libvirt = _bindings()
         absent = {
@@ -273,7 +273,7 @@ class Host:
         except libvirt.libvirtError as error:
             if error.get_error_code() in absent:
                 return None
-            raise CommandFailed(f"libvirt at {self.uri}: {what}: {error}") from error
+            raise CommandFailed(f"libvirt at {self.uri}: {description}: {error}") from error
 
 
 def read_in_chunks(file: Path) -> Iterable[bytes]:
@@ -292,13 +292,13 @@ def _run_in_thread(work: Callable[[], T]) -> T:
     """
     from gevent import get_hub
 
-    def told() -> tuple[T, None] | tuple[None, Exception]:
+    def run_and_catch() -> tuple[T, None] | tuple[None, Exception]:
         try:
             return work(), None
         except Exception as error:
             return None, error
 
-    result, error = get_hub().threadpool.apply(told)
+    result, error = get_hub().threadpool.apply(run_and_catch)
     if error is not None:
         raise error
     return cast("T", result)

@@ -34,12 +34,12 @@ class VmImage:
 def ensure(image: str, debian: str) -> VmImage:
     """Returns the image in this file, or the box for this Debian release. Raises SpecError or CommandFailed."""
     if image:
-        return _cloud_image(Path(image))
-    made = box.ensure(debian)
-    return VmImage(made.name.rpartition("-")[2], made.disk, made.kernel, made.initrd)
+        return _convert_cloud_image(Path(image))
+    built_box = box.ensure(debian)
+    return VmImage(built_box.name.rpartition("-")[2], built_box.disk, built_box.kernel, built_box.initrd)
 
 
-def _cloud_image(file: Path) -> VmImage:
+def _convert_cloud_image(file: Path) -> VmImage:
     try:
         status = file.stat()
     except OSError as error:

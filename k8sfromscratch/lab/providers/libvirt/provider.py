@@ -31,7 +31,7 @@ from k8sfromscratch.lab.record import LabRecord, LibvirtRecord, MachineRecord
 from k8sfromscratch.lab.spec import ClusterSpec, Machine
 from k8sfromscratch.provisioning.errors import MissingTool, NotReady, SpecError
 from k8sfromscratch.provisioning.paths import CACHE_DIR
-from k8sfromscratch.provisioning.shell import attempt, has
+from k8sfromscratch.provisioning.shell import attempt, is_installed
 
 BOOT_TIMEOUT_S = 300
 CLOUD_IMAGE_BOOT_TIMEOUT_S = 900
@@ -78,12 +78,12 @@ class LibvirtProvider(Provider):
                     )
                 self._host.capabilities()
                 network.check_ranges(self.spec, self._leads_to_machines)
-                made = vm_image.ensure(self.spec.image, self.spec.debian)
+                image = vm_image.ensure(self.spec.image, self.spec.debian)
                 protect_lab()
                 keys.ensure(self.spec)
-                driver = self._driver(made)
-                self._ensure_shared(made)
-                self._prepared = (made, driver)
+                driver = self._select_driver(image)
+                self._ensure_shared(image)
+                self._prepared = (image, driver)
             return self._prepared
 
     def _leads_to_machines(self, device: str | None) -> bool:
@@ -91,35 +91,35 @@ class LibvirtProvider(Provider):
         return urlsplit(self.spec.libvirt_uri).hostname is not None or device == self.spec.libvirt_bridge
 
     def ensure(self, machine: Machine) -> bool:
-        made, driver = self._prepare()
+        image, driver = self._prepare()
         with LabRecord.locked() as record:
-            record.machines.setdefault(machine.name, MachineRecord(root=self._domain(machine.name)))
+            record.machines.setdefault(machine.name, MachineRecord(root=self._domain_name(machine.name)))
         xml = render(
             "domain",
-            domain=self._domain(machine.name),
+            domain=self._domain_name(machine.name),
             lab=self.spec.name,
             driver=driver,
             memory_mb=self.spec.memory_mb,
             cpus=self.spec.cpus,
-            kernel=self._path(f"vmlinuz-{made.tag}") if made.kernel else "",
-            initrd=self._path(f"initrd-{made.tag}") if made.kernel else "",
+            kernel=self._volume_path(f"vmlinuz-{image.tag}") if image.kernel else "",
+            initrd=self._volume_path(f"initrd-{image.tag}") if image.kernel else "",
             kernel_options=box.KERNEL_OPTIONS,
-            disk=self._ensure_disk(machine, made),
+            disk=self._ensure_disk(machine, image),
             seed=self._ensure_seed(machine),
             network=self._network,
             bridge=self.spec.libvirt_bridge,
             mac_address=self.mac_address(machine),
         )
-        started = self._host.ensure_domain(self._domain(machine.name), self.spec.name, xml)
+        started = self._host.ensure_domain(self._domain_name(machine.name), self.spec.name, xml)
         if started and machine.role == "master":
-            self._host.multiply_processor_weight(self._domain(machine.name), CONTROL_PLANE_WEIGHT)
+            self._host.multiply_processor_weight(self._domain_name(machine.name), CONTROL_PLANE_WEIGHT)
         self._wait_ready(machine)
         if not started:
             self._check_key(machine)
         return started
 
     def stop(self, machine: Machine, *, power_off: bool = False) -> None:
-        name = self._domain(machine.name)
+        name = self._domain_name(machine.name)
         if not power_off:
             self._host.shut_down(name)
             deadline = time.monotonic() + STOP_TIMEOUT_S
@@ -128,7 +128,7 @@ class LibvirtProvider(Provider):
         self._host.power_off(name)
 
     def remove(self, name: str) -> None:
-        self._host.remove_domain(self._domain(name), self.spec.name)
+        self._host.remove_domain(self._domain_name(name), self.spec.name)
         self._host.start_pool(self._pool)
         for volume in (f"{name}.qcow2", f"{name}.seed"):
             self._host.remove_volume(self._pool, volume)
@@ -136,23 +136,23 @@ class LibvirtProvider(Provider):
             record.machines.pop(name, None)
 
     def names(self) -> dict[str, bool]:
-        return {name: self._host.domain_runs(self._domain(name)) for name in LabRecord.load().machines}
+        return {name: self._host.domain_runs(self._domain_name(name)) for name in LabRecord.load().machines}
 
     def tear_down(self) -> None:
         with LabRecord.locked() as record:
-            made = record.libvirt
-        if made is not None:
-            self._host = Host(made.uri)
-            self._host.start_pool(made.pool)
+            recorded = record.libvirt
+        if recorded is not None:
+            self._host = Host(recorded.uri)
+            self._host.start_pool(recorded.pool)
         for name in LabRecord.load().machines:
             self.remove(name)
-        if made is None:
+        if recorded is None:
             return
-        for volume in self._host.volumes(made.pool):
-            self._host.remove_volume(made.pool, volume)
-        self._host.remove_pool(made.pool)
-        if made.network:
-            self._host.remove_network(made.network, self.spec.name)
+        for volume in self._host.volumes(recorded.pool):
+            self._host.remove_volume(recorded.pool, volume)
+        self._host.remove_pool(recorded.pool)
+        if recorded.network:
+            self._host.remove_network(recorded.network, self.spec.name)
         with LabRecord.locked() as record:
             record.libvirt = None
 
@@ -171,7 +171,7 @@ class LibvirtProvider(Provider):
     def _network(self) -> str:
         return f"{self.spec.name}-machines"
 
-    def _ensure_shared(self, made: VmImage) -> None:
+    def _ensure_shared(self, image: VmImage) -> None:
         place = f"{self.spec.libvirt_images}/{self._pool}"
         self._host.check_pool(self._pool, place)
         with LabRecord.locked() as record:
@@ -192,12 +192,12 @@ class LibvirtProvider(Provider):
         self._host.ensure_pool(self._pool, render("pool", pool=self._pool, path=place))
         files = [
             (kind, file)
-            for kind, file in (("disk", made.disk), ("vmlinuz", made.kernel), ("initrd", made.initrd))
+            for kind, file in (("disk", image.disk), ("vmlinuz", image.kernel), ("initrd", image.initrd))
             if file is not None
         ]
-        self._check_space(files, made.tag)
+        self._check_space(files, image.tag)
         for kind, file in files:
-            name = f"{kind}-{made.tag}"
+            name = f"{kind}-{image.tag}"
             if self._host.volume_path(self._pool, name) is None:
                 # The volume has a temporary name until it is complete, so that an interrupted upload is repeated.
                 self._host.remove_volume(self._pool, f"{name}.part")
@@ -212,32 +212,32 @@ class LibvirtProvider(Provider):
         image_bytes = sum(
             file.stat().st_size for kind, file in files if self._host.volume_path(self._pool, f"{kind}-{tag}") is None
         )
-        fresh = [
+        new_volume = [
             machine
             for machine in self.spec.machines
             if self._host.volume_path(self._pool, f"{machine.name}.qcow2") is None
         ]
-        needed_bytes, free_bytes = image_bytes + len(fresh) * MACHINE_BYTES, self._host.free_bytes(self._pool)
+        needed_bytes, free_bytes = image_bytes + len(new_volume) * MACHINE_BYTES, self._host.free_bytes(self._pool)
         if free_bytes < needed_bytes:
             raise NotReady(
                 f"libvirt at {self.spec.libvirt_uri}: the storage pool {self._pool} in {self.spec.libvirt_images} has"
-                f" {free_bytes >> 20} MB free, and {needed_bytes >> 20} MB are needed for the image and {len(fresh)}"
+                f" {free_bytes >> 20} MB free, and {needed_bytes >> 20} MB are needed for the image and {len(new_volume)}"
                 " new machines: free some space, or set LAB_LIBVIRT_IMAGES to another directory"
             )
 
-    def _driver(self, made: VmImage) -> str:
+    def _select_driver(self, image: VmImage) -> str:
         if self.spec.driver != "auto":
             return self.spec.driver
         if not self.spec.libvirt_uri.startswith(("qemu:///",)):
             return "kvm" if "<domain type='kvm'" in self._host.capabilities() else "qemu"
-        return "kvm" if kvm_works(made) else "qemu"
+        return "kvm" if kvm_works(image) else "qemu"
 
     # -- one machine
 
-    def _domain(self, name: str) -> str:
+    def _domain_name(self, name: str) -> str:
         return f"{self.spec.name}-{name}"
 
-    def _path(self, volume: str) -> str:
+    def _volume_path(self, volume: str) -> str:
         path = self._host.volume_path(self._pool, volume)
         if path is None:
             raise NotReady(
@@ -245,7 +245,7 @@ class LibvirtProvider(Provider):
             )
         return path
 
-    def _ensure_disk(self, machine: Machine, made: VmImage) -> str:
+    def _ensure_disk(self, machine: Machine, image: VmImage) -> str:
         """Creates the machine's disk as a layer over the image. An existing disk is kept even if its image is old,
         because it contains the cluster's data.
         """
@@ -254,7 +254,11 @@ class LibvirtProvider(Provider):
         if path is not None:
             return path
         return self._host.create_volume(
-            self._pool, volume, format="qcow2", capacity_bytes=DISK_BYTES, backing=self._path(f"disk-{made.tag}")
+            self._pool,
+            volume,
+            format="qcow2",
+            capacity_bytes=DISK_BYTES,
+            backing=self._volume_path(f"disk-{image.tag}"),
         )
 
     def _ensure_seed(self, machine: Machine) -> str:
@@ -263,7 +267,7 @@ class LibvirtProvider(Provider):
         """
         volume = f"{machine.name}.seed"
         path = self._host.volume_path(self._pool, volume)
-        if path is not None and self._host.domain_runs(self._domain(machine.name)):
+        if path is not None and self._host.domain_runs(self._domain_name(machine.name)):
             return path
         mac_address, name_servers = self.mac_address(machine), seed.host_name_servers()
         if self.spec.image:
@@ -281,10 +285,10 @@ class LibvirtProvider(Provider):
         timeout_s = CLOUD_IMAGE_BOOT_TIMEOUT_S if self.spec.image else BOOT_TIMEOUT_S
         deadline = time.monotonic() + timeout_s
         while not answers_ssh(str(machine.address)):
-            if not self._host.domain_runs(self._domain(machine.name)):
+            if not self._host.domain_runs(self._domain_name(machine.name)):
                 raise NotReady(
                     f"machine {machine.name} ended while it was booting; check its console: virsh console"
-                    f" {self._domain(machine.name)}"
+                    f" {self._domain_name(machine.name)}"
                 )
             if time.monotonic() > deadline:
                 raise NotReady(
@@ -299,24 +303,24 @@ class LibvirtProvider(Provider):
         lock.
         """
         while True:
-            done = attempt(
+            result = attempt(
                 self.access(machine).argv("cloud-init status --wait --long"),
                 timeout_s=max(deadline - time.monotonic(), ANSWER_TIMEOUT_S),
             )
-            if done.returncode in CLOUD_INIT_DONE:
+            if result.returncode in CLOUD_INIT_DONE:
                 return
-            if done.returncode != SSH_FAILED:
-                said = (done.stdout + done.stderr).strip(" .\n")[-300:]
+            if result.returncode != SSH_FAILED:
+                output = (result.stdout + result.stderr).strip(" .\n")[-300:]
                 raise NotReady(
                     f"machine {machine.name} is running, but its cloud-init failed; see /var/log/cloud-init.log there:"
-                    f" {said}"
+                    f" {output}"
                 )
-            if "connect" not in done.stderr.lower():
+            if "connect" not in result.stderr.lower():
                 return  # it rejects the lab's keys, which the next connection reports
             if time.monotonic() > deadline:
                 raise NotReady(
                     f"machine {machine.name} did not respond to SSH at {machine.address} until cloud-init ended:"
-                    f" {done.stderr.strip()[-300:]}"
+                    f" {result.stderr.strip()[-300:]}"
                 )
             time.sleep(POLL_S)
 
@@ -324,33 +328,33 @@ class LibvirtProvider(Provider):
         """Raises NotReady if a running machine rejects the lab's keys. A machine has the keys that it was started with,
         and `.lab` may have been deleted since.
         """
-        done = attempt(self.access(machine).argv("true"), timeout_s=ANSWER_TIMEOUT_S)
-        if done.returncode != 0:
+        result = attempt(self.access(machine).argv("true"), timeout_s=ANSWER_TIMEOUT_S)
+        if result.returncode != 0:
             raise NotReady(
                 f"machine {machine.name} is running at {machine.address}, but with other keys than this lab's"
-                f" ({keys.KEY_FILE.parent}): {done.stderr.strip()[-300:]}: virsh destroy {self._domain(machine.name)},"
+                f" ({keys.KEY_FILE.parent}): {result.stderr.strip()[-300:]}: virsh destroy {self._domain_name(machine.name)},"
                 " and run the command again to start it with these keys; or run `make lab-down`"
             )
 
 
-def kvm_works(made: VmImage) -> bool:
+def kvm_works(image: VmImage) -> bool:
     """Returns whether a guest with KVM prints its kernel's first line. The result is cached until this host reboots."""
-    if not has("qemu-system-x86_64"):
+    if not is_installed("qemu-system-x86_64"):
         raise MissingTool("qemu-system-x86_64 is not installed: install qemu-system-x86, or set LAB_DRIVER=kvm or qemu")
     with open("/proc/sys/kernel/random/boot_id") as boot:
-        remembered = CACHE_DIR / "kvm" / boot.read().strip()
-    if remembered.exists():
-        return remembered.read_text() == "yes"
-    works = _prints_with_kvm(made)
+        cache_file = CACHE_DIR / "kvm" / boot.read().strip()
+    if cache_file.exists():
+        return cache_file.read_text() == "yes"
+    is_working = _prints_with_kvm(image)
     with suppress(PermissionError):  # if the cache belongs to another user, the next run tests again
-        remembered.parent.mkdir(parents=True, exist_ok=True)
-        for other in remembered.parent.iterdir():
+        cache_file.parent.mkdir(parents=True, exist_ok=True)
+        for other in cache_file.parent.iterdir():
             other.unlink()
-        remembered.write_text("yes" if works else "no")
-    return works
+        cache_file.write_text("yes" if is_working else "no")
+    return is_working
 
 
-def _prints_with_kvm(made: VmImage) -> bool:
+def _prints_with_kvm(image: VmImage) -> bool:
     options = [
         "-machine",
         "q35,accel=kvm",
@@ -365,14 +369,16 @@ def _prints_with_kvm(made: VmImage) -> bool:
         "-serial",
         "stdio",
     ]
-    if made.kernel:
-        boot = ["-kernel", str(made.kernel), "-append", "console=ttyS0 earlyprintk=serial panic=-1"]
+    if image.kernel:
+        boot = ["-kernel", str(image.kernel), "-append", "console=ttyS0 earlyprintk=serial panic=-1"]
     else:
-        boot = ["-drive", f"file={made.disk},format=qcow2,if=virtio,snapshot=on"]
+        boot = ["-drive", f"file={image.disk},format=qcow2,if=virtio,snapshot=on"]
     command = ["qemu-system-x86_64", *options, *boot]
     try:
-        done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, timeout=KVM_TRIAL_S, check=False)
-        printed = done.stdout
+        result = subprocess.run(
+            command, stdin=subprocess.DEVNULL, capture_output=True, timeout=KVM_TRIAL_S, check=False
+        )
+        output = result.stdout
     except subprocess.TimeoutExpired as error:
-        printed = error.stdout or b""
-    return b"Linux version" in printed
+        output = error.stdout or b""
+    return b"Linux version" in output

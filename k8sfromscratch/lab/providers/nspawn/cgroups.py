@@ -34,14 +34,14 @@ def create(name: str) -> list[Path]:
     return joins
 
 
-def set_processor_weight(name: str, times: int) -> None:
-    """Gives the cgroup `times` as much processor time as a default one if the host is busy. An idle host does not limit
+def set_processor_weight(name: str, factor: int) -> None:
+    """Gives the cgroup `factor` times as much processor time as a default one if the host is busy. An idle host does not limit
     it.
     """
     for hierarchy in list_hierarchies():
         for file, usual in PROCESSOR_WEIGHTS.items():
             if (hierarchy / name / file).exists():
-                (hierarchy / name / file).write_text(str(times * usual))
+                (hierarchy / name / file).write_text(str(factor * usual))
 
 
 def set_memory_limit(name: str, limit_bytes: int) -> None:
@@ -65,15 +65,15 @@ def processes(name: str) -> set[int]:
 def remove(name: str, *, timeout_s: float = 60) -> None:
     """Kills all processes in the cgroup, which belong to this lab, and removes it with its children."""
     deadline = time.monotonic() + timeout_s
-    while left := processes(name):
-        for pid in left:
+    while remaining := processes(name):
+        for pid in remaining:
             try:
                 os.kill(pid, signal.SIGKILL)
             except ProcessLookupError:
                 continue
         if time.monotonic() > deadline:
             raise NotReady(
-                f"processes {sorted(left)} of cgroup {name} were killed but do not end: /proc/PID/stack shows what they"
+                f"processes {sorted(remaining)} of cgroup {name} were killed but do not end: /proc/PID/stack shows what they"
                 " wait for. Then run the command again"
             )
         time.sleep(0.05)

@@ -62,9 +62,9 @@ def ensure(node_image: Path, images: Collection[Image]) -> Path:
 
 
 def _ensure(node_image: Path, images: Collection[Image]) -> Path:
-    made_from = [node_image.name, CONFIG, MAKE, *KEPT, *(f"{image.reference} {image.digest}" for image in images)]
+    inputs = [node_image.name, CONFIG, MAKE, *KEPT, *(f"{image.reference} {image.digest}" for image in images)]
     directory = CACHE_DIR / "containerd"
-    store = directory / hashlib.sha256("\n".join(made_from).encode()).hexdigest()[:16]
+    store = directory / hashlib.sha256("\n".join(inputs).encode()).hexdigest()[:16]
     if store.exists():
         return store
     scratch = store.with_suffix(".scratch")
@@ -98,13 +98,13 @@ def _ensure(node_image: Path, images: Collection[Image]) -> Path:
     return store
 
 
-def copy_to(store: Path, to: Path) -> None:
-    """Fills the directory `to` with the data directory. Uses hard links if both are on the same file system, and copies
+def copy_to(store: Path, destination: Path) -> None:
+    """Fills `destination` with the data directory. Uses hard links if both are on the same file system, and copies
     files that containerd changes.
     """
-    linked = store.stat().st_dev == to.stat().st_dev
-    run(["cp", "--archive", *(["--link"] if linked else ["--reflink=auto"]), f"{store}/.", to], timeout_s=300)
-    for file in sorted(to.glob(DATABASES)) if linked else ():
-        own = file.with_name(file.name + ".own")
-        shutil.copy2(file, own)
-        own.replace(file)
+    linked = store.stat().st_dev == destination.stat().st_dev
+    run(["cp", "--archive", *(["--link"] if linked else ["--reflink=auto"]), f"{store}/.", destination], timeout_s=300)
+    for file in sorted(destination.glob(DATABASES)) if linked else ():
+        private_copy = file.with_name(file.name + ".own")
+        shutil.copy2(file, private_copy)
+        private_copy.replace(file)

@@ -101,7 +101,7 @@ class NspawnProvider(Provider):
 
     def ensure(self, machine: Machine) -> bool:
         self.prepare()
-        started = not self._running(machine.name)
+        started = not self._is_running(machine.name)
         if started:
             self._define(machine)
             self._start(machine)
@@ -110,10 +110,10 @@ class NspawnProvider(Provider):
         return started
 
     def stop(self, machine: Machine, *, power_off: bool = False) -> None:
-        self._end(machine.name, power_off=power_off)
+        self._stop_machine(machine.name, power_off=power_off)
 
     def remove(self, name: str) -> None:
-        self._end(name, power_off=True)
+        self._stop_machine(name, power_off=True)
         with LabRecord.locked() as record:
             known = record.machines.get(name)
         if known is not None:
@@ -125,7 +125,7 @@ class NspawnProvider(Provider):
         return f"{SHIPPED_INSIDE}/{file.name}" if file.parent == SHIPPED else None
 
     def names(self) -> dict[str, bool]:
-        return {name: self._running(name) for name in LabRecord.load().machines}
+        return {name: self._is_running(name) for name in LabRecord.load().machines}
 
     def tear_down(self) -> None:
         for name in LabRecord.load().machines:
@@ -146,8 +146,8 @@ class NspawnProvider(Provider):
         machines = LabRecord.load().machines
         for machine in self.spec.machines:
             name = self._full_name(machine)
-            ours = machine.name in machines and machines[machine.name].cgroup == name
-            if not ours and cgroups.processes(name):
+            is_ours = machine.name in machines and machines[machine.name].cgroup == name
+            if not is_ours and cgroups.processes(name):
                 raise LabError(
                     f"another lab named {self.spec.name!r} runs on this host: remove it where it was created, or set"
                     " LAB_NAME and LAB_MACHINE_CIDR"
@@ -158,28 +158,28 @@ class NspawnProvider(Provider):
 
     def _define(self, machine: Machine) -> None:
         """Creates the machine's own files. The directory has a temporary name until it is complete."""
-        place = LAB_DIR / "machines" / machine.name
+        machine_directory = LAB_DIR / "machines" / machine.name
         with LabRecord.locked() as record:
-            known = record.machines.setdefault(machine.name, MachineRecord(root=str(place)))
-        if place.exists():
+            known = record.machines.setdefault(machine.name, MachineRecord(root=str(machine_directory)))
+        if machine_directory.exists():
             if not known.layers:
                 raise LabError(
                     f"machine {machine.name} was created by an earlier version of the lab: run `make lab-down` first"
                 )
             return
         image = self.image()
-        made = artifacts.ensure(monitoring=self.spec.monitoring)
-        environment = made.environment
-        fits = environment.compiled and (image / environment.interpreter.lstrip("/")).exists()
-        trees = [*(environment.trees if fits else ()), image]
-        fresh = place.with_suffix(".new")
+        built_artifacts = artifacts.ensure(monitoring=self.spec.monitoring)
+        environment = built_artifacts.environment
+        is_compatible = environment.compiled and (image / environment.interpreter.lstrip("/")).exists()
+        trees = [*(environment.trees if is_compatible else ()), image]
+        fresh = machine_directory.with_suffix(".new")
         shutil.rmtree(fresh, ignore_errors=True)
         for part in ("upper", "work", "root", "containerd", "docker"):
             (fresh / part).mkdir(parents=True)
         (fresh / "upper").chmod(0o755)
         # Otherwise the roles install containerd. Docker stores its images itself, and the roles load them.
         has_images = (image / "usr/bin/containerd").exists() and self.spec.runtime == "containerd"
-        store = image_store.ensure(image, made.images) if has_images else fresh / "containerd"
+        store = image_store.ensure(image, built_artifacts.images) if has_images else fresh / "containerd"
         if has_images and not self.spec.disk_gb:
             image_store.copy_to(store, fresh / "containerd")
         for name, (mode, text) in self._own_files(machine).items():
@@ -193,13 +193,13 @@ class NspawnProvider(Provider):
                 shutil.rmtree(fresh / part)
         with LabRecord.locked() as record:
             record.machines[machine.name].layers = [str(tree) for tree in trees]
-        fresh.rename(place)
+        fresh.rename(machine_directory)
         for tree in trees:
-            layers.mark_used(tree, place)
+            layers.mark_used(tree, machine_directory)
 
     def _own_files(self, machine: Machine) -> dict[str, tuple[int, str]]:
-        own = seed.files(self.spec, machine, {"Name": "host0"}, name_servers=seed.host_name_servers())
-        return {**own, "etc/machine-id": (0o444, f"{uuid.uuid4().hex}\n")}
+        seed_files = seed.files(self.spec, machine, {"Name": "host0"}, name_servers=seed.host_name_servers())
+        return {**seed_files, "etc/machine-id": (0o444, f"{uuid.uuid4().hex}\n")}
 
     def _start(self, machine: Machine) -> None:
         full_name = self._full_name(machine)
@@ -212,36 +212,42 @@ class NspawnProvider(Provider):
         attempt(["ip", "link", "delete", f"vb-{full_name}"])
         joins = cgroups.create(full_name)
         cgroups.set_memory_limit(full_name, self.spec.memory_mb << 20)
-        place = Path(known.root)
-        own = place / disk.MOUNT_POINT if disk.has_disk(place) else place
+        machine_directory = Path(known.root)
+        data_directory = machine_directory / disk.MOUNT_POINT if disk.has_disk(machine_directory) else machine_directory
         for tree in known.layers:
             if not Path(tree).is_dir():
                 raise LabError(
                     f"machine {machine.name} needs {tree}, which no longer exists: run `make lab-down`, then `make lab`"
                 )
         SHIPPED.mkdir(parents=True, exist_ok=True)
-        (place / "root").mkdir(exist_ok=True)
-        options = f"lowerdir={':'.join(known.layers)},upperdir={own / 'upper'},workdir={own / 'work'}"
+        (machine_directory / "root").mkdir(exist_ok=True)
+        options = (
+            f"lowerdir={':'.join(known.layers)},upperdir={data_directory / 'upper'},workdir={data_directory / 'work'}"
+        )
         mounted = [
             "unshare",
             "--mount",
             "--propagation=private",
-            *(disk.mount_words(place) if disk.has_disk(place) else ()),
+            *(disk.mount_words(machine_directory) if disk.has_disk(machine_directory) else ()),
             "sh",
             "-c",
             MOUNT,
             "mount",
             options,
-            str(place / "root"),
+            str(machine_directory / "root"),
         ]
         command = [
             *mounted,
             "systemd-nspawn",
             "--quiet",
             "--boot",
-            f"--directory={place / 'root'}",
-            f"--bind={own / 'containerd'}:/var/lib/containerd",
-            *([f"--bind={own / 'docker'}:/var/lib/docker"] if own != place or (place / "docker").is_dir() else []),
+            f"--directory={machine_directory / 'root'}",
+            f"--bind={data_directory / 'containerd'}:/var/lib/containerd",
+            *(
+                [f"--bind={data_directory / 'docker'}:/var/lib/docker"]
+                if data_directory != machine_directory or (machine_directory / "docker").is_dir()
+                else []
+            ),
             f"--bind-ro={SHIPPED}:{SHIPPED_INSIDE}",
             f"--bind={self._shared_directory()}:{SHARED_INSIDE}",
             f"--machine={full_name}",
@@ -275,12 +281,12 @@ class NspawnProvider(Provider):
         pid = int(run([*launcher, *command], env={"PATH": os.environ["PATH"], "LANG": "C.UTF-8"}))
         with LabRecord.locked() as record:
             record.machines[machine.name].pid = pid
-            record.machines[machine.name].start_time = _start_time(pid)
+            record.machines[machine.name].start_time = _read_start_time(pid)
 
     def _wait_ready(self, machine: Machine) -> None:
         deadline = time.monotonic() + BOOT_TIMEOUT_S
         while not answers_ssh(str(machine.address)):
-            if not self._running(machine.name):
+            if not self._is_running(machine.name):
                 console = LAB_DIR / "machines" / f"{machine.name}.console"
                 raise NotReady(
                     f"machine {machine.name} ended while it was booting; the end of its console output:"
@@ -292,26 +298,26 @@ class NspawnProvider(Provider):
                 )
             time.sleep(POLL_S)
 
-    def _running(self, name: str) -> bool:
+    def _is_running(self, name: str) -> bool:
         known = LabRecord.load().machines.get(name)
         return (
             known is not None
             and known.pid is not None
             and known.start_time is not None
-            and _start_time(known.pid) == known.start_time
+            and _read_start_time(known.pid) == known.start_time
         )
 
-    def _end(self, name: str, *, power_off: bool) -> None:
+    def _stop_machine(self, name: str, *, power_off: bool) -> None:
         with LabRecord.locked() as record:
             known = record.machines.get(name)
         if known is None:
             return
-        if known.pid is not None and self._running(name):
+        if known.pid is not None and self._is_running(name):
             # After SIGTERM, nspawn requests a shutdown from the machine's systemd. Removing the cgroup kills remaining
             # processes.
             os.kill(known.pid, signal.SIGKILL if power_off else signal.SIGTERM)
             deadline = time.monotonic() + STOP_TIMEOUT_S
-            while self._running(name):
+            while self._is_running(name):
                 if time.monotonic() > deadline:
                     os.kill(known.pid, signal.SIGKILL)
                 time.sleep(POLL_S)
@@ -334,7 +340,7 @@ def _make_directories_like(image: Path, upper: Path, directory: Path) -> None:
                 (upper / each).chmod(0o700)
 
 
-def _start_time(pid: int) -> int | None:
+def _read_start_time(pid: int) -> int | None:
     """Returns field 22 of /proc/PID/stat, or None if the process does not exist or is a zombie."""
     try:
         fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()

@@ -30,42 +30,42 @@ from k8sfromscratch.provisioning.paths import ROOT
 DEPLOY = (sys.executable, "-m", "pyinfra", "inventories/vagrant.py", "deploy.py", "-y", "--fail-percent=0")
 
 
-def starting(name: str) -> None:
-    with _locked() as directory:
+def mark_stopped(name: str) -> None:
+    with _lock_directory() as directory:
         (directory / "up" / name).unlink(missing_ok=True)
 
 
-def started(
-    name: str, spec: ClusterSpec, answers: Callable[[str], bool] = answers_ssh, deploy: Sequence[str] = DEPLOY
+def deploy_if_all_run(
+    name: str, spec: ClusterSpec, responds: Callable[[str], bool] = answers_ssh, deploy: Sequence[str] = DEPLOY
 ) -> int:
     """Returns the exit code of the deployment, or 0 if no deployment was necessary."""
-    with _locked() as directory:
+    with _lock_directory() as directory:
         (directory / "up" / name).write_text(vagrant.machine_id(name))
-        missing = [machine.name for machine in spec.machines if not _is_up(directory, machine, answers)]
+        missing = [machine.name for machine in spec.machines if not _is_up(directory, machine, responds)]
         if missing:
-            _say(f"{name} is running. Waiting for {', '.join(missing)} before the cluster is deployed")
+            _print_now(f"{name} is running. Waiting for {', '.join(missing)} before the cluster is deployed")
             return 0
         run, last = os.environ.get("KFS_VAGRANT_RUN", ""), directory / "deployed-by"
         if run and last.exists() and last.read_text() == run:
             return 0
         last.unlink(missing_ok=True)
-        _say(f"All {len(spec.machines)} machines are running: deploying the cluster")
-        done = subprocess.run(deploy, cwd=ROOT, stdin=subprocess.DEVNULL, check=False)
-        if done.returncode != 0:
-            _say(
+        _print_now(f"All {len(spec.machines)} machines are running: deploying the cluster")
+        result = subprocess.run(deploy, cwd=ROOT, stdin=subprocess.DEVNULL, check=False)
+        if result.returncode != 0:
+            _print_now(
                 "The deployment failed with the error above. To continue, run `vagrant up` or `pyinfra"
                 " inventories/vagrant.py deploy.py`"
             )
-            return done.returncode
+            return result.returncode
         last.write_text(run)
-    _say(
+    _print_now(
         f"The cluster is ready. Use it with: {kubectl.ensure()} --kubeconfig {directory / 'admin.kubeconfig'} get nodes"
     )
     return 0
 
 
-def gone(name: str) -> None:
-    with _locked() as directory:
+def remove_machine_files(name: str) -> None:
+    with _lock_directory() as directory:
         (directory / "up" / name).unlink(missing_ok=True)
         for file in directory.glob(f"known_hosts-{name}-*"):
             file.unlink()
@@ -73,18 +73,18 @@ def gone(name: str) -> None:
             shutil.rmtree(directory)
 
 
-def _is_up(directory: Path, machine: Machine, answers: Callable[[str], bool]) -> bool:
+def _is_up(directory: Path, machine: Machine, responds: Callable[[str], bool]) -> bool:
     stamp = directory / "up" / machine.name
     try:
         return (
-            stamp.exists() and stamp.read_text() == vagrant.machine_id(machine.name) and answers(str(machine.address))
+            stamp.exists() and stamp.read_text() == vagrant.machine_id(machine.name) and responds(str(machine.address))
         )
     except NotReady:
         return False  # removed without the hooks
 
 
 @contextmanager
-def _locked() -> Iterator[Path]:
+def _lock_directory() -> Iterator[Path]:
     """Yields the directory of the cluster. Only one process can use it at a time."""
     directory = vagrant.directory()
     directory.parent.mkdir(parents=True, exist_ok=True)
@@ -94,7 +94,7 @@ def _locked() -> Iterator[Path]:
         yield directory
 
 
-def _say(text: str) -> None:
+def _print_now(text: str) -> None:
     print(text, flush=True)
 
 
@@ -103,12 +103,12 @@ def main(argv: Sequence[str]) -> int:
         match list(argv):
             case ["starting", name]:
                 load_spec().machine(name)  # an invalid configuration is reported before Vagrant creates the machine
-                starting(name)
+                mark_stopped(name)
                 return 0
             case ["started", name]:
-                return started(name, load_spec())
+                return deploy_if_all_run(name, load_spec())
             case ["gone", name]:
-                gone(name)
+                remove_machine_files(name)
                 return 0
             case _:
                 print(__doc__, file=sys.stderr)

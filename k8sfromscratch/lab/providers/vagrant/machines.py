@@ -50,15 +50,15 @@ def directory() -> Path:
 
 
 @cache
-def machines() -> tuple[VagrantMachine, ...]:
+def list_running_machines() -> tuple[VagrantMachine, ...]:
     """Returns the running machines."""
-    running = [name for name, state in all_states().items() if state == "running"]
+    running = [name for name, state in read_states().items() if state == "running"]
     if not running:
         return ()
     # The known_hosts files need the directory. It does not exist if the machines were started without the hooks.
     ensure_private_directory(directory())
     found = []
-    for name, options in ssh_options(ask("ssh-config", *running)).items():
+    for name, options in parse_ssh_config(query_vagrant("ssh-config", *running)).items():
         known_hosts = directory() / f"known_hosts-{name}-{machine_id(name)}"
         found.append(
             VagrantMachine(
@@ -73,11 +73,11 @@ def machines() -> tuple[VagrantMachine, ...]:
     return tuple(found)
 
 
-def all_states() -> dict[str, str]:
-    return states(ask("status", "--machine-readable"))
+def read_states() -> dict[str, str]:
+    return parse_states(query_vagrant("status", "--machine-readable"))
 
 
-def ask(*words: str) -> str:
+def query_vagrant(*words: str) -> str:
     """Returns the output of a command of Vagrant that changes nothing.
 
     Even such a command locks the machines, and fails if another one has locked them. So this function tries again for
@@ -101,12 +101,12 @@ def machine_id(name: str) -> str:
     raise NotReady(f"Vagrant has no machine {name}: run `vagrant up` to create it")
 
 
-def by_libvirt(name: str) -> bool:
+def is_libvirt_machine(name: str) -> bool:
     """Returns whether vagrant-libvirt created the machine."""
     return (dotfile() / "machines" / name / "libvirt" / "id").exists()
 
 
-def states(machine_readable: str) -> dict[str, str]:
+def parse_states(machine_readable: str) -> dict[str, str]:
     """Parses the output of `vagrant status --machine-readable`, lines of `time,machine,type,data`. Returns the state of
     each machine.
     """
@@ -114,7 +114,7 @@ def states(machine_readable: str) -> dict[str, str]:
     return {row[1]: row[3] for row in rows if len(row) > 3 and row[2] == "state"}
 
 
-def ssh_options(config: str) -> dict[str, dict[str, str]]:
+def parse_ssh_config(config: str) -> dict[str, dict[str, str]]:
     """Parses ssh_config. Returns the options of each host. If an option is repeated, the first value counts, as in
     OpenSSH.
     """

@@ -30,7 +30,7 @@ class VagrantProvider(Provider):
         return vagrant.directory()
 
     def access(self, machine: Machine) -> Access:
-        for found in vagrant.machines():
+        for found in vagrant.list_running_machines():
             if found.name == machine.name:
                 return Access(found.address, found.key, found.known_hosts, found.user, found.port)
         raise NotReady(f"machine {machine.name} does not run: `vagrant up {machine.name}`")
@@ -62,7 +62,7 @@ class VagrantProvider(Provider):
         return True
 
     def stop(self, machine: Machine, *, power_off: bool = False) -> None:
-        if power_off and vagrant.by_libvirt(machine.name):
+        if power_off and vagrant.is_libvirt_machine(machine.name):
             # vagrant-libvirt's `halt --force` does the same as `halt`, and fails if the shutdown takes a minute.
             Host(os.environ.get("LIBVIRT_DEFAULT_URI", "qemu:///system")).power_off(f"{self.spec.name}-{machine.name}")
         else:
@@ -76,7 +76,7 @@ class VagrantProvider(Provider):
         run(["vagrant", "destroy", "--force", name], cwd=ROOT, timeout_s=COMMAND_TIMEOUT_S)
 
     def names(self) -> dict[str, bool]:
-        return {name: state == "running" for name, state in vagrant.all_states().items() if state != "not_created"}
+        return {name: state == "running" for name, state in vagrant.read_states().items() if state != "not_created"}
 
     def tear_down(self) -> None:
         run(["vagrant", "destroy", "--force"], cwd=ROOT, timeout_s=COMMAND_TIMEOUT_S)

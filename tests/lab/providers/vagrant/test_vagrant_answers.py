@@ -7,7 +7,7 @@ import pytest
 from k8sfromscratch.lab.providers.libvirt.host import Host
 from k8sfromscratch.lab.providers.vagrant import machines as answers
 from k8sfromscratch.lab.providers.vagrant import provider as vagrant
-from k8sfromscratch.lab.providers.vagrant.machines import ssh_options, states
+from k8sfromscratch.lab.providers.vagrant.machines import parse_ssh_config, parse_states
 from k8sfromscratch.lab.spec import ClusterSpec
 from k8sfromscratch.provisioning.errors import CommandFailed
 
@@ -41,11 +41,11 @@ Host worker-1
 
 
 def test_states_of_machines_are_parsed() -> None:
-    assert states(STATUS) == {"master-1": "running", "worker-1": "not_created"}
+    assert parse_states(STATUS) == {"master-1": "running", "worker-1": "not_created"}
 
 
 def test_ssh_options_of_machines_are_parsed() -> None:
-    hosts = ssh_options(SSH_CONFIG)
+    hosts = parse_ssh_config(SSH_CONFIG)
     assert list(hosts) == ["master-1", "worker-1"] and hosts["worker-1"]["Port"] == "2222"
     options = hosts["master-1"]
     assert (options["HostName"], options["User"], options["Port"]) == ("192.168.121.57", "vagrant", "22")
@@ -61,11 +61,11 @@ def test_a_locked_machine_is_asked_again(tmp_path: Path, monkeypatch: pytest.Mon
     )
     program.chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
-    assert answers.ask("status", "--machine-readable") == "status --machine-readable\n"
+    assert answers.query_vagrant("status", "--machine-readable") == "status --machine-readable\n"
     program.write_text(f"#!/bin/sh\necho '{locked}' >&2; exit 1\n")
     monkeypatch.setattr(answers, "LOCKED_MAX_S", 0)
     with pytest.raises(CommandFailed, match="another Vagrant process"):
-        answers.ask("status")
+        answers.query_vagrant("status")
 
 
 @pytest.mark.parametrize(
@@ -102,5 +102,5 @@ def test_the_directory_for_keys_is_created_if_machines_started_without_hooks(
     monkeypatch.setattr(
         answers, "run", lambda command, **_more: STATUS if "status" in command else SSH_CONFIG.partition("\n\n")[0]
     )
-    (machine,) = answers.machines.__wrapped__()
+    (machine,) = answers.list_running_machines.__wrapped__()
     assert machine.known_hosts.parent.is_dir()

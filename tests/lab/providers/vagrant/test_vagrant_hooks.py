@@ -32,17 +32,17 @@ class Vagrant:
         file.write_text(f"{made}-{name}")
 
     def up(self, name: str, exit_code: int = 0) -> int:
-        vagrant_hooks.starting(name)
+        vagrant_hooks.mark_stopped(name)
         self.make(name)
         return self.started(name, exit_code)
 
     def started(self, name: str, exit_code: int = 0) -> int:
         deploy = f"open({str(self.deploys)!r}, 'a').write({name!r} + ' '); raise SystemExit({exit_code})"
-        return vagrant_hooks.started(name, SPEC, self.answering.__contains__, (sys.executable, "-c", deploy))
+        return vagrant_hooks.deploy_if_all_run(name, SPEC, self.answering.__contains__, (sys.executable, "-c", deploy))
 
     def destroy(self, name: str) -> None:
         (self.directory / "machines" / name / "libvirt" / "id").unlink()
-        vagrant_hooks.gone(name)
+        vagrant_hooks.remove_machine_files(name)
 
 
 @pytest.fixture

@@ -8,7 +8,7 @@ facts:
     /usr/local/lib/k8sfromscratch/apply.py: changed
     admin.kubeconfig: changed
     all: as wanted
-  Unapplied: [unknown]
+  UnappliedObjects: [unknown]
 operations:
   - Manifests:
       - write /usr/local/lib/k8sfromscratch/apply.py 755 root:root

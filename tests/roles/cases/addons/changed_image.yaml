@@ -3,7 +3,7 @@ groups: [masters]
 arguments: {image: 'docker.io/k8sfromscratch/addons:2'}
 facts:
   Files: {/etc/kubernetes/manifests.d/dns.yaml: changed, /etc/kubernetes/manifests.d/local-path.yaml: changed, /etc/kubernetes/manifests.d/ingress.yaml: changed, all: as wanted}
-  Unapplied: [/etc/kubernetes/manifests.d/dns.yaml]
+  UnappliedObjects: [/etc/kubernetes/manifests.d/dns.yaml]
 operations:
   - Manifests:
       - write /etc/kubernetes/manifests.d/dns.yaml 600 root:root

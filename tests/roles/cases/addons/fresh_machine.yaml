@@ -2,7 +2,7 @@ about: manifests and objects are missing
 groups: [masters]
 facts:
   Files: {all: absent}
-  Unapplied: [nothing yet]
+  UnappliedObjects: [nothing yet]
 operations:
   - Manifests:
       - write /usr/local/lib/k8sfromscratch/apply.py 755 root:root

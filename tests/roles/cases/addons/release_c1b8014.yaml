@@ -2,7 +2,7 @@ about: the manifest and the permissions of a user that could change every node a
 groups: [masters]
 facts:
   Files: {/etc/kubernetes/manifests.d/flannel.yaml: left over, /etc/kubernetes/manifests.d/removed.yaml: absent, all: as wanted}
-  Unapplied: [ClusterRoleBinding/flannel, ClusterRole/flannel]
+  UnappliedObjects: [ClusterRoleBinding/flannel, ClusterRole/flannel]
 operations:
   - Manifests:
       - write /etc/kubernetes/manifests.d/removed.yaml 600 root:root

@@ -2,5 +2,5 @@ about: all objects match their manifests
 groups: [masters]
 facts:
   Files: {all: as wanted}
-  Unapplied: []
+  UnappliedObjects: []
 operations: []

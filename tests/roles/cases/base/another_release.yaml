@@ -6,7 +6,7 @@ facts:
   Files: {all: absent}
   MissingModules: []
   MissingUsers: all
-  Texts:
+  FirstLines:
     /proc/sys/net/ipv4/ip_forward: 0
     /proc/sys/net/bridge/bridge-nf-call-iptables: absent
     /proc/sys/net/bridge/bridge-nf-call-ip6tables: absent

@@ -5,7 +5,7 @@ facts:
   Files: {all: as wanted}
   MissingModules: []
   MissingUsers: []
-  Texts:
+  FirstLines:
     /proc/sys/net/ipv4/ip_forward: 1
     /proc/sys/net/bridge/bridge-nf-call-iptables: 1
     /proc/sys/net/bridge/bridge-nf-call-ip6tables: 1

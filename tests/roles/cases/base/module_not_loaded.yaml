@@ -5,7 +5,7 @@ facts:
   Files: {/etc/modules-load.d/k8sfromscratch.conf: changed, all: as wanted}
   MissingModules: [br_netfilter]
   MissingUsers: []
-  Texts:
+  FirstLines:
     /proc/sys/net/ipv4/ip_forward: 1
     /proc/sys/net/bridge/bridge-nf-call-iptables: absent
     /proc/sys/net/bridge/bridge-nf-call-ip6tables: absent

@@ -1,7 +1,7 @@
 about: the node is not Ready yet, and DNS does not respond
 groups: [workers]
 facts:
-  Answers: {all: false}
+  CommandSucceeds: {all: false}
 operations:
   - This machine's node is Ready:
       - wait up to 90 s for kubelet.service

@@ -1,5 +1,5 @@
 about: both checks succeed, so there is nothing to wait for
 groups: [workers]
 facts:
-  Answers: {all: true}
+  CommandSucceeds: {all: true}
 operations: []

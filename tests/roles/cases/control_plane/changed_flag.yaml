@@ -4,7 +4,7 @@ data: {node_port_range: 31000-31999}
 facts:
   Files: {/etc/systemd/system/kube-apiserver.service: changed, all: as wanted}
   Units: {kube-apiserver.service: changed, all: as wanted}
-  Answers: {all: true}
+  CommandSucceeds: {all: true}
 operations:
   - kube-apiserver:
       - write /etc/systemd/system/kube-apiserver.service 600 root:root

@@ -3,7 +3,7 @@ groups: [masters]
 facts:
   Files: {all: as wanted}
   Units: {kube-controller-manager.service: {wanted: true, active: false, inputs: ''}, all: as wanted}
-  Answers: {all: true}
+  CommandSucceeds: {all: true}
 operations:
   - kube-controller-manager and kube-scheduler:
       - systemctl restart kube-controller-manager.service

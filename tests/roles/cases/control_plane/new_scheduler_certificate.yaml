@@ -3,7 +3,7 @@ groups: [masters]
 facts:
   Files: {/etc/kubernetes/scheduler.kubeconfig: changed, /etc/systemd/system/kube-scheduler.service: changed, all: as wanted}
   Units: {kube-scheduler.service: changed, all: as wanted}
-  Answers: {all: true}
+  CommandSucceeds: {all: true}
 operations:
   - Certificates and kubeconfigs:
       - write /etc/kubernetes/scheduler.kubeconfig 600 kube-scheduler:kube-scheduler

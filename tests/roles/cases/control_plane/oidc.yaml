@@ -7,7 +7,7 @@ facts:
     /etc/systemd/system/kube-apiserver.service: changed
     all: as wanted
   Units: {kube-apiserver.service: changed, all: as wanted}
-  Answers: {all: true}
+  CommandSucceeds: {all: true}
 operations:
   - Certificates and kubeconfigs: [write /etc/kubernetes/authentication.yaml 600 kube-apiserver:kube-apiserver]
   - kube-apiserver:

@@ -9,7 +9,7 @@ facts:
     /etc/systemd/system/kube-apiserver.service: changed
     all: as wanted
   Units: {kube-apiserver.service: changed, all: as wanted}
-  Answers: {all: true}
+  CommandSucceeds: {all: true}
 operations:
   - Certificates and kubeconfigs:
       - write /etc/kubernetes/pki/signer-ca.key 600 kube-apiserver:kube-apiserver

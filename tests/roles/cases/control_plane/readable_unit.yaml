@@ -3,7 +3,7 @@ groups: [masters]
 facts:
   Files: {/etc/systemd/system/kube-apiserver.service: {wanted: true, mode: '644'}, all: as wanted}
   Units: {all: as wanted}
-  Answers: {all: true}
+  CommandSucceeds: {all: true}
 operations:
   - kube-apiserver:
       - write /etc/systemd/system/kube-apiserver.service 600 root:root

@@ -4,7 +4,7 @@ data: {patience: 5}
 facts:
   Files: {all: as wanted}
   Units: {all: as wanted}
-  Answers: {all: false}
+  CommandSucceeds: {all: false}
 operations:
   - etcd and kube-apiserver are well:
       - wait up to 600 s for etcd.service kube-apiserver.service

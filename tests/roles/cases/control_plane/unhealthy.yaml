@@ -3,7 +3,7 @@ groups: [masters]
 facts:
   Files: {all: as wanted}
   Units: {all: as wanted}
-  Answers: {all: false}
+  CommandSucceeds: {all: false}
 operations:
   - etcd and kube-apiserver are well:
       - wait up to 120 s for etcd.service kube-apiserver.service

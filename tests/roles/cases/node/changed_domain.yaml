@@ -4,7 +4,7 @@ data: {cluster_domain: other.local}
 facts:
   Files: {/etc/systemd/system/kubelet.service: changed, all: as wanted}
   Units: {kubelet.service: changed, all: as wanted}
-  Answers: {all: true}
+  CommandSucceeds: {all: true}
 operations:
   - kubelet, kube-proxy and flannel:
       - write /etc/systemd/system/kubelet.service 600 root:root

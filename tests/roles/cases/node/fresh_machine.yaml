@@ -3,7 +3,7 @@ groups: [workers]
 facts:
   Files: {all: absent}
   Units: {all: absent}
-  Answers: {all: false}
+  CommandSucceeds: {all: false}
 operations:
   - Certificates and kubeconfigs:
       - write /etc/kubernetes/pki/kubelet.crt

@@ -3,7 +3,7 @@ groups: [workers]
 facts:
   Files: {/etc/kubernetes/kube-proxy.kubeconfig: absent, all: as wanted}
   Units: {all: as wanted}
-  Answers: {all: true}
+  CommandSucceeds: {all: true}
 operations:
   - Certificates and kubeconfigs:
       - write /etc/kubernetes/kube-proxy.kubeconfig 600 root:root

@@ -4,7 +4,7 @@ arguments: {wheel: wheel-2}
 facts:
   Files: {/etc/systemd/system/kubelet.service: changed, /etc/systemd/system/kube-proxy.service: changed, /etc/systemd/system/flanneld.service: changed, all: as wanted}
   Units: {all: changed}
-  Answers: {all: true}
+  CommandSucceeds: {all: true}
 operations:
   - kubelet, kube-proxy and flannel:
       - write /etc/systemd/system/kubelet.service 600 root:root

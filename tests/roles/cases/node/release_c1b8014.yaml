@@ -3,7 +3,7 @@ groups: [workers]
 facts:
   Files: {/etc/kubernetes/flannel.kubeconfig: left over, /etc/systemd/system/flanneld.service: changed, all: as wanted}
   Units: {flanneld.service: changed, all: as wanted}
-  Answers: {all: true}
+  CommandSucceeds: {all: true}
 operations:
   - Certificates and kubeconfigs:
       - rm -f /etc/kubernetes/flannel.kubeconfig

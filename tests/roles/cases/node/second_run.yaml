@@ -3,5 +3,5 @@ groups: [workers]
 facts:
   Files: {all: as wanted}
   Units: {all: as wanted}
-  Answers: {all: true}
+  CommandSucceeds: {all: true}
 operations: []

@@ -4,7 +4,7 @@ cluster: {masters: 3}
 facts:
   Files: {all: absent}
   Units: {all: absent}
-  Answers: {all: false}
+  CommandSucceeds: {all: false}
 operations:
   - Certificates and kubeconfigs:
       - write /etc/kubernetes/pki/kubelet.crt

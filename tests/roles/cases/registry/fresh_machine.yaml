@@ -5,7 +5,7 @@ facts:
   MissingPackages: all
   Files: {all: absent}
   Units: {all: absent}
-  Answers: {all: false}
+  CommandSucceeds: {all: false}
 operations:
   - The registry's package:
       - apt-get -qq update

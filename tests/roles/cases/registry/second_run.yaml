@@ -5,5 +5,5 @@ facts:
   MissingPackages: []
   Files: {all: as wanted}
   Units: {all: as wanted}
-  Answers: {all: true}
+  CommandSucceeds: {all: true}
 operations: []

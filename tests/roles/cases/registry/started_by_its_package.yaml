@@ -5,7 +5,7 @@ facts:
   MissingPackages: []
   Files: {all: as wanted}
   Units: {docker-registry.service: changed}
-  Answers: {all: true}
+  CommandSucceeds: {all: true}
 operations:
   - Registry:
       - systemctl restart docker-registry.service

@@ -6,7 +6,7 @@ facts:
   ContainerdImages: {docker.io/library/busybox:latest: 'sha256:1'}
   Files: {/etc/containerd/config.toml: changed, all: as wanted}
   Units: {all: as wanted}
-  Answers: {all: true}
+  CommandSucceeds: {all: true}
 operations:
   - containerd's configuration:
       - write /etc/containerd/config.toml 600 root:root

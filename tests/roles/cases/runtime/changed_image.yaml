@@ -6,7 +6,7 @@ facts:
   ContainerdImages: {docker.io/library/busybox:latest: 'sha256:0', docker.io/library/other:1: 'sha256:9'}
   Files: {all: as wanted}
   Units: {all: as wanted}
-  Answers: {all: true}
+  CommandSucceeds: {all: true}
 operations:
   - Images:
       - import busybox.tar

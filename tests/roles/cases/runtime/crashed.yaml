@@ -6,7 +6,7 @@ facts:
   ContainerdImages: {docker.io/library/busybox:latest: 'sha256:1'}
   Files: {all: as wanted}
   Units: {containerd.service: {wanted: true, active: false, inputs: ''}}
-  Answers: {ctr version: false}
+  CommandSucceeds: {ctr version: false}
 operations:
   - containerd:
       - systemctl restart containerd.service

@@ -6,7 +6,7 @@ facts:
   ReadableFiles: []
   Files: {/etc/containerd/config.toml: as wanted, /etc/systemd/system/containerd.service: as wanted, all: absent}
   Units: {containerd.service: as wanted, all: absent}
-  Answers: {ctr version: true, docker version: false}
+  CommandSucceeds: {ctr version: true, docker version: false}
   DockerImages: {}
 operations:
   - The runtime's packages:

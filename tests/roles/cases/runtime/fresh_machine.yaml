@@ -6,7 +6,7 @@ facts:
   ContainerdImages: {}
   Files: {all: absent}
   Units: {all: absent}
-  Answers: {ctr version: false}
+  CommandSucceeds: {ctr version: false}
 operations:
   - The runtime's packages:
       - apt-get -qq update

@@ -6,7 +6,7 @@ facts:
   ContainerdImages: {docker.io/library/busybox:latest: 'sha256:1'}
   Files: {all: as wanted}
   Units: {all: as wanted}
-  Answers: {all: true}
+  CommandSucceeds: {all: true}
 operations:
   - Credentials of registries are private:
       - chmod go= /etc/containerd/registries-0123456789ab/registry.example.com/client.key

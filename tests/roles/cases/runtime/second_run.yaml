@@ -6,5 +6,5 @@ facts:
   ContainerdImages: {docker.io/library/busybox:latest: 'sha256:1'}
   Files: {all: as wanted}
   Units: {all: as wanted}
-  Answers: {all: true}
+  CommandSucceeds: {all: true}
 operations: []

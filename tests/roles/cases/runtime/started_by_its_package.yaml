@@ -6,7 +6,7 @@ facts:
   ContainerdImages: {}
   Files: {all: changed}
   Units: {containerd.service: {wanted: true, inputs: ''}}
-  Answers: {ctr version: true}
+  CommandSucceeds: {ctr version: true}
 operations:
   - containerd's configuration:
       - write /etc/containerd/config.toml 600 root:root
