@@ -14,7 +14,7 @@ that forwards them ignores router advertisements, and could lose its own connect
 """
 
 import json
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from ipaddress import ip_network
 from pathlib import Path
 from typing import Any
@@ -33,11 +33,9 @@ INOTIFY_MINIMA = {
 }
 
 
-def check_ranges(spec: ClusterSpec, leads_to_machines: Callable[[str | None], bool] = lambda _device: False) -> None:
+def check_ranges(spec: ClusterSpec) -> None:
     """Raises SpecError if this host already routes one of the lab's address ranges elsewhere, because packets would be
     sent there, or if the lab needs IPv6 and this host has disabled it.
-
-    A route may contain the machines' addresses if `leads_to_machines` returns True for its device.
     """
     disabled = Path("/proc/sys/net/ipv6/conf/default/disable_ipv6")
     if spec.has_ipv6 and not (disabled.exists() and disabled.read_text().strip() == "0"):
@@ -46,11 +44,12 @@ def check_ranges(spec: ClusterSpec, leads_to_machines: Callable[[str | None], bo
             " net.ipv6.conf.default.disable_ipv6 to 0"
         )
     bridge = bridge_name(spec)
+    provider = spec.provider_class(spec)
     for route in _list_routes(spec):
         if route["dst"] == "default" or route.get("dev") == bridge:
             continue
         taken = ip_network(route["dst"])
-        reaches_machines = leads_to_machines(route.get("dev"))
+        reaches_machines = provider.leads_to_machines(route.get("dev"))
         fields = ("pod_cidr", "service_cidr") if reaches_machines else ("machine_cidr", "pod_cidr", "service_cidr")
         for field in fields:
             wanted = getattr(spec, field if taken.version == 4 else f"{field}_ipv6")

@@ -93,7 +93,7 @@ def outcome(
         monkeypatch.setattr(preflight, "_facts_by_host", {})
         monkeypatch.setattr(
             preflight,
-            "_found",
+            "_problems_by_host",
             {name: [] if name not in case.cluster["refused"] else ["swap is on"] for name in ("master-1", "worker-1")},
         )
     facts = {

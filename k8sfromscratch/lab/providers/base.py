@@ -88,6 +88,10 @@ class Provider(ABC):
         """Returns whether the machines use the disk of this host, which others can fill."""
         return False
 
+    def leads_to_machines(self, device: str | None) -> bool:
+        """Returns whether a route of this host to a device that the lab did not create may contain the machines."""
+        return False
+
     def needs_image_build(self) -> bool:
         """Returns True if it is certain that `prepare` builds the image of the machines, which takes minutes."""
         return False

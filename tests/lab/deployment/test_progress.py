@@ -105,7 +105,7 @@ def test_remedies_match_their_causes() -> None:
 )
 @pytest.mark.parametrize(
     ("module", "step", "words"),
-    [(lab_main, "up", ["up"]), (box, "add", []), (vagrant_hooks, "gone", ["gone", "worker-1"])],
+    [(lab_main, "up", ["up"]), (box, "add", []), (vagrant_hooks, "remove_machine_files", ["gone", "worker-1"])],
     ids=["up", "box", "hooks"],
 )
 def test_errors_of_this_host_are_reported_with_a_remedy(

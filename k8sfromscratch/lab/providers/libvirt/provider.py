@@ -77,7 +77,7 @@ class LibvirtProvider(Provider):
                         " to an existing bridge"
                     )
                 self._host.capabilities()
-                network.check_ranges(self.spec, self._leads_to_machines)
+                network.check_ranges(self.spec)
                 image = vm_image.ensure(self.spec.image, self.spec.debian)
                 protect_lab()
                 keys.ensure(self.spec)
@@ -86,7 +86,7 @@ class LibvirtProvider(Provider):
                 self._prepared = (image, driver)
             return self._prepared
 
-    def _leads_to_machines(self, device: str | None) -> bool:
+    def leads_to_machines(self, device: str | None) -> bool:
         """With an existing bridge or a remote host, this host already has a route to the machines."""
         return urlsplit(self.spec.libvirt_uri).hostname is not None or device == self.spec.libvirt_bridge
 
@@ -212,16 +212,16 @@ class LibvirtProvider(Provider):
         image_bytes = sum(
             file.stat().st_size for kind, file in files if self._host.volume_path(self._pool, f"{kind}-{tag}") is None
         )
-        new_volume = [
+        new_machines = [
             machine
             for machine in self.spec.machines
             if self._host.volume_path(self._pool, f"{machine.name}.qcow2") is None
         ]
-        needed_bytes, free_bytes = image_bytes + len(new_volume) * MACHINE_BYTES, self._host.free_bytes(self._pool)
+        needed_bytes, free_bytes = image_bytes + len(new_machines) * MACHINE_BYTES, self._host.free_bytes(self._pool)
         if free_bytes < needed_bytes:
             raise NotReady(
                 f"libvirt at {self.spec.libvirt_uri}: the storage pool {self._pool} in {self.spec.libvirt_images} has"
-                f" {free_bytes >> 20} MB free, and {needed_bytes >> 20} MB are needed for the image and {len(new_volume)}"
+                f" {free_bytes >> 20} MB free, and {needed_bytes >> 20} MB are needed for the image and {len(new_machines)}"
                 " new machines: free some space, or set LAB_LIBVIRT_IMAGES to another directory"
             )
 
