@@ -17,19 +17,7 @@ from tests.roles.machine import cluster_data
 from tests.roles.role_case import CASES, BadCase, Case, load, run
 from tests.roles.test_preflight import GOOD, NOW_S
 
-ROLES = (
-    "preflight",
-    "base",
-    "pki",
-    "etcd",
-    "registry",
-    "runtime",
-    "control_plane",
-    "addons",
-    "node",
-    "log_collector",
-    "checks",
-)
+ROLES = sorted({file.parent.name for file in Path(preflight.__file__).parents[1].glob("*/__init__.py")} - {"lib"})
 FILES = sorted(CASES.glob("*/*.yaml"))
 
 
@@ -134,8 +122,6 @@ def test_every_role_has_the_important_cases(role: str) -> None:
 
 def test_every_case_belongs_to_a_known_role() -> None:
     assert {file.parent.name for file in FILES} == set(ROLES)
-    roles = {file.parent.name for file in Path(preflight.__file__).parents[1].glob("*/__init__.py")}
-    assert roles - {"lib"} == set(ROLES)
 
 
 @pytest.mark.parametrize(
