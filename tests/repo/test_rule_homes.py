@@ -28,6 +28,7 @@ HOMES = {
     "service_name_of": (r'"kubernetes\.io/service-name"', "core/network/service_endpoints.py"),
     "list_endpoints": (r'"addressType"\s*[)\]] [!=]= "FQDN"', "core/network/service_endpoints.py"),
     "is_ready, is_draining": (r'\.get\("ready"\) is |\.get\("serving"', "core/network/service_endpoints.py"),
+    "name_family": (r'"IPv6" if ":" in |f"IPv\{get_version', "core/network/families.py"),
     "read_mounts": (r'/mountinfo"|/proc/(self/)?mounts"', "linux/kernel_tables.py"),
 }
 """The names to import -> a pattern that each copy of the rule contains, and the only module that may contain it."""

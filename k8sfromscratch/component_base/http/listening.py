@@ -6,6 +6,8 @@ from collections.abc import Awaitable, Callable
 from ssl import SSLContext
 from typing import Any
 
+from k8sfromscratch.core.network.families import format_host
+
 BACKLOG = 1024
 WILDCARDS = ("0.0.0.0", "::")
 """Both mean all addresses of the machine, as for programs in Go."""
@@ -68,7 +70,7 @@ def bind(opened: socket.socket, address: str, port: int) -> None:
         opened.bind((address, port))
     except OSError as error:
         protocol = "tcp" if opened.type == socket.SOCK_STREAM else "udp"
-        where = f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
+        where = format_host(address, port)
         raise OSError(error.errno, f"listen {protocol} {where}: {error.strerror}") from error
 
 

@@ -52,7 +52,7 @@ from k8sfromscratch.core.apiserver.admission.chain import (
 )
 from k8sfromscratch.core.apiserver.admission.configuration import AdmissionConfiguration
 from k8sfromscratch.core.configuration import ConfigurationError
-from k8sfromscratch.core.network.families import format_host, get_version
+from k8sfromscratch.core.network.families import format_host, get_version, name_family
 from k8sfromscratch.storage.interface import Storage
 from k8sfromscratch.storage.remote import RemoteStorage
 
@@ -89,7 +89,7 @@ async def running(
     address = flags.advertise_address or _find_address(flags.bind_address, version)
     guard = security_flags.from_flags(flags, env, address=format_host(address, flags.secure_port))
     options = build_options(flags, env, guard, kubelets)
-    if (family := options.ranges.families[0]) != f"IPv{get_version(address)}":
+    if (family := options.ranges.families[0]) != name_family(address):
         raise StartError(
             f"--service-cluster-ip-range: the first range is {family}, but clients reach this apiserver at {address}: set"
             f" --advertise-address to an {family} address"

@@ -18,7 +18,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from k8sfromscratch.api.errors import ApiError, NotFound
-from k8sfromscratch.api.objects import Object, is_deleting, labels_of, status_of
+from k8sfromscratch.api.objects import Object, is_deleting, key_of, labels_of, status_of
 from k8sfromscratch.api.pods.resources import build_reserved_spec
 from k8sfromscratch.api.pods.spec import is_terminal
 from k8sfromscratch.api.registry import (
@@ -199,7 +199,7 @@ class Scheduler:
     def _on_pod(self, old: Object | None, new: Object | None) -> None:
         shown = new if new is not None else old
         assert shown is not None, "a change has an old or a new object"
-        key = f"{shown['metadata']['namespace']}/{shown['metadata']['name']}"
+        key = key_of(shown)
         if new is None or is_terminal(new):
             self._forget(key)
         elif new["spec"].get("nodeName"):

@@ -34,6 +34,11 @@ def get_version(address: str) -> int:
     return 6 if ":" in address else 4
 
 
+def name_family(address: str) -> str:
+    """Returns "IPv4" or "IPv6", as in `ipFamilies` and `addressType`."""
+    return f"IPv{get_version(address)}"
+
+
 def select_family(addresses: Iterable[str], version: int) -> list[str]:
     """Returns the addresses or ranges of one family."""
     return [address for address in addresses if get_version(address) == version]

@@ -19,7 +19,7 @@ from collections.abc import Collection, Sequence
 import orjson
 
 from k8sfromscratch.api import errors
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, key_of
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import IP_ADDRESSES, SERVICE_CIDRS, SERVICES
 from k8sfromscratch.api.resource import Resource
@@ -248,7 +248,7 @@ def build_port_key(port: str) -> bytes:
 
 def build_port_record(service: Object, port: str) -> bytes:
     """Returns an internal record. It has the format of an object, so that the watch cache can contain it."""
-    owner = f"{service['metadata']['namespace']}/{service['metadata']['name']}"
+    owner = key_of(service)
     return orjson.dumps(
         {"apiVersion": "v1", "kind": "NodePortAllocation", "metadata": {"name": port}, "service": owner}
     )

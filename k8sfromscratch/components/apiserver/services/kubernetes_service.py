@@ -22,6 +22,7 @@ from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.components.apiserver.store import keys
 from k8sfromscratch.components.apiserver.store.catalog import CacheView
 from k8sfromscratch.core.etcd.mvcc.types import DeleteOp, PutOp, RangeOp, prefix_end
+from k8sfromscratch.core.network.families import name_family
 from k8sfromscratch.core.network.service_endpoints import SERVICE_NAME_LABEL
 from k8sfromscratch.storage.interface import LeaseNotFound, Storage, StorageError
 
@@ -162,7 +163,7 @@ class KubernetesService:
         await self._ensure(
             ENDPOINT_SLICES,
             {
-                "addressType": "IPv6" if ":" in self._address else "IPv4",
+                "addressType": name_family(self._address),
                 "endpoints": [{"addresses": [address], "conditions": {"ready": True}} for address in addresses],
                 "ports": ports,
             },

@@ -8,6 +8,7 @@ import asyncio
 import grpc
 import grpc.aio
 
+from k8sfromscratch.core.network.families import format_host
 from k8sfromscratch.core.protocols.rpc.protobuf import load_proto
 
 SERVING = 1
@@ -22,7 +23,7 @@ messages = load_proto(
 
 async def check_health(host: str, port: int, service: str, timeout_s: float, user_agent: str) -> str:
     """Returns why the service is not healthy, or an empty string if it is."""
-    address = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+    address = format_host(host, port)
     options = [
         ("grpc.primary_user_agent", user_agent),
         ("grpc.enable_http_proxy", 0),

@@ -21,6 +21,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from k8sfromscratch.api.objects import Object, key_of, labels_of, spec_of
 from k8sfromscratch.api.records import record
 from k8sfromscratch.core.apiserver.services import needs
+from k8sfromscratch.core.network.families import name_family
 from k8sfromscratch.core.service_cidrs import IP_FAMILY_LABEL, MANAGED_BY_LABEL, MANAGER, Network, has_address
 
 
@@ -48,7 +49,7 @@ class Release(Problem):
 
 
 def address_labels(address: str) -> dict[str, str]:
-    return {IP_FAMILY_LABEL: _family(address), MANAGED_BY_LABEL: MANAGER}
+    return {IP_FAMILY_LABEL: name_family(address), MANAGED_BY_LABEL: MANAGER}
 
 
 def find_address_problems(
@@ -80,7 +81,7 @@ def _check_address(
         parsed = ipaddress.ip_address(address)
     except ValueError:
         return Problem(service, "ClusterIPNotValid", f"Cluster IP {address} is not a valid IP; please recreate Service")
-    family = _family(address)
+    family = name_family(address)
     if not any(has_address(network, parsed) for network in networks):
         text = f"Cluster IP [{family}]: {address} is not within any configured Service CIDR; please recreate service"
         return Problem(service, "ClusterIPOutOfRange", text)
@@ -148,7 +149,3 @@ def _has_address(service: Object | None, address: str) -> bool:
 
 def _ports(service: Object | None) -> frozenset[int]:
     return needs.read_allocated(service).ports if service is not None else frozenset()
-
-
-def _family(address: str) -> str:
-    return "IPv6" if ":" in address else "IPv4"

@@ -17,6 +17,7 @@ from ipaddress import ip_address
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.records import record
+from k8sfromscratch.core.network.families import name_family
 
 HEADLESS = "None"
 
@@ -122,8 +123,8 @@ def find_family_error(
         if family not in families:
             return f"spec.ipFamilies[{index}]", family, "not configured on this cluster"
     for index, address in enumerate(given):
-        if address and address != HEADLESS and _find_family(address) not in families:
-            return f"spec.clusterIPs[{index}]", given, f"{_find_family(address)} is not configured on this cluster"
+        if address and address != HEADLESS and name_family(address) not in families:
+            return f"spec.clusterIPs[{index}]", given, f"{name_family(address)} is not configured on this cluster"
     return None
 
 
@@ -244,12 +245,8 @@ def _keeps_preferred(spec: Object, old: Object | None) -> bool:
     )
 
 
-def _find_family(address: str) -> str:
-    return "IPv6" if ":" in address else "IPv4"
-
-
 def _select_families(spec: Object, given: Sequence[str], families: Sequence[str]) -> list[str]:
-    named = list(spec.get("ipFamilies") or []) or [_find_family(address) for address in given] or [families[0]]
+    named = list(spec.get("ipFamilies") or []) or [name_family(address) for address in given] or [families[0]]
     policy = spec.get("ipFamilyPolicy") or "SingleStack"
     if policy == "SingleStack":
         return named[:1]

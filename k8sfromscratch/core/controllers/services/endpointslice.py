@@ -60,7 +60,7 @@ def plan(
         ]
         steps += _plan_family(service, family, backends, present, nodes, max_endpoints)
     steps += [
-        _delete_slice(endpoint_slice)
+        delete_slice(endpoint_slice)
         for endpoint_slice in slices
         if endpoint_slice.get("addressType") not in families and not is_deleting(endpoint_slice)
     ]
@@ -80,11 +80,11 @@ def _plan_family(
     for pod in backends:
         addresses = service_backends.addresses(pod, family)
         if addresses:
-            key = _ports_key(service_backends.ports(service, pod))
+            key = build_ports_key(service_backends.ports(service, pod))
             groups.setdefault(key, {})[objects.uid(pod)] = _build_endpoint(service, pod, addresses[:1], nodes)
     by_ports: dict[PortsKey, list[Object]] = {}
     for endpoint_slice in slices:
-        by_ports.setdefault(_ports_key(endpoint_slice.get("ports") or ()), []).append(endpoint_slice)
+        by_ports.setdefault(build_ports_key(endpoint_slice.get("ports") or ()), []).append(endpoint_slice)
     template = {"labels": _labels(service), "annotations": _annotations(service, backends)}
     steps: list[Step] = []
     if zone_hints.is_requested(service):
@@ -102,7 +102,7 @@ def _plan_family(
                 steps.append(_update_slice(keep, [], (), template))
         else:
             steps.append(_create_slice(service, family, (), [], template))
-    return steps + [_delete_slice(endpoint_slice) for endpoint_slice in leftover]
+    return steps + [delete_slice(endpoint_slice) for endpoint_slice in leftover]
 
 
 def _add_zone_hints(
@@ -155,7 +155,7 @@ def _plan_group(
         incoming = incoming[:-remainder]
         updated.append(fullest)
     steps: list[Step] = [
-        _update_slice(endpoint_slice, endpoints, ports, template) if endpoints else _delete_slice(endpoint_slice)
+        _update_slice(endpoint_slice, endpoints, ports, template) if endpoints else delete_slice(endpoint_slice)
         for endpoint_slice, endpoints in updated
     ]
     chunks = [incoming[start : start + max_endpoints] for start in range(0, len(incoming), max_endpoints)]
@@ -205,7 +205,7 @@ def _build_hints(distribution: str | None, endpoint: Endpoint) -> Object:
     return hints
 
 
-def _ports_key(ports: Iterable[Mapping[str, Any]]) -> PortsKey:
+def build_ports_key(ports: Iterable[Mapping[str, Any]]) -> PortsKey:
     return tuple(
         sorted((p.get("name", ""), p.get("protocol", "TCP"), p["port"], p.get("appProtocol", "")) for p in ports)
     )
@@ -255,7 +255,7 @@ def _update_slice(endpoint_slice: Object, endpoints: list[Endpoint], ports: Port
     return Update(ENDPOINT_SLICES, changed)
 
 
-def _delete_slice(endpoint_slice: Object) -> Delete:
+def delete_slice(endpoint_slice: Object) -> Delete:
     return Delete(
         ENDPOINT_SLICES, objects.namespace(endpoint_slice), objects.name(endpoint_slice), objects.uid(endpoint_slice)
     )

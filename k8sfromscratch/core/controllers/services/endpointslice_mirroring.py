@@ -14,9 +14,10 @@ from typing import Any
 from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, labels_of, spec_of
 from k8sfromscratch.api.registry import ENDPOINT_SLICES, ENDPOINTS
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.controllers.plan import Create, Delete, Plan, Step, Update
+from k8sfromscratch.core.controllers.plan import Create, Plan, Step, Update
 from k8sfromscratch.core.controllers.services import service_backends
-from k8sfromscratch.core.controllers.services.endpointslice import MANAGED_BY
+from k8sfromscratch.core.controllers.services.endpointslice import MANAGED_BY, build_ports_key, delete_slice
+from k8sfromscratch.core.network.families import name_family
 from k8sfromscratch.core.network.service_endpoints import SERVICE_NAME_LABEL
 
 CONTROLLER = "endpointslicemirroring-controller.k8s.io"
@@ -44,7 +45,7 @@ def plan(service: Object | None, custom_endpoints: Object | None, slices: Sequen
         or is_deleting(custom_endpoints)
         or not _is_mirrored(service, custom_endpoints)
     ):
-        return Plan(tuple(_delete_slice(endpoint_slice) for endpoint_slice in present))
+        return Plan(tuple(delete_slice(endpoint_slice) for endpoint_slice in present))
     wanted = _build_endpoints_by_key(custom_endpoints)
     template = {
         "labels": _labels(service, custom_endpoints),
@@ -54,7 +55,7 @@ def plan(service: Object | None, custom_endpoints: Object | None, slices: Sequen
     for endpoint_slice in present:
         endpoints = wanted.pop(_key(endpoint_slice), None)
         if endpoints is None:
-            steps.append(_delete_slice(endpoint_slice))
+            steps.append(delete_slice(endpoint_slice))
         elif (
             (endpoint_slice.get("endpoints") or []) != endpoints
             or labels_of(endpoint_slice) != template["labels"]
@@ -77,10 +78,10 @@ def _is_mirrored(service: Object, custom_endpoints: Object) -> bool:
 def _build_endpoints_by_key(custom_endpoints: Object) -> dict[Key, list[dict[str, Any]]]:
     found: dict[Key, list[dict[str, Any]]] = {}
     for subset in custom_endpoints.get("subsets") or ():
-        ports = _ports_key(subset.get("ports") or ())
+        ports = build_ports_key(subset.get("ports") or ())
         for field, ready in (("addresses", True), ("notReadyAddresses", False)):
             for address in subset.get(field) or ():
-                endpoints = found.setdefault(("IPv6" if ":" in address["ip"] else "IPv4", ports), [])
+                endpoints = found.setdefault((name_family(address["ip"]), ports), [])
                 if len(endpoints) < ADDRESSES_MAX:
                     endpoints.append(_build_endpoint(address, ready))
     return found
@@ -92,16 +93,7 @@ def _build_endpoint(address: Object, ready: bool) -> dict[str, Any]:
 
 
 def _key(endpoint_slice: Object) -> Key:
-    return endpoint_slice.get("addressType", ""), _ports_key(endpoint_slice.get("ports") or ())
-
-
-def _ports_key(ports: Sequence[Object]) -> tuple[tuple[str, str, int, str], ...]:
-    return tuple(
-        sorted(
-            (port.get("name", ""), port.get("protocol", "TCP"), port["port"], port.get("appProtocol", ""))
-            for port in ports
-        )
-    )
+    return endpoint_slice.get("addressType", ""), build_ports_key(endpoint_slice.get("ports") or ())
 
 
 def _labels(service: Object, custom_endpoints: Object) -> dict[str, str]:
@@ -127,9 +119,3 @@ def _create_slice(custom_endpoints: Object, key: Key, endpoints: list[dict[str, 
         ],
     }
     return Create(ENDPOINT_SLICES, body)
-
-
-def _delete_slice(endpoint_slice: Object) -> Delete:
-    return Delete(
-        ENDPOINT_SLICES, objects.namespace(endpoint_slice), objects.name(endpoint_slice), objects.uid(endpoint_slice)
-    )

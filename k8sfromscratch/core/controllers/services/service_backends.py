@@ -7,6 +7,7 @@ from k8sfromscratch.api.conditions import condition_of
 from k8sfromscratch.api.objects import Object, labels_of, spec_of, status_of
 from k8sfromscratch.api.pods.spec import is_terminal, long_running_containers
 from k8sfromscratch.core import objects
+from k8sfromscratch.core.network.families import name_family
 
 LAST_CHANGE_TRIGGER = "endpoints.kubernetes.io/last-change-trigger-time"
 HEADLESS = "service.kubernetes.io/headless"
@@ -41,7 +42,7 @@ def families(service: Object) -> list[str]:
     listed = spec_of(service).get("ipFamilies")
     if listed:
         return list(listed)
-    return ["IPv6" if ":" in (spec_of(service).get("clusterIP") or "") else "IPv4"]
+    return [name_family(spec_of(service).get("clusterIP") or "")]
 
 
 def ports(service: Object, pod: Object) -> list[dict[str, Any]]:

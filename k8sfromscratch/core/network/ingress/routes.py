@@ -13,7 +13,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from k8sfromscratch.api.objects import Object, annotations_of, spec_of
+from k8sfromscratch.api.objects import Object, annotations_of, key_of, spec_of
 from k8sfromscratch.core.network.ingress.annotations import Invalid, Options, read_options
 from k8sfromscratch.core.network.ingress.cluster import MissingPort, ObjectLookup, find_backends, find_port, name_file
 
@@ -105,7 +105,7 @@ def build_routing(ingresses: Iterable[Object], cluster: ObjectLookup) -> Routing
     )
     canaries = []
     for ingress in ordered:
-        key = f"{ingress['metadata']['namespace']}/{ingress['metadata']['name']}"
+        key = key_of(ingress)
         reader = _Reader(ingress, cluster, routing, routing.problems.setdefault(key, []))
         try:
             reader.check_rules()

@@ -15,7 +15,7 @@ announce nothing. `announcer` selects one of the others.
 
 from collections.abc import Iterable, Mapping
 
-from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, labels_of, status_of
+from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, key_of, labels_of, status_of
 from k8sfromscratch.api.records import record
 from k8sfromscratch.core.network.families import get_version, read_addresses
 from k8sfromscratch.core.network.proxy.services import ServicePort
@@ -62,7 +62,7 @@ def find_announceable(
         for service in services
         if ANNOTATION in annotations_of(service)
         for address in addresses_of(service)
-        if (f"{service['metadata']['namespace']}/{service['metadata']['name']}", get_version(address)) in reachable
+        if (key_of(service), get_version(address)) in reachable
     }
 
 
