@@ -28,7 +28,7 @@ from tests.conftest import skip_or_fail
 
 SEEDS = int(os.environ.get("KFS_KILL_SEEDS", "3"))
 NAME = "kfskill"
-NETWORK = os.environ.get("KFS_KILL_CIDR", "10.87.0.0/24")
+NETWORK = os.environ.get("KFS_KILL_CIDR", "10.78.0.0/24")
 PHASES = (
     "Machine",
     "PKI",
