@@ -11,7 +11,7 @@ from difflib import get_close_matches
 from functools import cached_property
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any, Literal
+from typing import TYPE_CHECKING, Any, Literal
 
 import yaml
 from pydantic import BaseModel, ConfigDict, Field, ValidationError, field_validator, model_validator
@@ -66,75 +66,64 @@ class ClusterSpec(ClusterSettings):
     """The settings of every cluster, and those of the lab's machines."""
 
     # Names of network interfaces, 15 characters at most, contain this name.
-    name: Annotated[
-        str, Field(pattern=r"^[a-z][a-z0-9]{0,7}$", description="prefix of everything that the lab creates on the host")
-    ] = "kfs"
-    provider: Annotated[
-        ProviderName, Field(description=f"what the machines are: {', '.join(PROVIDERS)}; `vagrant up` ignores it")
-    ] = DEFAULT_PROVIDER
-    masters: Annotated[int, Field(ge=1, le=9, description="an odd number up to 9")] = 1
-    workers: Annotated[int, Field(ge=0, le=90, description="0 to 90")] = 2
-    debian: Annotated[Literal["bookworm"], Field(description="Debian release of the machines")] = "bookworm"
-    machine_cidr: Annotated[
-        IPv4Network, Field(description="addresses of the machines: masters from .11, workers from .101, the host .1")
-    ] = IPv4Network("10.89.0.0/24")
-    load_balancer_addresses: Annotated[
-        str,
-        Field(
-            description=(
-                "addresses of Services of type LoadBalancer, such as `192.0.2.200-192.0.2.250`; by default (auto) .200"
-                " to .250 of `machine_cidr`, and the IPv6 addresses with the same digits; empty if you install another load balancer"
-            )
+    name: str = Field(
+        "kfs", pattern=r"^[a-z][a-z0-9]{0,7}$", description="prefix of everything that the lab creates on the host"
+    )
+    provider: ProviderName = Field(
+        DEFAULT_PROVIDER, description=f"what the machines are: {', '.join(PROVIDERS)}; `vagrant up` ignores it"
+    )
+    masters: int = Field(1, ge=1, le=9, description="an odd number up to 9")
+    workers: int = Field(2, ge=0, le=90, description="0 to 90")
+    debian: Literal["bookworm"] = Field("bookworm", description="Debian release of the machines")
+    machine_cidr: IPv4Network = Field(
+        IPv4Network("10.89.0.0/24"),
+        description="addresses of the machines: masters from .11, workers from .101, the host .1",
+    )
+    load_balancer_addresses: str = Field(
+        "auto",
+        description=(
+            "addresses of Services of type LoadBalancer, such as `192.0.2.200-192.0.2.250`; by default (auto) .200"
+            " to .250 of `machine_cidr`, and the IPv6 addresses with the same digits; empty if you install another load balancer"
         ),
-    ] = "auto"
-    shared_directory: Annotated[
-        str,
-        Field(
-            pattern=r"^(/[^:]*)?$",
-            description="directory of this host that all nspawn machines have as /mnt/shared; by default .lab/shared",
+    )
+    shared_directory: str = Field(
+        "",
+        pattern=r"^(/[^:]*)?$",
+        description="directory of this host that all nspawn machines have as /mnt/shared; by default .lab/shared",
+    )
+    memory_mb: int = Field(
+        2048, ge=512, le=1 << 20, description="memory of each machine, which its kubelet reports as capacity"
+    )
+    disk_gb: int = Field(
+        10,
+        ge=0,
+        le=1000,
+        description=(
+            "disk of each nspawn machine: a file that grows with its content, on a loop device; with 0, machines share"
+            " the host's disk"
         ),
-    ] = ""
-    memory_mb: Annotated[
-        int, Field(ge=512, le=1 << 20, description="memory of each machine, which its kubelet reports as capacity")
-    ] = 2048
-    disk_gb: Annotated[
-        int,
-        Field(
-            ge=0,
-            le=1000,
-            description=(
-                "disk of each nspawn machine: a file that grows with its content, on a loop device; with 0, machines share"
-                " the host's disk"
-            ),
-        ),
-    ] = 10
-    cpus: Annotated[
-        int, Field(ge=1, le=64, description="processors of each virtual machine; nspawn machines share the host's")
-    ] = 2
-    driver: Annotated[
-        Literal["kvm", "qemu", "auto"],
-        Field(description="virtualization of virtual machines; qemu emulates the processor"),
-    ] = "auto"
-    image: Annotated[
-        str,
-        Field(
-            description="file of a cloud image with cloud-init for virtual machines; by default the lab builds an image"
-        ),
-    ] = ""
-    libvirt_uri: Annotated[str, Field(description="the libvirt daemon")] = "qemu:///system"
-    libvirt_bridge: Annotated[
-        str,
-        Field(
-            pattern=r"^[A-Za-z0-9._-]{0,15}$",
-            description="an existing bridge instead of a network of the lab; libvirt's user session needs one",
-        ),
-    ] = ""
-    libvirt_images: Annotated[
-        str, Field(pattern=r"^/", description="directory for disks, readable for the host's QEMU")
-    ] = "/var/lib/libvirt/images"
-    box: Annotated[str, Field(description="Vagrant's box; `make box` builds another one")] = "debian/bookworm64"
-    management_cidr: Annotated[IPv4Network, Field(description="network between Vagrant and its machines")] = (
-        IPv4Network("192.168.121.0/24")
+    )
+    cpus: int = Field(
+        2, ge=1, le=64, description="processors of each virtual machine; nspawn machines share the host's"
+    )
+    driver: Literal["kvm", "qemu", "auto"] = Field(
+        "auto", description="virtualization of virtual machines; qemu emulates the processor"
+    )
+    image: str = Field(
+        "", description="file of a cloud image with cloud-init for virtual machines; by default the lab builds an image"
+    )
+    libvirt_uri: str = Field("qemu:///system", description="the libvirt daemon")
+    libvirt_bridge: str = Field(
+        "",
+        pattern=r"^[A-Za-z0-9._-]{0,15}$",
+        description="an existing bridge instead of a network of the lab; libvirt's user session needs one",
+    )
+    libvirt_images: str = Field(
+        "/var/lib/libvirt/images", pattern=r"^/", description="directory for disks, readable for the host's QEMU"
+    )
+    box: str = Field("debian/bookworm64", description="Vagrant's box; `make box` builds another one")
+    management_cidr: IPv4Network = Field(
+        IPv4Network("192.168.121.0/24"), description="network between Vagrant and its machines"
     )
 
     @field_validator("masters")

@@ -74,26 +74,21 @@ class OwnMachine(BaseModel):
 class OwnMachines(ClusterSettings):
     """The settings of every cluster, and the list of machines."""
 
-    cluster: Annotated[Name, Field(description="name of the cluster")] = "own"
-    masters: Annotated[list[OwnMachine], Field(min_length=1, description="an odd number of machines")]
+    cluster: Name = Field("own", description="name of the cluster")
+    masters: list[OwnMachine] = Field(min_length=1, description="an odd number of machines")
     workers: list[OwnMachine] = Field(default_factory=list, description="the other machines")
     ssh: dict[str, Any] = Field(default_factory=dict, description="SSH access to all machines")
-    api_address: Annotated[
-        IPv4Address | None,
-        Field(description="address at which clients reach the apiserver; by default the first master's"),
-    ] = None
-    node_monitor_grace_period_s: Annotated[
-        float, Field(gt=0, description="time without a heartbeat after which a node is not ready")
-    ] = NODE_MONITOR_GRACE_PERIOD_S
-    patience: Annotated[
-        float, Field(gt=0, description="factor for the time limits of health checks, for slow machines")
-    ] = 1.0
-    directory: Annotated[
-        str,
-        Field(
-            description="directory for the kubeconfig, certificates and the CAs' private keys; by default .clusters/CLUSTER"
-        ),
-    ] = ""
+    api_address: IPv4Address | None = Field(
+        None, description="address at which clients reach the apiserver; by default the first master's"
+    )
+    node_monitor_grace_period_s: float = Field(
+        NODE_MONITOR_GRACE_PERIOD_S, gt=0, description="time without a heartbeat after which a node is not ready"
+    )
+    patience: float = Field(1.0, gt=0, description="factor for the time limits of health checks, for slow machines")
+    directory: str = Field(
+        "",
+        description="directory for the kubeconfig, certificates and the CAs' private keys; by default .clusters/CLUSTER",
+    )
 
     @model_validator(mode="after")
     def _check_machines(self) -> "OwnMachines":

@@ -107,110 +107,83 @@ class ClusterSettings(BaseModel):
 
     model_config = ConfigDict(extra="forbid", frozen=True)
 
-    runtime: Annotated[
-        Literal["containerd", "docker"],
-        Field(serialization_alias="container_runtime", description="container runtime of the kubelets"),
-    ] = "containerd"
-    cgroup_driver: Annotated[
-        Literal["cgroupfs", "systemd"],
-        Field(description="cgroupfs, or systemd for slices as cgroups of pods; drain the nodes before you change it"),
-    ] = "cgroupfs"
-    kubelet_flags: Annotated[
-        str,
-        AfterValidator(check_kubelet_flags),
-        Field(description="more flags of all kubelets, such as `--cpu-manager-policy=static --kube-reserved=cpu=200m`"),
-    ] = ""
-    pod_cidr: Annotated[IPv4Network, Field(description="addresses of pods")] = IPv4Network("10.244.0.0/16")
-    service_cidr: Annotated[
-        IPv4Network, Field(description="cluster IPs of Services: `kubernetes` has .1, `kube-dns` has .10")
-    ] = IPv4Network("10.96.0.0/16")
-    ip_families: Annotated[
-        IpFamilies,
-        Field(description="`ipv4`, `ipv6`, or `ipv4,ipv6` for dual stack: addresses of pods, Services and nodes"),
-    ] = "ipv4"
-    pod_cidr_ipv6: Annotated[IPv6Network, Field(description="IPv6 addresses of pods")] = POD_CIDR_IPV6
-    service_cidr_ipv6: Annotated[IPv6Network, Field(description="IPv6 cluster IPs of Services")] = SERVICE_CIDR_IPV6
-    node_port_range: Annotated[
-        str, Field(pattern=r"^\d{1,5}-\d{1,5}$", description="ports of Services of type NodePort")
-    ] = "30000-32767"
-    cluster_domain: Annotated[
-        str, Field(pattern=r"^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$", description="domain of Services in DNS")
-    ] = "cluster.local"
-    backend: Annotated[
-        Literal["vxlan", "host-gw", "wireguard"],
-        Field(
-            description="how packets travel to pods on other machines: vxlan, host-gw (routes) or wireguard (encrypted)"
+    runtime: Literal["containerd", "docker"] = Field(
+        "containerd", serialization_alias="container_runtime", description="container runtime of the kubelets"
+    )
+    cgroup_driver: Literal["cgroupfs", "systemd"] = Field(
+        "cgroupfs",
+        description="cgroupfs, or systemd for slices as cgroups of pods; drain the nodes before you change it",
+    )
+    kubelet_flags: Annotated[str, AfterValidator(check_kubelet_flags)] = Field(
+        "", description="more flags of all kubelets, such as `--cpu-manager-policy=static --kube-reserved=cpu=200m`"
+    )
+    pod_cidr: IPv4Network = Field(IPv4Network("10.244.0.0/16"), description="addresses of pods")
+    service_cidr: IPv4Network = Field(
+        IPv4Network("10.96.0.0/16"), description="cluster IPs of Services: `kubernetes` has .1, `kube-dns` has .10"
+    )
+    ip_families: IpFamilies = Field(
+        "ipv4", description="`ipv4`, `ipv6`, or `ipv4,ipv6` for dual stack: addresses of pods, Services and nodes"
+    )
+    pod_cidr_ipv6: IPv6Network = Field(POD_CIDR_IPV6, description="IPv6 addresses of pods")
+    service_cidr_ipv6: IPv6Network = Field(SERVICE_CIDR_IPV6, description="IPv6 cluster IPs of Services")
+    node_port_range: str = Field(
+        "30000-32767", pattern=r"^\d{1,5}-\d{1,5}$", description="ports of Services of type NodePort"
+    )
+    cluster_domain: str = Field(
+        "cluster.local", pattern=r"^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$", description="domain of Services in DNS"
+    )
+    backend: Literal["vxlan", "host-gw", "wireguard"] = Field(
+        "vxlan",
+        description="how packets travel to pods on other machines: vxlan, host-gw (routes) or wireguard (encrypted)",
+    )
+    direct_routing: bool = Field(
+        False, description="with vxlan: machines in the same network use routes instead of the tunnel"
+    )
+    control_plane: Literal["separate", "single"] = Field(
+        "separate", description="single: apiserver, controller manager and scheduler of a master run in one process"
+    )
+    load_balancer_addresses: str = Field(
+        "",
+        description="free addresses of the machines' network for Services of type LoadBalancer; if empty, they get none",
+    )
+    shutdown_grace_s: float = Field(
+        0.0,
+        ge=0,
+        description="seconds in which all pods of a machine end before it stops; if 0, they run until the end",
+    )
+    metrics_address: IPv4Address = Field(
+        IPv4Address("127.0.0.1"),
+        description=(
+            "address on which scheduler and controller manager serve /metrics; 0.0.0.0 if another machine reads them"
         ),
-    ] = "vxlan"
-    direct_routing: Annotated[
-        bool, Field(description="with vxlan: machines in the same network use routes instead of the tunnel")
-    ] = False
-    control_plane: Annotated[
-        Literal["separate", "single"],
-        Field(description="single: apiserver, controller manager and scheduler of a master run in one process"),
-    ] = "separate"
-    load_balancer_addresses: Annotated[
-        str,
-        Field(
-            description="free addresses of the machines' network for Services of type LoadBalancer; if empty, they get none"
-        ),
-    ] = ""
-    shutdown_grace_s: Annotated[
-        float,
-        Field(
-            ge=0,
-            description="seconds in which all pods of a machine end before it stops; if 0, they run until the end",
-        ),
-    ] = 0.0
-    metrics_address: Annotated[
-        IPv4Address,
-        Field(
-            description=(
-                "address on which scheduler and controller manager serve /metrics; 0.0.0.0 if another machine reads"
-                " them"
-            )
-        ),
-    ] = IPv4Address("127.0.0.1")
-    history_minutes: Annotated[
-        int, Field(ge=1, description="time for which etcd keeps earlier versions of objects, for `kfs history`")
-    ] = 5
-    log_endpoint: Annotated[
-        str,
-        Field(
-            pattern=r"^(https?://[^/]+/.+)?$",
-            description="URL of Loki's push API or of an OpenTelemetry collector, which receives the logs of all nodes",
-        ),
-    ] = ""
-    monitoring: Annotated[
-        bool, Field(description="run Prometheus, which reads the metrics of all components, pods and Services")
-    ] = False
-    monitoring_disk_gb: Annotated[
-        int,
-        Field(ge=0, description="persistent volume of Prometheus; with 0, its data are deleted with its pod"),
-    ] = 0
-    authentication_config: Annotated[
-        str,
-        AfterValidator(check_authentication),
-        Field(description="file with an AuthenticationConfiguration, so that users sign in with an OIDC issuer"),
-    ] = ""
-    scheduler_config: Annotated[
-        str,
-        AfterValidator(check_scheduler),
-        Field(description="file with a KubeSchedulerConfiguration, whose profiles decide how pods are placed"),
-    ] = ""
-    registry: Annotated[
-        bool,
-        Field(description="run a registry for images on the first master, port 5000, to which this host can push"),
-    ] = False
-    registries: Annotated[
-        str,
-        AfterValidator(check_registries),
-        Field(
-            description=(
-                "directory with mirrors and certificates of registries, in the format of containerd's /etc/containerd/certs.d"
-            )
-        ),
-    ] = ""
+    )
+    history_minutes: int = Field(
+        5, ge=1, description="time for which etcd keeps earlier versions of objects, for `kfs history`"
+    )
+    log_endpoint: str = Field(
+        "",
+        pattern=r"^(https?://[^/]+/.+)?$",
+        description="URL of Loki's push API or of an OpenTelemetry collector, which receives the logs of all nodes",
+    )
+    monitoring: bool = Field(
+        False, description="run Prometheus, which reads the metrics of all components, pods and Services"
+    )
+    monitoring_disk_gb: int = Field(
+        0, ge=0, description="persistent volume of Prometheus; with 0, its data are deleted with its pod"
+    )
+    authentication_config: Annotated[str, AfterValidator(check_authentication)] = Field(
+        "", description="file with an AuthenticationConfiguration, so that users sign in with an OIDC issuer"
+    )
+    scheduler_config: Annotated[str, AfterValidator(check_scheduler)] = Field(
+        "", description="file with a KubeSchedulerConfiguration, whose profiles decide how pods are placed"
+    )
+    registry: bool = Field(
+        False, description="run a registry for images on the first master, port 5000, to which this host can push"
+    )
+    registries: Annotated[str, AfterValidator(check_registries)] = Field(
+        "",
+        description="directory with mirrors and certificates of registries, in the format of containerd's /etc/containerd/certs.d",
+    )
 
     @field_validator("service_cidr", "pod_cidr")
     @classmethod
