@@ -110,6 +110,7 @@ def test_a_run_continues_after_killed_ones(lab: Lab) -> None:
     )
     lab("start", "master-1")
     assert lab.ssh("hostname") == "master-1\n"
+    assert ".incomplete" not in virsh("vol-list", "kfsv-machines").stdout
 
 
 def test_a_machine_starts_with_its_configuration_and_keeps_its_disk(lab: Lab) -> None:

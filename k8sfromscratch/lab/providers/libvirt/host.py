@@ -162,18 +162,6 @@ class Host:
 
         self._call(f"volume {name}", send)
 
-    def rename_volume(self, pool: str, name: str, new_name: str) -> None:
-        """Copies the volume on the host and deletes the original, because libvirt cannot rename volumes."""
-        xml = self._call(f"volume {name}", lambda: self._pool(pool).storageVolLookupByName(name).XMLDesc(0))
-        copied = xml.replace(f"<name>{name}</name>", f"<name>{new_name}</name>")
-
-        def copy() -> None:
-            source = self._pool(pool).storageVolLookupByName(name)
-            self._pool(pool).createXMLFrom(copied, source, 0)
-            source.delete(0)
-
-        self._call(f"volume {new_name}", copy)
-
     def volumes(self, pool: str) -> list[str]:
         found = self._find("storage pool", lambda: self._connection.storagePoolLookupByName(pool))
         if found is None or not self._call(f"storage pool {pool}", found.isActive):

@@ -197,13 +197,23 @@ class LibvirtProvider(Provider):
         ]
         self._check_space(files, image.tag)
         for kind, file in files:
-            name = f"{kind}-{image.tag}"
-            if self._host.volume_path(self._pool, name) is None:
-                # The volume has a temporary name until it is complete, so that an interrupted upload is repeated.
-                self._host.remove_volume(self._pool, f"{name}.part")
-                self._host.create_volume(self._pool, f"{name}.part", format="raw", capacity_bytes=file.stat().st_size)
-                self._host.fill_volume(self._pool, f"{name}.part", read_in_chunks(file))
-                self._host.rename_volume(self._pool, f"{name}.part", name)
+            self._upload(f"{kind}-{image.tag}", file)
+
+    def _upload(self, volume: str, file: Path) -> None:
+        """Uploads a file, unless its volume is complete. A second, empty volume marks an unfinished upload.
+
+        libvirt cannot rename volumes, and a copy is not safe: libvirt detects the format some time after an upload, and
+        converts the content if this happens just before the copy.
+        """
+        mark = f"{volume}.incomplete"
+        if self._host.volume_path(self._pool, mark) is None:
+            if self._host.volume_path(self._pool, volume) is not None:
+                return
+            self._host.create_volume(self._pool, mark, format="raw", capacity_bytes=1)
+        self._host.remove_volume(self._pool, volume)
+        self._host.create_volume(self._pool, volume, format="raw", capacity_bytes=file.stat().st_size)
+        self._host.fill_volume(self._pool, volume, read_in_chunks(file))
+        self._host.remove_volume(self._pool, mark)
 
     def _check_space(self, files: Sequence[tuple[str, Path]], tag: str) -> None:
         """Raises NotReady if the pool has too little free space. Without this check, QEMU would pause a machine without
