@@ -1,8 +1,8 @@
 """Folders of killed processes are deleted by the next process."""
 
-import shutil
 import subprocess
 import sys
+from collections.abc import Callable
 from pathlib import Path
 
 import pytest
@@ -45,9 +45,8 @@ def test_the_folder_of_a_killed_process_is_deleted(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("name", ["plain", "with space"])
-def test_a_left_folder_that_contains_a_mount_stays(tmp_path: Path, name: str) -> None:
-    if not shutil.which("unshare") or subprocess.run(["unshare", "--mount", "true"], check=False).returncode:
-        pytest.skip("needs the right to mount")
+def test_a_left_folder_that_contains_a_mount_stays(tmp_path: Path, name: str, needs: Callable[..., None]) -> None:
+    needs("unshare", root=True)
     left, data = tmp_path / name / "kfs-left", tmp_path / "data"
     (left / "volume").mkdir(parents=True)
     (left / "process.lock").touch()

@@ -14,7 +14,7 @@ import pytest
 
 PROGRAM = """
 import asyncio, os, sys, uvloop
-from k8sfromscratch import cli
+from k8sfromscratch.cli.main import main
 from k8sfromscratch.embedded import late_imports
 from k8sfromscratch.component_base import watchdog
 from k8sfromscratch.component_base.flags import Flags
@@ -33,7 +33,7 @@ async def run(flags=None, env=None):
 watchdog.REACTION_S = 0.1
 if sys.argv[1] == "kfs up":
     late_imports.import_late_modules = run
-    sys.exit(cli.main(["up", "--port=0", "--nodes=0"]))
+    sys.exit(main(["up", "--port=0", "--nodes=0"]))
 loop = {"uvloop": uvloop.new_event_loop, "asyncio": asyncio.new_event_loop}[sys.argv[1]]
 sys.exit(run_service("example", Flags, run, [], new_event_loop=loop))
 """

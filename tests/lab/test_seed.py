@@ -4,6 +4,7 @@ latter as a tar archive.
 
 import io
 import tarfile
+from collections.abc import Callable
 from pathlib import Path
 
 import pytest
@@ -13,7 +14,8 @@ from k8sfromscratch.lab.spec import ClusterSpec
 
 
 @pytest.fixture
-def spec(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> ClusterSpec:
+def spec(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, needs: Callable[..., None]) -> ClusterSpec:
+    needs("ssh-keygen")
     monkeypatch.setattr(keys, "KEY_FILE", tmp_path / "ssh" / "id_ed25519")
     monkeypatch.setattr(keys, "KNOWN_HOSTS", tmp_path / "ssh" / "known_hosts")
     monkeypatch.setattr(keys, "host_key_file", lambda machine: tmp_path / "ssh" / f"host_{machine}")

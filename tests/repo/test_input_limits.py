@@ -14,8 +14,8 @@ FIXED_ARGUMENTS = {
     "api/schema/decode.py: _load_schema",
     "api/schema/decode.py: find_definition",
     "components/apiserver/verbs/strategies.py: _build_initial_status",
-    "provisioning/artifacts/build.py: _environment",
-    "provisioning/artifacts/build.py: _images",
+    "provisioning/artifacts/build.py: _ensure_environment",
+    "provisioning/artifacts/build.py: _ensure_images",
     "component_base/temporary_folder.py: _delete_left_folders",
 }
 """Functions that may use `functools.cache`, because no client chooses their arguments, or unknown ones raise an error."""

@@ -42,7 +42,9 @@ PACKAGES = {
     "qemu-img": "qemu-utils",
     "qemu-system-x86_64": "qemu-system-x86",
     "ssh": "openssh-client",
+    "ssh-keygen": "openssh-client",
     "systemd-analyze": "systemd-container",  # depends on systemd
+    "systemd-detect-virt": "systemd-container",
     "systemd-nspawn": "systemd-container",
     "vagrant": "vagrant",
     "virsh": "libvirt-clients",

@@ -4,6 +4,7 @@ cases for the role.
 
 import io
 import subprocess
+from collections.abc import Callable
 from dataclasses import replace
 from ipaddress import ip_network
 from pathlib import Path
@@ -209,8 +210,9 @@ def test_the_output_of_the_script_is_parsed() -> None:
     )
 
 
-def test_the_script_runs_on_this_machine() -> None:
+def test_the_script_runs_on_this_machine(needs: Callable[..., None]) -> None:
     """Runs the script on this machine and parses its output."""
+    needs("ip", "systemd-detect-virt")
     command = ReadMachineFacts.command(
         ReadMachineFacts(), modules=list(MODULES), packages=[*PACKAGES, "no-such-package-anywhere"]
     )

@@ -145,7 +145,8 @@ def test_invalid_flag_results_in_a_one_line_error(flags: list[str], said: str) -
     assert len(done.stderr.strip().splitlines()) == 1
 
 
-def test_the_log_can_be_in_another_directory_and_unsynced(tmp_path: Path) -> None:
+def test_the_log_can_be_in_another_directory_and_unsynced(tmp_path: Path, needs: Callable[..., None]) -> None:
+    needs("etcdctl")
     flags = ("-wal-dir", str(tmp_path / "log"), "--unsafe-no-fsync=true")
     with Etcd(tmp_path / "data", *flags) as etcd:
         etcd.ctl("put", "a", "1")

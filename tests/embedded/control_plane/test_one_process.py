@@ -133,7 +133,8 @@ class Running:
 
 
 @pytest.fixture(scope="module")
-def control_plane(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Running]:
+def control_plane(tmp_path_factory: pytest.TempPathFactory, needs: Callable[..., None]) -> Iterator[Running]:
+    needs("etcd", "kubectl")
     directory = tmp_path_factory.mktemp("control-plane")
     ensure(directory, SPEC, datetime.now(UTC))
     with EtcdProcess(directory / "etcd", upstream=True) as etcd:

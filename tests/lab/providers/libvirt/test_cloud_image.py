@@ -19,7 +19,8 @@ MAC = "52:54:00:aa:bb:cc"
 
 
 @pytest.fixture
-def spec(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> ClusterSpec:
+def spec(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, needs: Callable[..., None]) -> ClusterSpec:
+    needs("ssh-keygen")
     monkeypatch.setattr(keys, "KEY_FILE", tmp_path / "ssh" / "id_ed25519")
     monkeypatch.setattr(keys, "KNOWN_HOSTS", tmp_path / "ssh" / "known_hosts")
     monkeypatch.setattr(keys, "host_key_file", lambda machine: tmp_path / "ssh" / f"host_{machine}")
