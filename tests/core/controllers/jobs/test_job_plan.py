@@ -159,6 +159,16 @@ def test_failed_pods_are_retried_with_growing_delays_until_the_limit(make):
     assert world.job["status"]["failed"] == 3 and world.events == ["BackoffLimitExceeded"]
 
 
+def test_the_delay_after_more_than_1024_failed_pods_is_the_longest_one(make):
+    world = World(make, a_job(make, parallelism=1100, completions=1100, backoffLimit=5000))
+    world.settle()
+    assert len(world.running) == 1100
+    for name in world.running:
+        world.end(name, "Failed")
+    world.settle()
+    assert (world.running, world.step().requeue_after_s) == ([], 600)
+
+
 def test_running_pods_are_deleted_at_the_deadline(make):
     world = World(make, a_job(make, activeDeadlineSeconds=30))
     world.step()
