@@ -8,6 +8,7 @@ traceback. `component_base.watchdog` ends a process whose event loop stands stil
 
 import asyncio
 import gc
+import importlib
 import logging
 import signal
 import sys
@@ -35,6 +36,16 @@ class CommandLine(Protocol):
 
 
 F = TypeVar("F", bound=CommandLine)
+
+
+def defer_import(module: str) -> Callable[[object, Env], Awaitable[None]]:
+    """Returns a module's function `run`. Imports the module after the flags are parsed, so that `--help` is fast."""
+
+    def run(flags: object, env: Env) -> Awaitable[None]:
+        work: Awaitable[None] = importlib.import_module(module).run(flags, env)
+        return work
+
+    return run
 
 
 def run_service(

@@ -1,19 +1,10 @@
 """`python -m k8sfromscratch.components.flannel`"""
 
 import asyncio
-from collections.abc import Awaitable
 
-from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.component_base.service import run_service
+from k8sfromscratch.component_base.service import defer_import, run_service
 from k8sfromscratch.components.flannel.config import FlannelFlags
 
-
-def run(flags: FlannelFlags, env: Env) -> Awaitable[None]:
-    """Imports the component after the flags are parsed, so that `--help` is fast."""
-    from k8sfromscratch.components.flannel import app
-
-    return app.run(flags, env)
-
-
 if __name__ == "__main__":
+    run = defer_import("k8sfromscratch.components.flannel.app")
     raise SystemExit(run_service("flanneld", FlannelFlags, run, new_event_loop=asyncio.new_event_loop))

@@ -1,18 +1,8 @@
 """`python -m k8sfromscratch.components.proxy`"""
 
-from collections.abc import Awaitable
-
-from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.component_base.service import run_service
+from k8sfromscratch.component_base.service import defer_import, run_service
 from k8sfromscratch.components.proxy.config import ProxyFlags
 
-
-def run(flags: ProxyFlags, env: Env) -> Awaitable[None]:
-    """Imports the component after the flags are parsed, so that `--help` is fast."""
-    from k8sfromscratch.components.proxy import app
-
-    return app.run(flags, env)
-
-
 if __name__ == "__main__":
+    run = defer_import("k8sfromscratch.components.proxy.app")
     raise SystemExit(run_service("kube-proxy", ProxyFlags, run))
