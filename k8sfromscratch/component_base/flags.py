@@ -11,7 +11,7 @@ import re
 import types
 import typing
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Annotated, Any, ClassVar, Self, TypeVar
+from typing import Annotated, Any, ClassVar, Self
 
 from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, ValidationError
 
@@ -146,13 +146,6 @@ class Flags(BaseModel):
             if first["type"] == "missing":
                 raise FlagError(f"{flag} is required") from error
             raise FlagError(f"invalid value for {flag}: {message} (given: {first['input']!r})") from error
-
-
-F = TypeVar("F", bound=Flags)
-
-
-def parse_flags(cls: type[F], argv: Sequence[str]) -> F:
-    return cls.parse(argv)
 
 
 def _kind(annotation: Any) -> Any:

@@ -6,12 +6,10 @@ the highest `attempt` is the current one.
 """
 
 import enum
-from collections.abc import Iterable
-from dataclasses import field
 from datetime import datetime
 
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.records import mutable_record, record
+from k8sfromscratch.api.records import record
 
 
 class ContainerState(enum.Enum):
@@ -136,22 +134,3 @@ class Ending:
     rejected: bool = False
     grace_s: float | None = None
     is_disruption: bool = False
-
-
-def group_by_pod(
-    sandboxes: Iterable[tuple[str, Sandbox]],
-    containers: Iterable[tuple[str, Container]],
-) -> dict[str, PodRuntime]:
-    """Groups pairs of pod UID and sandbox or container by pod."""
-    found: dict[str, _Collected] = {}
-    for uid, sandbox in sandboxes:
-        found.setdefault(uid, _Collected()).sandboxes.append(sandbox)
-    for uid, container in containers:
-        found.setdefault(uid, _Collected()).containers.append(container)
-    return {uid: PodRuntime(tuple(c.sandboxes), tuple(c.containers)) for uid, c in found.items()}
-
-
-@mutable_record
-class _Collected:
-    sandboxes: list[Sandbox] = field(default_factory=list)
-    containers: list[Container] = field(default_factory=list)

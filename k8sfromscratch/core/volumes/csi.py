@@ -19,7 +19,6 @@ MANAGED_ATTACHMENT = "volumes.kubernetes.io/controller-managed-attach-detach"
 """The annotation of nodes whose kubelet leaves the attachment of volumes to the controller."""
 
 TOKENS = "csi.storage.k8s.io/serviceAccount.tokens"
-BLOCK = "block"
 
 
 def unique_name(driver: str, handle: str) -> str:

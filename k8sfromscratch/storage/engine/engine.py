@@ -57,7 +57,7 @@ QUOTA_BYTES = 2 * 1024 * 1024 * 1024
 
 
 class Engine:
-    """Implements `group.ClusterEngine`. The module's docstring lists its parts."""
+    """The engine's interface for services. The module's docstring lists its parts."""
 
     def __init__(self, opened: Opened, data_dir: Path, env: Env, quota_bytes: int, group: Group) -> None:
         self.group, self.machine, self.store = group, opened.machine, opened.machine.store
@@ -106,7 +106,7 @@ class Engine:
         """Opens a data directory, which remains locked until `close`, and repairs the end of the log.
 
         A member that is a majority by itself leads when this returns. `open_data` describes `wal_dir` and `sync`.
-        Raises WalError, ForeignData, OSError.
+        Raises WalError, OSError, and ForeignData if the directory belongs to another member or cluster.
         """
         own, now = group or ALONE, env.clock.monotonic()
 
@@ -221,6 +221,11 @@ class Engine:
         return await future
 
     def linearizable(self, done: Served) -> None:
+        """Calls `done` when this member has applied every write that was acknowledged anywhere before the call.
+
+        A single voter calls it at once. If this cannot be confirmed, `done` gets RequestTimedOut, LeaderChanged or the
+        member's failure.
+        """
         if not self.lifecycle.is_serving:
             done(self.lifecycle.refusal())
         elif self.leadership.is_alone:
@@ -230,6 +235,7 @@ class Engine:
             self.replica.wake()
 
     async def read_barrier(self) -> None:
+        """Waits for the same. Raises Unavailable."""
         future, done = create_waiter()
         self.linearizable(lambda error: done(None, error))
         await future
@@ -246,10 +252,14 @@ class Engine:
 
     @property
     def leader(self) -> int:
+        """The ID of the leader, or 0 if it is unknown."""
         return self.node.lead
 
     @property
     def is_leader(self) -> bool:
+        """Whether this member leads and has applied an entry of its term. Only then it knows the expiry times of
+        leases and may renew and revoke them.
+        """
         return self.leadership.is_leader
 
     @property
@@ -265,15 +275,27 @@ class Engine:
         return self.node.log.committed
 
     def status(self) -> Status:
+        """Returns Raft's status. `members` is only known on the leader."""
         return self.node.status()
 
     def on_lead_changed(self, changed: Callable[[int], None]) -> None:
+        """Calls `changed(leader)` when the leader changes (0 without a leader), and when `is_leader` becomes true."""
         self.leadership.listeners.append(changed)
 
     def on_restored(self, restored: Callable[[int], None]) -> None:
+        """Calls `restored(revision)` after a leader's snapshot has replaced the state.
+
+        `store`, `state_machine` and their parts remain the same objects with new content. `revision` is the store's
+        revision before. Later revisions were not published, so watches must read them from the history.
+        """
         self.pipeline.on_restored.append(restored)
 
     async def change_members(self, change: ConfChangeV2, member: MemberInfo | None) -> None:
+        """Changes one member and returns when the change is applied here. `member` describes an added member.
+
+        Works on any member that knows a leader. Raises MembershipRefused, Unavailable, and ValueError for several
+        changes.
+        """
         if len(change.changes) != 1:
             raise ValueError("only one member can be changed at a time")
         self.lifecycle.check_serving()
@@ -283,9 +305,11 @@ class Engine:
         await future
 
     async def update_member(self, info: MemberInfo) -> None:
+        """Changes the name and URLs of a member. Raises MembershipRefused, Unavailable."""
         await self.propose_and_wait(Kind.MEMBER, encode_member(info), info)
 
     async def transfer_leadership(self, to: int) -> None:
+        """Makes another member the leader. Raises NotLeader, BadTransferee, TransferTimedOut."""
         await self.leadership.transfer(to, self.replica.wake, 2 * self.group.election_s)
 
     def _members_changed(self) -> None:

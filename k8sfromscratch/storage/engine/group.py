@@ -20,14 +20,13 @@ never block.
     NotLeader, BadTransferee, TransferTimedOut   raised by a leadership transfer
 """
 
-from collections.abc import Callable, Mapping, Sequence, Set
+from collections.abc import Mapping, Sequence, Set
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import BinaryIO, Protocol
 
-from k8sfromscratch.core.etcd.raft.node import Status
-from k8sfromscratch.core.etcd.raft.types import ConfChangeV2, Message
+from k8sfromscratch.core.etcd.raft.types import Message
 from k8sfromscratch.storage.interface import StorageError, Unavailable
 
 REQUEST_TIMEOUT_S = 5.0
@@ -149,86 +148,6 @@ class Transport(Protocol):
     def members_changed(self, members: Mapping[int, MemberInfo], removed: Set[int]) -> None:
         """Receives all current members, including this one, and the IDs of removed members. Called when the engine is
         opened and after each change.
-        """
-        ...
-
-
-class ClusterEngine(Protocol):
-    """The engine's interface for services. `Engine` implements it.
-
-    `Engine.open(data_dir, env, quota_bytes=, group=)` raises ForeignData if the directory belongs to another member or
-    cluster. `storage.engine.data_directory.identity(data_dir)` returns the identity in a directory, or None if it is empty or
-    from a version without Raft.
-    """
-
-    @property
-    def members(self) -> Mapping[int, MemberInfo]: ...
-
-    @property
-    def removed(self) -> Set[int]: ...
-
-    @property
-    def leader(self) -> int:
-        """The ID of the leader, or 0 if it is unknown."""
-        ...
-
-    @property
-    def is_leader(self) -> bool:
-        """Whether this member leads and has applied an entry of its term. Only then it knows the expiry times of
-        leases and may renew and revoke them.
-        """
-        ...
-
-    @property
-    def term(self) -> int: ...
-
-    @property
-    def applied(self) -> int: ...
-
-    @property
-    def committed(self) -> int: ...
-
-    def status(self) -> Status:
-        """Returns Raft's status. `members` is only known on the leader."""
-        ...
-
-    def linearizable(self, done: Callable[[Exception | None], None]) -> None:
-        """Calls `done` when this member has applied every write that was acknowledged anywhere before the call.
-
-        A single voter calls it at once. If this cannot be confirmed, `done` gets RequestTimedOut, LeaderChanged or the
-        member's failure.
-        """
-        ...
-
-    async def read_barrier(self) -> None:
-        """Waits for the same. Raises Unavailable."""
-        ...
-
-    async def change_members(self, change: ConfChangeV2, member: MemberInfo | None) -> None:
-        """Changes one member and returns when the change is applied here. `member` describes an added member.
-
-        Works on any member that knows a leader. Raises MembershipRefused, Unavailable, and ValueError for several
-        changes.
-        """
-        ...
-
-    async def update_member(self, info: MemberInfo) -> None:
-        """Changes the name and URLs of a member. Raises MembershipRefused, Unavailable."""
-        ...
-
-    async def transfer_leadership(self, to: int) -> None:
-        """Makes another member the leader. Raises NotLeader, BadTransferee, TransferTimedOut."""
-        ...
-
-    def on_lead_changed(self, changed: Callable[[int], None]) -> None:
-        """Calls `changed(leader)` when the leader changes (0 without a leader), and when `is_leader` becomes true."""
-        ...
-
-    def on_restored(self, restored: Callable[[int], None]) -> None:
-        """Calls `restored(revision)` after a leader's snapshot has replaced the state.
-
-        `store`, `state_machine` and their parts remain the same objects with new content. `revision` is the store's
-        revision before. Later revisions were not published, so watches must read them from the history.
         """
         ...
 

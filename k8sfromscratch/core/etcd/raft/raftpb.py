@@ -1,5 +1,4 @@
-"""Encodes and decodes Raft entries, messages, hard states and configurations as protobuf (raftpb), for the network and
-the log.
+"""Encodes and decodes Raft messages and configurations as protobuf (raftpb), for the network and the log.
 
 Field names and numbers are those of etcd-io/raft's raft.proto. Only `commitTerm` is our own (see `election`).
 `decode_*` raise `google.protobuf.message.DecodeError`, or ValueError for an unknown type.
@@ -15,7 +14,6 @@ from k8sfromscratch.core.etcd.raft.types import (
     ConfState,
     Entry,
     EntryType,
-    HardState,
     Message,
     MessageType,
     Snapshot,
@@ -36,32 +34,12 @@ pb = load_proto(
         uint64 commit = 8; Snapshot snapshot = 9; bool reject = 10; uint64 rejectHint = 11; bytes context = 12;
         uint64 commitTerm = 15;
     }
-    message HardState { uint64 term = 1; uint64 vote = 2; uint64 commit = 3; }
     message ConfChange { uint64 id = 1; int32 type = 2; uint64 node_id = 3; bytes context = 4; }
     message ConfChangeSingle { int32 type = 1; uint64 node_id = 2; }
     message ConfChangeV2 { int32 transition = 1; repeated ConfChangeSingle changes = 2; bytes context = 3; }
     """,
     package="raftpb",
 )
-
-
-def encode_entry(entry: Entry) -> bytes:
-    raw: bytes = _entry(entry).SerializeToString()
-    return raw
-
-
-def decode_entry(raw: bytes) -> Entry:
-    return _read_entry(pb.Entry.FromString(raw))
-
-
-def encode_hard_state(state: HardState) -> bytes:
-    raw: bytes = pb.HardState(term=state.term, vote=state.vote, commit=state.commit).SerializeToString()
-    return raw
-
-
-def decode_hard_state(raw: bytes) -> HardState:
-    read = pb.HardState.FromString(raw)
-    return HardState(read.term, read.vote, read.commit)
 
 
 def encode_conf_state(state: ConfState) -> bytes:
@@ -71,15 +49,6 @@ def encode_conf_state(state: ConfState) -> bytes:
 
 def decode_conf_state(raw: bytes) -> ConfState:
     return _read_conf_state(pb.ConfState.FromString(raw))
-
-
-def encode_snapshot(snapshot: Snapshot) -> bytes:
-    raw: bytes = _snapshot(snapshot).SerializeToString()
-    return raw
-
-
-def decode_snapshot(raw: bytes) -> Snapshot:
-    return _read_snapshot(pb.Snapshot.FromString(raw))
 
 
 def encode_message(message: Message) -> bytes:

@@ -325,4 +325,5 @@ def test_encoded_messages_decode_to_the_same_messages() -> None:
     vote = Message(type=T.VOTE, to=1, from_=2, term=3, index=9, log_term=2, commit=7, commit_term=1)
     for each in (message, vote):
         assert raftpb.decode_message(raftpb.encode_message(each)) == each
-    assert raftpb.encode_entry(Entry(2, 3, b"hi")).hex() == "1002180322026869"
+    with_entry = Message(type=T.VOTE, to=1, from_=2, entries=(Entry(2, 3, b"hi"),))
+    assert raftpb.encode_message(with_entry).hex().endswith("3a08" + "1002180322026869")  # field 7 has 8 bytes
