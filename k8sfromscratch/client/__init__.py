@@ -5,6 +5,7 @@ Transport (HTTPS or direct call) ─► Client (verbs) ─► Informer (list and
 `client.https` is not exported here, because a cluster in one process does not need aiohttp to start.
 """
 
+from k8sfromscratch.api.objects import key_of as object_key
 from k8sfromscratch.client.direct import DirectTransport
 from k8sfromscratch.client.events import EventRecorder
 from k8sfromscratch.client.informer import Informer, Informers
@@ -19,7 +20,7 @@ from k8sfromscratch.client.kubeconfig import (
 from k8sfromscratch.client.leader_election import LeaderElector, LostLease
 from k8sfromscratch.client.rest import Client, WatchEvent
 from k8sfromscratch.client.retry import retry_on_conflict
-from k8sfromscratch.client.store import Store, object_key, split_key
+from k8sfromscratch.client.store import Store, split_key
 from k8sfromscratch.client.transport import NotConnected, Reply, StreamReply, Transport, TransportError
 from k8sfromscratch.client.workqueue import ShutDown, WorkQueue
 

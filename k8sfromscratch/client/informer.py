@@ -24,10 +24,10 @@ from collections.abc import Callable, Mapping
 from contextlib import aclosing
 
 from k8sfromscratch.api.errors import ApiError, Gone
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, key_of
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client.rest import Client
-from k8sfromscratch.client.store import IndexFunction, Store, object_key
+from k8sfromscratch.client.store import IndexFunction, Store
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.supervision import Supervisor
@@ -146,7 +146,7 @@ class Informer:
         for item in listed["items"]:
             item.setdefault("kind", kind)
             item.setdefault("apiVersion", version)
-            fresh.add(object_key(item))
+            fresh.add(key_of(item))
             self._put(item)
         for key in [k for k in self.store.keys() if k not in fresh]:  # noqa: SIM118
             self._notify(self.store.remove(key), None)
@@ -169,7 +169,7 @@ class Informer:
                     if event.type in ("ADDED", "MODIFIED"):
                         self._put(event.object)
                     elif event.type == "DELETED":
-                        self._notify(self.store.remove(object_key(event.object)), None)
+                        self._notify(self.store.remove(key_of(event.object)), None)
                     self.resource_version = event.object["metadata"]["resourceVersion"]
         except TimeoutError as error:
             raise TransportError(f"the server did not end the watch after {timeout_s} s") from error
@@ -177,7 +177,7 @@ class Informer:
     def _put(self, obj: Object) -> None:
         if self._transform is not None:
             obj = self._transform(obj)
-        old = self.store.get(object_key(obj))
+        old = self.store.get(key_of(obj))
         if old is None or old["metadata"].get("resourceVersion") != obj["metadata"].get("resourceVersion"):
             self.store.set(obj)
             if old is not None and old["metadata"].get("uid") != obj["metadata"].get("uid"):
@@ -195,7 +195,7 @@ class Informer:
         try:
             handler(old, new)
         except Exception:
-            log.exception("%s %s: a handler failed", self.resource.group_resource, object_key(new or old or {}))
+            log.exception("%s %s: a handler failed", self.resource.group_resource, key_of(new or old or {}))
 
     def _backoff_s(self, failures: int) -> float:
         return backoff_s(BACKOFF_FIRST_S, BACKOFF_MAX_S, doublings=failures) * (0.5 + self._env.rng.random() / 2)

@@ -7,9 +7,8 @@ invariant   readers share the objects and must not change them
 
 import logging
 from collections.abc import Callable, Iterable, Mapping
-from typing import Any
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, key_of
 
 log = logging.getLogger(__name__)
 
@@ -18,12 +17,6 @@ Keys = list[str]
 IndexFunction = Callable[[Object], Iterable[str]]
 Places = tuple[tuple[str, str], ...]
 """The indexes that contain an object, each with a value."""
-
-
-def object_key(obj: Mapping[str, Any]) -> str:
-    meta = obj["metadata"]
-    namespace = meta.get("namespace")
-    return f"{namespace}/{meta['name']}" if namespace else str(meta["name"])
 
 
 def split_key(key: str) -> tuple[str | None, str]:
@@ -61,7 +54,7 @@ class Store:
 
     def set(self, obj: Object) -> Object | None:
         """Stores the object. Returns the previous version, or None."""
-        key = object_key(obj)
+        key = key_of(obj)
         old = self._objects.get(key)
         self._objects[key] = obj
         self._index(key, self._find_places(obj))
@@ -87,7 +80,7 @@ class Store:
                 if values := function(obj):
                     places += tuple([(name, value) for value in values])
             except Exception:  # `informer` describes the contract
-                log.exception("%s: the function of index %s failed", object_key(obj), name)
+                log.exception("%s: the function of index %s failed", key_of(obj), name)
         return places
 
     def _index(self, key: str, places: Places) -> None:

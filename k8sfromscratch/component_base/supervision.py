@@ -6,7 +6,7 @@
 
 Start every task here that must run as long as its component. Use `restart=False` if the task's state does not allow a
 second `run()`; the process then ends with the task. Code that starts a task for one request or object must await it
-itself.
+itself, for example with `run_until_first`.
 
 `/livez`, `/readyz` and `/healthz` of every component fail while `env.failures` has an entry (`health.task_check`).
 """
@@ -102,6 +102,19 @@ class Supervisor:
             except asyncio.CancelledError:
                 failures.pop(name, None)
                 raise
+
+
+async def run_until_first(*works: Awaitable[object]) -> None:
+    """Runs all, and cancels the others when the first one ends. Raises its exception."""
+    tasks = [asyncio.ensure_future(work) for work in works]
+    try:
+        done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+        for task in done:
+            task.result()
+    finally:
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
 
 
 async def _end_of(run: Callable[[], Awaitable[None]]) -> BaseException | None:

@@ -5,7 +5,15 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from k8sfromscratch.api.conditions import condition_of, is_condition_true
-from k8sfromscratch.api.objects import Object, controller_of, is_deleting, metadata_of, spec_of, status_of
+from k8sfromscratch.api.objects import (
+    Object,
+    annotations_of,
+    controller_of,
+    is_deleting,
+    metadata_of,
+    spec_of,
+    status_of,
+)
 from k8sfromscratch.api.pods.spec import is_terminal
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.times import parse_optional_time, parse_time, seconds_until
@@ -33,6 +41,12 @@ def selector(owner: Mapping[str, Any]) -> dict[str, Any]:
 
 def finalizers(obj: Mapping[str, Any]) -> list[str]:
     return obj["metadata"].get("finalizers") or []
+
+
+def annotated_number(obj: Mapping[str, Any], annotation: str) -> int | None:
+    """Returns the number in an annotation, or None if it is missing or contains anything but digits."""
+    text = annotations_of(obj).get(annotation, "")
+    return int(text) if text.isascii() and text.isdigit() else None
 
 
 def created_at(obj: Mapping[str, Any]) -> str:

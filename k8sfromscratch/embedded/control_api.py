@@ -18,7 +18,7 @@ import orjson
 
 from k8sfromscratch.api.errors import BadRequest, MethodNotAllowed, NotFound, Unauthorized
 from k8sfromscratch.api.registry import NODES
-from k8sfromscratch.component_base.http.messages import Handler, Request, Response, Upgrade
+from k8sfromscratch.component_base.http.messages import Handler, Request, Response, Upgrade, json_response
 from k8sfromscratch.core.kubelet.simulation.faults import Faults
 from k8sfromscratch.embedded.running import Running
 
@@ -40,19 +40,19 @@ class ControlApi:
         match request.method, request.path.removeprefix(PREFIX).split("/"):
             case "POST", ["advance"]:
                 await self._running.advance(read_duration(request.query))
-                return _json({"time": self._running.clock.now().isoformat(timespec="seconds")})
+                return json_response({"time": self._running.clock.now().isoformat(timespec="seconds")})
             case "POST", ["faults"]:
                 self._running.injector.start(read_faults(request.body))
-                return _json({})
+                return json_response({})
             case "DELETE", ["faults"]:
-                return _json({"injected": self._running.injector.stop()})
+                return json_response({"injected": self._running.injector.stop()})
             case "POST", ["nodes", name, "disconnect"]:
                 await self._running.client.get(NODES, name)
                 self._running.disconnected.add(name)
-                return _json({})
+                return json_response({})
             case "POST", ["nodes", name, "reconnect"]:
                 self._running.disconnected.remove(name)
-                return _json({})
+                return json_response({})
             case _, ["advance"] | ["faults"] | ["nodes", _, "disconnect" | "reconnect"]:
                 raise MethodNotAllowed("the server does not allow this method on the requested resource")
         raise NotFound("the server could not find the requested resource")
@@ -78,7 +78,3 @@ def read_faults(body: bytes) -> Faults:
         return Faults(**orjson.loads(body or b"{}"))
     except (TypeError, ValueError) as error:
         raise BadRequest(f"the faults are invalid: {error}") from error
-
-
-def _json(content: Mapping[str, object]) -> Response:
-    return Response(200, orjson.dumps(content))

@@ -14,6 +14,10 @@ HOMES = {
         r'("metadata"\]|\{\}\)|metadata_of\(\w+\))\.get\("(labels|annotations)"\) or \{\}',
         "api/objects.py",
     ),
+    "the keys of annotations": (
+        r'/(pod-deletion-cost|last-change-trigger-time)"|"ingressclass\.kubernetes\.io/is-default-class"',
+        "api/annotations.py",
+    ),
     "controller_of": (r'if \w+\.get\("controller"\)[),\n]', "api/objects.py"),
     "is_sidecar": (r'\.get\("restartPolicy"\) [!=]= "Always"', "api/pods/spec.py"),
     "is_terminal": (r'"Succeeded", "Failed"[)}\]]|"Failed", "Succeeded"[)}\]]', "api/pods/spec.py"),

@@ -5,6 +5,7 @@ from datetime import datetime
 from itertools import islice
 from typing import Any
 
+from k8sfromscratch.api.annotations import DEFAULT_INGRESS_CLASS
 from k8sfromscratch.api.columns.text import (
     NONE,
     UNKNOWN,
@@ -17,7 +18,6 @@ from k8sfromscratch.api.columns.text import (
 from k8sfromscratch.api.objects import Object, annotations_of, spec_of, status_of
 
 _SHOWN_MAX = 3
-_DEFAULT_CLASS = "ingressclass.kubernetes.io/is-default-class"
 
 
 def format_service(obj: Object, now: datetime) -> list[Any]:
@@ -105,7 +105,7 @@ def format_ingress_class(obj: Object, now: datetime) -> list[Any]:
     if reference:
         group = f".{reference['apiGroup']}" if reference.get("apiGroup") else ""
         parameters = f"{reference.get('kind', '')}{group}/{reference.get('name', '')}"
-    is_default = annotations_of(obj).get(_DEFAULT_CLASS) == "true"
+    is_default = annotations_of(obj).get(DEFAULT_INGRESS_CLASS) == "true"
     name = obj["metadata"]["name"] + (" (default)" if is_default else "")
     return [name, spec.get("controller", ""), parameters, format_age(obj, now)]
 

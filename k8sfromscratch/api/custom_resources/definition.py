@@ -12,6 +12,7 @@ from typing import Any
 from cryptography.x509 import load_pem_x509_certificates
 
 from k8sfromscratch.api import names
+from k8sfromscratch.api.annotations import API_APPROVAL
 from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.custom_resources.jsonpath import parse_field_names
 from k8sfromscratch.api.custom_resources.rules import validate_schema
@@ -31,7 +32,6 @@ from k8sfromscratch.api.validation.field import (
 from k8sfromscratch.api.validation.webhooks import validate_client_config
 
 SELECTABLE_FIELDS_MAX = 8
-_APPROVAL = "api-approved.kubernetes.io"
 _COLUMN_TYPES = ("boolean", "date", "integer", "number", "string")
 _COLUMN_FORMATS = ("byte", "date", "date-time", "double", "float", "int32", "int64", "password")
 _SELECTABLE_TYPES = ("boolean", "integer", "string")
@@ -95,18 +95,18 @@ def _validate_group(new: Object, spec: Object, old: Object | None) -> list[Cause
     protected = group in ("k8s.io", "kubernetes.io") or group.endswith((".k8s.io", ".kubernetes.io"))
     if protected and old is None:
         at, text = (
-            f"metadata.annotations[{_APPROVAL}]",
-            annotations_of(new).get(_APPROVAL, ""),
+            f"metadata.annotations[{API_APPROVAL}]",
+            annotations_of(new).get(API_APPROVAL, ""),
         )
         more = "see https://github.com/kubernetes/enhancements/pull/1111"
         if not text:
-            causes.append(required(at, f'protected groups must have approval annotation "{_APPROVAL}", {more}'))
+            causes.append(required(at, f'protected groups must have approval annotation "{API_APPROVAL}", {more}'))
         elif not text.startswith(("https://", "http://", "unapproved")):
             detail = (
                 'protected groups must have approval annotation "{}" with either a URL or a reason starting with'
                 ' "unapproved", {}'
             )
-            causes.append(invalid(at, text, detail.format(_APPROVAL, more)))
+            causes.append(invalid(at, text, detail.format(API_APPROVAL, more)))
     return causes
 
 

@@ -22,7 +22,7 @@ import orjson
 
 from k8sfromscratch.api.custom_resources.formats import has_format
 from k8sfromscratch.api.custom_resources.numbers import build_number_check, is_whole
-from k8sfromscratch.api.encoding.json_body import PATH_CHARS_MAX
+from k8sfromscratch.api.encoding.json_body import PATH_CHARS_MAX, get_json_type
 from k8sfromscratch.api.errors import Cause
 from k8sfromscratch.api.regexes import compile_pattern, replace_surrogates
 from k8sfromscratch.api.validation.field import NOWHERE, duplicate, invalid, not_supported, required, too_long, too_many
@@ -177,11 +177,11 @@ class Checker:
 
     def _check_items(self, value: Sequence[Any], old: Sequence[Any], path: str) -> list[Cause]:
         causes: list[Cause] = []
-        old_items = {_build_key(item, self._map_keys): item for item in old} if self._list_type == "map" else {}
+        old_items = {build_item_key(item, self._map_keys): item for item in old} if self._list_type == "map" else {}
         if self._item_checker is not None:
             for index, item in enumerate(value):
                 causes += self._item_checker.check(
-                    item, old_items.get(_build_key(item, self._map_keys)) if old_items else None, f"{path}[{index}]"
+                    item, old_items.get(build_item_key(item, self._map_keys)) if old_items else None, f"{path}[{index}]"
                 )
         causes += [cause for check in self._size_checks for cause in check(value, path)]
         return causes + self._check_duplicates(value, path)
@@ -215,26 +215,9 @@ def are_equal(left: Any, right: Any) -> bool:
     )
 
 
-def get_json_type(value: Any) -> str:
-    match value:
-        case None:
-            return "null"
-        case bool():
-            return "boolean"
-        case int():
-            return "integer"
-        case float():
-            return "number"
-        case str():
-            return "string"
-        case list():
-            return "array"
-        case _:
-            return "object"
-
-
-def _build_key(item: Any, keys: Sequence[str]) -> bytes:
-    return orjson.dumps([item.get(key) for key in keys]) if isinstance(item, dict) else b""
+def build_item_key(item: Any, keys: Sequence[str] | None) -> bytes:
+    """Returns what identifies an item in a list of the type `map` with these keys."""
+    return orjson.dumps([item.get(key) for key in keys or ()]) if isinstance(item, dict) else b""
 
 
 def _build_type_cause(path: str, json_type: str, expected_type: str) -> Cause:

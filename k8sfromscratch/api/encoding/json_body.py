@@ -75,3 +75,22 @@ def _find_paths(value: Any, path: str, duplicate_keys: dict[int, list[str]]) -> 
     elif isinstance(value, list):
         for index, child in enumerate(value):
             yield from _find_paths(child, f"{path}[{index}]", duplicate_keys)
+
+
+def get_json_type(value: Any) -> str:
+    """Returns the type of a decoded value, with the names of JSON Schema."""
+    match value:
+        case None:
+            return "null"
+        case bool():
+            return "boolean"
+        case int():
+            return "integer"
+        case float():
+            return "number"
+        case str():
+            return "string"
+        case list():
+            return "array"
+        case _:
+            return "object"

@@ -9,6 +9,7 @@ contain both.
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
+from k8sfromscratch.api.encoding.json_body import get_json_type
 from k8sfromscratch.api.schema.compile import SCALAR_ERROR
 from k8sfromscratch.api.schema.node import SchemaNode
 
@@ -74,19 +75,9 @@ def build_decode_message(root: SchemaNode, error: Mapping[str, Any]) -> str:
 
 
 def _name_json_type(value: Any) -> str:
-    match value:
-        case None:
-            return "null"
-        case bool():
-            return "bool"
-        case int() | float():
-            return "number"
-        case str():
-            return "string"
-        case list():
-            return "array"
-        case _:
-            return "object"
+    """Returns the name that Go's decoder has for the type."""
+    json_type = get_json_type(value)
+    return {"boolean": "bool", "integer": "number"}.get(json_type, json_type)
 
 
 def _name_go_type(node: SchemaNode) -> str:

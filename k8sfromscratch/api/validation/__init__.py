@@ -32,6 +32,7 @@ from k8sfromscratch.api.validation import (
     webhooks,
     workloads,
 )
+from k8sfromscratch.api.validation.field import check_spec_immutable
 from k8sfromscratch.api.validation.metadata import validate_metadata, validate_metadata_update
 
 
@@ -142,13 +143,13 @@ _UPDATE: Mapping[Resource, Callable[[Object, Object], list[Cause]]] = {
     r.ROLE_BINDINGS: cluster.validate_role_binding_update,
     r.CLUSTER_ROLE_BINDINGS: cluster.validate_cluster_role_binding_update,
     r.PRIORITY_CLASSES: cluster.validate_priority_class_update,
-    r.CERTIFICATE_SIGNING_REQUESTS: certificates.validate_certificate_signing_request_update,
+    r.CERTIFICATE_SIGNING_REQUESTS: check_spec_immutable,
     r.CLUSTER_TRUST_BUNDLES: pod_certificates.validate_cluster_trust_bundle_update,
-    r.POD_CERTIFICATE_REQUESTS: pod_certificates.validate_pod_certificate_request_update,
-    r.STORAGE_VERSION_MIGRATIONS: cluster.validate_storage_version_migration_update,
+    r.POD_CERTIFICATE_REQUESTS: check_spec_immutable,
+    r.STORAGE_VERSION_MIGRATIONS: check_spec_immutable,
     r.RUNTIME_CLASSES: cluster.validate_runtime_class_update,
-    r.RESOURCE_CLAIMS: devices.validate_resource_claim_update,
-    r.RESOURCE_CLAIM_TEMPLATES: devices.validate_resource_claim_update,
+    r.RESOURCE_CLAIMS: check_spec_immutable,
+    r.RESOURCE_CLAIM_TEMPLATES: check_spec_immutable,
     r.RESOURCE_SLICES: devices.validate_resource_slice_update,
     r.EVENTS_V1: events.validate_new_event_update,
 }

@@ -14,7 +14,6 @@ from k8sfromscratch.api import names
 from k8sfromscratch.api.errors import Cause
 from k8sfromscratch.api.objects import Object, spec_of
 from k8sfromscratch.api.validation.field import (
-    check_immutable,
     find_duplicates,
     invalid,
     not_supported,
@@ -54,10 +53,6 @@ def validate_certificate_signing_request(obj: Object) -> list[Cause]:
             )
         )
     return causes
-
-
-def validate_certificate_signing_request_update(new: Object, old: Object) -> list[Cause]:
-    return check_immutable("spec", new.get("spec"), old.get("spec"))
 
 
 def _validate_request(text: str, path: str) -> list[Cause]:

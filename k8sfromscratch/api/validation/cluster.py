@@ -350,10 +350,6 @@ def validate_storage_version_migration(obj: Object) -> list[Cause]:
     return [] if resource.get("resource") else [required("spec.resource.resource", "resource is required")]
 
 
-def validate_storage_version_migration_update(new: Object, old: Object) -> list[Cause]:
-    return check_immutable("spec", new.get("spec"), old.get("spec"))
-
-
 def validate_device_taint_rule(obj: Object) -> list[Cause]:
     taint = spec_of(obj).get("taint") or {}
     causes = check_required_string("spec.taint.key", taint.get("key"), names.check_qualified_name)

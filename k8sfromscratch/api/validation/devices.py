@@ -51,10 +51,6 @@ def validate_resource_claim(obj: Object) -> list[Cause]:
     return _validate_claim_spec(spec_of(obj), "spec")
 
 
-def validate_resource_claim_update(new: Object, old: Object) -> list[Cause]:
-    return check_immutable("spec", new.get("spec"), old.get("spec"))
-
-
 def validate_resource_claim_template(obj: Object) -> list[Cause]:
     return _validate_claim_spec(spec_of(spec_of(obj)), "spec.spec")
 

@@ -117,6 +117,10 @@ def check_immutable(path: str, new: Any, old: Any) -> list[Cause]:
     return [] if new == old else [invalid(path, new, IMMUTABLE)]
 
 
+def check_spec_immutable(new: Object, old: Object) -> list[Cause]:
+    return check_immutable("spec", new.get("spec"), old.get("spec"))
+
+
 def iterate_items(parent: Mapping[str, Any], key: str, path: str) -> Iterable[tuple[str, Object]]:
     """Yields (path, object) for each object of the list `key`."""
     prefix = f"{path}.{key}" if path else key

@@ -132,10 +132,6 @@ def get_lifetime_limits(signer: str) -> tuple[int, int]:
     return _EXPIRATION_S_MIN, _OWN_EXPIRATION_S_MAX if is_own else _EXPIRATION_S_MAX
 
 
-def validate_pod_certificate_request_update(new: Object, old: Object) -> list[Cause]:
-    return check_immutable("spec", new.get("spec"), old.get("spec"))
-
-
 def _validate_stub_request(text: str, path: str) -> list[Cause]:
     """Validates the request that proves that the kubelet of the pod has the key. Its other fields can be empty."""
     if not text:

@@ -6,6 +6,7 @@ Source: ValidatePodSpec, ValidatePodUpdate in pkg/apis/core/validation.
 import re
 
 from k8sfromscratch.api import names
+from k8sfromscratch.api.annotations import POD_DELETION_COST
 from k8sfromscratch.api.errors import Cause
 from k8sfromscratch.api.identity import subtract
 from k8sfromscratch.api.objects import Object, annotations_of, metadata_of, spec_of, status_of
@@ -44,7 +45,6 @@ NAMESERVERS_MAX = 3
 SEARCHES_MAX = 32
 SEARCH_LENGTH_MAX = 2048
 
-_DELETION_COST = "controller.kubernetes.io/pod-deletion-cost"
 
 RESTART_POLICIES = ("Always", "OnFailure", "Never")
 _DNS_POLICIES = ("ClusterFirstWithHostNet", "ClusterFirst", "Default", "None")
@@ -64,10 +64,10 @@ def validate_pod(obj: Object) -> list[Cause]:
 
 
 def _validate_deletion_cost(meta: Object, path: str) -> list[Cause]:
-    cost = (meta.get("annotations") or {}).get(_DELETION_COST)
+    cost = (meta.get("annotations") or {}).get(POD_DELETION_COST)
     if cost is None or (re.fullmatch(r"0|-[0-9]{1,10}|[1-9][0-9]{0,9}", cost) and -(2**31) <= int(cost) < 2**31):
         return []
-    return [invalid(f"{path}.annotations[{_DELETION_COST}]", cost, "must be a 32bit integer")]
+    return [invalid(f"{path}.annotations[{POD_DELETION_COST}]", cost, "must be a 32bit integer")]
 
 
 def validate_pod_template(template: Object, path: str) -> list[Cause]:

@@ -5,6 +5,7 @@ Source: pkg/api/pod/warnings.go, pkg/api/node/util.go.
 
 from collections.abc import Iterator
 
+from k8sfromscratch.api.annotations import APP_ARMOR_PREFIX
 from k8sfromscratch.api.objects import Object, annotations_of, spec_of
 from k8sfromscratch.api.pods.spec import CONTAINER_FIELDS
 from k8sfromscratch.api.quantity import parse_cpu_m
@@ -28,7 +29,6 @@ _DEPRECATED_ANNOTATIONS = {
 }
 _SECCOMP_POD = "seccomp.security.alpha.kubernetes.io/pod"
 _SECCOMP_CONTAINER = "container.seccomp.security.alpha.kubernetes.io/"
-_APP_ARMOR = "container.apparmor.security.beta.kubernetes.io/"
 
 _DEPRECATED_VOLUMES = {
     "photonPersistentDisk": "deprecated in v1.11, non-functional in v1.16+",
@@ -142,7 +142,7 @@ def _check_annotations(spec: Object, annotations: dict[str, str]) -> Iterator[st
         key = _SECCOMP_CONTAINER + container["name"]
         if key in annotations and not container_context.get("seccompProfile"):
             yield f'metadata.annotations[{key}]: non-functional in v1.27+; use the "seccompProfile" field instead'
-        key = _APP_ARMOR + container["name"]
+        key = APP_ARMOR_PREFIX + container["name"]
         if (
             key in annotations
             and not container_context.get("appArmorProfile")

@@ -1,6 +1,5 @@
 """Connects a WebSocket of the browser to the apiserver: watches, followed logs, and terminals."""
 
-import asyncio
 import logging
 from collections.abc import Mapping, Sequence
 from http import HTTPStatus
@@ -10,6 +9,7 @@ import aiohttp
 from k8sfromscratch.client.https import HttpsTransport, Refused
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.http.messages import Connection, Request
+from k8sfromscratch.component_base.supervision import run_until_first
 from k8sfromscratch.core.protocols.streams.websocket import Closed, WebSocketServer
 from k8sfromscratch.core.protocols.streams.websocket_handshake import build_handshake_response
 
@@ -36,20 +36,11 @@ async def relay(
     key = request.headers.get("sec-websocket-key", "")
     browser.writer.write(build_handshake_response(key, server.protocol or ""))
     frames = WebSocketServer()
-    tasks = [
-        asyncio.create_task(_send_to_browser(server, frames, browser)),
-        asyncio.create_task(_send_to_server(browser, frames, server)),
-    ]
     try:
-        done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
-        for task in done:
-            task.result()
+        await run_until_first(_send_to_browser(server, frames, browser), _send_to_server(browser, frames, server))
     except (aiohttp.ClientError, OSError) as error:
         log.debug("%s: the connection broke: %s", request.path, error)
     finally:
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
         await server.close()
 
 

@@ -10,6 +10,8 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequenc
 from dataclasses import field
 from typing import Any
 
+import orjson
+
 from k8sfromscratch.api.records import mutable_record
 
 
@@ -72,6 +74,10 @@ class Response:
     headers: dict[str, str] = field(default_factory=dict)
     repeated: Sequence[tuple[str, str]] = ()
     """Further lines of headers that come more than once, such as Set-Cookie."""
+
+
+def json_response(content: object) -> Response:
+    return Response(200, orjson.dumps(content))
 
 
 @mutable_record

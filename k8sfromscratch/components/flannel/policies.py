@@ -17,10 +17,9 @@ from pathlib import Path
 
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
 
-from k8sfromscratch.api.objects import Object, labels_of, spec_of
+from k8sfromscratch.api.objects import Object, key_of, labels_of, spec_of
 from k8sfromscratch.api.registry import NAMESPACES, NETWORK_POLICIES, NODES, PODS
 from k8sfromscratch.client import Informers
-from k8sfromscratch.client.store import object_key
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.core.network.overlay.entries import BRIDGE
 from k8sfromscratch.core.network.policies.assignments import locate_pods, read_result
@@ -193,9 +192,9 @@ class PolicyEnforcer:
             self._changed.set()
 
     def _on_policy(self, old: Object | None, new: Object | None) -> None:
-        self._policies.pop(object_key(new or old or {}), None)
+        self._policies.pop(key_of(new or old or {}), None)
         if new is not None:
-            self._policies[object_key(new)] = read_policy(new)
+            self._policies[key_of(new)] = read_policy(new)
         self._changed.set()
 
     def _on_results(self) -> None:

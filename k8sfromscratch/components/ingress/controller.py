@@ -16,10 +16,9 @@ import aiohttp
 from prometheus_client import CollectorRegistry, Counter, Gauge
 
 from k8sfromscratch.api.errors import ApiError
-from k8sfromscratch.api.objects import Object, annotations_of, labels_of, status_of
+from k8sfromscratch.api.objects import Object, annotations_of, key_of, labels_of, status_of
 from k8sfromscratch.api.registry import ENDPOINT_SLICES, INGRESS_CLASSES, INGRESSES, NODES, SECRETS, SERVICES
 from k8sfromscratch.client import Client, Informers
-from k8sfromscratch.client.store import object_key
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.ingress.config import IngressFlags
@@ -160,7 +159,7 @@ class IngressController:
         self._success.set(not self._rejected)
         self._working = {identify(item) for item in accepted}
         self.is_ready = True
-        problems = {object_key(item): [Problem(REJECTED, text)] for item, text in self._find_problems(ingresses)}
+        problems = {key_of(item): [Problem(REJECTED, text)] for item, text in self._find_problems(ingresses)}
         self._reporter.publish(ingresses, routing.problems | problems, self._find_addresses())
         self._report_gateways(classes, gateways)
 
@@ -205,7 +204,7 @@ class IngressController:
     def _route(self, objects: Sequence[Object]) -> Routing:
         """Returns the routing for these Ingresses and Gateways."""
         routing = build_routing([item for item in objects if item["kind"] == INGRESSES.kind], self._cluster)
-        gateways = [self._gateways.gateways[object_key(item)] for item in objects if item["kind"] == GATEWAYS.kind]
+        gateways = [self._gateways.gateways[key_of(item)] for item in objects if item["kind"] == GATEWAYS.kind]
         routing.extension, files = build_extension(gateways, self._find_service)
         routing.files |= files
         routing.backends |= self._gateways.backends
@@ -238,7 +237,7 @@ class IngressController:
     def _find_service(self, gateway: Object) -> Object | None:
         """Returns the Service of a Gateway. It is in the namespace of the controller's own Service."""
         namespace = self._flags.publish_service.partition("/")[0]
-        return self._services.store.get(f"{namespace}/{name_service(object_key(gateway))}")
+        return self._services.store.get(f"{namespace}/{name_service(key_of(gateway))}")
 
     def _report_gateways(self, classes: Sequence[Object], gateways: Sequence[Object]) -> None:
         if not self._api.is_installed:
@@ -257,7 +256,7 @@ class IngressController:
                 classes=classes,
                 all_class_names=frozenset(item["metadata"]["name"] for item in self._api.list(GATEWAY_CLASSES)),
                 routing=self._gateways,
-                problems={object_key(item): text for item, text in self._find_problems(gateways)},
+                problems={key_of(item): text for item, text in self._find_problems(gateways)},
                 services={item["metadata"]["name"]: item for item in services},
                 front=front,
             )

@@ -6,10 +6,9 @@ import logging
 from collections.abc import Mapping, Sequence
 
 from k8sfromscratch.api.errors import ApiError, NotFound
-from k8sfromscratch.api.objects import Object, status_of
+from k8sfromscratch.api.objects import Object, key_of, status_of
 from k8sfromscratch.api.registry import INGRESSES
 from k8sfromscratch.client import Client, EventRecorder
-from k8sfromscratch.client.store import object_key
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.core.network.ingress.routes import REJECTED, Problem
@@ -64,7 +63,7 @@ class IngressReporter:
         reported = {}
         for ingress in self._ingresses:
             uid, version = identify(ingress)
-            problems = self._problems.get(object_key(ingress), [])
+            problems = self._problems.get(key_of(ingress), [])
             last = before.get(uid)
             reported[uid] = (version, problems)
             for problem in problems:
@@ -79,7 +78,7 @@ class IngressReporter:
         if self._addresses is None:
             return
         for ingress in self._ingresses:
-            is_rejected = any(problem.reason == REJECTED for problem in self._problems.get(object_key(ingress), ()))
+            is_rejected = any(problem.reason == REJECTED for problem in self._problems.get(key_of(ingress), ()))
             wanted = [] if is_rejected else self._addresses
             present = (status_of(ingress).get("loadBalancer") or {}).get("ingress") or []
             if present != wanted:

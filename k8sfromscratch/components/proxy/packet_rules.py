@@ -9,9 +9,8 @@ import logging
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, key_of
 from k8sfromscratch.client import Informer
-from k8sfromscratch.client.store import object_key
 from k8sfromscratch.components.proxy.config import ProxyFlags
 from k8sfromscratch.core.network.families import get_version
 from k8sfromscratch.core.network.nft_parts import TableParts
@@ -48,7 +47,7 @@ class PacketRules:
         self._zone = ""
         self._written: TableParts | None = None
         slices.store.add_indexers({BY_SERVICE: find_service_keys})
-        services.add_handler(lambda old, new: self._changed.add(object_key(new or old or {})))
+        services.add_handler(lambda old, new: self._changed.add(key_of(new or old or {})))
         slices.add_handler(self._note_slice)
 
     def _note_slice(self, old: Object | None, new: Object | None) -> None:

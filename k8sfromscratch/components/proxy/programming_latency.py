@@ -8,11 +8,11 @@ from datetime import datetime
 
 from prometheus_client import CollectorRegistry, Histogram
 
+from k8sfromscratch.api.annotations import LAST_CHANGE_TRIGGER
 from k8sfromscratch.api.objects import Object, annotations_of
 from k8sfromscratch.api.times import parse_time
 from k8sfromscratch.component_base.clock import Clock
 
-_TRIGGER = "endpoints.kubernetes.io/last-change-trigger-time"
 _BUCKETS_S = (0.25, 0.5, *range(1, 60), *range(60, 120, 5), *range(120, 301, 30))
 
 
@@ -51,4 +51,4 @@ class ProgrammingLatency:
 
 
 def _read_trigger(obj: Object | None) -> str:
-    return "" if obj is None else annotations_of(obj).get(_TRIGGER, "")
+    return "" if obj is None else annotations_of(obj).get(LAST_CHANGE_TRIGGER, "")

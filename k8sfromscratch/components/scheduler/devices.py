@@ -17,7 +17,7 @@ from k8sfromscratch.api.objects import Object, is_deleting, key_of, status_of
 from k8sfromscratch.api.registry import DEVICE_CLASSES, DEVICE_TAINT_RULES, PODS, RESOURCE_CLAIMS, RESOURCE_SLICES
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.times import format_time
-from k8sfromscratch.client import Client, Informers, object_key, retry_on_conflict
+from k8sfromscratch.client import Client, Informers, retry_on_conflict
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.core import objects
@@ -82,7 +82,7 @@ class DeviceBinder:
             self._on_new_class()
 
     def _on_claim(self, old: Object | None, new: Object | None) -> None:
-        self._store(object_key(new or old or {}), new)
+        self._store(key_of(new or old or {}), new)
 
     def _store(self, key: str, claim: Object | None) -> None:
         """Stores a claim, and reports the change if it can help a pod."""

@@ -32,7 +32,7 @@ from k8sfromscratch.api.registry import (
 )
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.times import format_time
-from k8sfromscratch.client import Client, EventRecorder, Informer, Informers, object_key
+from k8sfromscratch.client import Client, EventRecorder, Informer, Informers
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.scheduler.devices import DeviceBinder, DevicesNotReserved
@@ -193,7 +193,7 @@ class Scheduler:
             self._move("devices")
             return
         users = self._pods.store.by_index(BY_CLAIM, claim)
-        self.queue.move_pods([object_key(pod) for pod in users], "devices", self._now())
+        self.queue.move_pods([key_of(pod) for pod in users], "devices", self._now())
         self._wake.set()
 
     def _on_pod(self, old: Object | None, new: Object | None) -> None:

@@ -24,7 +24,7 @@ from k8sfromscratch.api.registry import (
     STORAGE_CLASSES,
     VOLUME_ATTACHMENTS,
 )
-from k8sfromscratch.client import Client, Informers, object_key, retry_on_conflict
+from k8sfromscratch.client import Client, Informers, retry_on_conflict
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.core.scheduler.cluster import ClusterState
 from k8sfromscratch.core.scheduler.pod import PodInfo
@@ -67,7 +67,7 @@ class VolumeBinder:
 
     def _on_object(self, objects: dict[str, Object], old: Object | None, new: Object | None) -> None:
         storage = self._cluster.storage
-        storage.put(objects, object_key(new or old or {}), new)
+        storage.put(objects, key_of(new or old or {}), new)
         if objects is storage.attachments:
             if new is None:  # the node can attach another volume
                 self._on_change(None)
@@ -93,11 +93,10 @@ class VolumeBinder:
         try:
             async with asyncio.timeout(pod.profile.bind_timeout_s):
                 written = {
-                    object_key(volume): await self._reserve_volume(volume, claim)
-                    for volume, claim in reservation.volumes
+                    key_of(volume): await self._reserve_volume(volume, claim) for volume, claim in reservation.volumes
                 }
                 for claim in reservation.new_volumes:
-                    written[object_key(claim)] = await self._select_node(claim, reservation.node)
+                    written[key_of(claim)] = await self._select_node(claim, reservation.node)
                 while not self._is_bound(pod, reservation, written):
                     changed.clear()
                     await changed.wait()
@@ -147,14 +146,13 @@ class VolumeBinder:
         if pod.key in self._canceled:
             raise VolumesNotBound("pod does not exist any more")
         for volume, _ in reservation.volumes:
-            name = object_key(volume)
+            name = key_of(volume)
             present = self._cluster.storage.volumes.get(name)
             is_current = present is None or int(present["metadata"]["resourceVersion"]) >= written[name]
             if is_current and (present is None or volume_fields.claim_ref(present) is None):
                 raise VolumesNotBound(f'ClaimRef got reset for pv "{name}"')
         are_bound = [
-            self._is_claim_bound(claim, reservation.node, written.get(object_key(claim)))
-            for claim in reservation.claims
+            self._is_claim_bound(claim, reservation.node, written.get(key_of(claim))) for claim in reservation.claims
         ]
         return all(are_bound)
 

@@ -19,7 +19,7 @@ from k8sfromscratch.api.conditions import condition_of, conditions_of, is_condit
 from k8sfromscratch.api.objects import Object, spec_of, status_of
 from k8sfromscratch.api.registry import CUSTOM_RESOURCE_DEFINITIONS, STORAGE_VERSION_MIGRATIONS
 from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.api.times import format_time
+from k8sfromscratch.api.times import format_time, parse_time
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.plan import Patch, Plan, Step, Together, Update
 
@@ -61,7 +61,7 @@ def plan_start(migration: Object, definition: Object | None, now: datetime) -> P
 
 def plan_missing(migration: Object, now: datetime) -> Plan:
     """Plans a migration whose resource the apiserver does not serve: waits for DISCOVERY_S, then fails it."""
-    age_s = (now - datetime.fromisoformat(objects.created_at(migration).replace("Z", "+00:00"))).total_seconds()
+    age_s = (now - parse_time(objects.created_at(migration))).total_seconds()
     if age_s < DISCOVERY_S:
         return Plan(requeue_after_s=RETRY_S)
     return Plan((_end(migration, now, "resource not found"),))

@@ -10,6 +10,8 @@ for `tailLines`, follows the file and handles its rotation.
 from dataclasses import dataclass, field
 from datetime import datetime
 
+from k8sfromscratch.api.times import parse_time
+
 
 class MalformedLog(ValueError):
     """A line is not a valid log record."""
@@ -49,7 +51,7 @@ def parse_timestamp(stamp: str) -> datetime:
     zone = fraction[len(digits) :] if dot else ""
     text = f"{head}.{digits[:6].ljust(6, '0')}{zone}" if dot else head
     try:
-        return datetime.fromisoformat(text.replace("Z", "+00:00"))
+        return parse_time(text)
     except ValueError as error:
         raise MalformedLog(f"not a time of a log record: {stamp!r}") from error
 

@@ -24,6 +24,7 @@ from k8sfromscratch.api.registry import (
     SERVICES,
 )
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.api.times import parse_time
 from k8sfromscratch.api.volume_fields import storage_class_of
 from k8sfromscratch.core.quota.amounts import (
     ONE,
@@ -124,7 +125,7 @@ def _has_ended(pod: Object, now: datetime) -> bool:
     deadline, grace_s = metadata.get("deletionTimestamp"), metadata.get("deletionGracePeriodSeconds")
     if not deadline or grace_s is None:
         return False
-    return now > datetime.fromisoformat(deadline.replace("Z", "+00:00")) + timedelta(seconds=grace_s)
+    return now > parse_time(deadline) + timedelta(seconds=grace_s)
 
 
 def _measure_compute(requests: Mapping[str, Amount], limits: Mapping[str, Amount]) -> Amounts:

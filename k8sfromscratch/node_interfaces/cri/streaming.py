@@ -17,6 +17,7 @@ import orjson
 from k8sfromscratch.component_base.grpc.server import Rejected
 from k8sfromscratch.component_base.http.messages import Connection, Request, Response, Upgrade
 from k8sfromscratch.component_base.http.server import Server, serve
+from k8sfromscratch.component_base.supervision import run_until_first
 from k8sfromscratch.core.protocols.streams.command_server import CommandServer
 from k8sfromscratch.core.protocols.streams.port_server import PortServer
 from k8sfromscratch.core.protocols.streams.remotecommand import (
@@ -225,7 +226,7 @@ async def _serve_command(
                 session.close()
         client.writer.write(server.take())
 
-    await _run_until_first(receive(), send())
+    await run_until_first(receive(), send())
 
 
 async def _forward(session: Session, channel: int, data: bytes, *, is_last: bool) -> None:
@@ -291,16 +292,3 @@ async def write_stream(writer: asyncio.StreamWriter, data: bytes, *, is_last: bo
             writer.write_eof()
     except (ConnectionError, RuntimeError) as error:
         log.debug("the container has closed the connection: %s", error)
-
-
-async def _run_until_first(*works: Any) -> None:
-    """Runs all, and cancels the others when the first one ends. Raises its exception."""
-    tasks = [asyncio.create_task(work) for work in works]
-    try:
-        done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
-        for task in done:
-            task.result()
-    finally:
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, key_of
 from k8sfromscratch.client.informer import Handler
-from k8sfromscratch.client.store import Store, object_key
+from k8sfromscratch.client.store import Store
 from k8sfromscratch.components.proxy import packet_rules
 from k8sfromscratch.components.proxy.config import ProxyFlags
 from k8sfromscratch.components.proxy.packet_rules import PacketRules
@@ -35,7 +35,7 @@ class Objects:
             handler(None, present)
 
     def set(self, new: Object, *, is_deleted: bool = False) -> None:
-        old = self.store.remove(object_key(new)) if is_deleted else self.store.set(new)
+        old = self.store.remove(key_of(new)) if is_deleted else self.store.set(new)
         for handler in self._handlers if old or not is_deleted else ():
             handler(old, None if is_deleted else new)
 

@@ -10,13 +10,11 @@ and its own cache of pods and connections to the kubelets.
 
 from collections.abc import Awaitable, Callable
 
-import orjson
-
 from k8sfromscratch.api.errors import MethodNotAllowed, NotFound, not_found
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import NODES, PODS
 from k8sfromscratch.client import Client
-from k8sfromscratch.component_base.http.messages import Request, Response
+from k8sfromscratch.component_base.http.messages import Request, Response, json_response
 from k8sfromscratch.core.telemetry.metrics import objects
 from k8sfromscratch.core.telemetry.metrics.usage import ClusterUsage
 
@@ -37,26 +35,30 @@ class MetricsApi:
         _, _, version, *rest = request.path.strip("/").split("/")
         match rest:
             case []:
-                return _json(objects.build_resource_list(version))
+                return json_response(objects.build_resource_list(version))
             case ["nodes"]:
-                return _json(objects.build_list("NodeMetrics", await self._list_nodes(request, version), version))
+                return json_response(
+                    objects.build_list("NodeMetrics", await self._list_nodes(request, version), version)
+                )
             case ["nodes", name]:
                 node = await self._client.get(NODES, name)
                 usage = (await self._read_usage()).nodes.get(name)
                 if usage is None:
                     raise not_found("nodemetrics", name, objects.GROUP)
-                return _json(objects.build_node_metrics(node, usage, version))
+                return json_response(objects.build_node_metrics(node, usage, version))
             case ["pods"]:
-                return _json(objects.build_list("PodMetrics", await self._list_pods(request, None, version), version))
+                return json_response(
+                    objects.build_list("PodMetrics", await self._list_pods(request, None, version), version)
+                )
             case ["namespaces", namespace, "pods"]:
                 found = await self._list_pods(request, namespace, version)
-                return _json(objects.build_list("PodMetrics", found, version))
+                return json_response(objects.build_list("PodMetrics", found, version))
             case ["namespaces", namespace, "pods", name]:
                 pod = await self._client.get(PODS, name, namespace)
                 containers = (await self._read_usage()).pods.get((namespace, name))
                 if not containers:
                     raise not_found("podmetrics", f"{namespace}/{name}", objects.GROUP)
-                return _json(objects.build_pod_metrics(pod, containers, version))
+                return json_response(objects.build_pod_metrics(pod, containers, version))
         raise NotFound("the server could not find the requested resource")
 
     async def _list_nodes(self, request: Request, version: str) -> list[Object]:
@@ -77,7 +79,3 @@ class MetricsApi:
             for pod in pods["items"]
             if (containers := usages.get((pod["metadata"]["namespace"], pod["metadata"]["name"])))
         ]
-
-
-def _json(body: Object) -> Response:
-    return Response(200, orjson.dumps(body))

@@ -10,6 +10,7 @@ from pathlib import Path
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods import spec
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.kubelet.containers.container_config import log_directory
 from k8sfromscratch.core.kubelet.pressure.storage_limits import PodStorage
 from k8sfromscratch.linux.command import LOW_PRIORITY, run_command
@@ -29,9 +30,15 @@ async def measure_storage(
         key = usage.pod.uid, usage.name
         size = usage.filesystem_inodes_used if in_inodes else usage.filesystem_used_bytes
         layers[key] = layers.get(key, 0) + size
-    logs = {(_uid(pod), c["name"]): _log_path(pod, c, log_root) for pod in pods for c in spec.all_containers(pod)}
+    logs = {
+        (objects.uid(pod), c["name"]): _log_path(pod, c, log_root) for pod in pods for c in spec.all_containers(pod)
+    }
     volumes = {
-        (_uid(pod), volume["name"]): root / "pods" / _uid(pod) / "volumes/kubernetes.io~empty-dir" / volume["name"]
+        (objects.uid(pod), volume["name"]): root
+        / "pods"
+        / objects.uid(pod)
+        / "volumes/kubernetes.io~empty-dir"
+        / volume["name"]
         for pod in pods
         for volume in pod["spec"].get("volumes") or ()
         if volume.get("emptyDir") is not None and not volume["emptyDir"].get("medium")
@@ -39,14 +46,14 @@ async def measure_storage(
     unit = "--inodes" if in_inodes else "--block-size=1"
     sizes = await _measure([*logs.values(), *volumes.values()], unit)
     return {
-        _uid(pod): PodStorage(
+        objects.uid(pod): PodStorage(
             {
                 name: layers.get((uid, name), 0) + sizes.get(path, 0)
                 for (uid, name), path in logs.items()
-                if uid == _uid(pod)
+                if uid == objects.uid(pod)
             },
-            {name: sizes.get(path, 0) for (uid, name), path in volumes.items() if uid == _uid(pod)},
-            {name: sizes.get(path, 0) for (uid, name), path in logs.items() if uid == _uid(pod)},
+            {name: sizes.get(path, 0) for (uid, name), path in volumes.items() if uid == objects.uid(pod)},
+            {name: sizes.get(path, 0) for (uid, name), path in logs.items() if uid == objects.uid(pod)},
         )
         for pod in pods
     }
@@ -62,10 +69,6 @@ async def _measure(directories: list[Path], unit: str) -> dict[Path, int]:
     lines = done.stdout.decode(errors="surrogateescape").split("\0")
     pairs: list[tuple[str, str, str]] = [line.partition("\t") for line in lines if line]
     return {Path(path): int(size) for size, _, path in pairs}
-
-
-def _uid(pod: Object) -> str:
-    return str(pod["metadata"]["uid"])
 
 
 def _log_path(pod: Object, container: Object, log_root: Path) -> Path:

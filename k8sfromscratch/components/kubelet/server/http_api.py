@@ -8,12 +8,11 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from pathlib import Path
 from typing import Any
 
-import orjson
 from prometheus_client import CollectorRegistry
 
 from k8sfromscratch.api.errors import ApiError, BadRequest, InternalError, MethodNotAllowed, NotFound
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.component_base.http.messages import Request, Response, Upgrade
+from k8sfromscratch.component_base.http.messages import Request, Response, Upgrade, json_response
 from k8sfromscratch.component_base.telemetry import health
 from k8sfromscratch.components.kubelet.log_files import open_log, read_log
 from k8sfromscratch.components.kubelet.pods.node_workers import Pods
@@ -97,10 +96,10 @@ class KubeletApi:
         return health.report(request, {})
 
     async def _configz(self, request: Request, rest: list[str]) -> Response:
-        return _json({"kubeletconfig": dict(self._configuration)})
+        return json_response({"kubeletconfig": dict(self._configuration)})
 
     async def _list_pods(self, request: Request, rest: list[str]) -> Response:
-        return _json({"kind": "PodList", "apiVersion": "v1", "metadata": {}, "items": self._pods.objects()})
+        return json_response({"kind": "PodList", "apiVersion": "v1", "metadata": {}, "items": self._pods.objects()})
 
     async def _metrics(self, request: Request, rest: list[str]) -> Response:
         match rest:
@@ -118,7 +117,7 @@ class KubeletApi:
         if rest != ["summary"]:
             raise NotFound("404 page not found")
         is_short = request.query.get("only_cpu_and_memory", [""])[-1] == "true"
-        return _json(await self._stats.summary(only_cpu_and_memory=is_short))
+        return json_response(await self._stats.summary(only_cpu_and_memory=is_short))
 
     # Logs
 
@@ -215,7 +214,3 @@ async def _chunks(path: Path, options: LogOptions, running: Callable[[], bool]) 
         yield f"failed to get parse function: {error}\n".encode()
     except OSError as error:
         yield f"failed to read the log: {error.strerror}\n".encode()
-
-
-def _json(body: Any) -> Response:
-    return Response(200, orjson.dumps(body))

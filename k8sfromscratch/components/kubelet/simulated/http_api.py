@@ -19,6 +19,7 @@ from k8sfromscratch.client import Client
 from k8sfromscratch.client.observe import observe
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Connection, Request, Response, Upgrade
+from k8sfromscratch.component_base.supervision import run_until_first
 from k8sfromscratch.components.kubelet.server.request_options import log_options, streams
 from k8sfromscratch.core.kubelet.lifecycle.container_status import find_container_status, waiting_reason
 from k8sfromscratch.core.kubelet.logs import LogFilter, tail_offset
@@ -188,14 +189,7 @@ async def _serve(connection: Connection, wanted: RequestedStreams, outputs: Asyn
         writer.write(server.take())
 
     writer.write(_SWITCHING)
-    tasks = [asyncio.create_task(receive()), asyncio.create_task(send())]
     try:
-        done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
-        for task in done:
-            task.result()
+        await run_until_first(receive(), send())
     except SpdyError as error:
         log.debug("exec: %s", error)
-    finally:
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)

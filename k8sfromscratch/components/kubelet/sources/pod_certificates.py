@@ -27,6 +27,7 @@ from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.times import parse_optional_time
 from k8sfromscratch.client import Client
 from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.tls.pki import key_pem
 from k8sfromscratch.core.kubelet.containers.environment import ConfigError
 from k8sfromscratch.core.kubelet.volumes import Credentials
 
@@ -113,7 +114,7 @@ class PodCertificates:
                 "spec": body,
             },
         )
-        projection.request, projection.key = created["metadata"]["name"], _encode_key(key)
+        projection.request, projection.key = created["metadata"]["name"], key_pem(key)
 
     async def _uid(self, resource: Resource, name: str, namespace: str | None) -> str:
         return str((await self._client.get(resource, name, namespace))["metadata"]["uid"])
@@ -167,9 +168,3 @@ def _make_stub(key: Key) -> bytes:
     algorithm = None if isinstance(key, ed25519.Ed25519PrivateKey) else hashes.SHA256()
     request = x509.CertificateSigningRequestBuilder().subject_name(x509.Name([])).sign(key, algorithm)
     return request.public_bytes(serialization.Encoding.DER)
-
-
-def _encode_key(key: Key) -> bytes:
-    return key.private_bytes(
-        serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
-    )

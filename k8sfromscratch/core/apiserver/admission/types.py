@@ -66,10 +66,12 @@ class AdmissionRequest:
 
 
 class Plugin(Protocol):
-    """An admission plugin. `name` is its name in upstream's flags."""
+    """An admission plugin. `name` is its name in upstream's flags. A subclass defines only the phases that it uses."""
 
     name: str
 
-    def mutate(self, request: AdmissionRequest, view: View) -> None: ...
+    def mutate(self, request: AdmissionRequest, view: View) -> None:
+        return
 
-    def validate(self, request: AdmissionRequest, view: View) -> None: ...
+    def validate(self, request: AdmissionRequest, view: View) -> None:
+        return

@@ -9,12 +9,12 @@ Source: apiextensions-apiserver's pkg/controller/status/naming_controller.go, es
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from k8sfromscratch.api.annotations import API_APPROVAL
 from k8sfromscratch.api.conditions import conditions_of, is_condition_true, with_condition
 from k8sfromscratch.api.objects import Object, annotations_of, status_of
 from k8sfromscratch.core.apiserver.custom.condition_types import ESTABLISHED, NAMES_ACCEPTED
 
 APPROVED = "KubernetesAPIApprovalPolicyConformant"
-APPROVAL_ANNOTATION = "api-approved.kubernetes.io"
 
 
 def build_status(definition: Object, others: Iterable[Object], now: str) -> Object:
@@ -88,7 +88,7 @@ def _build_established(definition: Object, accepted: Object) -> list[Object]:
 
 
 def _build_approved(definition: Object) -> Object:
-    text = annotations_of(definition).get(APPROVAL_ANNOTATION, "")
+    text = annotations_of(definition).get(API_APPROVAL, "")
     if text.startswith("unapproved"):
         return build_condition(APPROVED, False, "UnapprovedAnnotation", f'not approved: "{text}"')
     return build_condition(APPROVED, True, "ApprovedAnnotation", f"approved in {text}")

@@ -9,14 +9,12 @@ sets optionalOldSelf. Other rules are not evaluated for unchanged values (ratche
 Source: apiextensions-apiserver's pkg/apiserver/schema/cel.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
-import orjson
-
 from k8sfromscratch.api.custom_resources.jsonpath import parse_field_names
-from k8sfromscratch.api.custom_resources.values import are_equal
+from k8sfromscratch.api.custom_resources.values import are_equal, build_item_key
 from k8sfromscratch.api.encoding.json_body import PATH_CHARS_MAX
 from k8sfromscratch.api.errors import Cause
 from k8sfromscratch.api.validation.field import NOWHERE, forbidden, invalid, not_supported, required
@@ -112,7 +110,7 @@ class _Evaluation:
         elif isinstance(value, list) and node.items is not None:
             keys = node.map_keys
             olds = (
-                {_build_key(child_value, keys): child_value for child_value in old}
+                {build_item_key(child_value, keys): child_value for child_value in old}
                 if keys is not None and isinstance(old, list)
                 else {}
             )
@@ -120,7 +118,7 @@ class _Evaluation:
                 causes += self.check(
                     node.items,
                     child_value,
-                    olds.get(_build_key(child_value, keys)) if keys is not None else None,
+                    olds.get(build_item_key(child_value, keys)) if keys is not None else None,
                     f"{path}[{index}]",
                 )
         return causes
@@ -224,10 +222,6 @@ def _compile_rule(schema: Mapping[str, Any], raw: Mapping[str, Any], *, is_resou
         program.uses("oldSelf"),
         is_old_optional,
     )
-
-
-def _build_key(item: Any, keys: Sequence[str] | None) -> bytes:
-    return orjson.dumps([item.get(key) for key in keys or ()]) if isinstance(item, dict) else b""
 
 
 # Validation of rules

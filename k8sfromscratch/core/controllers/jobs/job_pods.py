@@ -14,11 +14,12 @@ twice.
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any
 
-from k8sfromscratch.api.objects import Object, annotations_of, controller_of, is_deleting, labels_of, spec_of, status_of
+from k8sfromscratch.api.objects import Object, controller_of, is_deleting, labels_of, spec_of, status_of
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.plan import Patch, Write
+from k8sfromscratch.core.objects import annotated_number
 
 FINALIZER = "batch.kubernetes.io/job-tracking"
 COMPLETION_INDEX = "batch.kubernetes.io/job-completion-index"
@@ -98,8 +99,7 @@ def remove_finalizer(pod: Object) -> Patch:
 
 
 def completion_index(pod: Object) -> int | None:
-    text = annotations_of(pod).get(COMPLETION_INDEX, "")
-    return int(text) if text.isascii() and text.isdigit() else None
+    return annotated_number(pod, COMPLETION_INDEX)
 
 
 def parse_ranges(text: str) -> list[range]:

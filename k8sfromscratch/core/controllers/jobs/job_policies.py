@@ -18,11 +18,12 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import Any, NamedTuple
 
-from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, spec_of, status_of
+from k8sfromscratch.api.objects import Object, is_deleting, spec_of, status_of
 from k8sfromscratch.api.times import seconds_until
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.backoff import backoff_s
 from k8sfromscratch.core.controllers.jobs.job_pods import completion_index, finished_as, parse_indexes, parse_ranges
+from k8sfromscratch.core.objects import annotated_number
 
 FAILURES = "batch.kubernetes.io/job-index-failure-count"
 IGNORED_FAILURES = "batch.kubernetes.io/job-index-ignored-failure-count"
@@ -153,8 +154,7 @@ def _last_failure(pods: Sequence[Object], index: int) -> Object | None:
 
 
 def _count(pod: Object, annotation: str) -> int:
-    text = annotations_of(pod).get(annotation, "")
-    return int(text) if text.isascii() and text.isdigit() else 0
+    return annotated_number(pod, annotation) or 0
 
 
 # Success.

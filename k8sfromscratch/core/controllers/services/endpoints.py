@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from datetime import datetime
 from typing import Any
 
+from k8sfromscratch.api.annotations import LAST_CHANGE_TRIGGER
 from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, labels_of, spec_of
 from k8sfromscratch.api.registry import ENDPOINTS
 from k8sfromscratch.core import objects
@@ -38,7 +39,7 @@ def plan(service: Object | None, pods: Sequence[Object], current: Object | None,
     backends = [pod for pod in service_backends.backends(service, pods) if publish or not is_deleting(pod)]
     subsets, truncated = _build_subsets(service, backends, publish)
     labels = {**service_backends.service_labels(service), MANAGED_BY: CONTROLLER}
-    annotations = {service_backends.LAST_CHANGE_TRIGGER: service_backends.last_change(service, backends)}
+    annotations = {LAST_CHANGE_TRIGGER: service_backends.last_change(service, backends)}
     if truncated:
         annotations[OVER_CAPACITY] = "truncated"
     if current is None:
@@ -58,11 +59,7 @@ def plan(service: Object | None, pods: Sequence[Object], current: Object | None,
     ):
         return NOTHING
     changed = objects.copy_with(current, subsets=subsets)
-    others = {
-        k: v
-        for k, v in annotations_of(current).items()
-        if k not in (OVER_CAPACITY, service_backends.LAST_CHANGE_TRIGGER)
-    }
+    others = {k: v for k, v in annotations_of(current).items() if k not in (OVER_CAPACITY, LAST_CHANGE_TRIGGER)}
     changed["metadata"] |= {"labels": labels, "annotations": {**others, **annotations}}
     return Plan((Update(ENDPOINTS, changed),))
 

@@ -14,6 +14,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 from typing import Any
 
+from k8sfromscratch.api.annotations import LAST_CHANGE_TRIGGER
 from k8sfromscratch.api.objects import Object, is_deleting, labels_of, spec_of
 from k8sfromscratch.api.registry import ENDPOINT_SLICES, SERVICES
 from k8sfromscratch.core import objects
@@ -227,7 +228,7 @@ def _labels(service: Object) -> dict[str, str]:
 
 
 def _annotations(service: Object, backends: Sequence[Object]) -> dict[str, str]:
-    return {service_backends.LAST_CHANGE_TRIGGER: service_backends.last_change(service, backends)}
+    return {LAST_CHANGE_TRIGGER: service_backends.last_change(service, backends)}
 
 
 def _is_outdated(endpoint_slice: Object, template: Object) -> bool:

@@ -11,11 +11,11 @@ Endpoints that contain a leader election record.
 from collections.abc import Sequence
 from typing import Any
 
+from k8sfromscratch.api.annotations import LAST_CHANGE_TRIGGER
 from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, labels_of, spec_of
 from k8sfromscratch.api.registry import ENDPOINT_SLICES, ENDPOINTS
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.plan import Create, Plan, Step, Update
-from k8sfromscratch.core.controllers.services import service_backends
 from k8sfromscratch.core.controllers.services.endpointslice import MANAGED_BY, build_ports_key, delete_slice
 from k8sfromscratch.core.network.families import name_family
 from k8sfromscratch.core.network.service_endpoints import SERVICE_NAME_LABEL
@@ -26,7 +26,7 @@ LEADER = "control-plane.alpha.kubernetes.io/leader"
 ADDRESSES_MAX = 1000
 """Maximum number of addresses in a slice. Upstream uses the same value."""
 
-_NOT_COPIED = (service_backends.LAST_CHANGE_TRIGGER, "kubectl.kubernetes.io/last-applied-configuration")
+_NOT_COPIED = (LAST_CHANGE_TRIGGER, "kubectl.kubernetes.io/last-applied-configuration")
 
 Key = tuple[str, tuple[tuple[str, str, int, str], ...]]
 """An address family, and the ports with name, protocol, number and application protocol."""

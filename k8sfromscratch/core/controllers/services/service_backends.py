@@ -9,7 +9,6 @@ from k8sfromscratch.api.pods.spec import is_terminal, long_running_containers
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.network.families import name_family
 
-LAST_CHANGE_TRIGGER = "endpoints.kubernetes.io/last-change-trigger-time"
 HEADLESS = "service.kubernetes.io/headless"
 
 

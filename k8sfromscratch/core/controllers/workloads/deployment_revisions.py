@@ -14,6 +14,7 @@ from k8sfromscratch.api.registry import DEPLOYMENTS, REPLICA_SETS
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.workloads import deployment_sizes as sizing
 from k8sfromscratch.core.controllers.workloads.hashing import compute_hash
+from k8sfromscratch.core.objects import annotated_number
 from k8sfromscratch.core.patch.values import copy_object
 
 REVISION = "deployment.kubernetes.io/revision"
@@ -65,8 +66,7 @@ def split_new_and_old(deployment: Object, replica_sets: Sequence[Object]) -> tup
 
 
 def revision(replica_set: Object) -> int:
-    text = annotations_of(replica_set).get(REVISION, "")
-    return int(text) if text.isascii() and text.isdigit() else 0
+    return annotated_number(replica_set, REVISION) or 0
 
 
 def next_revision(olds: Sequence[Object]) -> int:

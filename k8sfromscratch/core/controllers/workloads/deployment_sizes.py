@@ -10,9 +10,10 @@ get all additional pods.
 
 from collections.abc import Mapping, Sequence
 
-from k8sfromscratch.api.objects import Object, annotations_of, spec_of, status_of
+from k8sfromscratch.api.objects import Object, spec_of, status_of
 from k8sfromscratch.api.records import record
 from k8sfromscratch.core import objects
+from k8sfromscratch.core.objects import annotated_number
 
 DESIRED_REPLICAS = "deployment.kubernetes.io/desired-replicas"
 MAX_REPLICAS = "deployment.kubernetes.io/max-replicas"
@@ -129,7 +130,7 @@ def old_set_sizes(limit: Bounds, new: Object, olds: Sequence[Object]) -> Sizes:
 def is_scaling_event(deployment: Object, replica_sets: Sequence[Object]) -> bool:
     """Returns whether `spec.replicas` has changed since the active sets got their sizes."""
     wanted = spec_of(deployment).get("replicas", 1)
-    seen = (_read_number(replica_set, DESIRED_REPLICAS) for replica_set in active_sets(replica_sets))
+    seen = (annotated_number(replica_set, DESIRED_REPLICAS) for replica_set in active_sets(replica_sets))
     return any(value is not None and value != wanted for value in seen)
 
 
@@ -159,7 +160,8 @@ def _active_or_latest(new: Object | None, olds: Sequence[Object]) -> Object | No
 
 def _is_saturated(new: Object, limit: Bounds) -> bool:
     return (
-        size(new) == limit.replicas == available_replicas(new) and _read_number(new, DESIRED_REPLICAS) == limit.replicas
+        size(new) == limit.replicas == available_replicas(new)
+        and annotated_number(new, DESIRED_REPLICAS) == limit.replicas
     )
 
 
@@ -187,13 +189,8 @@ def _share(deployment: Object, limit: Bounds, replica_set: Object) -> int:
     """Returns the change of this set's size that keeps its fraction of the Deployment's maximum total."""
     if limit.replicas == 0:
         return -size(replica_set)
-    before = _read_number(replica_set, MAX_REPLICAS) or status_of(deployment).get("replicas", 0) or limit.max_total
+    before = annotated_number(replica_set, MAX_REPLICAS) or status_of(deployment).get("replicas", 0) or limit.max_total
     return (2 * size(replica_set) * limit.max_total + before) // (2 * before) - size(replica_set)
-
-
-def _read_number(replica_set: Object, annotation: str) -> int | None:
-    text = annotations_of(replica_set).get(annotation, "")
-    return int(text) if text.isascii() and text.isdigit() else None
 
 
 def size_annotations(limit: Bounds) -> Mapping[str, str]:

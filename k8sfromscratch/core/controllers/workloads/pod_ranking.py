@@ -21,12 +21,12 @@ from collections.abc import Sequence
 from datetime import datetime
 from typing import Any
 
+from k8sfromscratch.api.annotations import POD_DELETION_COST
 from k8sfromscratch.api.conditions import condition_of
 from k8sfromscratch.api.objects import Object, annotations_of, spec_of, status_of
 from k8sfromscratch.api.times import parse_time, seconds_until
 from k8sfromscratch.core import objects
 
-POD_DELETION_COST = "controller.kubernetes.io/pod-deletion-cost"
 _PHASE_ORDER = {"Pending": 0, "Unknown": 1, "Running": 2}
 
 

@@ -3,10 +3,9 @@
 The field replaced the annotation in v1.30.
 """
 
+from k8sfromscratch.api.annotations import APP_ARMOR_PREFIX
 from k8sfromscratch.api.objects import Object, annotations_of
 from k8sfromscratch.api.pods import spec
-
-_ANNOTATION = "container.apparmor.security.beta.kubernetes.io/"
 
 
 def profile_of(pod: Object, container: Object) -> Object | None:
@@ -16,7 +15,7 @@ def profile_of(pod: Object, container: Object) -> Object | None:
     """
     container_profile: Object | None = (container.get("securityContext") or {}).get("appArmorProfile")
     pod_profile: Object | None = (pod["spec"].get("securityContext") or {}).get("appArmorProfile")
-    annotation = annotations_of(pod).get(f"{_ANNOTATION}{container['name']}", "")
+    annotation = annotations_of(pod).get(f"{APP_ARMOR_PREFIX}{container['name']}", "")
     return container_profile or _from_annotation(annotation) or pod_profile
 
 

@@ -25,6 +25,7 @@ from k8sfromscratch.api.objects import Object, spec_of, status_of
 from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.pods.resources import compute_qos_class
 from k8sfromscratch.api.quantity import parse_quantity
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.kubelet.runtime_state import ContainerState, PodRuntime
 from k8sfromscratch.core.pods.requests import amount_of, pod_requests
 
@@ -127,12 +128,14 @@ def allocate(
     `exclusive` are the resources (`cpu`) that the node assigns exclusively to Guaranteed pods. These cannot change.
     Returns the new allocations of changed pods, and the reasons for the others, both by UID.
     """
-    requests = {_uid(pod): pod_requests(with_resources(pod, allocated[_uid(pod)])["spec"]) for pod in pods}
-    resized = [pod for pod in pods if not is_equal(allocated[_uid(pod)], desired_resources(pod))]
+    requests = {
+        objects.uid(pod): pod_requests(with_resources(pod, allocated[objects.uid(pod)])["spec"]) for pod in pods
+    }
+    resized = [pod for pod in pods if not is_equal(allocated[objects.uid(pod)], desired_resources(pod))]
     changed: dict[str, PodResources] = {}
     pending: dict[str, PendingResize] = {}
-    for pod in sorted(resized, key=lambda pod: _importance(pod, requests[_uid(pod)])):
-        uid = _uid(pod)
+    for pod in sorted(resized, key=lambda pod: _importance(pod, requests[objects.uid(pod)])):
+        uid = objects.uid(pod)
         wanted = pod_requests(pod["spec"])
         used = {name: sum(r.get(name, 0) for other, r in requests.items() if other != uid) for name in RESIZABLE}
         obstacle = _find_exclusive(pod, allocated[uid], exclusive) or _find_obstacle(node, wanted, requests[uid], used)
@@ -153,7 +156,7 @@ def _importance(pod: Object, present: Mapping[str, int]) -> tuple[Any, ...]:
         compute_qos_class(pod) != "Guaranteed",
         waiting is None,
         str((waiting or {}).get("lastTransitionTime") or ""),
-        _uid(pod),
+        objects.uid(pod),
     )
 
 
@@ -183,10 +186,6 @@ def _find_obstacle(
             amounts = f"{name}, requested: {wanted[name]}, used: {used[name]}, capacity: {capacity[name]}"
             return PendingResize(DEFERRED, f"Node didn't have enough resource: {amounts}")
     return None
-
-
-def _uid(pod: Object) -> str:
-    return str(pod["metadata"]["uid"])
 
 
 # Running containers

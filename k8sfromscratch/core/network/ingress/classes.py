@@ -2,9 +2,9 @@
 
 from collections.abc import Iterable
 
+from k8sfromscratch.api.annotations import DEFAULT_INGRESS_CLASS
 from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, spec_of
 
-DEFAULT_CLASS = "ingressclass.kubernetes.io/is-default-class"
 OLD_ANNOTATION = "kubernetes.io/ingress.class"
 """Names the class in manifests from before `spec.ingressClassName`."""
 
@@ -16,7 +16,7 @@ def select_ingresses(ingresses: Iterable[Object], classes: Iterable[Object], con
     belong to the controller of the default class, too.
     """
     own = {c["metadata"]["name"]: c for c in classes if spec_of(c).get("controller") == controller}
-    has_default = any(annotations_of(c).get(DEFAULT_CLASS) == "true" for c in own.values())
+    has_default = any(annotations_of(c).get(DEFAULT_INGRESS_CLASS) == "true" for c in own.values())
 
     def is_own(ingress: Object) -> bool:
         annotations = annotations_of(ingress)

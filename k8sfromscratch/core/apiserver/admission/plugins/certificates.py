@@ -17,7 +17,7 @@ from k8sfromscratch.api import errors
 from k8sfromscratch.api.errors import Cause
 from k8sfromscratch.api.objects import Object, spec_of, status_of
 from k8sfromscratch.api.registry import CERTIFICATE_SIGNING_REQUESTS, CLUSTER_TRUST_BUNDLES, POD_CERTIFICATE_REQUESTS
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
+from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest, Plugin
 from k8sfromscratch.core.apiserver.authz.chain import MASTERS_GROUP
 from k8sfromscratch.core.apiserver.authz.types import Attributes, Decision, UserInfo
 from k8sfromscratch.core.apiserver.authz.view import CachedView
@@ -31,14 +31,11 @@ _PERMANENT = ("Approved", "Denied", "Failed")
 _REQUESTER = ("username", "uid", "groups", "extra")
 
 
-class CertificateApproval:
+class CertificateApproval(Plugin):
     name = "CertificateApproval"
 
     def __init__(self, authorize: Authorize) -> None:
         self._authorize = authorize
-
-    def mutate(self, request: AdmissionRequest, view: View) -> None:
-        return
 
     def validate(self, request: AdmissionRequest, view: View) -> None:
         if request.resource != CERTIFICATE_SIGNING_REQUESTS or request.subresource != "approval" or request.old is None:
@@ -48,14 +45,11 @@ class CertificateApproval:
             raise request.forbidden(f'user not permitted to approve requests with signerName "{signer}"')
 
 
-class CertificateSigning:
+class CertificateSigning(Plugin):
     name = "CertificateSigning"
 
     def __init__(self, authorize: Authorize) -> None:
         self._authorize = authorize
-
-    def mutate(self, request: AdmissionRequest, view: View) -> None:
-        return
 
     def validate(self, request: AdmissionRequest, view: View) -> None:
         if (
@@ -73,16 +67,13 @@ class CertificateSigning:
             raise request.forbidden(f'user not permitted to sign requests with signerName "{signer}"')
 
 
-class ClusterTrustBundleAttest:
+class ClusterTrustBundleAttest(Plugin):
     """Allows only users with the verb `attest` on a signer to write its trust bundles."""
 
     name = "ClusterTrustBundleAttest"
 
     def __init__(self, authorize: Authorize) -> None:
         self._authorize = authorize
-
-    def mutate(self, request: AdmissionRequest, view: View) -> None:
-        return
 
     def validate(self, request: AdmissionRequest, view: View) -> None:
         if request.resource != CLUSTER_TRUST_BUNDLES or request.obj is None:
@@ -92,16 +83,13 @@ class ClusterTrustBundleAttest:
             raise request.forbidden(f'user not permitted to attest for signerName "{signer}"')
 
 
-class CertificateSubjectRestriction:
+class CertificateSubjectRestriction(Plugin):
     """Rejects requests for client certificates of the group system:masters.
 
     The membership in this group cannot be revoked.
     """
 
     name = "CertificateSubjectRestriction"
-
-    def mutate(self, request: AdmissionRequest, view: View) -> None:
-        return
 
     def validate(self, request: AdmissionRequest, view: View) -> None:
         if not request.creates(CERTIFICATE_SIGNING_REQUESTS):

@@ -21,7 +21,7 @@ from k8sfromscratch.api.objects import Object, status_of
 from k8sfromscratch.api.registry import RESOURCE_CLAIMS
 from k8sfromscratch.api.validation.field import forbidden
 from k8sfromscratch.core.apiserver.admission.plugins.certificates import Authorize
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
+from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest, Plugin
 from k8sfromscratch.core.apiserver.authz.errors import build_forbidden
 from k8sfromscratch.core.apiserver.authz.impersonation import NODE_NAME_EXTRA
 from k8sfromscratch.core.apiserver.authz.service_accounts import split_account_user
@@ -32,14 +32,11 @@ from k8sfromscratch.core.view import View
 _SAME_NODE, _ALL_NODES = "associated-node:", "arbitrary-node:"
 
 
-class ClaimStatusRights:
+class ClaimStatusRights(Plugin):
     name = "ClaimStatusRights"
 
     def __init__(self, authorize: Authorize) -> None:
         self._authorize = authorize
-
-    def mutate(self, request: AdmissionRequest, view: View) -> None:
-        return
 
     def validate(self, request: AdmissionRequest, view: View) -> None:
         if request.resource != RESOURCE_CLAIMS or request.subresource != "status" or request.obj is None:

@@ -3,18 +3,18 @@
 Source: plugin/pkg/admission/network/defaultingressclass.
 """
 
+from k8sfromscratch.api.annotations import DEFAULT_INGRESS_CLASS
 from k8sfromscratch.api.objects import annotations_of
 from k8sfromscratch.api.registry import INGRESS_CLASSES, INGRESSES
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
+from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest, Plugin
 from k8sfromscratch.core.newest_default import find_newest_default
 from k8sfromscratch.core.view import View
 
-MARK = "ingressclass.kubernetes.io/is-default-class"
 CLASS_ANNOTATION = "kubernetes.io/ingress.class"
 """The deprecated annotation for the class. It cannot be combined with the field."""
 
 
-class DefaultIngressClass:
+class DefaultIngressClass(Plugin):
     name = "DefaultIngressClass"
 
     def mutate(self, request: AdmissionRequest, view: View) -> None:
@@ -24,9 +24,6 @@ class DefaultIngressClass:
         ingress, spec = request.obj, request.obj.setdefault("spec", {})
         if spec.get("ingressClassName") is not None or CLASS_ANNOTATION in annotations_of(ingress):
             return
-        default = find_newest_default(view.list(INGRESS_CLASSES), (MARK,))
+        default = find_newest_default(view.list(INGRESS_CLASSES), (DEFAULT_INGRESS_CLASS,))
         if default is not None:
             spec["ingressClassName"] = default["metadata"]["name"]
-
-    def validate(self, request: AdmissionRequest, view: View) -> None:
-        return

@@ -7,12 +7,12 @@ Source: plugin/pkg/admission/storage/storageclass/setdefault.
 
 from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, STORAGE_CLASSES
 from k8sfromscratch.api.volume_fields import DEFAULT_CLASS, has_class
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
+from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest, Plugin
 from k8sfromscratch.core.newest_default import find_newest_default
 from k8sfromscratch.core.view import View
 
 
-class DefaultStorageClass:
+class DefaultStorageClass(Plugin):
     name = "DefaultStorageClass"
 
     def mutate(self, request: AdmissionRequest, view: View) -> None:
@@ -25,6 +25,3 @@ class DefaultStorageClass:
         default = find_newest_default(view.list(STORAGE_CLASSES), DEFAULT_CLASS)
         if default is not None:
             spec["storageClassName"] = default["metadata"]["name"]
-
-    def validate(self, request: AdmissionRequest, view: View) -> None:
-        return

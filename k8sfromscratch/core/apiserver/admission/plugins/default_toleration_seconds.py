@@ -3,14 +3,14 @@
 from typing import Any
 
 from k8sfromscratch.api.registry import PODS
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
+from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest, Plugin
 from k8sfromscratch.core.view import View
 
 _TAINTS = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")
 _SECONDS = 300
 
 
-class DefaultTolerationSeconds:
+class DefaultTolerationSeconds(Plugin):
     name = "DefaultTolerationSeconds"
 
     def mutate(self, request: AdmissionRequest, view: View) -> None:
@@ -30,9 +30,6 @@ class DefaultTolerationSeconds:
                 for taint in missing
             ]
             spec["tolerations"] = tolerations + added
-
-    def validate(self, request: AdmissionRequest, view: View) -> None:
-        return
 
 
 def _tolerates(toleration: dict[str, Any], taint: str) -> bool:

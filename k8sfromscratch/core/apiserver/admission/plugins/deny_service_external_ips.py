@@ -6,15 +6,12 @@ Source: plugin/pkg/admission/network/denyserviceexternalips/admission.go.
 """
 
 from k8sfromscratch.api.registry import SERVICES
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
+from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest, Plugin
 from k8sfromscratch.core.view import View
 
 
-class DenyServiceExternalIPs:
+class DenyServiceExternalIPs(Plugin):
     name = "DenyServiceExternalIPs"
-
-    def mutate(self, request: AdmissionRequest, view: View) -> None:
-        return
 
     def validate(self, request: AdmissionRequest, view: View) -> None:
         if request.resource != SERVICES or request.subresource or request.obj is None:

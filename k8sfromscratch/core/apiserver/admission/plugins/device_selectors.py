@@ -11,18 +11,15 @@ from k8sfromscratch.api.errors import Cause
 from k8sfromscratch.api.objects import Object, labels_of, spec_of
 from k8sfromscratch.api.registry import DEVICE_CLASSES, NAMESPACES, RESOURCE_CLAIM_TEMPLATES, RESOURCE_CLAIMS
 from k8sfromscratch.api.validation.field import forbidden, invalid, iterate_items
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
+from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest, Plugin
 from k8sfromscratch.core.view import View
 
 ADMIN_LABEL = "resource.kubernetes.io/admin-access"
 _ADMIN_TEXT = f"admin access to devices requires the `{ADMIN_LABEL}: true` label on the containing namespace"
 
 
-class DeviceSelectors:
+class DeviceSelectors(Plugin):
     name = "DeviceSelectors"
-
-    def mutate(self, request: AdmissionRequest, view: View) -> None:
-        return
 
     def validate(self, request: AdmissionRequest, view: View) -> None:
         if request.operation not in ("CREATE", "UPDATE") or request.subresource or request.obj is None:

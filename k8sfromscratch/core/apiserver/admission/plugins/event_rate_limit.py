@@ -17,7 +17,7 @@ from pydantic import Field
 from k8sfromscratch.api.errors import TooManyRequests
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import EVENTS
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest, Monotonic
+from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest, Monotonic, Plugin
 from k8sfromscratch.core.configuration_model import ConfigurationModel
 from k8sfromscratch.core.view import View
 
@@ -41,14 +41,11 @@ class EventRateLimitConfiguration(ConfigurationModel):
     limits: list[Limit] = Field(min_length=1)
 
 
-class EventRateLimit:
+class EventRateLimit(Plugin):
     name = "EventRateLimit"
 
     def __init__(self, configuration: EventRateLimitConfiguration, monotonic: Monotonic) -> None:
         self._enforcers = [_Enforcer(limit, monotonic) for limit in configuration.limits]
-
-    def mutate(self, request: AdmissionRequest, view: View) -> None:
-        return
 
     def validate(self, request: AdmissionRequest, view: View) -> None:
         """Raises TooManyRequests if a limit rejects the event."""

@@ -7,11 +7,11 @@ Source: plugin/pkg/admission/extendedresourcetoleration.
 
 from k8sfromscratch.api.pods.resources import amounts_of, is_extended
 from k8sfromscratch.api.registry import PODS
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
+from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest, Plugin
 from k8sfromscratch.core.view import View
 
 
-class ExtendedResourceToleration:
+class ExtendedResourceToleration(Plugin):
     name = "ExtendedResourceToleration"
 
     def mutate(self, request: AdmissionRequest, view: View) -> None:
@@ -34,6 +34,3 @@ class ExtendedResourceToleration:
                 tolerations.append(toleration)
         if wanted:
             spec["tolerations"] = tolerations
-
-    def validate(self, request: AdmissionRequest, view: View) -> None:
-        return

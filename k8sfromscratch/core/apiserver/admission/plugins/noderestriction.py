@@ -24,7 +24,7 @@ from k8sfromscratch.api.registry import (
     SERVICE_ACCOUNTS,
 )
 from k8sfromscratch.api.volume_fields import ephemeral_claim_name
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
+from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest, Plugin
 from k8sfromscratch.core.apiserver.authz.node import LEASE_NAMESPACE, NODE_USER_PREFIX, NODES_GROUP
 from k8sfromscratch.core.pods.references import list_pod_references
 from k8sfromscratch.core.view import View
@@ -53,11 +53,8 @@ _CLAIM_STATUS_FIELDS = frozenset({"capacity", "conditions", "allocatedResources"
 """The fields that change when a volume is resized."""
 
 
-class NodeRestriction:
+class NodeRestriction(Plugin):
     name = "NodeRestriction"
-
-    def mutate(self, request: AdmissionRequest, view: View) -> None:
-        return
 
     def validate(self, request: AdmissionRequest, view: View) -> None:
         user = request.user

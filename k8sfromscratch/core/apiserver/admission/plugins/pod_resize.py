@@ -6,18 +6,15 @@ from k8sfromscratch.api.errors import Forbidden
 from k8sfromscratch.api.objects import Object, labels_of, status_of
 from k8sfromscratch.api.quantity import parse_quantity
 from k8sfromscratch.api.registry import NODES, PODS
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
+from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest, Plugin
 from k8sfromscratch.core.quota.amounts import ZERO, sum_pod_requests
 from k8sfromscratch.core.view import View
 
 OS_LABEL = "kubernetes.io/os"
 
 
-class PodResizeValidator:
+class PodResizeValidator(Plugin):
     name = "PodResizeValidator"
-
-    def mutate(self, request: AdmissionRequest, view: View) -> None:
-        return
 
     def validate(self, request: AdmissionRequest, view: View) -> None:
         pod, old = request.obj, request.old

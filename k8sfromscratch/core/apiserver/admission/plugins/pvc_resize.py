@@ -7,15 +7,12 @@ from k8sfromscratch.api.objects import Object, spec_of, status_of
 from k8sfromscratch.api.quantity import parse_quantity
 from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, STORAGE_CLASSES
 from k8sfromscratch.api.volume_fields import storage_class_of
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
+from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest, Plugin
 from k8sfromscratch.core.view import View
 
 
-class PersistentVolumeClaimResize:
+class PersistentVolumeClaimResize(Plugin):
     name = "PersistentVolumeClaimResize"
-
-    def mutate(self, request: AdmissionRequest, view: View) -> None:
-        return
 
     def validate(self, request: AdmissionRequest, view: View) -> None:
         new, old = request.obj, request.old

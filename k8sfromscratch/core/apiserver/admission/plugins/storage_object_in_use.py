@@ -8,7 +8,7 @@ Source: plugin/pkg/admission/storage/storageobjectinuseprotection.
 
 from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, VOLUME_ATTRIBUTES_CLASSES
 from k8sfromscratch.api.volume_fields import PV_FINALIZER, PVC_FINALIZER, VAC_FINALIZER
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
+from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest, Plugin
 from k8sfromscratch.core.view import View
 
 _FINALIZERS = {
@@ -18,7 +18,7 @@ _FINALIZERS = {
 }
 
 
-class StorageObjectInUseProtection:
+class StorageObjectInUseProtection(Plugin):
     name = "StorageObjectInUseProtection"
 
     def mutate(self, request: AdmissionRequest, view: View) -> None:
@@ -30,6 +30,3 @@ class StorageObjectInUseProtection:
         finalizers = metadata.get("finalizers") or []
         if finalizer not in finalizers:
             metadata["finalizers"] = [*finalizers, finalizer]
-
-    def validate(self, request: AdmissionRequest, view: View) -> None:
-        return

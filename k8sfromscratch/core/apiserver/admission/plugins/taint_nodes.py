@@ -6,13 +6,13 @@ Source: plugin/pkg/admission/nodetaint.
 """
 
 from k8sfromscratch.api.registry import NODES
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
+from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest, Plugin
 from k8sfromscratch.core.view import View
 
 NOT_READY = {"key": "node.kubernetes.io/not-ready", "effect": "NoSchedule"}
 
 
-class TaintNodesByCondition:
+class TaintNodesByCondition(Plugin):
     name = "TaintNodesByCondition"
 
     def mutate(self, request: AdmissionRequest, view: View) -> None:
@@ -25,6 +25,3 @@ class TaintNodesByCondition:
             taint.get("key") == NOT_READY["key"] and taint.get("effect") == NOT_READY["effect"] for taint in taints
         ):
             spec["taints"] = [*taints, dict(NOT_READY)]
-
-    def validate(self, request: AdmissionRequest, view: View) -> None:
-        return

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import field
 from typing import Any
 
+from k8sfromscratch.api.annotations import APP_ARMOR_PREFIX
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods.spec import CONTAINER_FIELDS
 from k8sfromscratch.api.records import mutable_record, record
@@ -72,7 +73,6 @@ _SECCOMP_POD, _SECCOMP_CONTAINER = (
     "seccomp.security.alpha.kubernetes.io/pod",
     "container.seccomp.security.alpha.kubernetes.io/",
 )
-_APPARMOR = "container.apparmor.security.beta.kubernetes.io/"
 
 
 # Formatting
@@ -138,7 +138,9 @@ def check_app_armor(subject: Subject) -> Finding | None:
     annotated = sorted(
         f'{key}="{value}"'
         for key, value in subject.annotations.items()
-        if key.startswith(_APPARMOR) and value not in ("", "runtime/default") and not value.startswith("localhost/")
+        if key.startswith(APP_ARMOR_PREFIX)
+        and value not in ("", "runtime/default")
+        and not value.startswith("localhost/")
     )
     if not found and not annotated:
         return None

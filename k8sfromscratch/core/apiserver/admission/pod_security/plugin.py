@@ -38,7 +38,7 @@ from k8sfromscratch.core.apiserver.admission.pod_security.policy import (
     format_findings,
     parse_policy,
 )
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
+from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest, Plugin
 from k8sfromscratch.core.view import View
 
 _PODS_CHECKED_MAX = 3000
@@ -64,11 +64,8 @@ TEMPLATES: Mapping[Resource, Callable[[Object], Object | None]] = {
 }
 
 
-class PodSecurity:
+class PodSecurity(Plugin):
     name = "PodSecurity"
-
-    def mutate(self, request: AdmissionRequest, view: View) -> None:
-        return
 
     def validate(self, request: AdmissionRequest, view: View) -> None:
         obj = request.obj
