@@ -1,16 +1,13 @@
 """`--help` of each component: it prints the flags without importing the component."""
 
-import importlib
 import re
 import subprocess
 import sys
 from pathlib import Path
-from typing import get_type_hints
 
 import pytest
 
 from k8sfromscratch import components
-from k8sfromscratch.component_base.clock import Env
 
 COMPONENTS = (
     "apiserver",
@@ -48,10 +45,9 @@ def test_help_does_not_import_the_component(component: str) -> None:
 
 def test_each_deferred_import_names_the_program_of_its_component() -> None:
     """mypy cannot check these, because the name of the module is a string."""
-    mains = {path.parent.name: path.read_text() for path in Path(components.__file__).parent.glob("*/__main__.py")}
-    deferred = {name: found[1] for name, text in mains.items() if (found := re.search(r'defer_import\("(.+)"', text))}
-    assert deferred
-    for name, module in deferred.items():
-        assert module == f"{components.__name__}.{name}.app"
-        flags, env, *_ = get_type_hints(importlib.import_module(module).run).values()
-        assert (flags.__module__, env) == (f"{components.__name__}.{name}.config", Env)
+    mains = [path for path in Path(components.__file__).parent.glob("*/__main__.py") if "defer_" in path.read_text()]
+    assert mains
+    for main in mains:
+        assert f'defer_import("{components.__name__}.{main.parent.name}.app")' in main.read_text()
+        program = re.search(r'def run\(\s*flags: "?(\w+)"?,\s*env: Env\b', main.with_name("app.py").read_text())
+        assert program and f"class {program[1]}(" in main.with_name("config.py").read_text(), main
