@@ -18,8 +18,6 @@ from k8sfromscratch.native_runtime.images import ImageStore
 from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, write_archive
 from tests.support.runtimes.busybox_image import make_busybox_layer
 
-pytestmark = pytest.mark.skipif(os.environ.get("KFS_RUNTIME") != "native", reason="takes 30 s; `make soak` runs it")
-
 PODS = """
 apiVersion: apps/v1
 kind: Deployment

@@ -60,7 +60,7 @@ def _nspawn_labs() -> tuple[Group, ...]:
         Group(
             "native",
             "Pods without a container daemon",
-            (containers, run_pytest("kfs up --runtime native", 600, "tests/embedded/test_native_node.py")),
+            (containers,),
             {"KFS_RUNTIME": "native"},
         ),
         Group(
