@@ -22,7 +22,7 @@ PYTEST := $(BIN)/python -m pytest tests --ignore=tests/e2e --ignore=tests/newcom
 IS_ROOT := $(shell [ "$$(id -u)" = 0 ] && echo yes)
 
 .DEFAULT_GOAL := help
-.PHONY: help venv schemas console clients libvirt-python lab lab-down test e2e e2e-lab e2e-programs check fix box nightly soak conformance bench docs release
+.PHONY: help venv schemas console clients libvirt-python lab lab-down test e2e check fix box nightly soak conformance bench docs release
 
 help: ## list these commands
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/\1\t\2/p' Makefile | expand -t 12
@@ -77,16 +77,10 @@ test: venv ## run the tests of all components; needs only Python
 e2e: clients console ## run the tests with real programs, a browser and a lab; needs root and Node.js 20
 	@[ -n "$(IS_ROOT)" ] || { echo "These tests need root for containers and machines. Run: sudo make e2e" >&2; exit 1; }
 	@tools/system-packages $(TEST_PACKAGES)
-	@$(MAKE) --no-print-directory lab
-	@$(MAKE) --no-print-directory --jobs=2 --keep-going --output-sync=target e2e-lab e2e-programs
-
-# These two run at the same time, because the lab's tests mostly wait. The output of each appears when it has ended.
-e2e-lab:
-	MAKEFLAGS= $(BIN)/python -m pytest tests/e2e/lab $(TEST_FLAGS)
-
-e2e-programs:
 	@cd console && npm test --silent
-	MAKEFLAGS= $(PYTEST) -m e2e --numprocesses=4 $(TEST_FLAGS)
+	$(PYTEST) -m e2e --numprocesses=4 $(TEST_FLAGS)
+	@$(MAKE) --no-print-directory lab
+	$(BIN)/python -m pytest tests/e2e/lab $(TEST_FLAGS)
 
 check: venv ## check format, lint, types and layers
 	$(BIN)/ruff format --check .

@@ -178,6 +178,12 @@ def test_a_pod_cannot_communicate_before_its_policies_apply(play: Any) -> None:
     play(story)
 
 
+async def wait_for_health(enforcer: PolicyEnforcer) -> None:
+    async with asyncio.timeout(60):
+        while enforcer.problem is not None:
+            await asyncio.sleep(0.05)
+
+
 def test_the_rules_outlive_the_process_and_return_after_another_program_removed_them(play: Any) -> None:
     async def story(node: Node) -> None:
         for place in (CLIENT, SERVER):
@@ -188,9 +194,10 @@ def test_the_rules_outlive_the_process_and_return_after_another_program_removed_
         await node.wait_until(connects=False)
         async with node.enforcer() as enforcer:
             await node.wait_until(connects=False)
+            await wait_for_health(enforcer)  # until then, the rules are those of the first enforcer
             run_in("node-1", "nft", "flush", "ruleset")
             await node.wait_until(connects=False)
-            assert enforcer.problem is None
+            await wait_for_health(enforcer)
             async with asyncio.timeout(60):
                 while not node.registry.get_sample_value(
                     "network_policy_dropped_packets_total", {"reason": "ingress-denied"}

@@ -11,7 +11,8 @@ from tests.e2e.lab.conftest import Lab
 
 def test_no_credentials_on_a_worker_can_change_another_node(lab: Lab, tmp_path: Path) -> None:
     mine, other = lab.workers[0], lab.masters[0]
-    files = lab.ssh(mine, "find / -xdev -name '*.kubeconfig' -o -xdev -path '/etc/kubernetes/*.conf'").split()
+    # find fails if the kubelet removes a pod's directory meanwhile. The assertion shows that the search has worked.
+    files = lab.ssh(mine, "find / -xdev -name '*.kubeconfig' -o -xdev -path '/etc/kubernetes/*.conf'; true").split()
     assert "/etc/kubernetes/kubelet.kubeconfig" in files
     server = f"--server=https://{lab.spec.api_address}:6443"
     for file in files:

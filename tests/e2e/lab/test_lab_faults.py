@@ -132,7 +132,16 @@ def check_that_pods_run_again(lab: Lab, deployed: Namespace, worker: str) -> Non
         deployed.kubectl("wait", f"pod/{name}", "--for=delete", "--timeout=60s", timeout_s=70)
 
 
-def test_pods_of_a_node_that_returns_with_another_subnet_are_reachable(lab: Lab, deployed: Namespace) -> None:
+@pytest.fixture
+def tolerant(namespace: Namespace) -> Iterator[Namespace]:
+    """The Deployment `web` with the default tolerations. Its pods stay on a new node until this node is ready."""
+    namespace.delete_all("deployments,replicasets,pods")
+    namespace.deploy(web("web", replicas=4))
+    yield namespace
+    namespace.delete_all("deployments,replicasets,pods")
+
+
+def test_pods_of_a_node_that_returns_with_another_subnet_are_reachable(lab: Lab, tolerant: Namespace) -> None:
     """Another node gets the subnet before the kubelet registers its deleted node again."""
     worker = lab.workers[-1]
     subnets = lab.get("node", worker)["spec"]["podCIDRs"]
@@ -150,13 +159,13 @@ def test_pods_of_a_node_that_returns_with_another_subnet_are_reachable(lab: Lab,
         moved = ip_network(lab.get("node", worker)["spec"]["podCIDR"])
         assert str(moved) not in subnets
         limit_s = time.monotonic() + 90 * lab.patience
-        while not (pods := running_on(deployed, worker)) or any(ip_address(ip) not in moved for ip in pods.values()):
+        while not (pods := running_on(tolerant, worker)) or any(ip_address(ip) not in moved for ip in pods.values()):
             assert time.monotonic() < limit_s, pods
-        client = next(iter(running_on(deployed, lab.workers[0])))
+        client = next(iter(running_on(tolerant, lab.workers[0])))
         for name, ip in pods.items():
             fetch = f"until timeout {2 * lab.patience} wget -q -O - http://{in_url(ip)}:{PORT}/; do sleep 0.2; done"
             assert (
-                deployed.kubectl(
+                tolerant.kubectl(
                     "exec", client, "--", "timeout", str(60 * lab.patience), "sh", "-c", fetch, timeout_s=70
                 ).strip()
                 == name
