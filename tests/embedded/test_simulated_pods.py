@@ -96,8 +96,7 @@ def test_extension_apiservers_in_simulated_pods_do_not_break_the_cluster(tmp_pat
             )
             await create(client, SERVICES, "server", spec={"selector": {"app": "server"}, "ports": [{"port": 443}]})
             server = {"name": "server", "namespace": "default"}
-            metrics = await client.get(API_SERVICES, "v1beta1.metrics.k8s.io")
-            await client.update(API_SERVICES, {**metrics, "spec": {**metrics["spec"], "service": server}})
+            await client.patch(API_SERVICES, "v1beta1.metrics.k8s.io", {"spec": {"service": server}})
             priority = {"groupPriorityMinimum": 100, "versionPriority": 100, "insecureSkipTLSVerify": True}
             spec = {"group": "things.example.com", "version": "v1", "service": server, **priority}
             await create(client, API_SERVICES, "v1.things.example.com", spec=spec)
