@@ -17,12 +17,12 @@ from pyinfra.api.operation import operation
 from pyinfra.context import host
 
 from k8sfromscratch.components.dns.config import build_corefile
-from roles.addons.gateway_api import build_definitions
-from roles.lib.cluster import get_setting, masters, node_of
-from roles.lib.commands import File
-from roles.lib.component import PYTHON
-from roles.lib.files import control_host_file, files, render
-from roles.pki import administrators_kubeconfig, kubeconfig
+from k8sfromscratch.roles.addons.gateway_api import build_definitions
+from k8sfromscratch.roles.lib.cluster import get_setting, masters, node_of
+from k8sfromscratch.roles.lib.commands import File
+from k8sfromscratch.roles.lib.component import PYTHON
+from k8sfromscratch.roles.lib.files import control_host_file, files, render
+from k8sfromscratch.roles.pki import administrators_kubeconfig, kubeconfig
 
 DIRECTORY = "/etc/kubernetes/manifests.d"
 SCRAPE_INTERVAL_S = 15

@@ -15,11 +15,11 @@ from pyinfra.api.operation import operation
 from pyinfra.context import host
 
 from k8sfromscratch.provisioning.artifacts.environment import VENV, Environment
-from roles.lib.cluster import get_setting, node_of
-from roles.lib.commands import PUBLIC, File, Steps
-from roles.lib.facts import FirstLines, MissingModules, MissingPackages, MissingUsers
-from roles.lib.files import files
-from roles.lib.services import PROBE
+from k8sfromscratch.roles.lib.cluster import get_setting, node_of
+from k8sfromscratch.roles.lib.commands import PUBLIC, File, Steps
+from k8sfromscratch.roles.lib.facts import FirstLines, MissingModules, MissingPackages, MissingUsers
+from k8sfromscratch.roles.lib.files import files
+from k8sfromscratch.roles.lib.services import PROBE
 
 PYTHON = f"{VENV}/bin/python"
 

@@ -10,10 +10,10 @@ import shlex
 from pyinfra.api.deploy import deploy
 from pyinfra.context import host
 
-from roles.addons import DIRECTORY, SCRIPT
-from roles.lib.cluster import masters, node_of
-from roles.lib.component import PYTHON
-from roles.lib.services import healthy
+from k8sfromscratch.roles.addons import DIRECTORY, SCRIPT
+from k8sfromscratch.roles.lib.cluster import masters, node_of
+from k8sfromscratch.roles.lib.component import PYTHON
+from k8sfromscratch.roles.lib.services import healthy
 
 
 @deploy("Checks")

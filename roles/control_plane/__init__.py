@@ -7,7 +7,7 @@ By default, each is a service with its own user, which can read only its own key
 from pyinfra.api.deploy import deploy
 
 from k8sfromscratch.embedded.control_plane.config import APISERVER, CONTROLLER_MANAGER, SCHEDULER
-from roles.control_plane.flags import (
+from k8sfromscratch.roles.control_plane.flags import (
     NO_PROFILES,
     apiserver_argv,
     apiserver_files,
@@ -15,11 +15,11 @@ from roles.control_plane.flags import (
     scheduler_argv,
     scheduler_files,
 )
-from roles.lib.cluster import get_setting
-from roles.lib.component import component_unit
-from roles.lib.files import files
-from roles.lib.services import build_http_check, healthy, removed_services, services
-from roles.pki import REMOTE, authority, kubeconfig, signing_authority, trusted_authorities
+from k8sfromscratch.roles.lib.cluster import get_setting
+from k8sfromscratch.roles.lib.component import component_unit
+from k8sfromscratch.roles.lib.files import files
+from k8sfromscratch.roles.lib.services import build_http_check, healthy, removed_services, services
+from k8sfromscratch.roles.pki import REMOTE, authority, kubeconfig, signing_authority, trusted_authorities
 
 
 @deploy("Control plane")

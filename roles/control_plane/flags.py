@@ -8,10 +8,16 @@ from pyinfra.context import host
 from k8sfromscratch.components.apiserver.config import ApiServerFlags
 from k8sfromscratch.components.controller_manager.config import ControllerManagerFlags
 from k8sfromscratch.components.scheduler.config import SchedulerFlags
-from roles.lib.cluster import get_setting, is_monitored, masters, node_of
-from roles.lib.commands import File
-from roles.lib.files import render
-from roles.pki import REMOTE, certificate, encryption_configuration, service_account_keys, trusted_authorities
+from k8sfromscratch.roles.lib.cluster import get_setting, is_monitored, masters, node_of
+from k8sfromscratch.roles.lib.commands import File
+from k8sfromscratch.roles.lib.files import render
+from k8sfromscratch.roles.pki import (
+    REMOTE,
+    certificate,
+    encryption_configuration,
+    service_account_keys,
+    trusted_authorities,
+)
 
 LEASE_DURATION_S = 15.0
 RENEW_DEADLINE_S = 10.0

@@ -12,11 +12,11 @@ from pyinfra.api.deploy import deploy
 from pyinfra.context import host
 
 from k8sfromscratch.components.etcd.config import EtcdFlags
-from roles.lib.cluster import is_monitored, masters, node_of
-from roles.lib.component import component_unit
-from roles.lib.files import files
-from roles.lib.services import services
-from roles.pki import REMOTE, certificate
+from k8sfromscratch.roles.lib.cluster import is_monitored, masters, node_of
+from k8sfromscratch.roles.lib.component import component_unit
+from k8sfromscratch.roles.lib.files import files
+from k8sfromscratch.roles.lib.services import services
+from k8sfromscratch.roles.pki import REMOTE, certificate
 
 DATA = "/var/lib/etcd"
 

@@ -2,8 +2,8 @@
 
 from collections.abc import Sequence
 
-from roles.lib.commands import File
-from roles.lib.services import get_patience, unit
+from k8sfromscratch.roles.lib.commands import File
+from k8sfromscratch.roles.lib.services import get_patience, unit
 
 PYTHON = "/opt/k8sfromscratch/bin/python"
 WATCHDOG_S = 60

@@ -11,11 +11,11 @@ from pyinfra.api.command import FunctionCommand
 from pyinfra.api.operation import operation
 from pyinfra.context import host
 
-from roles.lib.commands import FRESH, File, Steps
-from roles.lib.facts import Files, FileState, ReadableFiles
+from k8sfromscratch.roles.lib.commands import FRESH, File, Steps
+from k8sfromscratch.roles.lib.facts import Files, FileState, ReadableFiles
 
 TEMPLATES = Environment(
-    loader=FileSystemLoader(Path(__file__).resolve().parents[2] / "templates"),
+    loader=FileSystemLoader(Path(__file__).parents[2] / "templates"),
     undefined=StrictUndefined,
     trim_blocks=True,
     lstrip_blocks=True,

@@ -16,9 +16,9 @@ from pyinfra.api.operation import operation
 from pyinfra.context import ctx_host, host
 
 from k8sfromscratch.provisioning.artifacts.environment import VENV
-from roles.lib.commands import File, Steps
-from roles.lib.facts import CommandSucceeds, Files, Units
-from roles.lib.files import is_as_wanted, render
+from k8sfromscratch.roles.lib.commands import File, Steps
+from k8sfromscratch.roles.lib.facts import CommandSucceeds, Files, Units
+from k8sfromscratch.roles.lib.files import is_as_wanted, render
 
 UNIT_DIRECTORY = "/etc/systemd/system"
 UNIT_MODE = "600"

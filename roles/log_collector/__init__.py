@@ -4,10 +4,10 @@ from pyinfra.api.deploy import deploy
 from pyinfra.context import host
 
 from k8sfromscratch.components.log_collector.config import LogCollectorFlags
-from roles.lib.cluster import get_setting, node_of
-from roles.lib.component import component_unit
-from roles.lib.services import removed_services, services
-from roles.pki import authority, kubeconfig
+from k8sfromscratch.roles.lib.cluster import get_setting, node_of
+from k8sfromscratch.roles.lib.component import component_unit
+from k8sfromscratch.roles.lib.services import removed_services, services
+from k8sfromscratch.roles.pki import authority, kubeconfig
 
 UNIT = "log-collector.service"
 

@@ -18,12 +18,20 @@ from k8sfromscratch.components.cri_dockerd.config import DockerFlags
 from k8sfromscratch.components.flannel.config import FlannelFlags
 from k8sfromscratch.components.kubelet.config import KubeletFlags
 from k8sfromscratch.components.proxy.config import ProxyFlags
-from roles.lib.cluster import API_PORT, BALANCER_PORT, get_setting, is_monitored, masters, node_of, uses_balancer
-from roles.lib.component import component_unit
-from roles.lib.files import files
-from roles.lib.services import build_http_check, healthy, services
-from roles.pki import REMOTE, authority, certificate, kubeconfig
-from roles.runtime import uses_docker
+from k8sfromscratch.roles.lib.cluster import (
+    API_PORT,
+    BALANCER_PORT,
+    get_setting,
+    is_monitored,
+    masters,
+    node_of,
+    uses_balancer,
+)
+from k8sfromscratch.roles.lib.component import component_unit
+from k8sfromscratch.roles.lib.files import files
+from k8sfromscratch.roles.lib.services import build_http_check, healthy, services
+from k8sfromscratch.roles.pki import REMOTE, authority, certificate, kubeconfig
+from k8sfromscratch.roles.runtime import uses_docker
 
 POD_PIDS_MAX = 4096
 """Enough for large application servers, and far below the kernel's limit for the whole machine (32,768 or more)."""

@@ -24,10 +24,10 @@ from pyinfra.api.exceptions import PyinfraError
 from pyinfra.context import host
 
 from k8sfromscratch.provisioning.permissions import make_private
-from roles.lib.cluster import API_PORT, Node, get_setting, masters, nodes, select_apiserver_url
-from roles.lib.commands import PUBLIC, File
-from roles.lib.files import files, render
-from roles.pki.identity import AUTHORITIES
+from k8sfromscratch.roles.lib.cluster import API_PORT, Node, get_setting, masters, nodes, select_apiserver_url
+from k8sfromscratch.roles.lib.commands import PUBLIC, File
+from k8sfromscratch.roles.lib.files import files, render
+from k8sfromscratch.roles.pki.identity import AUTHORITIES
 
 REMOTE = "/etc/kubernetes/pki"
 ENCRYPTION_CONFIGURATION = "/etc/kubernetes/encryption.yaml"

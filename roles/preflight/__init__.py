@@ -21,13 +21,13 @@ from rich.table import Table
 
 from k8sfromscratch.provisioning.artifacts.wheelhouse import NODE_PYTHON
 from k8sfromscratch.provisioning.own_connector import unreachable as reasons
-from roles.base import list_modules, list_packages, list_sysctls
-from roles.lib.cluster import is_unreachable, node_of, uses_balancer
-from roles.preflight.machine_facts import MachineFacts, ReadMachineFacts
-from roles.preflight.releases import PYTHONS
-from roles.preflight.requirements import NO_SUDO, Requirements, find_unmet_requirements
-from roles.preflight.survey import UNREACHABLE, guard_cluster
-from roles.runtime import runtime_packages
+from k8sfromscratch.roles.base import list_modules, list_packages, list_sysctls
+from k8sfromscratch.roles.lib.cluster import is_unreachable, node_of, uses_balancer
+from k8sfromscratch.roles.preflight.machine_facts import MachineFacts, ReadMachineFacts
+from k8sfromscratch.roles.preflight.releases import PYTHONS
+from k8sfromscratch.roles.preflight.requirements import NO_SUDO, Requirements, find_unmet_requirements
+from k8sfromscratch.roles.preflight.survey import UNREACHABLE, guard_cluster
+from k8sfromscratch.roles.runtime import runtime_packages
 
 _problems_by_host: dict[str, list[str]] = {}
 """Problems of each host. pyinfra runs the deploy file once for each host in the same process."""

@@ -12,9 +12,9 @@ a machine may have keys and units although no cluster exists yet. Only `has_join
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from roles.lib.cluster import Node
-from roles.pki.identity import ENCRYPTION_KEY, IDENTITY
-from roles.preflight.installation import Installation
+from k8sfromscratch.roles.lib.cluster import Node
+from k8sfromscratch.roles.pki.identity import ENCRYPTION_KEY, IDENTITY
+from k8sfromscratch.roles.preflight.installation import Installation
 
 REINSTALL = "reinstall the machine's operating system"
 

@@ -11,11 +11,11 @@ from urllib.parse import urlsplit
 
 from pyinfra.api.facts import FactBase
 
-from roles.addons import SCRIPT as APPLY
-from roles.etcd import DATA
-from roles.lib.component import PYTHON
-from roles.pki import ENCRYPTION_CONFIGURATION, REMOTE
-from roles.pki.identity import CERTIFICATES, ENCRYPTION_KEY, SHIPPED_KEYS, fingerprint_certificates
+from k8sfromscratch.roles.addons import SCRIPT as APPLY
+from k8sfromscratch.roles.etcd import DATA
+from k8sfromscratch.roles.lib.component import PYTHON
+from k8sfromscratch.roles.pki import ENCRYPTION_CONFIGURATION, REMOTE
+from k8sfromscratch.roles.pki.identity import CERTIFICATES, ENCRYPTION_KEY, SHIPPED_KEYS, fingerprint_certificates
 
 SETTINGS = {
     "pod_cidr": ("kube-proxy", "cluster-cidr", "10.244.0.0/16"),

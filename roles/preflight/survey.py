@@ -17,12 +17,12 @@ from pyinfra.context import ctx_host, host, inventory, state
 
 from k8sfromscratch.lab.connector import LabConnector
 from k8sfromscratch.provisioning.own_connector import unreachable as reasons
-from roles.lib.cluster import is_unreachable, node_of
-from roles.pki import read_last_deployment
-from roles.pki.identity import read_fingerprints
-from roles.preflight.guards import ControlHost, Machine, find_problems
-from roles.preflight.installation import SETTINGS, Installation, ReadInstallation
-from roles.preflight.requirements import NO_SUDO, NOT_ROOT
+from k8sfromscratch.roles.lib.cluster import is_unreachable, node_of
+from k8sfromscratch.roles.pki import read_last_deployment
+from k8sfromscratch.roles.pki.identity import read_fingerprints
+from k8sfromscratch.roles.preflight.guards import ControlHost, Machine, find_problems
+from k8sfromscratch.roles.preflight.installation import SETTINGS, Installation, ReadInstallation
+from k8sfromscratch.roles.preflight.requirements import NO_SUDO, NOT_ROOT
 
 LIST_NODES_S = 15
 """An apiserver whose etcd has no quorum does not respond. The host's `patience` multiplies this time."""

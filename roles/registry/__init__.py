@@ -9,12 +9,12 @@ our own would have to support every client that pushes images.
 from pyinfra.api.deploy import deploy
 from pyinfra.context import host
 
-from roles.base import packages
-from roles.lib.cluster import get_setting, masters, node_of
-from roles.lib.commands import File
-from roles.lib.files import files, render
-from roles.lib.services import healthy, removed_services, services, unit
-from roles.pki import REMOTE, authority, certificate
+from k8sfromscratch.roles.base import packages
+from k8sfromscratch.roles.lib.cluster import get_setting, masters, node_of
+from k8sfromscratch.roles.lib.commands import File
+from k8sfromscratch.roles.lib.files import files, render
+from k8sfromscratch.roles.lib.services import healthy, removed_services, services, unit
+from k8sfromscratch.roles.pki import REMOTE, authority, certificate
 
 REGISTRY_PORT = 5000
 USER, UNIT = "docker-registry", "docker-registry.service"

@@ -13,16 +13,21 @@ from pyinfra.api.deploy import deploy
 from pyinfra.api.operation import operation
 from pyinfra.context import host
 
-from roles.base import packages
-from roles.lib.cluster import get_setting
-from roles.lib.commands import File, Steps
-from roles.lib.facts import ContainerdImages
-from roles.lib.files import files, private_files, render
-from roles.lib.services import get_patience, healthy, services, unit
-from roles.runtime.docker import CHECKS as DOCKER_CHECKS
-from roles.runtime.docker import CLIENT_PACKAGES, docker_config, docker_units, load_docker_images
-from roles.runtime.docker import PACKAGES as DOCKER_PACKAGES
-from roles.runtime.registries import CERTIFICATES, EARLIER_FILES, containerd_registries, docker_registries
+from k8sfromscratch.roles.base import packages
+from k8sfromscratch.roles.lib.cluster import get_setting
+from k8sfromscratch.roles.lib.commands import File, Steps
+from k8sfromscratch.roles.lib.facts import ContainerdImages
+from k8sfromscratch.roles.lib.files import files, private_files, render
+from k8sfromscratch.roles.lib.services import get_patience, healthy, services, unit
+from k8sfromscratch.roles.runtime.docker import CHECKS as DOCKER_CHECKS
+from k8sfromscratch.roles.runtime.docker import CLIENT_PACKAGES, docker_config, docker_units, load_docker_images
+from k8sfromscratch.roles.runtime.docker import PACKAGES as DOCKER_PACKAGES
+from k8sfromscratch.roles.runtime.registries import (
+    CERTIFICATES,
+    EARLIER_FILES,
+    containerd_registries,
+    docker_registries,
+)
 
 CONTAINERD_PACKAGES = ("containerd", "runc", "containernetworking-plugins")
 PAUSE_IMAGE = "registry.k8s.io/pause:3.10"

@@ -9,14 +9,14 @@ from pyinfra.api.operation import operation
 from pyinfra.context import host
 
 from k8sfromscratch.components.cri_dockerd.config import DockerFlags
-from roles.lib.commands import File, Steps
-from roles.lib.component import PYTHON, component_unit
-from roles.lib.facts import DockerImages
-from roles.lib.files import render
-from roles.lib.services import unit
+from k8sfromscratch.roles.lib.commands import File, Steps
+from k8sfromscratch.roles.lib.component import PYTHON, component_unit
+from k8sfromscratch.roles.lib.facts import DockerImages
+from k8sfromscratch.roles.lib.files import render
+from k8sfromscratch.roles.lib.services import unit
 
 if TYPE_CHECKING:
-    from roles.runtime import Image
+    from k8sfromscratch.roles.runtime import Image
 
 PACKAGES = ("docker.io",)
 CLIENT_PACKAGES = {"debian 13": ("docker-cli",)}

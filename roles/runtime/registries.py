@@ -9,10 +9,10 @@ from functools import cache
 from pathlib import Path
 
 from k8sfromscratch.provisioning.registries import DockerRegistries, convert_for_docker, read_registries
-from roles.lib.cluster import get_setting
-from roles.lib.commands import File
-from roles.pki import authority
-from roles.registry import REGISTRY_PORT, has_registry, registry_address
+from k8sfromscratch.roles.lib.cluster import get_setting
+from k8sfromscratch.roles.lib.commands import File
+from k8sfromscratch.roles.pki import authority
+from k8sfromscratch.roles.registry import REGISTRY_PORT, has_registry, registry_address
 
 CERTIFICATES = "/etc/containerd/certs.d"
 DOCKER_CERTIFICATES = "/etc/docker/certs.d"

@@ -14,8 +14,7 @@ from k8sfromscratch.lab.deployment.events import CONNECT_REMEDY, build_fatal_eve
 from k8sfromscratch.provisioning.artifacts import build as artifacts
 from k8sfromscratch.provisioning.errors import CommandFailed, MissingTool
 from k8sfromscratch.provisioning.paths import ROOT
-from roles import preflight
-from roles.lib import cluster
+from k8sfromscratch.roles import cluster
 
 FULL = OSError(28, "No space left on device", "/var/cache/wheels")
 
@@ -30,9 +29,9 @@ def test_errors_of_this_host_have_no_traceback(monkeypatch: pytest.MonkeyPatch, 
     def fails(_python: str, **_: Any) -> Any:
         raise error
 
-    monkeypatch.setattr(preflight, "preflight", lambda: None)
-    monkeypatch.setattr(preflight, "has_passed", lambda: True)
-    monkeypatch.setattr(preflight, "get_python_version", lambda: "3.11")
+    monkeypatch.setattr(cluster, "preflight", lambda: None)
+    monkeypatch.setattr(cluster, "has_passed", lambda: True)
+    monkeypatch.setattr(cluster, "get_python_version", lambda: "3.11")
     monkeypatch.setattr(artifacts, "ensure", fails)
     monkeypatch.setattr(cluster, "is_monitored", lambda: False)
     with pytest.raises(PyinfraError) as raised:

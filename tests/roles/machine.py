@@ -15,9 +15,9 @@ from typing import Any
 from pyinfra.api.command import FileUploadCommand, FunctionCommand
 from pyinfra.context import ctx_host, ctx_inventory, ctx_state
 
-from roles.addons import UnappliedObjects
-from roles.lib.commands import Steps
-from roles.lib.facts import (
+from k8sfromscratch.roles.addons import UnappliedObjects
+from k8sfromscratch.roles.lib.commands import Steps
+from k8sfromscratch.roles.lib.facts import (
     CommandSucceeds,
     ContainerdImages,
     Files,
@@ -30,7 +30,7 @@ from roles.lib.facts import (
     Units,
     UnitState,
 )
-from roles.lib.services import inputs_of
+from k8sfromscratch.roles.lib.services import inputs_of
 
 SYSTEMD = "/etc/systemd/system/"
 

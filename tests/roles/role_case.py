@@ -37,10 +37,10 @@ import yaml
 from pyinfra.api.command import FileUploadCommand, FunctionCommand
 from pyinfra.context import ctx_host, ctx_inventory, ctx_state
 
-from roles.lib import files
-from roles.lib.commands import File, Steps
-from roles.lib.facts import FileState, UnitState
-from roles.lib.services import UNIT_MODE, inputs_of
+from k8sfromscratch.roles.lib import files
+from k8sfromscratch.roles.lib.commands import File, Steps
+from k8sfromscratch.roles.lib.facts import FileState, UnitState
+from k8sfromscratch.roles.lib.services import UNIT_MODE, inputs_of
 
 CASES = Path(__file__).with_name("cases")
 KEYS = {"about", "groups", "cluster", "control_host", "data", "arguments", "facts", "operations", "refuses"}

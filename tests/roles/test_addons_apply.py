@@ -5,9 +5,9 @@ from typing import Any
 import pytest
 import yaml
 
-from roles.addons.apply import ANNOTATION, LAST_APPLIED, method_for, missing_pods
-from roles.addons.gateway_api import build_definitions
-from roles.lib.files import render
+from k8sfromscratch.roles.addons.apply import ANNOTATION, LAST_APPLIED, method_for, missing_pods
+from k8sfromscratch.roles.addons.gateway_api import build_definitions
+from k8sfromscratch.roles.lib.files import render
 
 DIGEST = "0123"
 

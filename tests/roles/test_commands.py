@@ -6,7 +6,7 @@ import os
 import subprocess
 from pathlib import Path
 
-from roles.lib.commands import File, Steps
+from k8sfromscratch.roles.lib.commands import File, Steps
 
 ME = getpass.getuser()
 MINE = grp.getgrgid(os.getgid()).gr_name

@@ -2,7 +2,7 @@
 
 import pytest
 
-from roles.lib.component import component_unit
+from k8sfromscratch.roles.lib.component import component_unit
 
 
 def test_percent_signs_are_not_specifiers_of_systemd() -> None:

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from roles.runtime import configuration
+from k8sfromscratch.roles.runtime import configuration
 
 
 @pytest.mark.parametrize(("patience", "load", "state"), [(1, "5s", "2s"), (1.5, "7.5s", "3s"), (6, "30s", "12s")])

@@ -7,7 +7,7 @@ import os
 import subprocess
 from pathlib import Path
 
-from roles.lib.facts import Files, FileState, Units, UnitState
+from k8sfromscratch.roles.lib.facts import Files, FileState, Units, UnitState
 
 SHOWN = """\
 MainPID={pid}

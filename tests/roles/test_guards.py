@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
-from roles.lib.cluster import Node
-from roles.pki.identity import ENCRYPTION_KEY, IDENTITY
-from roles.preflight.guards import ControlHost, Machine, find_problems
-from roles.preflight.installation import Installation, parse
+from k8sfromscratch.roles.lib.cluster import Node
+from k8sfromscratch.roles.pki.identity import ENCRYPTION_KEY, IDENTITY
+from k8sfromscratch.roles.preflight.guards import ControlHost, Machine, find_problems
+from k8sfromscratch.roles.preflight.installation import Installation, parse
 from tests.roles.recorded import read_lines
 
 MASTER, WORKER, OTHER_WORKER, FRESH = (

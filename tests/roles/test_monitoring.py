@@ -7,8 +7,8 @@ import pytest
 import yaml
 from pyinfra.context import ctx_host
 
-from roles.addons import build_monitoring
-from roles.addons.apply import REMOVED, method_for
+from k8sfromscratch.roles.addons import build_monitoring
+from k8sfromscratch.roles.addons.apply import REMOVED, method_for
 from tests.support.checks.metric_series import load_series
 
 IMAGE = "docker.io/k8sfromscratch/prometheus:1"

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from k8sfromscratch.core.network.policies.tables import PolicyTables
-from roles.lib.component import component_unit
+from k8sfromscratch.roles.lib.component import component_unit
 
 NAMESPACE = f"kfs-test-boot-{os.getpid()}"
 

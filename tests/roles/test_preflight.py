@@ -17,13 +17,13 @@ from k8sfromscratch.component_base.flags import Flags
 from k8sfromscratch.components.apiserver.config import ApiServerFlags
 from k8sfromscratch.components.kubelet.config import KubeletFlags
 from k8sfromscratch.components.proxy.config import ProxyFlags
-from roles import preflight
-from roles.base import MODULES, PACKAGES, SYSCTLS
-from roles.lib.component import component_unit
-from roles.preflight import installation
-from roles.preflight.installation import ReadInstallation
-from roles.preflight.machine_facts import MachineFacts, ReadMachineFacts, parse
-from roles.preflight.requirements import Requirements, find_unmet_requirements
+from k8sfromscratch.roles import preflight
+from k8sfromscratch.roles.base import MODULES, PACKAGES, SYSCTLS
+from k8sfromscratch.roles.lib.component import component_unit
+from k8sfromscratch.roles.preflight import installation
+from k8sfromscratch.roles.preflight.installation import ReadInstallation
+from k8sfromscratch.roles.preflight.machine_facts import MachineFacts, ReadMachineFacts, parse
+from k8sfromscratch.roles.preflight.requirements import Requirements, find_unmet_requirements
 from tests.roles.recorded import read_lines
 
 WANTED = Requirements(

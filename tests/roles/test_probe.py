@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from roles.lib import probe as program
-from roles.lib.services import build_http_check, probe
+from k8sfromscratch.roles.lib import probe as program
+from k8sfromscratch.roles.lib.services import build_http_check, probe
 
 
 class Server(ThreadingHTTPServer):

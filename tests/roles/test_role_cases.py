@@ -12,7 +12,7 @@ from pyinfra.api.exceptions import PyinfraError
 
 from k8sfromscratch.provisioning.artifacts.environment import Environment
 from k8sfromscratch.provisioning.artifacts.images import Image
-from roles import preflight
+from k8sfromscratch.roles import preflight
 from tests.roles.machine import cluster_data
 from tests.roles.role_case import CASES, BadCase, Case, load, run
 from tests.roles.test_preflight import GOOD, NOW_S
@@ -68,7 +68,7 @@ def arguments_of(case: Case) -> dict[str, Any]:
 def outcome(
     case: Case, cluster: Mapping[str, Any], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> list[dict[str, list[str]]]:
-    module: ModuleType = importlib.import_module(f"roles.{case.role}")
+    module: ModuleType = importlib.import_module(f"k8sfromscratch.roles.{case.role}")
     data = dict(cluster)
     for name, text in case.control_host.items():
         file = tmp_path / name

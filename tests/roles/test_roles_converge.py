@@ -15,8 +15,8 @@ from cryptography import x509
 
 from k8sfromscratch.provisioning.artifacts.environment import Environment
 from k8sfromscratch.provisioning.artifacts.images import Image
-from roles import addons, base, checks, control_plane, etcd, node, pki, runtime
-from roles.lib import services
+from k8sfromscratch.roles import addons, base, checks, control_plane, etcd, node, pki, runtime
+from k8sfromscratch.roles.lib import services
 from tests.roles.machine import Machine, cluster_data, run_role
 
 WHEEL = "wheel-1"

@@ -8,7 +8,7 @@ import yaml
 from cryptography import x509
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
-from roles import addons, control_plane, etcd, node
+from k8sfromscratch.roles import addons, control_plane, etcd, node
 from tests.roles.machine import Machine, cluster_data, run_role
 
 WHEEL = "wheel-1"

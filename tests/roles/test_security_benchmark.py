@@ -14,7 +14,7 @@ from k8sfromscratch.components.flannel.config import FlannelFlags
 from k8sfromscratch.components.kubelet.config import KubeletFlags
 from k8sfromscratch.components.proxy.config import ProxyFlags
 from k8sfromscratch.components.scheduler.config import SchedulerFlags
-from roles import addons, control_plane, etcd, node, pki
+from k8sfromscratch.roles import addons, control_plane, etcd, node, pki
 from tests.roles.machine import SYSTEMD, Machine, cluster_data, run_role
 
 PAGE = Path(__file__).resolve().parents[2] / "docs" / "security.md"

@@ -121,7 +121,7 @@ def _make_certificates(state: State, event_writer: EventWriter) -> None:
     """Creates the certificates while the machines boot. They depend only on the inventory."""
     event_writer.begin_phase(THIS_HOST, "PKI")
     with ctx_host.use(next(iter(state.inventory))):
-        import_module("roles.pki").authority()
+        import_module("k8sfromscratch.roles.pki").authority()
     event_writer.send(Event("done", THIS_HOST, "PKI"))
 
 

@@ -6,8 +6,8 @@ definitions replace them without conflicts.
 
 from typing import Any
 
-from roles.addons.gateway_api.gateways import class_spec, gateway_spec, gateway_status, grant_spec
-from roles.addons.gateway_api.routes import (
+from k8sfromscratch.roles.addons.gateway_api.gateways import class_spec, gateway_spec, gateway_status, grant_spec
+from k8sfromscratch.roles.addons.gateway_api.routes import (
     grpc_rules,
     http_rules,
     parent_refs,
@@ -15,7 +15,7 @@ from roles.addons.gateway_api.routes import (
     stream_rules,
     tls_hostnames,
 )
-from roles.addons.gateway_api.schemas import (
+from k8sfromscratch.roles.addons.gateway_api.schemas import (
     GROUP,
     Schema,
     conditions,

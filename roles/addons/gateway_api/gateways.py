@@ -1,6 +1,6 @@
 """Schemas of Gateways, GatewayClasses and ReferenceGrants."""
 
-from roles.addons.gateway_api.schemas import (
+from k8sfromscratch.roles.addons.gateway_api.schemas import (
     CONTROLLER,
     DOMAIN,
     GROUP,

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 
-from roles.addons.gateway_api.schemas import (
+from k8sfromscratch.roles.addons.gateway_api.schemas import (
     CONTROLLER,
     DOMAIN,
     Schema,

@@ -37,8 +37,8 @@ from k8sfromscratch.components.ingress.nginx import Nginx
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
 from k8sfromscratch.core.network.gateway.services import name_service, read_ports
 from k8sfromscratch.core.network.ingress.nginx_config import NginxSettings
+from k8sfromscratch.roles.addons.gateway_api import build_definitions
 from k8sfromscratch.storage.local import LocalStorage
-from roles.addons.gateway_api import build_definitions
 from tests.support.programs.ports import free_port
 
 ADDRESS = "192.0.2.200"

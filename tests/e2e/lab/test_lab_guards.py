@@ -12,7 +12,7 @@ import pytest
 
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.lab.record import LAB_DIR
-from roles.pki.identity import IDENTITY
+from k8sfromscratch.roles.pki.identity import IDENTITY
 from tests.e2e.lab.conftest import Lab
 from tests.e2e.lab.guarded import UNREACHABLE, Checkout, Spare, hash_files, run_python, start_spares
 

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from k8sfromscratch.lab.providers.libvirt.box import Box
-from roles.base import MODULES, PYTHON, SYSCTLS
+from k8sfromscratch.roles.base import MODULES, PYTHON, SYSCTLS
 from tests.e2e.vm import qemu
 from tests.e2e.vm.qemu import VirtualMachine
 

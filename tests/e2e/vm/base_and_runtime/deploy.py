@@ -1,8 +1,8 @@
 """Runs the roles that every machine gets first, for tests of a virtual machine without a cluster."""
 
 from k8sfromscratch.provisioning.artifacts import build as artifacts
-from roles.base import base
-from roles.runtime import runtime
+from k8sfromscratch.roles.base import base
+from k8sfromscratch.roles.runtime import runtime
 
 _made = artifacts.ensure()
 
