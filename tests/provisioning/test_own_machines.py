@@ -15,7 +15,7 @@ from pyinfra.connectors.ssh import SSHConnector
 
 from k8sfromscratch.provisioning import own_connector
 from k8sfromscratch.provisioning.artifacts.environment import Environment
-from k8sfromscratch.provisioning.artifacts.wheelhouse import for_nodes
+from k8sfromscratch.provisioning.artifacts.wheelhouse import Wheelhouse
 from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.own_connector import OwnConnector, explain_ssh_error
 from k8sfromscratch.provisioning.own_machines import OwnMachines, load_machines
@@ -217,7 +217,7 @@ def test_the_program_that_gives_sudo_its_password_is_not_in_tmp(monkeypatch: pyt
 
 @pytest.mark.parametrize("python", sorted(set(PYTHONS.values())))
 def test_wheels_and_inputs_depend_on_the_python_version(python: str, tmp_path: Path) -> None:
-    options = for_nodes(python)
+    options = Wheelhouse(python).pip_options
     assert f"--python-version={python}" in options and f"--abi=cp{python.replace('.', '')}" in options
     assert not any("2_36" in option for option in options), "glibc of Ubuntu 22.04 is 2.35"
     made = Environment(python, tmp_path, "d", tmp_path, "p", True)

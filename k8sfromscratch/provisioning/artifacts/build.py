@@ -8,11 +8,12 @@ import threading
 from dataclasses import dataclass
 from functools import cache
 
-from k8sfromscratch.provisioning.artifacts import environment, images, wheelhouse
+from k8sfromscratch.provisioning.artifacts import environment, images
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 from k8sfromscratch.provisioning.artifacts.environment import Environment
 from k8sfromscratch.provisioning.artifacts.images import Image
-from k8sfromscratch.provisioning.artifacts.wheelhouse import NODE_PYTHON
+from k8sfromscratch.provisioning.artifacts.project import read_project
+from k8sfromscratch.provisioning.artifacts.wheelhouse import NODE_PYTHON, Wheelhouse
 
 _LOCK = threading.Lock()
 
@@ -37,7 +38,7 @@ def ensure(python: str = NODE_PYTHON, *, monitoring: bool = False) -> Artifacts:
 @cache
 def _ensure_environment(python: str) -> Environment:
     with cache_lock("environment"):
-        return environment.ensure(wheelhouse.ensure(python))
+        return environment.ensure(Wheelhouse(python), read_project())
 
 
 @cache

@@ -1,22 +1,28 @@
 """Builds the Python environment of the nodes once on this host, instead of installing it on each machine.
 
-    wheels ─► pip install --target, compileall ─► dependencies-HASH/, project-HASH/
+    wheels ─► pip install --target, compileall ─► dependencies-HASH/
+    this package ─► copy, compileall ─► project-HASH/
                   directories ─► lower layers of nspawn machines, layers of container images
                   .tar.gz     ─► unpacked on other machines
 
 Installing on the machines took longer than all other steps, and minutes on a virtual machine without KVM. If this host
 has the nodes' Python version, the bytecode is also compiled here. It depends only on that version. Modification times
 do not matter, because the directories are always replaced as a whole. There is one environment for each Python version
-of the machines.
+and architecture of the machines.
 """
 
+import gzip
+import os
 import shutil
 import sys
-from collections.abc import Sequence
+import tarfile
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from k8sfromscratch.provisioning.artifacts import layers, wheelhouse
+from k8sfromscratch import __version__
+from k8sfromscratch.provisioning.artifacts import layers
+from k8sfromscratch.provisioning.artifacts.project import Project
 from k8sfromscratch.provisioning.artifacts.wheelhouse import Wheelhouse
 from k8sfromscratch.provisioning.paths import CACHE_DIR
 from k8sfromscratch.provisioning.shell import attempt, is_installed, run
@@ -45,6 +51,9 @@ class Environment:
     """The project and the dependencies as directory trees, with their stamps and with paths relative to a machine's
     root.
     """
+    version: str = __version__
+    """The project's version."""
+    architecture: str = "amd64"
 
     @property
     def interpreter(self) -> str:
@@ -63,47 +72,45 @@ class Environment:
         return f"{self.dependencies_hash} {self.project_hash}"
 
 
-def ensure(wheels: Wheelhouse) -> Environment:
-    compiler = _find_interpreter(wheels.python)
+def ensure(wheels: Wheelhouse, code: Project) -> Environment:
+    """Builds the parts that do not exist, and removes earlier ones that no machine uses."""
+    compiler = find_interpreter(wheels.python)
     directory = CACHE_DIR / "environment"
     directory.mkdir(parents=True, exist_ok=True)
-    dependencies = directory / f"dependencies-{wheels.python}-{wheels.dependencies_hash}"
-    project = directory / f"project-{wheels.python}-{wheels.project_hash}"
+    # The name states whether a part has bytecode, because the user can install the machines' Python later.
+    label = wheels.python if compiler else f"source-{wheels.python}"
+    architecture = "" if wheels.architecture == "amd64" else f"{wheels.architecture}-"
+    dependencies = directory / f"dependencies-{architecture}{label}-{wheels.hash}"
+    project = directory / f"project-{label}-{code.hash}"
     environment = Environment(
         wheels.python,
         SHIPPED / f"{dependencies.name}.tar.gz",
-        wheels.dependencies_hash,
+        wheels.hash,
         SHIPPED / f"{project.name}.tar.gz",
-        wheels.project_hash,
+        code.hash,
         compiler is not None,
         (project, dependencies),
+        architecture=wheels.architecture,
     )
     if not dependencies.exists():
-        gathered = directory / f"wheels-{wheels.python}"
-        shutil.rmtree(gathered, ignore_errors=True)
-        gathered.mkdir()
-        run(["tar", "-xf", wheels.dependencies, "-C", gathered])
-        # The wheels include pip, which the machines do not need.
-        chosen = sorted(file for file in gathered.iterdir() if not file.name.startswith("pip-"))
-        fresh = _install(chosen, environment, dependencies, compiler)
-        _make_venv(environment, fresh)
-        (fresh / VENV[1:] / "dependencies.stamp").write_text(f"{environment.dependencies_hash}\n")
-        fresh.rename(dependencies)
-        shutil.rmtree(gathered)
+        _build_dependencies(wheels, environment, dependencies, compiler)
     if not project.exists():
-        fresh = _install([wheels.project], environment, project, compiler)
-        (fresh / VENV[1:] / "project.stamp").write_text(f"{environment.project_hash}\n")
-        fresh.rename(project)
-    _write_archive(environment, dependencies, environment.dependencies)
-    _write_archive(environment, project, environment.project)
-    layers.prune(directory, environment.trees, f"*-{wheels.python}-*")
-    for old in SHIPPED.glob(f"*-{wheels.python}-*.tar.gz"):
-        if old not in (environment.dependencies, environment.project):
+        _build_project(code, environment, project, compiler)
+    for tree, archive in ((dependencies, environment.dependencies), (project, environment.project)):
+        if not archive.exists():
+            _write_archive(tree / environment.site[1:], archive)
+        layers.prune(directory, (tree,), _match_siblings(tree))
+        for old in set(SHIPPED.glob(_match_siblings(tree))) - {archive}:
             old.unlink()
     return environment
 
 
-def _find_interpreter(version: str) -> str | None:
+def _match_siblings(tree: Path) -> str:
+    """Returns a pattern for the names that differ from the tree's only in the hash."""
+    return tree.name.rpartition("-")[0] + "-*"
+
+
+def find_interpreter(version: str) -> str | None:
     """Returns a Python of this version on this host, or None. The program is tested, because a program on PATH may
     start another version or fail.
     """
@@ -117,58 +124,86 @@ def _find_interpreter(version: str) -> str | None:
     return name if is_usable else None
 
 
-def _install(wheels: Sequence[Path], environment: Environment, tree: Path, compiler: str | None) -> Path:
-    """Installs the wheels into a temporary directory next to `tree` and returns it."""
+def compile_files(compiler: str, root: Path, sources: Iterable[Path]) -> None:
+    """Writes the bytecode of the files. Tracebacks show their paths as if `root` were the root directory."""
+    if listed := "".join(f"{source}\n" for source in sources):
+        options = ("-q", "--invalidation-mode=unchecked-hash", "-s", root, "-p", "/", "-i", "-")
+        # Without -E, the user's PYTHONPYCACHEPREFIX or PYTHONOPTIMIZE would change the names of the results.
+        run([compiler, "-E", "-m", "compileall", *options], stdin=listed, timeout_s=900)
+
+
+def _begin(tree: Path, environment: Environment) -> tuple[Path, Path]:
+    """Returns an empty directory next to `tree`, and site-packages in it."""
     fresh = tree.with_name(tree.name + ".new")
     shutil.rmtree(fresh, ignore_errors=True)
     site = fresh / environment.site[1:]
     site.mkdir(parents=True)
-    quiet = [
-        "--quiet",
-        "--no-index",
-        "--no-deps",
-        "--no-compile",
-        "--root-user-action=ignore",
-        "--disable-pip-version-check",
-    ]
-    # The wheels were chosen for the machines' Python. pip would compare their requirement with the Python that it runs
-    # on.
-    quiet.append("--ignore-requires-python")
+    return fresh, site
+
+
+def _finish(fresh: Path, tree: Path) -> None:
+    """Makes all files readable for the users of the components, whatever this host's umask is."""
+    for path in (fresh, *fresh.rglob("*")):
+        if not path.is_symlink():
+            path.chmod(0o755 if path.stat().st_mode & 0o100 else 0o644)
+    fresh.rename(tree)
+
+
+def _build_dependencies(wheels: Wheelhouse, environment: Environment, tree: Path, compiler: str | None) -> None:
+    fresh, site = _begin(tree, environment)
+    gathered = fresh / "wheels"
+    gathered.mkdir()
+    with tarfile.open(wheels.ensure()) as archive:
+        for member in archive:
+            # The archives of earlier releases include pip, which the machines do not need.
+            if not member.name.startswith("pip-") and (content := archive.extractfile(member)):
+                (gathered / Path(member.name).name).write_bytes(content.read())
+    install(sorted(gathered.iterdir()), wheels, site)
+    shutil.rmtree(gathered)
+    if compiler is not None:
+        compile_files(compiler, fresh, site.rglob("*.py"))
+    _make_venv(environment, fresh)
+    (fresh / VENV[1:] / "dependencies.stamp").write_text(f"{environment.dependencies_hash}\n")
+    _finish(fresh, tree)
+
+
+def install(files: Sequence[Path], wheels: Wheelhouse, site: Path) -> None:
+    """Unpacks wheel files into a site-packages directory."""
+    options = (
+        *("--quiet", "--no-index", "--no-deps", "--no-compile", "--no-user"),
+        *("--root-user-action=ignore", "--disable-pip-version-check"),
+        # pip would compare the wheels' requirement with the Python that it runs on.
+        "--ignore-requires-python",
+    )
     run(
-        [
-            sys.executable,
-            "-m",
-            "pip",
-            "install",
-            *quiet,
-            *wheelhouse.for_nodes(environment.python),
-            "--target",
-            site,
-            *wheels,
-        ],
-        timeout_s=600,
+        [sys.executable, "-m", "pip", "install", *options, *wheels.pip_options, "--target", site, *files], timeout_s=600
     )
     shutil.rmtree(site / "bin", ignore_errors=True)  # scripts for this host's Python
+
+
+def _build_project(code: Project, environment: Environment, tree: Path, compiler: str | None) -> None:
+    """Copies the files. Files that the newest earlier tree has with the same content get its bytecode."""
+    earlier = [
+        each for each in tree.parent.glob(_match_siblings(tree)) if not each.name.endswith((".new", layers.USERS))
+    ]
+    newest = max(earlier, key=lambda each: each.stat().st_mtime, default=tree) / environment.site[1:]
+    fresh, site = _begin(tree, environment)
+    changed = []
+    for name, content in code.files.items():
+        path = Path(name)
+        (site / path.parent).mkdir(parents=True, exist_ok=True)
+        (site / path).write_bytes(content)
+        if path.suffix == ".py":
+            bytecode = path.parent / "__pycache__" / f"{path.stem}.cpython-{environment.python.replace('.', '')}.pyc"
+            if os.path.exists(newest / bytecode) and (newest / path).read_bytes() == content:
+                (site / bytecode.parent).mkdir(exist_ok=True)
+                shutil.copyfile(newest / bytecode, site / bytecode)
+            else:
+                changed.append(site / path)
     if compiler is not None:
-        # Compiled with the paths on the machine, because tracebacks contain them.
-        run(
-            [
-                compiler,
-                "-m",
-                "compileall",
-                "-q",
-                "-j",
-                "0",
-                "--invalidation-mode=unchecked-hash",
-                "-s",
-                fresh,
-                "-p",
-                "/",
-                site,
-            ],
-            timeout_s=600,
-        )
-    return fresh
+        compile_files(compiler, fresh, changed)
+    (fresh / VENV[1:] / "project.stamp").write_text(f"{environment.project_hash}\n")
+    _finish(fresh, tree)
 
 
 def _make_venv(environment: Environment, root: Path) -> None:
@@ -184,22 +219,13 @@ def _make_venv(environment: Environment, root: Path) -> None:
     )
 
 
-def _write_archive(environment: Environment, tree: Path, archive: Path) -> None:
-    if not archive.exists():
-        SHIPPED.mkdir(parents=True, exist_ok=True)
-        fresh = archive.with_suffix(".new")
-        run(
-            [
-                "tar",
-                "--owner=0",
-                "--group=0",
-                "--use-compress-program=gzip -1",
-                "-cf",
-                fresh,
-                "-C",
-                tree / environment.site[1:],
-                ".",
-            ],
-            timeout_s=300,
-        )
-        fresh.replace(archive)
+def _write_archive(site: Path, archive: Path) -> None:
+    def set_owner(entry: tarfile.TarInfo) -> tarfile.TarInfo:
+        entry.uid, entry.gid, entry.uname, entry.gname = 0, 0, "root", "root"
+        return entry
+
+    SHIPPED.mkdir(parents=True, exist_ok=True)
+    fresh = archive.with_suffix(".new")
+    with gzip.open(fresh, "wb", 1) as stream, tarfile.open(fileobj=stream, mode="w", format=tarfile.GNU_FORMAT) as tar:
+        tar.add(site, arcname=".", filter=set_owner)
+    fresh.replace(archive)

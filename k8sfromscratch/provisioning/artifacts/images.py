@@ -28,11 +28,12 @@ from k8sfromscratch.provisioning.artifacts.oci import (
     manifest_digest,
     write_archive,
 )
+from k8sfromscratch.provisioning.artifacts.project import PACKAGE
 from k8sfromscratch.provisioning.errors import SpecError
-from k8sfromscratch.provisioning.paths import CACHE_DIR, ROOT
+from k8sfromscratch.provisioning.paths import CACHE_DIR
 from k8sfromscratch.provisioning.shell import require_root, run, run_alone
 
-RECIPES = ROOT / "images"
+RECIPES = PACKAGE / "images"
 FORMAT = "-docker"
 """Part of the archives' names. Change it together with the format, so that archives of earlier releases are not used."""
 
