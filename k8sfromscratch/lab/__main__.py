@@ -19,7 +19,7 @@ from pathlib import Path
 from rich.console import Console
 
 from k8sfromscratch.component_base.interrupts import raise_on_signals
-from k8sfromscratch.lab import fixed_fields, kubectl
+from k8sfromscratch.lab import fixed_fields
 from k8sfromscratch.lab.deployment.events import THIS_HOST, Event
 from k8sfromscratch.lab.deployment.progress import Progress
 from k8sfromscratch.lab.providers.base import Provider
@@ -27,6 +27,7 @@ from k8sfromscratch.lab.providers.table import provider_for
 from k8sfromscratch.lab.record import LAB_DIR, LabRecord
 from k8sfromscratch.lab.removal import remove_workers
 from k8sfromscratch.lab.spec import ClusterSpec, load_spec
+from k8sfromscratch.provisioning import kubectl
 from k8sfromscratch.provisioning.artifacts import build as artifacts
 from k8sfromscratch.provisioning.errors import LabError, SpecError, describe_os_error
 from k8sfromscratch.provisioning.paths import ROOT

@@ -12,9 +12,9 @@ import json
 from collections.abc import Sequence
 
 from k8sfromscratch.api.conditions import is_condition_true
-from k8sfromscratch.lab import kubectl
 from k8sfromscratch.lab.providers.base import Provider
 from k8sfromscratch.lab.record import LabRecord
+from k8sfromscratch.provisioning import kubectl
 from k8sfromscratch.provisioning.errors import CommandFailed, LabError
 from k8sfromscratch.provisioning.shell import attempt, run
 

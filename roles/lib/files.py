@@ -1,6 +1,7 @@
 """Operations for files. One round trip compares content, mode and owner, and another writes the files that differ."""
 
 import hashlib
+import re
 import shlex
 from collections.abc import Generator, Sequence
 from pathlib import Path
@@ -21,6 +22,20 @@ TEMPLATES = Environment(
     lstrip_blocks=True,
     keep_trailing_newline=True,
 )
+
+
+def quote_for_systemd(word: str) -> str:
+    """Returns the text of an argument in `ExecStart`, from which systemd reads exactly `word` (systemd.service(5)).
+
+    The word must not contain a line break.
+    """
+    word = word.replace("%", "%%").replace("$", "$$")
+    if re.fullmatch(r"""[^\s"'\\;]+""", word):
+        return word
+    return '"' + word.replace("\\", "\\\\").replace('"', '\\"') + '"'
+
+
+TEMPLATES.filters["systemd_word"] = quote_for_systemd
 
 
 def render(template: str, **values: Any) -> str:

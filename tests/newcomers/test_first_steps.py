@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.lab import kubectl
+from k8sfromscratch.provisioning import kubectl
 from tests.docs.pages import Reader, follow
 
 ROOT = Path(__file__).resolve().parents[2]

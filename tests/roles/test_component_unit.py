@@ -3,6 +3,7 @@
 import pytest
 
 from k8sfromscratch.roles.lib.component import component_unit
+from k8sfromscratch.roles.lib.files import quote_for_systemd
 
 
 def test_percent_signs_are_not_specifiers_of_systemd() -> None:
@@ -25,3 +26,16 @@ def test_a_service_stops_before_those_that_it_needs(unit: str, needs: set[str]) 
     text = component_unit(unit, "kubelet", argv=[], reads=[], wheel="1", description="")
     (after,) = [line.removeprefix("After=").split() for line in text.splitlines() if line.startswith("After=")]
     assert {f"{need}.service" for need in needs} <= set(after)
+
+
+@pytest.mark.parametrize(
+    ("word", "text"),
+    [
+        ("--a=b c", '"--a=b c"'),
+        ("--a=$HOME/%h", "--a=$$HOME/%%h"),
+        ("--a=it's", '"--a=it\'s"'),
+        ('--a="b"\\', r'"--a=\"b\"\\"'),
+    ],
+)
+def test_systemd_does_not_interpret_the_characters_of_a_flag(word: str, text: str) -> None:
+    assert quote_for_systemd(word) == text

@@ -14,7 +14,7 @@ from k8sfromscratch.api.quantity import parse_bytes
 from k8sfromscratch.api.volume_fields import SIZE_BEFORE_EXPANSION
 from k8sfromscratch.core.volumes.csi import MANAGED_ATTACHMENT
 from k8sfromscratch.embedded.python_api import BlockingCluster
-from k8sfromscratch.lab import kubectl
+from k8sfromscratch.provisioning import kubectl
 from tests.support.programs.etcd_cluster import until
 
 EXAMPLE = Path(__file__).resolve().parents[3] / "examples" / "csi_driver"

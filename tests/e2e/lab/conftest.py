@@ -21,10 +21,10 @@ from typing import Any
 import pytest
 import yaml
 
-from k8sfromscratch.lab import kubectl
 from k8sfromscratch.lab.providers.base import Provider
 from k8sfromscratch.lab.providers.table import provider_for
 from k8sfromscratch.lab.spec import load_spec
+from k8sfromscratch.provisioning import kubectl
 from tests.conftest import skip_or_fail
 
 collect_ignore = [] if load_spec().masters > 1 else ["test_lab_masters.py"]

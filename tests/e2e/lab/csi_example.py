@@ -12,7 +12,7 @@ from typing import Any
 
 import yaml
 
-from k8sfromscratch.lab import kubectl
+from k8sfromscratch.provisioning import kubectl
 from tests.e2e.lab.conftest import Lab
 from tests.e2e.lab.workloads import IMAGE
 

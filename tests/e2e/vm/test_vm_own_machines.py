@@ -17,7 +17,7 @@ from typing import Any
 import pytest
 import yaml
 
-from k8sfromscratch.lab import kubectl
+from k8sfromscratch.provisioning import kubectl
 from k8sfromscratch.provisioning.paths import ROOT
 
 pytestmark = [pytest.mark.vm, pytest.mark.timeout(2400)]

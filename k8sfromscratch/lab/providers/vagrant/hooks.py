@@ -20,10 +20,10 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
-from k8sfromscratch.lab import kubectl
 from k8sfromscratch.lab.providers.base import answers_ssh
 from k8sfromscratch.lab.providers.vagrant import machines as vagrant
 from k8sfromscratch.lab.spec import ClusterSpec, Machine, load_spec
+from k8sfromscratch.provisioning import kubectl
 from k8sfromscratch.provisioning.errors import LabError, NotReady, describe_os_error
 from k8sfromscratch.provisioning.paths import ROOT
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.lab import kubectl
+from k8sfromscratch.provisioning import kubectl
 from tests.e2e.lab.conftest import Lab, Namespace
 from tests.e2e.lab.workloads import IMAGE
 

@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.lab import kubectl
 from k8sfromscratch.lab.providers.vagrant import hooks as vagrant_hooks
 from k8sfromscratch.lab.providers.vagrant import machines as vagrant
 from k8sfromscratch.lab.spec import ClusterSpec
+from k8sfromscratch.provisioning import kubectl
 from k8sfromscratch.provisioning.errors import NotReady
 
 SPEC = ClusterSpec(workers=2)

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.lab import kubectl
+from k8sfromscratch.provisioning import kubectl
 
 
 def test_two_callers_share_one_download(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
