@@ -4,7 +4,7 @@ Connecting starts a machine if necessary and then uses SSH.
 
 This lets `pyinfra inventories/lab.py deploy.py` create a complete lab. pyinfra evaluates inventories twice, so
 `make_names_data` only reads. `connect` creates the machines, and runs in one greenlet for each host, so that they boot
-in parallel.
+in parallel. A dry run starts no machine. It marks the host as absent, and all its facts are empty.
 """
 
 from collections.abc import Iterator
@@ -15,11 +15,13 @@ from pyinfra import logger
 from pyinfra.api.command import QuoteString, StringCommand
 from pyinfra.api.exceptions import ConnectError, InventoryError
 from pyinfra.connectors.ssh import SSHConnector
+from pyinfra.connectors.util import CommandOutput
 
 from k8sfromscratch.lab import keys
 from k8sfromscratch.lab.providers.base import Provider
 from k8sfromscratch.lab.providers.table import provider_for
 from k8sfromscratch.lab.spec import ClusterSpec, load_spec
+from k8sfromscratch.provisioning.dry_run import ABSENCE, is_dry_run
 from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.provisioning.keepalive import keep_alive
 
@@ -58,13 +60,23 @@ class LabConnector(SSHConnector):
     def connect(self) -> None:
         try:
             spec = load_spec()
-            if _get_provider(spec).ensure(spec.machine(self.host.data.node_name)):
+            if is_dry_run():
+                is_running = _get_provider(spec).names().get(self.host.data.node_name)
+                if not is_running:
+                    setattr(self.host.data, ABSENCE, "create" if is_running is None else "start")
+                    return
+            elif _get_provider(spec).ensure(spec.machine(self.host.data.node_name)):
                 logger.info(f"{self.host.print_prefix}machine started")
         except (LabError, OSError) as error:
             # An OSError comes from this host, for example because its disk is full.
             raise ConnectError(str(error)) from error
         super().connect()
         keep_alive(self, unanswered_s=UNANSWERED_S)
+
+    def run_shell_command(self, *words: Any, **arguments: Any) -> tuple[bool, CommandOutput]:
+        if self.host.data.get(ABSENCE):
+            return True, CommandOutput([])
+        return super().run_shell_command(*words, **arguments)
 
     def is_running(self) -> bool:
         return _get_provider(load_spec()).names().get(self.host.data.node_name, False)

@@ -11,17 +11,18 @@ from hashlib import sha256
 from pathlib import Path
 
 import yaml
-from pyinfra.api.deploy import deploy
 from pyinfra.api.facts import FactBase
 from pyinfra.api.operation import operation
 from pyinfra.context import host
 
 from k8sfromscratch.components.dns.config import build_corefile
 from k8sfromscratch.roles.addons.gateway_api import build_definitions
-from k8sfromscratch.roles.lib.cluster import get_setting, masters, node_of
+from k8sfromscratch.roles.lib.artifacts import get_artifacts
+from k8sfromscratch.roles.lib.cluster import get_setting, is_monitored, masters, node_of
 from k8sfromscratch.roles.lib.commands import File
 from k8sfromscratch.roles.lib.component import PYTHON
 from k8sfromscratch.roles.lib.files import control_host_file, files, render
+from k8sfromscratch.roles.lib.role import role, select_defaults
 from k8sfromscratch.roles.pki import administrators_kubeconfig, kubeconfig
 
 DIRECTORY = "/etc/kubernetes/manifests.d"
@@ -29,13 +30,16 @@ SCRAPE_INTERVAL_S = 15
 SCRIPT = "/usr/local/lib/k8sfromscratch/apply.py"
 
 
-@deploy("Add-ons")
-def addons(image: str, prometheus: str = "") -> None:
-    """Writes the manifests and applies them on the first master.
-
-    `image` is the reference of the add-on image, and `prometheus` that of Prometheus. It is empty if the cluster has no
-    monitoring.
-    """
+@role(
+    "Add-ons",
+    data_defaults=select_defaults(
+        "cluster_domain", "dns_address", "load_balancer_addresses", "monitoring", "monitoring_disk_gb"
+    ),
+)
+def addons() -> None:
+    """Applies the add-ons, and writes the administrator's kubeconfig. Call it on masters, after `control_plane`."""
+    image = get_artifacts().image("addons").reference
+    prometheus = get_artifacts().image("prometheus").reference if is_monitored() else ""
     manifests = [
         File(f"{DIRECTORY}/administrators.yaml", render("manifests/administrators.yaml.j2")),
         File(f"{DIRECTORY}/masters.yaml", render("manifests/masters.yaml.j2", masters=masters())),

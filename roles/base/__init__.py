@@ -10,15 +10,16 @@ from pathlib import Path
 from typing import Any
 
 from pyinfra.api.command import FileUploadCommand
-from pyinfra.api.deploy import deploy
 from pyinfra.api.operation import operation
 from pyinfra.context import host
 
 from k8sfromscratch.provisioning.artifacts.environment import VENV, Environment
+from k8sfromscratch.roles.lib.artifacts import get_artifacts
 from k8sfromscratch.roles.lib.cluster import get_setting, node_of
 from k8sfromscratch.roles.lib.commands import PUBLIC, File, Steps
 from k8sfromscratch.roles.lib.facts import FirstLines, MissingModules, MissingPackages, MissingUsers
 from k8sfromscratch.roles.lib.files import files
+from k8sfromscratch.roles.lib.role import role, select_defaults
 from k8sfromscratch.roles.lib.services import PROBE
 
 PYTHON = f"{VENV}/bin/python"
@@ -57,8 +58,10 @@ def _uses_wireguard() -> bool:
     return get_setting("backend") == "wireguard"
 
 
-@deploy("Base")
-def base(wanted: Environment) -> None:
+@role("Base", data_defaults=select_defaults("backend"))
+def base() -> None:
+    """Prepares any machine: packages, kernel settings, users and the Python environment. It needs no other role."""
+    wanted = get_artifacts().environment
     packages(name="System packages", wanted=(f"python{wanted.python}", *list_packages()))
     files(
         name="Kernel settings, users, the probe",

@@ -7,17 +7,19 @@ server. The checks create nothing, so a second run changes nothing.
 
 import shlex
 
-from pyinfra.api.deploy import deploy
 from pyinfra.context import host
 
 from k8sfromscratch.roles.addons import DIRECTORY, SCRIPT
 from k8sfromscratch.roles.lib.cluster import masters, node_of
 from k8sfromscratch.roles.lib.component import PYTHON
+from k8sfromscratch.roles.lib.role import name_kubeconfig_at_end, role, select_defaults
 from k8sfromscratch.roles.lib.services import healthy
 
 
-@deploy("Checks")
+@role("Checks", data_defaults=select_defaults("api_service_address", "cluster_domain", "dns_address", "patience"))
 def checks() -> None:
+    """Waits until this machine's node, the cluster's DNS and the add-ons work. Call it last, on all machines."""
+    name_kubeconfig_at_end()
     ready = {"kubelet.service": shlex.join(("node", node_of(host).name))}
     healthy(name="This machine's node is Ready", units=ready, timeout_s=90)
     domain = f"kubernetes.default.svc.{host.data.cluster_domain}"

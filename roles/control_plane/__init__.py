@@ -4,8 +4,6 @@ By default, each is a service with its own user, which can read only its own key
 `single`, the service kube-apiserver runs all three in one process.
 """
 
-from pyinfra.api.deploy import deploy
-
 from k8sfromscratch.embedded.control_plane.config import APISERVER, CONTROLLER_MANAGER, SCHEDULER
 from k8sfromscratch.roles.control_plane.flags import (
     NO_PROFILES,
@@ -18,12 +16,30 @@ from k8sfromscratch.roles.control_plane.flags import (
 from k8sfromscratch.roles.lib.cluster import get_setting
 from k8sfromscratch.roles.lib.component import component_unit
 from k8sfromscratch.roles.lib.files import files
+from k8sfromscratch.roles.lib.role import role, select_defaults
 from k8sfromscratch.roles.lib.services import build_http_check, healthy, removed_services, services
 from k8sfromscratch.roles.pki import REMOTE, authority, kubeconfig, signing_authority, trusted_authorities
 
 
-@deploy("Control plane")
-def control_plane(wheel: str) -> None:
+@role(
+    "Control plane",
+    data_defaults=select_defaults(
+        "authentication_config",
+        "cluster_domain",
+        "control_plane",
+        "history_minutes",
+        "metrics_address",
+        "monitoring",
+        "node_monitor_grace_period_s",
+        "node_port_range",
+        "patience",
+        "pod_cidr",
+        "scheduler_config",
+        "service_cidr",
+    ),
+)
+def control_plane() -> None:
+    """Runs the apiserver, the controller manager and the scheduler. Call it on masters, after `etcd`."""
     is_single = get_setting("control_plane") == "single"
     server_files = apiserver_files(APISERVER)
     manager_user, scheduler_user = (APISERVER, APISERVER) if is_single else (CONTROLLER_MANAGER, SCHEDULER)
@@ -50,7 +66,6 @@ def control_plane(wheel: str) -> None:
             package="k8sfromscratch.embedded",
             argv=[APISERVER, *apiserver, CONTROLLER_MANAGER, *manager, SCHEDULER, *scheduler],
             reads=[authority(), *server_files, *signing, manager_config, *scheduler_inputs],
-            wheel=wheel,
             description="Kubernetes API server, controller manager and scheduler",
         )
         _serve(text)
@@ -61,7 +76,6 @@ def control_plane(wheel: str) -> None:
             "apiserver",
             argv=apiserver,
             reads=[authority(), *server_files],
-            wheel=wheel,
             description="Kubernetes API server",
         )
     )
@@ -73,7 +87,6 @@ def control_plane(wheel: str) -> None:
                 "controller_manager",
                 argv=manager,
                 reads=[authority(), trusted_authorities(), *signing, manager_config],
-                wheel=wheel,
                 description="Kubernetes controller manager",
             ),
             f"{SCHEDULER}.service": component_unit(
@@ -81,7 +94,6 @@ def control_plane(wheel: str) -> None:
                 "scheduler",
                 argv=scheduler,
                 reads=[trusted_authorities(), *scheduler_inputs],
-                wheel=wheel,
                 description="Kubernetes scheduler",
             ),
         },

@@ -8,21 +8,22 @@ apiservers load at the same time. A member that has data ignores the flags for t
 form a second cluster, so the preflight rejects them (`roles.preflight.guards`).
 """
 
-from pyinfra.api.deploy import deploy
 from pyinfra.context import host
 
 from k8sfromscratch.components.etcd.config import EtcdFlags
 from k8sfromscratch.roles.lib.cluster import is_monitored, masters, node_of
 from k8sfromscratch.roles.lib.component import component_unit
 from k8sfromscratch.roles.lib.files import files
+from k8sfromscratch.roles.lib.role import role, select_defaults
 from k8sfromscratch.roles.lib.services import services
 from k8sfromscratch.roles.pki import REMOTE, certificate
 
 DATA = "/var/lib/etcd"
 
 
-@deploy("etcd")
-def etcd(wheel: str) -> None:
+@role("etcd", data_defaults=select_defaults("monitoring"))
+def etcd() -> None:
+    """Runs a member of etcd. Call it on masters, after `base` and `pki`."""
     node = node_of(host)
     certificates = [
         *certificate(f"etcd/server-{node.name}", at="etcd/server", owner="etcd", authority="etcd/ca"),
@@ -48,6 +49,6 @@ def etcd(wheel: str) -> None:
         listen_metrics_urls=[f"http://{'0.0.0.0' if is_monitored() else '127.0.0.1'}:2381"],
     )
     text = component_unit(
-        "etcd", "etcd", argv=flags.argv(), reads=certificates, wheel=wheel, description="etcd: the cluster's state"
+        "etcd", "etcd", argv=flags.argv(), reads=certificates, description="etcd: the cluster's state"
     )
     services(name="etcd", units={"etcd.service": text})

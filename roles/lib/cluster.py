@@ -8,6 +8,7 @@ from typing import Any
 from pyinfra.api.host import Host
 from pyinfra.context import host, inventory, state
 
+from k8sfromscratch.provisioning.dry_run import ABSENCE
 from k8sfromscratch.provisioning.settings import ClusterSettings
 
 API_PORT = 6443
@@ -36,9 +37,7 @@ class Node:
 
 
 def node_of(host: Host) -> Node:
-    """Reads the host's data `node_name` and `node_address`. The connector `@lab` sets them, and other inventories must
-    contain them. `node_ips` is only necessary if the cluster has IPv6.
-    """
+    """Reads the host's data `node_name`, `node_address` and `node_ips` (see `roles.lib.host_data`)."""
     address = host.data.node_address
     return Node(host.data.node_name, address, tuple(getattr(host.data, "node_ips", None) or [address]))
 
@@ -51,9 +50,14 @@ def nodes() -> list[Node]:
     return [node_of(host) for host in inventory]
 
 
+def is_absent(host: Host) -> bool:
+    """Returns whether this is a dry run, and a real one would first create or start the lab's machine."""
+    return getattr(host.data, ABSENCE, None) is not None
+
+
 def is_unreachable(host: Host) -> bool:
-    """Returns whether connecting to the host failed in this run. Hosts that `--limit` excludes were not tried."""
-    return state.is_host_in_limit(host) and host not in state.activated_hosts
+    """Returns whether this run has no connection to the host. Hosts that `--limit` excludes were not tried."""
+    return state.is_host_in_limit(host) and (host not in state.activated_hosts or is_absent(host))
 
 
 def uses_balancer() -> bool:

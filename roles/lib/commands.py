@@ -31,6 +31,8 @@ class File:
     mode: str = PRIVATE
     owner: str = "root"
     group: str = "root"
+    has_secrets: bool = True
+    """If false, `--diff` shows the lines of a private file. It always shows those of a public one."""
 
     @property
     def sha256(self) -> str:

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 
+from k8sfromscratch.roles.lib.artifacts import get_artifacts
 from k8sfromscratch.roles.lib.commands import File
 from k8sfromscratch.roles.lib.services import get_patience, unit
 
@@ -18,18 +19,16 @@ def component_unit(
     *,
     argv: Sequence[str],
     reads: Sequence[File],
-    wheel: str,
     description: str,
     package: str = "k8sfromscratch.components",
     stop_s: int = 20,
 ) -> str:
-    """Returns the text of NAME.service. The service restarts if a flag, a file in `reads`, or the installed wheel
-    (`wheel` is its hash) changes. It runs
-    PACKAGE.MODULE. systemd kills the process if it has not ended `stop_s` seconds after SIGTERM.
+    """Returns the text of NAME.service. The service restarts if a flag, a file in `reads`, or the installed code
+    changes. It runs PACKAGE.MODULE. systemd kills the process if it has not ended `stop_s` seconds after SIGTERM.
     """
     return unit(
         f"{name}.service.j2",
-        reads=[*reads, wheel],
+        reads=[*reads, get_artifacts().environment.identity],
         python=PYTHON,
         package=package,
         module=module,

@@ -1,5 +1,6 @@
 """Facts about the current state of a machine. Each needs only one command on the machine for any number of objects."""
 
+import base64
 import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -41,6 +42,20 @@ class Files(FactBase[dict[str, FileState]]):
             mode, owner, group, path = state.split(" ", 3)
             found[path] = FileState(line[:64], mode, owner, group)
         return found
+
+
+class Texts(FactBase[dict[str, str]]):
+    """Beginning of each file, for `--diff`."""
+
+    default = dict
+    BYTES_MAX = 1 << 20
+
+    def command(self, paths: Sequence[str]) -> str:
+        return f'for f in {shlex.join(paths)}; do echo "$(head -c {self.BYTES_MAX} "$f" | base64 -w 0) $f"; done'
+
+    def process(self, output: list[str]) -> dict[str, str]:
+        pairs = (line.partition(" ") for line in output)
+        return {path: base64.b64decode(text).decode(errors="replace") for text, _, path in pairs}
 
 
 class FirstLines(FactBase[dict[str, str]]):

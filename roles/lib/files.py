@@ -3,7 +3,8 @@
 import hashlib
 import re
 import shlex
-from collections.abc import Generator, Sequence
+import stat
+from collections.abc import Generator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -12,8 +13,10 @@ from pyinfra.api.command import FunctionCommand
 from pyinfra.api.operation import operation
 from pyinfra.context import host
 
+from k8sfromscratch.provisioning.plan import build_diff
 from k8sfromscratch.roles.lib.commands import FRESH, File, Steps
-from k8sfromscratch.roles.lib.facts import Files, FileState, ReadableFiles
+from k8sfromscratch.roles.lib.facts import Files, FileState, ReadableFiles, Texts
+from k8sfromscratch.roles.lib.plan import THIS_HOST, announce, wants_diff
 
 TEMPLATES = Environment(
     loader=FileSystemLoader(Path(__file__).parents[2] / "templates"),
@@ -51,14 +54,44 @@ def files(wanted: Sequence[File], unwanted: Sequence[str] = ()) -> Generator[Ste
     present = host.get_fact(Files, paths=[*(file.path for file in wanted), *unwanted])
     changed = [file for file in wanted if not is_as_wanted(file, present.get(file.path))]
     removed = [path for path in unwanted if path in present]
+    announce_files(changed, present)
+    for path in removed:
+        announce("delete", path)
     if changed or removed:
         yield Steps(*([f"rm -f {shlex.join(removed)}"] if removed else []), files=changed)
+
+
+def announce_files(changed: Sequence[File], present: Mapping[str, FileState]) -> None:
+    """Adds files that differ from their `present` state to the plan. With `--diff`, reads those without secrets."""
+    edited = [file for file in changed if file.path not in present or present[file.path].sha256 != file.sha256]
+    shown = [file for file in edited if wants_diff() and (int(file.mode, 8) & stat.S_IROTH or not file.has_secrets)]
+    existing = [file.path for file in shown if file.path in present]
+    texts = host.get_fact(Texts, paths=existing) if existing else {}
+    for file in changed:
+        diff = build_diff(texts.get(file.path, ""), file.content) if file in shown else ""
+        if wants_diff() and file in edited and not diff:
+            diff = "(not shown, because the file may contain secrets)"
+        if (before := present.get(file.path)) is None:
+            announce("create", file.path, diff=diff)
+        else:
+            announce("update", file.path, _describe_difference(file, before), diff=diff)
+
+
+def _describe_difference(file: File, before: FileState) -> str:
+    attributes = (
+        f"{name} {getattr(before, name)} to {getattr(file, name)}"
+        for name in ("mode", "owner", "group")
+        if getattr(before, name) != getattr(file, name)
+    )
+    return ", ".join((*["content"] * (before.sha256 != file.sha256), *attributes))
 
 
 @operation()
 def private_files(patterns: Sequence[str]) -> Generator[str, None, None]:
     """Removes the permissions of the group and of others from files that match the shell patterns."""
     if readable := host.get_fact(ReadableFiles, patterns=list(patterns)):
+        for path in readable:
+            announce("update", path, "mode: private")
         yield f"chmod go= {shlex.join(readable)}"
 
 
@@ -67,7 +100,9 @@ def control_host_file(wanted: File) -> Generator[FunctionCommand, None, None]:
     """Writes a file on the control host when the earlier operations have finished, not when pyinfra prepares the
     deployment.
     """
-    if not is_as_wanted(wanted, control_host_state(wanted)):
+    present = control_host_state(wanted)
+    if not is_as_wanted(wanted, present):
+        announce("update" if present else "create", wanted.path, machine=THIS_HOST)
         yield FunctionCommand(write_on_control_host, (wanted,), {})
 
 

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from pyinfra.api.operation import operation
-from pyinfra.context import ctx_host, host
+from pyinfra.context import ctx_host, host, state
 
 from k8sfromscratch.provisioning.artifacts.environment import VENV
 from k8sfromscratch.roles.lib.commands import File, Steps
@@ -64,7 +64,7 @@ def services(units: dict[str, str]) -> Generator[Steps, None, None]:
     disabled = [name for name in units if not states[name].enabled]
     if disabled:
         commands.append(f"systemctl --quiet --no-reload enable {' '.join(disabled)}")
-    if fresh or disabled or any(state.needs_reload for state in states.values()):
+    if fresh or disabled or any(each.needs_reload for each in states.values()):
         commands.append("systemctl daemon-reload")
     stale = [name for name, text in units.items() if not states[name].active or states[name].inputs != inputs_of(text)]
     if stale:
@@ -91,6 +91,8 @@ def healthy(units: Mapping[str, str], timeout_s: int = 60) -> Generator[str, Non
     The host's `patience` multiplies all times. A virtual machine without KVM is ten times slower, and frequent checks
     would slow it down further.
     """
+    if not state.is_executing:
+        return  # waiting is not a change
     patience = get_patience()
     patience_option = (f"--patience={patience:g}",) if patience > 1 else ()
     if host.get_fact(CommandSucceeds, check=probe(units, *patience_option)):

@@ -10,7 +10,6 @@ import shlex
 from collections.abc import Mapping
 from typing import Any
 
-from pyinfra.api.deploy import deploy
 from pyinfra.context import host
 
 from k8sfromscratch.components.balancer.config import BalancerFlags
@@ -29,6 +28,7 @@ from k8sfromscratch.roles.lib.cluster import (
 )
 from k8sfromscratch.roles.lib.component import component_unit
 from k8sfromscratch.roles.lib.files import files
+from k8sfromscratch.roles.lib.role import role, select_defaults
 from k8sfromscratch.roles.lib.services import build_http_check, healthy, services
 from k8sfromscratch.roles.pki import REMOTE, authority, certificate, kubeconfig
 from k8sfromscratch.roles.runtime import uses_docker
@@ -42,8 +42,24 @@ CRITICAL_PART = 1 / 3
 """Part of the time for the pods that only critical ones have, as in upstream's example."""
 
 
-@deploy("Node")
-def node(wheel: str) -> None:
+@role(
+    "Node",
+    data_defaults=select_defaults(
+        "backend",
+        "cgroup_driver",
+        "cluster_domain",
+        "direct_routing",
+        "dns_address",
+        "kubelet_flags",
+        "monitoring",
+        "patience",
+        "pod_cidr",
+        "shares_disk",
+        "shutdown_grace_s",
+    ),
+)
+def node() -> None:
+    """Runs the kubelet, kube-proxy and flanneld. Call it on all machines, after `runtime` and `control_plane`."""
     own_node = node_of(host)
     # Docker has no CRI socket, but cri-dockerd has one.
     runtime = {"container_runtime_endpoint": DockerFlags().container_runtime_endpoint} if uses_docker() else {}
@@ -64,7 +80,7 @@ def node(wheel: str) -> None:
     if uses_balancer():
         # Must be between operations of all hosts. Otherwise pyinfra may run operations for workers only before the
         # masters start their apiservers.
-        _balancer(wheel)
+        _balancer()
     proxy = ProxyFlags(
         kubeconfig=configs["kube-proxy"].path,
         hostname_override=own_node.name,
@@ -91,7 +107,6 @@ def node(wheel: str) -> None:
                 "kubelet",
                 argv=_kubelet_flags(configs["kubelet"].path, runtime).argv(),
                 reads=[authority(), *serving, configs["kubelet"]],
-                wheel=wheel,
                 description="Kubernetes node agent",
                 stop_s=STOP_S + math.ceil(host.data.shutdown_grace_s),
             ),
@@ -100,7 +115,6 @@ def node(wheel: str) -> None:
                 "proxy",
                 argv=proxy.argv(),
                 reads=[authority(), configs["kube-proxy"]],
-                wheel=wheel,
                 description="Kubernetes service proxy",
             ),
             "flanneld.service": component_unit(
@@ -108,7 +122,6 @@ def node(wheel: str) -> None:
                 "flannel",
                 argv=flannel.argv(),
                 reads=[authority(), configs["kube-proxy"], configs["kubelet"]],
-                wheel=wheel,
                 description="Overlay network of the pods",
             ),
         },
@@ -162,7 +175,7 @@ def _pressure_flags() -> dict[str, Any]:
     return {"eviction_hard": "memory.available<100Mi", "image_gc_high_threshold": 100}
 
 
-def _balancer(wheel: str) -> None:
+def _balancer() -> None:
     flags = BalancerFlags(
         port=BALANCER_PORT,
         backends=[f"{master.address}:{API_PORT}" for master in masters()],
@@ -173,7 +186,6 @@ def _balancer(wheel: str) -> None:
         "balancer",
         argv=flags.argv(),
         reads=[authority()],
-        wheel=wheel,
         description="Load balancer for the Kubernetes API servers",
     )
     services(name="apiserver-balancer", units={"apiserver-balancer.service": text})

@@ -19,7 +19,6 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-from pyinfra.api.deploy import deploy
 from pyinfra.api.exceptions import PyinfraError
 from pyinfra.context import host
 
@@ -27,6 +26,8 @@ from k8sfromscratch.provisioning.permissions import make_private
 from k8sfromscratch.roles.lib.cluster import API_PORT, Node, get_setting, masters, nodes, select_apiserver_url
 from k8sfromscratch.roles.lib.commands import PUBLIC, File
 from k8sfromscratch.roles.lib.files import files, render
+from k8sfromscratch.roles.lib.plan import THIS_HOST, announce, is_dry_run
+from k8sfromscratch.roles.lib.role import role, select_defaults
 from k8sfromscratch.roles.pki.identity import AUTHORITIES
 
 REMOTE = "/etc/kubernetes/pki"
@@ -39,8 +40,20 @@ _UNWANTED = ("flannel.crt", "flannel.key")
 """Files on the control host that earlier releases created."""
 
 
-@deploy("PKI")
+@role(
+    "PKI",
+    data_defaults=select_defaults(
+        "admin_kubeconfig",
+        "api_address",
+        "api_service_address",
+        "cluster_domain",
+        "cluster_name",
+        "pki_directory",
+        "registry",
+    ),
+)
 def pki() -> None:
+    """Creates and renews the certificates, and installs the cluster's CA. Call it on all machines, after `base`."""
     files(name="The cluster's authority", wanted=[authority()])
 
 
@@ -213,23 +226,33 @@ def _server(name: str, node: Node, *, common_name: str, authority: str = "ca", *
 
 def _read_pki_file(file: str) -> str:
     with _LOCK:
-        directory = _ensure_certificates(host.data.pki_directory, json.dumps(build_pki_spec(), indent=1))
-    return (directory / file).read_text()
+        planned = _ensure_certificates(host.data.pki_directory, json.dumps(build_pki_spec(), indent=1))
+    return f"(a new {file})\n" if file in planned else Path(host.data.pki_directory, file).read_text()
 
 
 @cache
-def _ensure_certificates(directory: str, spec: str) -> Path:
-    """Creates the certificates once in each run, because all hosts share the process and the inventory."""
+def _ensure_certificates(directory: str, spec: str) -> frozenset[str]:
+    """Creates the certificates once in each run, because all hosts share the process and the inventory.
+
+    A dry run writes nothing, and returns the files that a real one would create or replace.
+    """
     place = Path(directory)
     command = [sys.executable, "-m", "k8sfromscratch.components.pki", "ensure", f"--dir={place}", "--spec=/dev/stdin"]
-    result = subprocess.run(command, input=spec, capture_output=True, text=True, check=False)
+    result = subprocess.run(
+        [*command, *["--dry-run"] * is_dry_run()], input=spec, capture_output=True, text=True, check=False
+    )
     if result.returncode != 0:
         raise PyinfraError(f"creating the certificates failed: {result.stderr.strip()}")
+    if is_dry_run():
+        planned = {change["path"]: change["reason"] for change in json.loads(result.stdout)["changed"]}
+        for file, reason in planned.items():
+            announce("update" if (place / file).exists() else "create", str(place / file), reason, machine=THIS_HOST)
+        return frozenset(planned)
     (place / SPEC).write_text(spec)
     make_private([place.resolve(), *(path for path in place.rglob("*") if path.suffix not in (".crt", ".pub"))])
     for name in _UNWANTED:
         (place / name).unlink(missing_ok=True)
-    return place
+    return frozenset()
 
 
 def read_last_deployment(directory: Path) -> tuple[frozenset[str], dict[str, frozenset[str]]]:

@@ -13,35 +13,43 @@ from collections.abc import Generator
 from ipaddress import ip_network
 
 from pyinfra.api.command import StringCommand
-from pyinfra.api.deploy import deploy
 from pyinfra.api.operation import operation
 from pyinfra.context import host, inventory, state
 from rich.console import Console
 from rich.table import Table
 
-from k8sfromscratch.provisioning.artifacts.wheelhouse import NODE_PYTHON
 from k8sfromscratch.provisioning.own_connector import unreachable as reasons
 from k8sfromscratch.roles.base import list_modules, list_packages, list_sysctls
-from k8sfromscratch.roles.lib.cluster import is_unreachable, node_of, uses_balancer
+from k8sfromscratch.roles.lib.cluster import is_absent, is_unreachable, node_of, uses_balancer
+from k8sfromscratch.roles.lib.lock import hold_lock
+from k8sfromscratch.roles.lib.plan import report_problem
+from k8sfromscratch.roles.lib.role import role, select_defaults
 from k8sfromscratch.roles.preflight.machine_facts import MachineFacts, ReadMachineFacts
-from k8sfromscratch.roles.preflight.releases import PYTHONS
 from k8sfromscratch.roles.preflight.requirements import NO_SUDO, Requirements, find_unmet_requirements
 from k8sfromscratch.roles.preflight.survey import UNREACHABLE, guard_cluster
 from k8sfromscratch.roles.runtime import runtime_packages
 
 _problems_by_host: dict[str, list[str]] = {}
 """Problems of each host. pyinfra runs the deploy file once for each host in the same process."""
-_facts_by_host: dict[str, MachineFacts] = {}
 
 
-@deploy("Preflight")
+@role(
+    "Preflight",
+    data_defaults=select_defaults(
+        "admin_kubeconfig", "cluster_domain", "dns_address", "pki_directory", "pod_cidr", "service_cidr"
+    ),
+)
 def preflight() -> None:
+    """Locks and checks the machines, and changes nothing. Call it first, and other roles only if `has_passed()`."""
+    hold_lock()
     unread = guard_cluster()
     _problems_by_host[host.name] = [unread] if unread else _check_machine()
-    expected = {each.name for each in state.activated_hosts}
+    expected = {each.name for each in state.activated_hosts if not is_absent(each)}
     if expected <= _problems_by_host.keys():
         unreachable_hosts = {
-            each.name: [reasons.get(each.name, UNREACHABLE)] for each in inventory if is_unreachable(each)
+            each.name: [reasons.get(each.name, UNREACHABLE)]
+            for each in inventory
+            if is_unreachable(each) and not is_absent(each)
         }
         if unreachable_hosts or any(_problems_by_host.values()):
             print_problems({**_problems_by_host, **unreachable_hosts}, Console(stderr=True))
@@ -49,18 +57,8 @@ def preflight() -> None:
 
 
 def has_passed() -> bool:
-    """Returns whether this host has no problems."""
-    return not _problems_by_host[host.name]
-
-
-def get_release() -> str:
-    """Returns this host's release: `debian 13`."""
-    return _facts_by_host[host.name].release
-
-
-def get_python_version() -> str:
-    """Returns the Python version of this host's release."""
-    return PYTHONS.get(get_release(), NODE_PYTHON)
+    """Returns whether this host has no problems. In a dry run, a machine that does not run yet has none."""
+    return is_absent(host) or not _problems_by_host[host.name]
 
 
 def _check_machine() -> list[str]:
@@ -74,7 +72,7 @@ def _check_machine() -> list[str]:
     after_s = time.time()
     if not isinstance(facts, MachineFacts):
         return [NO_SUDO]
-    _facts_by_host[host.name] = facts
+    host.data.os_release = facts.release
     ranges = {
         setting: [ip_network(text) for text in getattr(host.data, setting).split(",")]
         for setting in ("pod_cidr", "service_cidr")
@@ -103,6 +101,7 @@ def refuse() -> Generator[StringCommand, None, None]:
     ):
         host_problems = ["no master meets the requirements"]
     if host_problems:
+        report_problem("; ".join(host_problems))
         text = "; ".join(host_problems).replace("'", "'\"'\"'")
         yield StringCommand(f"echo 'preflight: {text}' >&2; exit 1")
 

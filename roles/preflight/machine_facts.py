@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 
 from pyinfra.api.facts import FactBase
 
-from k8sfromscratch.roles.preflight.releases import PYTHONS
+from k8sfromscratch.roles.lib.releases import PYTHONS
 
 _SCRIPT = r"""
 . /etc/os-release; echo "release=$ID $VERSION_ID"

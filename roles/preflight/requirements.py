@@ -7,8 +7,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 
+from k8sfromscratch.roles.lib.releases import PYTHONS, describe_supported_releases
 from k8sfromscratch.roles.preflight.machine_facts import MachineFacts
-from k8sfromscratch.roles.preflight.releases import PYTHONS, describe_supported_releases
 
 MEMORY_MB = {"masters": 900, "workers": 450}
 DISK_MB = 1500

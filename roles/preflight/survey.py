@@ -16,8 +16,9 @@ from pyinfra.api.host import Host
 from pyinfra.context import ctx_host, host, inventory, state
 
 from k8sfromscratch.lab.connector import LabConnector
+from k8sfromscratch.provisioning.dry_run import ABSENCE
 from k8sfromscratch.provisioning.own_connector import unreachable as reasons
-from k8sfromscratch.roles.lib.cluster import is_unreachable, node_of
+from k8sfromscratch.roles.lib.cluster import is_absent, is_unreachable, node_of
 from k8sfromscratch.roles.pki import read_last_deployment
 from k8sfromscratch.roles.pki.identity import read_fingerprints
 from k8sfromscratch.roles.preflight.guards import ControlHost, Machine, find_problems
@@ -60,6 +61,8 @@ def _survey() -> tuple[list[str], dict[str, str]]:
         for each in inventory
     ]
     unread = {each.name: reason for each, reason in found.items() if isinstance(reason, str)}
+    if any(each.data.get(ABSENCE) == "start" for each in inventory.get_group("masters")):
+        return [], unread  # a dry run does not start the masters, and the guards need their state
     return find_problems(machines, _read_control_host()), unread
 
 
@@ -70,6 +73,8 @@ def _read_all(hosts: list[Host]) -> dict[Host, Installation | str]:
 
 def _read(machine: Host) -> Installation | str:
     """Returns the machine's state, or the reason why it cannot be read."""
+    if is_absent(machine):
+        return Installation() if machine.data.get(ABSENCE) == "create" else "it does not run"
     if state.is_host_in_limit(machine):
         return reasons.get(machine.name, UNREACHABLE) if is_unreachable(machine) else _read_connected(machine)
     if isinstance(machine.connector, LabConnector) and not machine.connector.is_running():

@@ -6,13 +6,13 @@ Its certificate is from the cluster's CA, which the runtimes of all machines tru
 our own would have to support every client that pushes images.
 """
 
-from pyinfra.api.deploy import deploy
 from pyinfra.context import host
 
 from k8sfromscratch.roles.base import packages
 from k8sfromscratch.roles.lib.cluster import get_setting, masters, node_of
 from k8sfromscratch.roles.lib.commands import File
 from k8sfromscratch.roles.lib.files import files, render
+from k8sfromscratch.roles.lib.role import role, select_defaults
 from k8sfromscratch.roles.lib.services import healthy, removed_services, services, unit
 from k8sfromscratch.roles.pki import REMOTE, authority, certificate
 
@@ -28,8 +28,9 @@ def registry_address() -> str:
     return masters()[0].address
 
 
-@deploy("Registry")
+@role("Registry", data_defaults=select_defaults("patience", "registry"))
 def registry() -> None:
+    """Runs or removes the registry on the first master. Call it on masters, after `pki`."""
     if node_of(host) != masters()[0]:
         return
     if not has_registry():

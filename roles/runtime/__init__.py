@@ -9,15 +9,16 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from pyinfra.api.command import FileUploadCommand
-from pyinfra.api.deploy import deploy
 from pyinfra.api.operation import operation
 from pyinfra.context import host
 
 from k8sfromscratch.roles.base import packages
+from k8sfromscratch.roles.lib.artifacts import get_artifacts, get_release
 from k8sfromscratch.roles.lib.cluster import get_setting
 from k8sfromscratch.roles.lib.commands import File, Steps
 from k8sfromscratch.roles.lib.facts import ContainerdImages
 from k8sfromscratch.roles.lib.files import files, private_files, render
+from k8sfromscratch.roles.lib.role import role, select_defaults
 from k8sfromscratch.roles.lib.services import get_patience, healthy, services, unit
 from k8sfromscratch.roles.runtime.docker import CHECKS as DOCKER_CHECKS
 from k8sfromscratch.roles.runtime.docker import CLIENT_PACKAGES, docker_config, docker_units, load_docker_images
@@ -73,9 +74,11 @@ def runtime_packages(release: str = "") -> tuple[str, ...]:
     return (*CONTAINERD_PACKAGES, *docker)
 
 
-@deploy("Runtime")
-def runtime(images: Sequence[Image], wheel: str, release: str) -> None:
-    packages(name="The runtime's packages", wanted=runtime_packages(release))
+@role("Runtime", data_defaults=select_defaults("cgroup_driver", "container_runtime", "patience", "registries"))
+def runtime() -> None:
+    """Runs the container runtime and loads the project's images. Call it on all machines, after `base`."""
+    images = get_artifacts().images
+    packages(name="The runtime's packages", wanted=runtime_packages(get_release()))
     directories, certificates = containerd_registries()
     config = File("/etc/containerd/config.toml", configuration(get_patience(), directories, _find_cgroup_driver()))
     files(name="containerd's configuration", wanted=[config, *certificates])
@@ -86,7 +89,7 @@ def runtime(images: Sequence[Image], wheel: str, release: str) -> None:
         mirrors, certificates = docker_registries()
         settings = docker_config(mirrors, _find_cgroup_driver())
         files(name="Docker's configuration", wanted=[settings, *certificates])
-        services(name="Docker", units=docker_units(settings, wheel, PAUSE_IMAGE))
+        services(name="Docker", units=docker_units(settings, PAUSE_IMAGE))
         healthy(name="Docker is healthy", units=DOCKER_CHECKS)
         load_docker_images(name="Images", wanted=images)
     else:

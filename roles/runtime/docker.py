@@ -32,7 +32,7 @@ def docker_config(mirrors: Sequence[str] = (), cgroup_driver: str = "cgroupfs") 
     )
 
 
-def docker_units(config: File, wheel: str, pause_image: str) -> dict[str, str]:
+def docker_units(config: File, pause_image: str) -> dict[str, str]:
     """Returns the units of dockerd and cri-dockerd. They need containerd."""
     return {
         "docker.service": unit("docker.service.j2", reads=[config]),
@@ -41,7 +41,6 @@ def docker_units(config: File, wheel: str, pause_image: str) -> dict[str, str]:
             "cri_dockerd",
             argv=DockerFlags(pod_infra_container_image=pause_image).argv(),
             reads=[],
-            wheel=wheel,
             description="CRI server for Docker",
         ),
     }

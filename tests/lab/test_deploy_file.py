@@ -1,20 +1,19 @@
 """Errors of the control host in `deploy.py` are reported as a message, in pyinfra and in `make lab`."""
 
-import runpy
 from types import SimpleNamespace
 from typing import Any
 
 import pytest
 from pyinfra.api.exceptions import ConnectError, PyinfraError
 from pyinfra.connectors.ssh import SSHConnector
+from pyinfra.context import ctx_host
 
 from k8sfromscratch.lab import connector
 from k8sfromscratch.lab.connector import LabConnector
 from k8sfromscratch.lab.deployment.events import CONNECT_REMEDY, build_fatal_event, find_remedy
 from k8sfromscratch.provisioning.artifacts import build as artifacts
 from k8sfromscratch.provisioning.errors import CommandFailed, MissingTool
-from k8sfromscratch.provisioning.paths import ROOT
-from k8sfromscratch.roles import cluster
+from k8sfromscratch.roles.lib.artifacts import get_artifacts
 
 FULL = OSError(28, "No space left on device", "/var/cache/wheels")
 
@@ -29,13 +28,10 @@ def test_errors_of_this_host_have_no_traceback(monkeypatch: pytest.MonkeyPatch, 
     def fails(_python: str, **_: Any) -> Any:
         raise error
 
-    monkeypatch.setattr(cluster, "preflight", lambda: None)
-    monkeypatch.setattr(cluster, "has_passed", lambda: True)
-    monkeypatch.setattr(cluster, "get_python_version", lambda: "3.11")
     monkeypatch.setattr(artifacts, "ensure", fails)
-    monkeypatch.setattr(cluster, "is_monitored", lambda: False)
-    with pytest.raises(PyinfraError) as raised:
-        runpy.run_path(str(ROOT / "deploy.py"))
+    machine = SimpleNamespace(data=SimpleNamespace(os_release="debian 12"))
+    with ctx_host.use(machine), pytest.raises(PyinfraError) as raised:
+        get_artifacts()
     assert str(raised.value) == f"this host cannot build the files for the machines: {error}"
 
 

@@ -20,7 +20,7 @@ from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.own_connector import OwnConnector, explain_ssh_error
 from k8sfromscratch.provisioning.own_machines import OwnMachines, load_machines
 from k8sfromscratch.provisioning.paths import ROOT
-from k8sfromscratch.roles.preflight.releases import PYTHONS
+from k8sfromscratch.roles.lib.releases import PYTHONS
 
 GOOD: dict[str, Any] = {
     "cluster": "mine",

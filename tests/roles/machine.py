@@ -31,6 +31,7 @@ from k8sfromscratch.roles.lib.facts import (
     UnitState,
 )
 from k8sfromscratch.roles.lib.services import inputs_of
+from tests.roles.shipping import build_state, shipping
 
 SYSTEMD = "/etc/systemd/system/"
 
@@ -211,6 +212,7 @@ def cluster_data(pki_directory: Path, admin_kubeconfig: Path) -> dict[str, Any]:
         "shutdown_grace_s": 0.0,
         "pki_directory": str(pki_directory),
         "admin_kubeconfig": str(admin_kubeconfig),
+        "os_release": "debian 12",
         "archives": {},
     }
 
@@ -223,7 +225,7 @@ def run_role(
     **arguments: Any,
 ) -> list[str]:
     """Runs a role's deploy function against the machine. Returns the executed commands. Operations run immediately and
-    in order.
+    in order. `arguments` are those of `shipping`.
     """
     # The inventory's order is the same on each host.
     everyone = sorted([machine, *(others or [])], key=lambda each: each.name)
@@ -262,9 +264,9 @@ def run_role(
     try:
         for name, operation in replaced.items():
             setattr(module, name, executed(operation))
-        reached = SimpleNamespace(activated_hosts=hosts, is_host_in_limit=hosts.__contains__)
-        with ctx_host.use(host), ctx_inventory.use(Inventory(hosts)), ctx_state.use(reached):
-            role._inner(**arguments)  # type: ignore[attr-defined]
+        reached = build_state(hosts, hosts.__contains__)
+        with ctx_host.use(host), ctx_inventory.use(Inventory(hosts)), ctx_state.use(reached), shipping(**arguments):
+            role._inner()  # type: ignore[attr-defined]
     finally:
         for name, operation in replaced.items():
             setattr(module, name, operation)

@@ -6,7 +6,7 @@
                                               `unlisted` (excluded by --limit) or `refused`
     control_host: {pki/ca.crt: text}          files next to the certificates
     data: {cluster_domain: other.local}       changes of the default cluster data
-    arguments: {wheel: wheel-2}               changes of the role's default arguments
+    arguments: {wheel: wheel-2}               changes of the artifacts (see `shipping`)
     facts: {Files: {all: as wanted}, …}       exactly the facts that the role reads
     operations:                               the operations with an effect, in order, with their commands
       - kubelet, kube-proxy and flannel: [systemctl restart kubelet.service]
@@ -41,6 +41,7 @@ from k8sfromscratch.roles.lib import files
 from k8sfromscratch.roles.lib.commands import File, Steps
 from k8sfromscratch.roles.lib.facts import FileState, UnitState
 from k8sfromscratch.roles.lib.services import UNIT_MODE, inputs_of
+from tests.roles.shipping import build_state, shipping
 
 CASES = Path(__file__).with_name("cases")
 KEYS = {"about", "groups", "cluster", "control_host", "data", "arguments", "facts", "operations", "refuses"}
@@ -293,10 +294,9 @@ def run(
                 stack.enter_context(_replaced(module, name, executed(operation)))
         stack.enter_context(ctx_host.use(host))
         stack.enter_context(ctx_inventory.use(_Inventory(members)))
-        stack.enter_context(
-            ctx_state.use(SimpleNamespace(activated_hosts=reached, is_host_in_limit=limit.__contains__))
-        )
-        role._inner(**{**arguments, **case.arguments})  # type: ignore[attr-defined]
+        stack.enter_context(ctx_state.use(build_state(reached, limit.__contains__)))
+        stack.enter_context(shipping(**{**arguments, **case.arguments}))
+        role._inner()  # type: ignore[attr-defined]
     if unasked := facts.unasked():
         raise BadCase(f"the role never asks {', '.join(unasked)}")
     return done

@@ -5,10 +5,12 @@ import pytest
 from k8sfromscratch.roles.lib.component import component_unit
 from k8sfromscratch.roles.lib.files import quote_for_systemd
 
+pytestmark = pytest.mark.usefixtures("in_a_role")
+
 
 def test_percent_signs_are_not_specifiers_of_systemd() -> None:
     flag = "--eviction-hard=nodefs.available<10%,memory.available<100Mi"
-    unit = component_unit("kubelet", "kubelet", argv=[flag], reads=[], wheel="1", description="")
+    unit = component_unit("kubelet", "kubelet", argv=[flag], reads=[], description="")
     assert f"\n    {flag.replace('%', '%%')}\n" in unit
 
 
@@ -23,7 +25,7 @@ def test_percent_signs_are_not_specifiers_of_systemd() -> None:
 )
 def test_a_service_stops_before_those_that_it_needs(unit: str, needs: set[str]) -> None:
     """At a shutdown, the kubelet reports the pods that have ended, and the leaders release their leases."""
-    text = component_unit(unit, "kubelet", argv=[], reads=[], wheel="1", description="")
+    text = component_unit(unit, "kubelet", argv=[], reads=[], description="")
     (after,) = [line.removeprefix("After=").split() for line in text.splitlines() if line.startswith("After=")]
     assert {f"{need}.service" for need in needs} <= set(after)
 

@@ -113,6 +113,7 @@ def test_each_problem_contains_its_remedy(change: dict[str, Any], said: str) -> 
     [("cluster.local", "10.244.0.0/16", "10.96.0.0/12"), ("k8s.lan", "10.200.0.0/16", "10.97.0.0/16")],
     ids=["the defaults, which units do not have", "others"],
 )
+@pytest.mark.usefixtures("in_a_role")
 def test_the_settings_of_a_cluster_are_read_from_its_units(
     tmp_path: Path, domain: str, pods: str, services: str
 ) -> None:
@@ -124,7 +125,7 @@ def test_the_settings_of_a_cluster_are_read_from_its_units(
     }
     for name, each in flags.items():
         (tmp_path / f"{name}.service").write_text(
-            component_unit(name, name, argv=each.argv(), reads=[], wheel="w", description="d")
+            component_unit(name, name, argv=each.argv(), reads=[], description="d")
         )
     (tmp_path / "others.service").write_text("ExecStart=kubelet --cluster-domain=of.another.cluster")
     command = ReadInstallation.command(ReadInstallation(), timeout_s=1).replace("/etc/systemd/system", str(tmp_path))

@@ -33,7 +33,7 @@ def cluster(tmp_path: Path, pki_directory: Path) -> dict[str, Any]:
 
 
 def arguments_of(case: Case) -> dict[str, Any]:
-    """Returns the role's default arguments with the changes of the case."""
+    """Returns the arguments of `shipping`, with the changes of the case."""
     given = dict(case.arguments)
     match case.role:
         case "base":
@@ -54,13 +54,7 @@ def arguments_of(case: Case) -> dict[str, Any]:
                     Image(name, f"docker.io/library/{name}:latest", Path(f"{name}.tar"), digest)
                     for name, digest in images.items()
                 ],
-                "wheel": "wheel-1",
-                "release": given.get("release", "debian 12"),
             }
-        case "etcd" | "control_plane" | "node" | "log_collector":
-            return {"wheel": "wheel-1", **given}
-        case "addons":
-            return {"image": "docker.io/k8sfromscratch/addons:1", **given}
         case _:
             return given
 
@@ -78,7 +72,7 @@ def outcome(
     if case.role == "preflight":
         monkeypatch.setattr(preflight.time, "time", lambda: NOW_S)
         monkeypatch.setattr(preflight, "guard_cluster", lambda: "")  # see test_guards.py
-        monkeypatch.setattr(preflight, "_facts_by_host", {})
+        monkeypatch.setattr(preflight, "hold_lock", lambda: None)  # see test_lock.py
         monkeypatch.setattr(
             preflight,
             "_problems_by_host",

@@ -118,7 +118,7 @@ def test_runtime(worker: Machine, master: Machine, tmp_path: Path) -> None:
     image = Image("busybox", "docker.io/library/busybox:latest", tmp_path / "busybox.tar", "sha256:1")
     image.archive.write_bytes(b"image")
     worker.data["archives"]["busybox.tar"] = (image.reference, image.digest)
-    converges(runtime, runtime.runtime, worker, others=[master], images=[image], wheel=WHEEL, release="debian 12")
+    converges(runtime, runtime.runtime, worker, others=[master], images=[image], wheel=WHEEL)
     assert worker.images == {image.reference: image.digest}
 
 
@@ -127,7 +127,7 @@ def test_runtime_loads_a_changed_image_of_the_same_name(worker: Machine, master:
     image.archive.write_bytes(b"image")
     worker.data["archives"]["busybox.tar"] = (image.reference, image.digest)
     worker.images = {image.reference: "sha256:1"}
-    run_role(runtime, runtime.runtime, worker, [master], images=[image], wheel=WHEEL, release="debian 12")
+    run_role(runtime, runtime.runtime, worker, [master], images=[image], wheel=WHEEL)
     assert worker.images == {image.reference: "sha256:2"}
 
 

@@ -2,7 +2,7 @@
 
 import os
 
-machines = [
+masters = [
     (
         "127.0.0.1",
         {

@@ -1,0 +1,97 @@
+"""The plan of a deployment: the changes that it would make, as text and as JSON.
+
+operations ─► `roles.lib.plan` ─► Plan ─┬─► the last lines of `pyinfra --dry`
+                                        └─► file in the host data `plan_file` ─► `kfs cluster plan`
+"""
+
+import difflib
+import json
+import re
+from collections.abc import Iterator
+from dataclasses import asdict, dataclass
+
+THIS_HOST = "this host"
+HIDDEN = "(hidden)"
+
+_SIGNS = {"create": "+", "install": "+", "start": "+", "delete": "-", "stop": "-"}
+_SECRETS = (
+    (re.compile(r"(-----BEGIN [A-Z ]*PRIVATE KEY-----).*?(?=-----END |\Z)", re.DOTALL), rf"\1{HIDDEN}"),
+    (re.compile(r"(://)[^/\s]+(?=@)"), rf"\1{HIDDEN}"),
+    (
+        re.compile(
+            r"""((?:password|passwd|secret|token|authorization|key-data|[_-]key)["']?[ \t]*[:=][ \t]*)\S.*""", re.I
+        ),
+        rf"\1{HIDDEN}",
+    ),
+)
+"""A user can add a secret to a file that we declare free of secrets, such as the password in a proxy's URL."""
+
+
+@dataclass(frozen=True)
+class Change:
+    """One change. `machine` is the name of a node, or `THIS_HOST`.
+
+    `action` is a verb (create, update, delete, install, start, restart, run), and `subject` its object: a path, a unit,
+    or `Kind/name`. `detail` is the reason or the effect. `diff` has the changed lines of a file.
+    """
+
+    machine: str
+    action: str
+    subject: str
+    detail: str = ""
+    diff: str = ""
+
+
+@dataclass(frozen=True)
+class Plan:
+    """`problems` would stop the deployment of a machine, so the changes are incomplete. `notes` would not."""
+
+    changes: tuple[Change, ...] = ()
+    problems: tuple[str, ...] = ()
+    notes: tuple[str, ...] = ()
+
+    def dump_json(self) -> str:
+        return json.dumps(asdict(self), indent=1)
+
+    @classmethod
+    def parse_json(cls, text: str) -> "Plan":
+        values = json.loads(text)
+        changes = tuple(Change(**change) for change in values["changes"])
+        return cls(changes, tuple(values["problems"]), tuple(values["notes"]))
+
+    def format_lines(self) -> Iterator[str]:
+        """Yields the changes of each machine, and a summary as the last line."""
+        for machine in dict.fromkeys(change.machine for change in self.changes):
+            yield machine
+            for change in self.changes:
+                if change.machine == machine:
+                    yield from format_change(change)
+        yield from (f"Note: {note}" for note in self.notes)
+        yield from (f"Problem: {problem}" for problem in self.problems)
+        if self.problems:
+            yield "The plan is incomplete: correct the problems first."
+        elif self.changes:
+            yield f"Plan: {len(self.changes)} change{'s' * (len(self.changes) > 1)}. Nothing was changed yet."
+        else:
+            yield "No changes."
+
+
+def format_change(change: Change) -> Iterator[str]:
+    detail = f" ({change.detail})" if change.detail else ""
+    yield f"  {_SIGNS.get(change.action, '~')} {change.action} {change.subject}{detail}"
+    yield from (f"      {line}" for line in change.diff.splitlines())
+
+
+def build_diff(before: str, after: str) -> str:
+    """Returns the changed lines in the unified format, without the names of the files. Hides what looks like a secret,
+    and replaces control characters, which a terminal would execute.
+    """
+    old, new = (_hide_secrets(text).splitlines() for text in (before, after))
+    lines = list(difflib.unified_diff(old, new, lineterm="", n=1))[2:]
+    return re.sub(r"[\x00-\x08\x0b-\x1f\x7f-\x9f]", "?", "\n".join(lines)) or "(only secrets or line ends differ)"
+
+
+def _hide_secrets(text: str) -> str:
+    for pattern, replacement in _SECRETS:
+        text = pattern.sub(replacement, text)
+    return text

@@ -1,0 +1,28 @@
+"""The files that the control host builds for the current machine: the Python environment and the container images."""
+
+from pyinfra.api import DeployError
+from pyinfra.context import host
+from pyinfra.facts.server import OsRelease
+
+from k8sfromscratch.provisioning.artifacts import build
+from k8sfromscratch.provisioning.artifacts.wheelhouse import NODE_PYTHON
+from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.roles.lib.cluster import is_monitored
+from k8sfromscratch.roles.lib.releases import PYTHONS
+
+
+def get_release() -> str:
+    """Returns the current host's release: `debian 13`. The preflight has usually stored it in the host's data."""
+    if getattr(host.data, "os_release", None) is None:
+        found = host.get_fact(OsRelease)
+        host.data.os_release = f"{found.get('id')} {found.get('version_id')}"
+    return str(host.data.os_release)
+
+
+def get_artifacts() -> build.Artifacts:
+    """Returns the artifacts of the current host, and builds those that the cache lacks. Raises DeployError."""
+    try:
+        return build.ensure(PYTHONS.get(get_release(), NODE_PYTHON), monitoring=is_monitored())
+    except (LabError, OSError) as error:
+        # pyinfra prints errors of this type without a traceback.
+        raise DeployError(f"this host cannot build the files for the machines: {error}") from error

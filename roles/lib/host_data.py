@@ -1,0 +1,217 @@
+"""Completes the data of a plain inventory, which may contain only the groups `masters` and `workers`.
+
+    the inventory's data ─► ClusterSettings (checks, defaults) ─► build_host_data ─┐
+    each machine ─► `identity` (node name, addresses, sudo) ───────────────────────┴─► host.data
+
+Values in the inventory have precedence. The inventories of the lab and of cluster files are already complete. The
+cluster's directory remembers the identities, so that a machine that is down does not stop the others.
+"""
+
+import json
+import re
+import threading
+from contextlib import suppress
+from dataclasses import asdict
+from functools import cache
+from ipaddress import IPv4Address
+from pathlib import Path
+from typing import Any
+
+import gevent
+from pydantic import ValidationError
+from pyinfra.api import DeployError, Host
+from pyinfra.api.exceptions import ConnectError
+from pyinfra.context import ctx_host, inventory, state
+from pyinfra.facts.server import Hostname
+
+from k8sfromscratch.provisioning.dry_run import is_dry_run
+from k8sfromscratch.provisioning.ip_families import select_versions
+from k8sfromscratch.provisioning.paths import CLUSTERS_DIR
+from k8sfromscratch.provisioning.permissions import ensure_private_directory
+from k8sfromscratch.provisioning.settings import (
+    NODE_MONITOR_GRACE_PERIOD_S,
+    ClusterSettings,
+    describe_problem,
+)
+from k8sfromscratch.roles.lib.cluster import is_unreachable
+from k8sfromscratch.roles.lib.identity import Identity, Login, ReadLogin, select_identities
+
+CLUSTER_NAME = "kubernetes"
+DERIVED = {
+    "api_address": "address of the first master",
+    "api_service_address": "address 1 of `service_cidr`",
+    "dns_address": "address 10 of `service_cidr`",
+    "pki_directory": "`pki` in the cluster's directory",
+    "admin_kubeconfig": "`admin.kubeconfig` in the cluster's directory",
+    "node_name": "the machine's host name, without its domain",
+    "node_address": "the address at which SSH reaches the machine",
+    "node_ips": "`node_address`, and an IPv6 address of the same device",
+}
+"""Data whose defaults depend on other data or on the machines. They are None in `data_defaults`."""
+DEFAULTS: dict[str, Any] = {
+    **ClusterSettings().dump_settings(),
+    "cluster_name": CLUSTER_NAME,
+    "patience": 1,
+    "node_monitor_grace_period_s": NODE_MONITOR_GRACE_PERIOD_S,
+    "shares_disk": False,
+    **dict.fromkeys(DERIVED),
+}
+IDENTITIES = "machines.json"
+
+_LABEL = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
+_LOCK = threading.Lock()
+
+
+def select_defaults(*names: str) -> dict[str, Any]:
+    """Returns the `data_defaults` of a role that reads these data."""
+    return {name: DEFAULTS[name] for name in names}
+
+
+def complete_host_data() -> None:
+    """Completes the data of all hosts, also of those that `--limit` excludes. The first host's call does the work, and
+    the others wait for it. Raises DeployError if the data are invalid.
+    """
+    with _LOCK:
+        problem = _complete()
+    if problem:
+        raise DeployError(problem)
+
+
+@cache
+def _complete() -> str:
+    plain = [each for each in inventory if each.data.get("api_service_address") is None]
+    unknown = [each for each in inventory if each in plain or not each.data.get("node_address")]
+    if not unknown:
+        return ""
+    try:
+        _check_groups()
+        settings = {each: _read_settings(each) for each in plain}
+        identities = _identify(unknown)
+        for each, identity in identities.items():
+            _set_identity(each, identity, settings.get(each))
+        _check_nodes()
+        for each in plain:
+            _set_cluster_data(each, settings[each])
+        _remember(identities)
+    except (ValueError, OSError) as error:
+        return f"inventory: {error}"
+    return ""
+
+
+def _check_groups() -> None:
+    if not _list_masters():
+        raise ValueError('the group `masters` is missing: add a line such as masters = ["192.0.2.11"]')
+
+
+def _list_masters() -> list[Host]:
+    return [each for each in inventory if "masters" in each.groups]
+
+
+def _read_settings(machine: Host) -> ClusterSettings:
+    values = {}
+    for name, field in ClusterSettings.model_fields.items():
+        for key in filter(None, (field.serialization_alias, name)):
+            if machine.data.get(key) not in (None, DEFAULTS.get(key)):
+                values[name] = machine.data.get(key)
+    try:
+        settings = ClusterSettings.model_validate(values)
+    except ValidationError as error:
+        raise ValueError(f"data of {machine.name}: {'; '.join(map(describe_problem, error.errors()))}") from None
+    settings.check_room_for_nodes(len(inventory))
+    return settings
+
+
+def _get_cluster_name() -> str:
+    name = str(_list_masters()[0].data.get("cluster_name") or CLUSTER_NAME)
+    if not _LABEL.fullmatch(name):
+        raise ValueError(f"cluster_name {name!r} may contain only lowercase letters, digits and hyphens")
+    return name
+
+
+def _get_directory() -> Path:
+    directory = _list_masters()[0].data.get("directory")
+    return Path(directory).expanduser().absolute() if directory else CLUSTERS_DIR / _get_cluster_name()
+
+
+def _identify(machines: list[Host]) -> dict[Host, Identity]:
+    remembered = _read_remembered()
+    # The preflight connects to excluded masters anyway.
+    skipped = [
+        each
+        for each in machines
+        if is_unreachable(each)
+        or (each.name in remembered and not state.is_host_in_limit(each) and "masters" not in each.groups)
+    ]
+    reading = {each.name: gevent.spawn(_read_login, each) for each in machines if each not in skipped}
+    logins = {name: login for name, greenlet in reading.items() if (login := greenlet.get())}
+    found = remembered | select_identities(logins, remembered)
+    return {each: found.get(each.name, Identity()) for each in machines}
+
+
+def _read_login(machine: Host) -> tuple[str, Login] | None:
+    was_connected = machine.connected
+    try:
+        machine.connect(reason="to read its name and address", show_errors=False, raise_exceptions=True)
+    except ConnectError:
+        return None
+    try:
+        with ctx_host.use(machine):
+            name, login = (machine.get_fact(fact, _sudo=False, _ignore_errors=True) for fact in (Hostname, ReadLogin))
+        return (name, login) if name and login else None
+    finally:
+        if not was_connected:
+            machine.disconnect()
+
+
+def _set_identity(machine: Host, identity: Identity, settings: ClusterSettings | None) -> None:
+    data = machine.data
+    data.node_name = data.get("node_name") or identity.name
+    data.node_address = str(data.get("node_address") or identity.address)
+    if not data.node_name or not data.node_address:
+        raise ValueError(
+            f"the node name and the address of {machine.name} are unknown, because it cannot be reached or has no IPv4"
+            " address: check `ssh` to it, or set its data node_name and node_address"
+        )
+    if not _LABEL.fullmatch(data.node_name):
+        raise ValueError(f"{data.node_name!r} is not a valid name of a node: set the data node_name of {machine.name}")
+    if settings and not data.get("node_ips"):
+        if settings.has_ipv6 and not identity.address_ipv6:
+            raise ValueError(f"{machine.name} has no IPv6 address: add one, or set its data node_ips")
+        data.node_ips = select_versions(settings.ip_families, data.node_address, identity.address_ipv6)
+    if identity.needs_sudo and data.get("_sudo") is None:
+        data._sudo = True
+
+
+def _check_nodes() -> None:
+    for key in ("node_name", "node_address"):
+        seen: dict[str, str] = {}
+        for each in inventory:
+            if (first := seen.setdefault(each.data.get(key), each.name)) != each.name:
+                raise ValueError(
+                    f"{first} and {each.name} both have the {key} {each.data.get(key)}: list each machine once, or set"
+                    f" the data {key}"
+                )
+
+
+def _set_cluster_data(machine: Host, settings: ClusterSettings) -> None:
+    first_address = IPv4Address(_list_masters()[0].data.node_address)
+    checked = settings.dump_settings().keys() - DERIVED.keys()
+    for name, value in settings.build_host_data(_get_cluster_name(), first_address, _get_directory()).items():
+        if name in checked or machine.data.get(name) in (None, ""):
+            setattr(machine.data, name, value)
+
+
+def _read_remembered() -> dict[str, Identity]:
+    with suppress(FileNotFoundError, ValueError):  # an interrupted run can leave an incomplete file
+        return {
+            name: Identity(**each) for name, each in json.loads((_get_directory() / IDENTITIES).read_text()).items()
+        }
+    return {}
+
+
+def _remember(identities: dict[Host, Identity]) -> None:
+    before = _read_remembered()
+    after = before | {each.name: identity for each, identity in identities.items() if identity.name}
+    if after != before and not is_dry_run():
+        ensure_private_directory(_get_directory())
+        (_get_directory() / IDENTITIES).write_text(json.dumps({name: asdict(each) for name, each in after.items()}))
