@@ -27,22 +27,23 @@ class Artifacts:
         return next(image for image in self.images if image.name == name)
 
 
-def ensure(python: str = NODE_PYTHON, *, monitoring: bool = False) -> Artifacts:
-    """Returns the artifacts for machines with this Python version. The images are the same for all machines, because
-    they contain their own Python. With `monitoring`, they include Prometheus.
+def ensure(python: str = NODE_PYTHON, architecture: str = "amd64", *, monitoring: bool = False) -> Artifacts:
+    """Returns the artifacts for machines with this Python version and architecture. The images do not depend on the
+    version, because they contain their own Python. With `monitoring`, they include Prometheus.
     """
+    optional = ("prometheus",) if monitoring else ()
     with _LOCK:
-        return Artifacts(_ensure_environment(python), _ensure_images(("prometheus",) if monitoring else ()))
+        return Artifacts(_ensure_environment(Wheelhouse(python, architecture)), _ensure_images(architecture, optional))
 
 
 @cache
-def _ensure_environment(python: str) -> Environment:
+def _ensure_environment(wheels: Wheelhouse) -> Environment:
     with cache_lock("environment"):
-        return environment.ensure(Wheelhouse(python), read_project())
+        return environment.ensure(wheels, read_project())
 
 
 @cache
-def _ensure_images(optional: tuple[str, ...]) -> tuple[Image, ...]:
-    node_environment = _ensure_environment(NODE_PYTHON)
+def _ensure_images(architecture: str, optional: tuple[str, ...]) -> tuple[Image, ...]:
+    node_environment = _ensure_environment(Wheelhouse(NODE_PYTHON, architecture))
     with cache_lock("images"):
         return tuple(images.ensure(node_environment, optional))

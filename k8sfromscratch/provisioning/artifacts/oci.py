@@ -10,12 +10,13 @@ import hashlib
 import io
 import json
 import tarfile
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 from k8sfromscratch.native_runtime.image_archive import Blob
+from k8sfromscratch.provisioning.artifacts.tree import Tree
 
 GZIP_LEVEL = 1
 """Layers are uploaded and unpacked only once, so speed is more important than size."""
@@ -28,6 +29,7 @@ class ImageConfig:
     env: Mapping[str, str] = field(default_factory=dict)
     user: str = ""
     working_dir: str = "/"
+    architecture: str = "amd64"
 
 
 @dataclass(frozen=True)
@@ -41,15 +43,27 @@ class Layer:
 
 
 def make_layer(tree: Path, file: Path, without: Sequence[str] = ()) -> Layer:
-    """Packs the tree into the layer `file`. An existing file is reused, so its name must depend on the sources of the
-    tree.
+    """Packs a directory into the layer `file`, unless that exists.
 
     `without` contains globs of paths that are left out with everything below them.
+    """
+
+    def read() -> Tree:
+        files = Tree.read(tree)
+        files.drop(without)
+        return files
+
+    return ensure_layer(file, read)
+
+
+def ensure_layer(file: Path, build: Callable[[], Tree]) -> Layer:
+    """Packs the result of `build` into the layer `file`. An existing file is reused, so its name must depend on the
+    sources of the tree.
     """
     diff_id_file = file.with_suffix(".diff_id")
     if not (file.exists() and diff_id_file.exists()):
         file.parent.mkdir(parents=True, exist_ok=True)
-        plain = _tar_of(tree, without)
+        plain = build().pack()
         diff_id_file.write_text("sha256:" + hashlib.sha256(plain).hexdigest())
         fresh = file.with_suffix(".new")
         fresh.write_bytes(gzip.compress(plain, GZIP_LEVEL, mtime=0))
@@ -58,7 +72,7 @@ def make_layer(tree: Path, file: Path, without: Sequence[str] = ()) -> Layer:
 
 
 def write_archive(archive: Path, reference: str, image_layers: Sequence[Layer], config: ImageConfig) -> None:
-    """Writes the archive of an image for linux/amd64. The lowest layer comes first.
+    """Writes the archive of an image for Linux. The lowest layer comes first.
 
     `reference` is the complete name (`docker.io/library/busybox:latest`).
     """
@@ -68,7 +82,7 @@ def write_archive(archive: Path, reference: str, image_layers: Sequence[Layer], 
         "application/vnd.oci.image.config.v1+json",
         _json(
             {
-                "architecture": "amd64",
+                "architecture": config.architecture,
                 "os": "linux",
                 "config": {
                     "Entrypoint": list(config.entrypoint),
@@ -130,32 +144,6 @@ def config_digest(archive: Path) -> str:
         if listed is None:
             raise ValueError(f"{archive} does not contain manifest.json")
         return "sha256:" + Path(json.load(listed)[0]["Config"]).name
-
-
-def _tar_of(tree: Path, without: Sequence[str]) -> bytes:
-    """Packs the files, directories and symbolic links below `tree`. Modes are kept, and the owner is root."""
-    buffer = io.BytesIO()
-    left_out = {path for pattern in without for path in tree.glob(pattern)}
-    with tarfile.open(fileobj=buffer, mode="w", format=tarfile.PAX_FORMAT) as tar:
-        for path in sorted(tree.rglob("*")):
-            if not (path.is_symlink() or path.is_dir() or path.is_file()) or left_out.intersection(
-                (path, *path.parents)
-            ):
-                continue
-            entry = tar.gettarinfo(path, arcname=str(path.relative_to(tree)))
-            if entry.islnk():
-                # A hard link to a file in the archive. It is stored as a file, so that each layer is complete.
-                entry.type, entry.linkname, entry.size = tarfile.REGTYPE, "", path.stat().st_size
-            entry.uid = entry.gid = 0
-            entry.uname = entry.gname = ""
-            entry.mtime = 0
-            entry.pax_headers = {}
-            if entry.isreg():
-                with path.open("rb") as content:
-                    tar.addfile(entry, content)
-            else:
-                tar.addfile(entry)
-    return buffer.getvalue()
 
 
 def add_file(tar: tarfile.TarFile, name: str, content: bytes) -> None:

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.lab import node_image
-from k8sfromscratch.provisioning.artifacts import images
-from k8sfromscratch.provisioning.artifacts.images import RECIPES, load_recipe
+from k8sfromscratch.provisioning.artifacts.debian import Archive
+from k8sfromscratch.provisioning.artifacts.images import RECIPES, build_base, load_recipe
 from k8sfromscratch.provisioning.errors import CommandFailed, MissingTool, SpecError
 
 
@@ -35,10 +35,15 @@ def test_a_wrong_recipe_names_the_field(tmp_path: Path) -> None:
         load_recipe(file)
 
 
-def test_wget_of_busybox_takes_a_timeout(needs: Callable[..., None], tmp_path: Path) -> None:
-    """Some releases of Debian have one that crashes."""
-    needs("mmdebstrap", root=True)
-    base = images._ensure_base(load_recipe(RECIPES / "busybox.yaml"), tmp_path / "base")
+def test_busybox_has_all_its_programs_and_its_wget_takes_a_timeout(needs: Callable[..., None], tmp_path: Path) -> None:
+    """Some releases of Debian have a wget that crashes."""
+    needs("unshare", root=True)
+    recipe, base = load_recipe(RECIPES / "busybox.yaml"), tmp_path
+    subprocess.run(
+        ["tar", "-x", "-C", base], input=build_base(recipe, Archive(recipe.debian, "amd64")).pack(), check=True
+    )
+    programs = subprocess.run([base / "bin/busybox", "--list"], capture_output=True, text=True, check=True).stdout
+    assert {*programs.split(), "busybox"} == {link.name for link in (base / "bin").iterdir()}
     with socket.create_server(("127.0.0.1", 0)) as server:
         address = f"127.0.0.1:{server.getsockname()[1]}"
         wget = ["chroot", str(base), "wget", "-T", "60", "-q", "-O", "-", f"http://{address}/"]
@@ -55,14 +60,9 @@ def test_a_user_without_root_gets_an_error_before_anything_is_built(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(os, "geteuid", lambda: 1000)
-    for module in (images, node_image):
-        monkeypatch.setattr(
-            module, "run_alone", lambda *_words, **_more: pytest.fail("mmdebstrap's own refusal names no remedy")
-        )
-    with pytest.raises(
-        MissingTool, match=r"building the container images \(mmdebstrap\) needs root: run the command with sudo"
-    ):
-        images._ensure_base(load_recipe(next(RECIPES.glob("*.yaml"))), tmp_path / "base")
+    monkeypatch.setattr(
+        node_image, "run_alone", lambda *_, **_more: pytest.fail("mmdebstrap's refusal names no remedy")
+    )
     with pytest.raises(
         MissingTool, match=r"building a root file system \(mmdebstrap\) needs root: run the command with sudo"
     ):

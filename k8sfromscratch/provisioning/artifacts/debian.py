@@ -1,0 +1,133 @@
+"""Downloads Debian's packages without apt, so that any host can build images and bundles for any architecture.
+
+    images/keys/*.asc ─signs─► InRelease ─SHA-256─► Packages.xz ─SHA-256─► NAME.deb
+
+This is the chain of trust that apt uses, so neither the mirror nor the network must be trusted. Security updates are
+included. KFS_DEBIAN_MIRROR selects another mirror, and `http_proxy` applies.
+"""
+
+import hashlib
+import http.client
+import lzma
+import os
+import tempfile
+import time
+import urllib.request
+from collections.abc import Iterable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from email.utils import parsedate_to_datetime
+from functools import cached_property
+from pathlib import Path
+
+import pysequoia
+
+from k8sfromscratch.provisioning.artifacts.debian_formats import Fields, Index, parse_fields, unpack
+from k8sfromscratch.provisioning.artifacts.project import PACKAGE
+from k8sfromscratch.provisioning.artifacts.tree import Tree
+from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.provisioning.paths import CACHE_DIR
+
+KEYS = PACKAGE / "images" / "keys"
+"""Debian's public keys, from its package debian-archive-keyring."""
+MIRROR_VARIABLE = "KFS_DEBIAN_MIRROR"
+MIRROR = "http://deb.debian.org/debian"
+"""The security updates are at the same URL with the suffix `-security`."""
+TIMEOUT_S = 60
+ATTEMPTS = 3
+PARALLEL_DOWNLOADS = 4
+FILE_BYTES_MAX = 1 << 30
+"""Limits the memory for a mirror's response. Our largest package has 30 MB."""
+
+
+class Archive:
+    """The packages of a release (`bookworm`) for an architecture (`arm64`). Methods raise LabError."""
+
+    def __init__(self, suite: str, architecture: str) -> None:
+        self.suite, self.architecture = suite, architecture
+        self._mirror = os.environ.get(MIRROR_VARIABLE, MIRROR).rstrip("/")
+
+    @cached_property
+    def index(self) -> Index:
+        """In this index, the field `Filename` of each package is a complete URL."""
+        return Index(self._read_packages(self._mirror + suffix, self.suite + suffix) for suffix in ("", "-security"))
+
+    def list_essential(self) -> list[str]:
+        """Returns the packages that every Debian system has, and on which packages need not declare a dependency."""
+        return self.index.list_with("Essential: yes")
+
+    def download(self, names: Iterable[str]) -> list[Path]:
+        """Returns the .deb files of the packages and of their dependencies."""
+        return self.download_packages(self.index.resolve(names))
+
+    def download_packages(self, packages: Sequence[Fields]) -> list[Path]:
+        with ThreadPoolExecutor(PARALLEL_DOWNLOADS) as pool:
+            return list(pool.map(lambda package: _fetch_checked(package["Filename"], package["SHA256"]), packages))
+
+    def extract(self, names: Iterable[str]) -> Tree:
+        """Returns the files of the packages and of their dependencies. No maintainer scripts run."""
+        tree = Tree()
+        for file in self.download(names):
+            unpack(file.read_bytes(), tree)
+        return tree
+
+    def _read_packages(self, mirror: str, suite: str) -> str:
+        url = f"{mirror}/dists/{suite}"
+        release = verify_release(_fetch(f"{url}/InRelease"), suite, url)
+        name = f"main/binary-{self.architecture}/Packages.xz"
+        digests = {words[2]: words[0] for words in map(str.split, release["SHA256"].splitlines()) if words}
+        if name not in digests:
+            raise LabError(f"{url} has no packages for the architecture {self.architecture}")
+        text = lzma.decompress(_fetch_checked(f"{url}/{name}", digests[name]).read_bytes()).decode()
+        return text.replace("\nFilename: ", f"\nFilename: {mirror}/")
+
+
+def extract(suite: str, architecture: str, packages: Iterable[str]) -> Tree:
+    return Archive(suite, architecture).extract(packages)
+
+
+def verify_release(signed: bytes, suite: str, url: str) -> Fields:
+    """Returns the fields of an InRelease file. Only the signed text is read."""
+    keys = [key for file in sorted(KEYS.glob("*.asc")) for key in pysequoia.Cert.split_file(str(file))]
+    try:
+        fields = parse_fields((pysequoia.verify(signed, lambda _: keys).bytes or b"").decode())
+    except RuntimeError as error:
+        raise LabError(
+            f"{url}/InRelease has no valid signature of Debian: check {MIRROR_VARIABLE}, the proxy and this host's clock"
+        ) from error
+    if fields.get("Codename") != suite:
+        raise LabError(f"{url}/InRelease describes {fields.get('Codename')}, not {suite}: use another mirror")
+    if "Valid-Until" in fields and parsedate_to_datetime(fields["Valid-Until"]).timestamp() < time.time():
+        raise LabError(f"{url}/InRelease expired on {fields['Valid-Until']}: check this host's clock and the mirror")
+    return fields
+
+
+def _fetch_checked(url: str, sha256: str) -> Path:
+    """Returns the file from the cache, or downloads it. Several processes may do this at the same time."""
+    file = CACHE_DIR / "debian" / f"{sha256[:16]}-{url.rpartition('/')[2]}"
+    if file.exists() and hashlib.sha256(file.read_bytes()).hexdigest() == sha256:
+        return file
+    content = _fetch(url)
+    if hashlib.sha256(content).hexdigest() != sha256:
+        raise LabError(
+            f"{url} differs from the file that Debian signed: the mirror may be updating, so try again later"
+        )
+    file.parent.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(dir=file.parent) as directory:
+        fresh = Path(directory, file.name)
+        fresh.write_bytes(content)
+        fresh.replace(file)
+    return file
+
+
+def _fetch(url: str) -> bytes:
+    problem: Exception | None = None
+    for _ in range(ATTEMPTS):
+        try:
+            with urllib.request.urlopen(url, timeout=TIMEOUT_S) as response:
+                return bytes(response.read(FILE_BYTES_MAX))
+        except (OSError, ValueError, http.client.HTTPException) as error:
+            problem = error
+    raise LabError(
+        f"cannot download {url}: {problem}: check this host's network, set http_proxy or {MIRROR_VARIABLE}, or use a"
+        " bundle (`kfs cluster bundle`)"
+    ) from problem
