@@ -12,13 +12,17 @@ from typing import Any
 from pyinfra.api.command import FileUploadCommand
 from pyinfra.api.operation import operation
 from pyinfra.context import host
+from pyinfra.facts.deb import DebPackages
+from pyinfra.facts.server import Sysctl
+from pyinfra.operations import apt, server
 
 from k8sfromscratch.provisioning.artifacts.environment import VENV, Environment
 from k8sfromscratch.roles.lib.artifacts import get_artifacts
 from k8sfromscratch.roles.lib.cluster import get_setting, node_of
 from k8sfromscratch.roles.lib.commands import PUBLIC, File, Steps
-from k8sfromscratch.roles.lib.facts import FirstLines, MissingModules, MissingPackages, MissingUsers
+from k8sfromscratch.roles.lib.facts import FirstLines, MissingModules, MissingUsers
 from k8sfromscratch.roles.lib.files import files
+from k8sfromscratch.roles.lib.plan import announce
 from k8sfromscratch.roles.lib.role import role, select_defaults
 from k8sfromscratch.roles.lib.services import PROBE
 
@@ -90,36 +94,45 @@ def base() -> None:
 
 
 @operation()
-def packages(wanted: Sequence[str]) -> Generator[Steps, None, None]:
-    missing = host.get_fact(MissingPackages, packages=list(wanted))
+def packages(wanted: Sequence[str]) -> Generator[Any, None, None]:
+    """Installs Debian packages. Unlike `apt.packages` alone, it updates apt's lists only if a package is missing."""
+    installed = host.get_fact(DebPackages)
+    missing = [package for package in wanted if package not in installed]
+    for package in missing:
+        announce("install", package, "package")
     if missing:
         # Waits for the lock, because another program or an interrupted deployment may still be installing packages.
-        install = (
-            f"DEBIAN_FRONTEND=noninteractive apt-get -qq -o DPkg::Lock::Timeout={APT_LOCK_S} install"
-            f" --no-install-recommends -y {' '.join(missing)}"
-        )
-        yield Steps("apt-get -qq update", install)
+        options = f"-qq -o DPkg::Lock::Timeout={APT_LOCK_S}"
+        yield from apt.packages._inner(missing, update=True, no_recommends=True, extra_install_args=options)
 
 
 @operation()
-def kernel() -> Generator[Steps, None, None]:
-    commands = []
+def kernel() -> Generator[Any, None, None]:
+    """Loads the modules and applies the settings. pyinfra's operations run only for those that differ: `sysctl` needs a
+    round trip for each setting, and `modprobe` knows neither built-in modules nor containers.
+    """
     missing = host.get_fact(MissingModules, modules=list(list_modules()))
-    if missing:
-        commands.append(f"modprobe --all {' '.join(missing)}")
-    wanted = list_sysctls()
-    paths = {key: "/proc/sys/" + key.replace(".", "/") for key in wanted}
-    present = host.get_fact(FirstLines, paths=list(paths.values()))
-    commands += [
-        f"sysctl --quiet --write {key}={value}" for key, value in wanted.items() if present.get(paths[key]) != value
-    ]
-    if commands:
-        yield Steps(*commands)
+    present = host.get_fact(Sysctl, keys=list(list_sysctls()))
+    differing = {key: value for key, value in list_sysctls().items() if str(present.get(key)) != value}
+    for module in missing:
+        announce("load", module, "kernel module")
+    for key, value in differing.items():
+        announce("set", key, f"to {value}")
+    for module in missing:
+        yield from server.modprobe._inner(module)
+    for key, value in differing.items():
+        yield from server.sysctl._inner(key, value)
 
 
 @operation()
 def users(wanted: Sequence[str]) -> Generator[str, None, None]:
-    if host.get_fact(MissingUsers, users=list(wanted)):
+    """Creates the users of /etc/sysusers.d. pyinfra's `server.user` reads all users of the machine for each of them,
+    which took 500 ms of processor time on a lab machine. `MissingUsers` took 8 ms for all.
+    """
+    missing = host.get_fact(MissingUsers, users=list(wanted))
+    for user in missing:
+        announce("create", user, "user")
+    if missing:
         yield "systemd-sysusers"
 
 

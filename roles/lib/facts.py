@@ -83,25 +83,6 @@ class ReadableFiles(FactBase[list[str]]):
         return output
 
 
-class MissingPackages(FactBase[list[str]]):
-    """Debian packages that are not installed."""
-
-    default = list
-
-    def requires_command(self, packages: Sequence[str]) -> str:
-        return "dpkg-query"
-
-    def command(self, packages: Sequence[str]) -> str:
-        quoted = " ".join(map(shlex.quote, packages))
-        return (
-            f"for p in {quoted}; do dpkg-query -W -f '${{db:Status-Status}}' \"$p\" 2>/dev/null | grep -qx installed ||"
-            ' echo "$p"; done; true'
-        )
-
-    def process(self, output: list[str]) -> list[str]:
-        return output
-
-
 class MissingUsers(FactBase[list[str]]):
     default = list
 

@@ -18,6 +18,7 @@ from k8sfromscratch.roles.lib.cluster import get_setting
 from k8sfromscratch.roles.lib.commands import File, Steps
 from k8sfromscratch.roles.lib.facts import ContainerdImages
 from k8sfromscratch.roles.lib.files import files, private_files, render
+from k8sfromscratch.roles.lib.plan import announce
 from k8sfromscratch.roles.lib.role import role, select_defaults
 from k8sfromscratch.roles.lib.services import get_patience, healthy, services, unit
 from k8sfromscratch.roles.runtime.docker import CHECKS as DOCKER_CHECKS
@@ -110,6 +111,8 @@ def load_images(wanted: Sequence[Image]) -> Generator[Any, None, None]:
     missing = {
         f"/var/tmp/{image.archive.name}": image for image in wanted if present.get(image.reference) != image.digest
     }
+    for image in missing.values():
+        announce("install", image.reference, "image")
     for upload_path, image in missing.items():
         yield FileUploadCommand(str(image.archive), upload_path)
     ctr = "ctr --namespace k8s.io images"

@@ -13,6 +13,7 @@ from k8sfromscratch.roles.lib.commands import File, Steps
 from k8sfromscratch.roles.lib.component import PYTHON, component_unit
 from k8sfromscratch.roles.lib.facts import DockerImages
 from k8sfromscratch.roles.lib.files import render
+from k8sfromscratch.roles.lib.plan import announce
 from k8sfromscratch.roles.lib.services import unit
 
 if TYPE_CHECKING:
@@ -55,6 +56,8 @@ def load_docker_images(wanted: Sequence["Image"]) -> Generator[Any, None, None]:
         for image in wanted
         if image.reference not in present or present[image.reference] != image.config_digest
     }
+    for image in missing.values():
+        announce("install", image.reference, "image")
     for upload_path, image in missing.items():
         yield FileUploadCommand(str(image.archive), upload_path)
     if missing:

@@ -14,6 +14,8 @@ from typing import Any
 
 from pyinfra.api.command import FileUploadCommand, FunctionCommand
 from pyinfra.context import ctx_host, ctx_inventory, ctx_state
+from pyinfra.facts.deb import DebPackages
+from pyinfra.facts.server import Sysctl
 
 from k8sfromscratch.roles.addons import UnappliedObjects
 from k8sfromscratch.roles.lib.commands import Steps
@@ -24,7 +26,6 @@ from k8sfromscratch.roles.lib.facts import (
     FileState,
     FirstLines,
     MissingModules,
-    MissingPackages,
     MissingUsers,
     ReadableFiles,
     Units,
@@ -75,8 +76,7 @@ class Machine:
         return found
 
     def _texts(self, paths: list[str]) -> dict[str, str]:
-        known = {"/proc/sys/" + key.replace(".", "/"): value for key, value in self.sysctls.items()}
-        known |= {path: content.decode().splitlines()[0] for path, content in self.contents.items() if path in paths}
+        known = {path: content.decode().splitlines()[0] for path, content in self.contents.items() if path in paths}
         return {path: known[path] for path in paths if path in known}
 
     def _units(self, units: list[str]) -> dict[str, UnitState]:
@@ -92,7 +92,8 @@ class Machine:
             Files: Machine._files,
             FirstLines: Machine._texts,
             Units: Machine._units,
-            MissingPackages: lambda self, packages: [each for each in packages if each not in self.packages],
+            DebPackages: lambda self: {package: {"1"} for package in self.packages},
+            Sysctl: lambda self, keys: {key: int(self.sysctls[key]) for key in keys if key in self.sysctls},
             MissingUsers: lambda self, users: [each for each in users if each not in self.users],
             MissingModules: lambda self, modules: [],
             ContainerdImages: lambda self: self.images,
@@ -174,13 +175,16 @@ _COMMANDS: list[tuple[str, Callable[..., None]]] = [
     (r"systemctl daemon-reload", Machine._daemon_reload),
     (r"systemctl --quiet --no-reload enable (.+)", Machine._enable),
     (r"systemctl restart (.+)", Machine._restart),
-    (r"sysctl --quiet --write (\S+)=(\S+)", Machine._sysctl),
+    (r"sysctl (\S+)=(\S+)", Machine._sysctl),
     (
         r"systemd-sysusers",
         lambda self: self.users.update(("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")),
     ),
-    (r"apt-get -qq update", _nothing),
-    (r"DEBIAN_FRONTEND=noninteractive apt-get .* -y (.+)", lambda self, names: self.packages.update(names.split())),
+    (r"apt-get update", _nothing),
+    (
+        r"DEBIAN_FRONTEND=noninteractive apt-get .*Lock::Timeout=\d+ (.+)",
+        lambda self, names: self.packages.update(names.split()),
+    ),
     (
         r"ctr --namespace k8s.io images import --no-unpack (\S+) && ctr \S+ \S+ images label .* && rm \S+",
         Machine._import,

@@ -110,6 +110,10 @@ class Facts:
 
     def get(self, fact: type, **arguments: Any) -> Any:
         name = fact.__name__
+        if name == "DebPackages":  # a case lists the packages that this fact lacks
+            wanted = self.operation["wanted"]
+            missing = self.get(type("MissingPackages", (), {}), packages=wanted)
+            return {package: {"1"} for package in wanted if package not in missing}
         arguments = {key: value for key, value in arguments.items() if not key.startswith("_")}
         if name not in self._given:
             raise BadCase(f"the role asks {name}({arguments}), and the case does not give it")
@@ -125,6 +129,8 @@ class Facts:
             }
         if name == "FirstLines":
             return {path: str(text) for path in arguments["paths"] if (text := self._entry(name, path)) != "absent"}
+        if name == "Sysctl":
+            return {key: value for key in arguments["keys"] if (value := self._entry(name, key)) != "absent"}
         if name == "Units":
             return {unit: self._unit(unit, self._entry(name, unit)) for unit in arguments["units"]}
         if name == "CommandSucceeds":
@@ -199,7 +205,7 @@ def _changes(entry: Any, **other: str) -> dict[str, Any]:
 
 
 _WORDS: list[tuple[str, str]] = [
-    (r"DEBIAN_FRONTEND=noninteractive apt-get .* -y (.+)", r"install \1"),
+    (r"DEBIAN_FRONTEND=noninteractive apt-get .*Lock::Timeout=\d+ (.+)", r"install \1"),
     (r"rm -rf (\S+) && (\S+) -m venv .+", r"a new venv \1 of \2"),
     (r"rm -rf (\S+)/k8sfromscratch \S+/k8sfromscratch-\*", r"remove our package"),
     (r"tar -xzf \S+/([^/ ]+) -C (\S+) && rm \S+", r"unpack \1 into \2"),

@@ -6,15 +6,16 @@ facts:
   Files: {all: absent}
   MissingModules: []
   MissingUsers: all
+  Sysctl:
+    net.ipv4.ip_forward: 0
+    net.bridge.bridge-nf-call-iptables: absent
+    net.bridge.bridge-nf-call-ip6tables: absent
   FirstLines:
-    /proc/sys/net/ipv4/ip_forward: 0
-    /proc/sys/net/bridge/bridge-nf-call-iptables: absent
-    /proc/sys/net/bridge/bridge-nf-call-ip6tables: absent
     /opt/k8sfromscratch/dependencies.stamp: absent
     /opt/k8sfromscratch/project.stamp: absent
 operations:
   - System packages:
-      - apt-get -qq update
+      - apt-get update
       - install python3.13 libstdc++6 ca-certificates iproute2 nftables iptables conntrack procps
   - Kernel settings, users, the probe:
       - write /usr/local/lib/k8sfromscratch/probe.py 755 root:root
@@ -22,9 +23,9 @@ operations:
       - write /etc/sysctl.d/90-k8sfromscratch.conf
       - write /etc/sysusers.d/k8sfromscratch.conf
   - Load modules, apply settings:
-      - sysctl --quiet --write net.ipv4.ip_forward=1
-      - sysctl --quiet --write net.bridge.bridge-nf-call-iptables=1
-      - sysctl --quiet --write net.bridge.bridge-nf-call-ip6tables=1
+      - sysctl net.ipv4.ip_forward=1
+      - sysctl net.bridge.bridge-nf-call-iptables=1
+      - sysctl net.bridge.bridge-nf-call-ip6tables=1
   - Users of the components:
       - systemd-sysusers
   - Python environment:

@@ -5,10 +5,11 @@ facts:
   Files: {all: as wanted}
   MissingModules: []
   MissingUsers: []
+  Sysctl:
+    net.ipv4.ip_forward: 1
+    net.bridge.bridge-nf-call-iptables: 1
+    net.bridge.bridge-nf-call-ip6tables: 1
   FirstLines:
-    /proc/sys/net/ipv4/ip_forward: 1
-    /proc/sys/net/bridge/bridge-nf-call-iptables: 1
-    /proc/sys/net/bridge/bridge-nf-call-ip6tables: 1
     /opt/k8sfromscratch/dependencies.stamp: d0
     /opt/k8sfromscratch/project.stamp: p1
 operations:

@@ -4,17 +4,19 @@ facts:
   MissingPackages: []
   Files: {/etc/modules-load.d/k8sfromscratch.conf: changed, all: as wanted}
   MissingModules: [br_netfilter]
+  KernelModules: {}
   MissingUsers: []
+  Sysctl:
+    net.ipv4.ip_forward: 1
+    net.bridge.bridge-nf-call-iptables: absent
+    net.bridge.bridge-nf-call-ip6tables: absent
   FirstLines:
-    /proc/sys/net/ipv4/ip_forward: 1
-    /proc/sys/net/bridge/bridge-nf-call-iptables: absent
-    /proc/sys/net/bridge/bridge-nf-call-ip6tables: absent
     /opt/k8sfromscratch/dependencies.stamp: d1
     /opt/k8sfromscratch/project.stamp: p1
 operations:
   - Kernel settings, users, the probe:
       - write /etc/modules-load.d/k8sfromscratch.conf
   - Load modules, apply settings:
-      - modprobe --all br_netfilter
-      - sysctl --quiet --write net.bridge.bridge-nf-call-iptables=1
-      - sysctl --quiet --write net.bridge.bridge-nf-call-ip6tables=1
+      - modprobe -a br_netfilter
+      - sysctl net.bridge.bridge-nf-call-iptables=1
+      - sysctl net.bridge.bridge-nf-call-ip6tables=1

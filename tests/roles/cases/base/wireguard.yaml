@@ -5,16 +5,18 @@ facts:
   MissingPackages: [wireguard-tools]
   Files: {all: as wanted}
   MissingModules: [wireguard]
+  KernelModules: {}
   MissingUsers: []
+  Sysctl:
+    net.ipv4.ip_forward: 1
+    net.bridge.bridge-nf-call-iptables: 1
+    net.bridge.bridge-nf-call-ip6tables: 1
   FirstLines:
-    /proc/sys/net/ipv4/ip_forward: 1
-    /proc/sys/net/bridge/bridge-nf-call-iptables: 1
-    /proc/sys/net/bridge/bridge-nf-call-ip6tables: 1
     /opt/k8sfromscratch/dependencies.stamp: d1
     /opt/k8sfromscratch/project.stamp: p1
 operations:
   - System packages:
-      - apt-get -qq update
+      - apt-get update
       - install wireguard-tools
   - Load modules, apply settings:
-      - modprobe --all wireguard
+      - modprobe -a wireguard

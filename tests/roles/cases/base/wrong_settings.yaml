@@ -5,17 +5,18 @@ facts:
   Files: {/etc/sysctl.d/90-k8sfromscratch.conf: absent, all: as wanted}
   MissingModules: []
   MissingUsers: []
+  Sysctl:
+    net.ipv4.ip_forward: 0
+    net.bridge.bridge-nf-call-iptables: 1
+    net.bridge.bridge-nf-call-ip6tables: 1
   FirstLines:
-    /proc/sys/net/ipv4/ip_forward: 0
-    /proc/sys/net/bridge/bridge-nf-call-iptables: 1
-    /proc/sys/net/bridge/bridge-nf-call-ip6tables: 1
     /opt/k8sfromscratch/dependencies.stamp: d1
     /opt/k8sfromscratch/project.stamp: p1
 operations:
   - System packages:
-      - apt-get -qq update
+      - apt-get update
       - install conntrack
   - Kernel settings, users, the probe:
       - write /etc/sysctl.d/90-k8sfromscratch.conf
   - Load modules, apply settings:
-      - sysctl --quiet --write net.ipv4.ip_forward=1
+      - sysctl net.ipv4.ip_forward=1

@@ -8,7 +8,7 @@ facts:
   CommandSucceeds: {all: false}
 operations:
   - The registry's package:
-      - apt-get -qq update
+      - apt-get update
       - install docker-registry
   - The registry's configuration:
       - write /etc/docker/registry/config.yml 600 docker-registry:docker-registry

@@ -10,7 +10,7 @@ facts:
   DockerImages: {}
 operations:
   - The runtime's packages:
-      - apt-get -qq update
+      - apt-get update
       - install docker.io
   - Docker's configuration:
       - write /etc/docker/daemon.json 600 root:root

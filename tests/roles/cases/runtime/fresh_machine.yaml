@@ -9,7 +9,7 @@ facts:
   CommandSucceeds: {ctr version: false}
 operations:
   - The runtime's packages:
-      - apt-get -qq update
+      - apt-get update
       - install containerd runc containernetworking-plugins
   - containerd's configuration:
       - write /etc/containerd/config.toml 600 root:root
