@@ -6,3 +6,9 @@ A role describes the desired state of a machine. The operations in `roles.lib` r
 it, and yield only the missing commands. A second run therefore yields none, and pyinfra's dry run shows exactly what
 would change. `roles.lib.services` describes when services restart.
 """
+
+from pkgutil import extend_path
+
+if __name__ == "roles":
+    # An editable installation also exposes this folder as `roles`, and before a user's folder of this name.
+    __path__ = extend_path(__path__, __name__)[1:]

@@ -1,5 +1,5 @@
 """Sphinx directives that generate reference pages from the code: `kfs-commands`, `component-flags`,
-`component-metrics` and `cluster-settings`.
+`component-metrics`, `cluster-settings` and `roles`.
 
 The flags come from the `Flags` classes of the components. The metrics come from the source text, because most
 components create them only when they start.
@@ -8,6 +8,9 @@ components create them only when they start.
 import argparse
 import ast
 import importlib
+import inspect
+import json
+import pkgutil
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
@@ -20,13 +23,14 @@ from pydantic_core import PydanticUndefined
 from sphinx.application import Sphinx
 from sphinx.util.docutils import SphinxDirective
 
-from k8sfromscratch import components
+from k8sfromscratch import components, roles
 from k8sfromscratch.cli.main import COMMANDS, build_parser
 from k8sfromscratch.client import component_metrics
 from k8sfromscratch.component_base.flags import Flags
 from k8sfromscratch.lab.spec import ClusterSpec
 from k8sfromscratch.provisioning.own_machines import OwnMachines
 from k8sfromscratch.provisioning.settings import ClusterSettings
+from k8sfromscratch.roles.lib.host_data import DERIVED
 
 COMPONENTS = Path(components.__path__[0])
 METRIC_TYPES = ("counter", "gauge", "histogram")
@@ -190,6 +194,22 @@ def _settings_table(fields: Mapping[str, FieldInfo], has_variables: bool) -> str
     return _table(("field", *(["variable of the lab"] if has_variables else []), "default", "meaning"), rows)
 
 
+def roles_markdown() -> str:
+    """Each role with its docstring and its `data_defaults`."""
+    text = ""
+    for package in sorted(each.name for each in pkgutil.iter_modules(roles.__path__) if each.ispkg):
+        module = importlib.import_module(f"{roles.__name__}.{package}")
+        for name, role in vars(module).items():
+            if hasattr(role, "deploy_name") and role.__module__ == module.__name__ and not name.startswith("_"):
+                rows = [
+                    [_code(key), DERIVED.get(key) or _code(json.dumps(value))]
+                    for key, value in getattr(role, "deploy_data", {}).items()
+                ]
+                text += f"## {name}\n\n`from {module.__name__} import {name}`\n\n{inspect.getdoc(role) or ''}\n\n"
+                text += _table(("data", "default"), rows) if rows else ""
+    return text
+
+
 def _escape(text: str) -> str:
     """Descriptions are plain text: Markdown must not interpret their characters."""
     return re.sub(r"([\\*_<>\[\]{}$])", r"\\\1", text)
@@ -211,9 +231,14 @@ class SettingsDirective(GeneratedDirective):
     markdown = staticmethod(settings_markdown)
 
 
+class RolesDirective(GeneratedDirective):
+    markdown = staticmethod(roles_markdown)
+
+
 def setup(app: Sphinx) -> dict[str, bool]:
     app.add_directive("kfs-commands", CommandsDirective)
     app.add_directive("component-flags", FlagsDirective)
     app.add_directive("component-metrics", MetricsDirective)
     app.add_directive("cluster-settings", SettingsDirective)
+    app.add_directive("roles", RolesDirective)
     return {"parallel_read_safe": True, "parallel_write_safe": True}

@@ -1,0 +1,50 @@
+"""The provisioner uses only pyinfra's public API, so that a new release of pyinfra does not break it."""
+
+import ast
+import re
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).resolve().parents[2]
+PUBLIC = re.compile(
+    r"pyinfra(\.context|\.local|\.(facts|operations)(\.\w+)?|\.connectors\.(base|ssh|util)"
+    r"|\.api(\.(arguments|command|deploy|exceptions|facts|host|inventory|operation|state))?)?"
+)
+"""The modules of pyinfra's guides for deploys, operations, facts and connectors."""
+DOCUMENTED = {"_inner", "_sudo"}
+"""`_inner` calls an operation in another one, and `_sudo` is host data."""
+
+
+def find_internals(source: str) -> Iterator[str]:
+    """Yields pyinfra's other modules that the source imports, and the private attributes that it uses beside them."""
+    nodes = list(ast.walk(ast.parse(source)))
+    modules = [node.module or "" for node in nodes if isinstance(node, ast.ImportFrom)]
+    modules += [alias.name for node in nodes if isinstance(node, ast.Import) for alias in node.names]
+    used = [module for module in modules if module.startswith("pyinfra")]
+    yield from (module for module in used if not PUBLIC.fullmatch(module))
+    for node in nodes if used else ():
+        is_private = isinstance(node, ast.Attribute) and re.match("_[a-z]", node.attr) and node.attr not in DOCUMENTED
+        if is_private and ast.unparse(node.value) not in ("self", "cls"):
+            yield node.attr
+
+
+def test_roles_and_connectors_use_only_the_public_api() -> None:
+    folders = ("roles", "inventories", "k8sfromscratch/provisioning", "examples/own_deploy")
+    files = [ROOT / "deploy.py", ROOT / "k8sfromscratch/lab/connector.py"]
+    files += [file for folder in folders for file in (ROOT / folder).rglob("*.py")]
+    assert [f"{file.relative_to(ROOT)}: {name}" for file in files for name in find_internals(file.read_text())] == []
+
+
+@pytest.mark.parametrize(
+    ("source", "found"),
+    [
+        ("from pyinfra_cli.util import load_deploy_file", ["pyinfra_cli.util"]),
+        ("from pyinfra.api.operations import run_host_op", ["pyinfra.api.operations"]),
+        ("import pyinfra\nmeta._commands", ["_commands"]),
+        ("from pyinfra.operations import apt\napt.packages._inner(self._names)", []),
+    ],
+)
+def test_internals_are_found(source: str, found: list[str]) -> None:
+    assert list(find_internals(source)) == found
