@@ -55,7 +55,7 @@ class LabConnector(SSHConnector):
                 "node_address": str(machine.address),
                 "node_ips": spec.node_addresses(machine),
             }
-            yield f"@lab/{machine.name}", data, []
+            yield f"@lab/{machine.name}", data, [machine.name]  # a group, for `--limit worker-1`
 
     def connect(self) -> None:
         try:

@@ -11,6 +11,9 @@ from collections.abc import Iterator
 from dataclasses import asdict, dataclass
 
 THIS_HOST = "this host"
+CLUSTER = "cluster"
+"""What the plan names instead of a machine for objects of the API."""
+AFTER_CONFIRMATION = "only with --prune, or after a confirmation"
 HIDDEN = "(hidden)"
 
 _SIGNS = {"create": "+", "install": "+", "start": "+", "delete": "-", "stop": "-"}

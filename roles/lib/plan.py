@@ -8,6 +8,7 @@ A dry run executes no earlier operation. An operation must therefore compare the
 not with a file that an earlier operation would write. Waiting for a service is not a change.
 """
 
+import logging
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -16,13 +17,23 @@ from pyinfra.api import Host
 from pyinfra.context import ctx_host, host, inventory, state
 
 from k8sfromscratch.provisioning.dry_run import ABSENCE, is_dry_run
-from k8sfromscratch.provisioning.plan import THIS_HOST, Change, Plan, format_change
+from k8sfromscratch.provisioning.plan import AFTER_CONFIRMATION, CLUSTER, THIS_HOST, Change, Plan, format_change
 from k8sfromscratch.roles.lib.cluster import is_absent
 
-__all__ = ["THIS_HOST", "announce", "is_dry_run", "note", "report_plan", "report_problem", "wants_diff"]
+__all__ = [
+    "THIS_HOST",
+    "announce",
+    "collect_notices",
+    "is_dry_run",
+    "note",
+    "report_plan",
+    "report_problem",
+    "wants_diff",
+]
 
 _announced: dict[tuple[str, str | None], list[Change]] = {}
 """By the name of the host and pyinfra's hash of the operation. The hash is None outside of operations."""
+_removals: list[Change] = []
 _notes: list[str] = []
 _problems: dict[str, str] = {}
 
@@ -55,12 +66,22 @@ def report_problem(text: str) -> None:
     _problems.setdefault(host.name, text)
 
 
+def collect_notices(record: logging.LogRecord) -> bool:
+    """A filter for pyinfra's logger that adds the messages of `provisioning.notices` to the plan. It keeps all records."""
+    match getattr(record, "notice", None):
+        case ("removal", subject):
+            _removals.append(Change(CLUSTER, "delete", subject, AFTER_CONFIRMATION))
+        case ("notice", text):
+            note(text)
+    return True
+
+
 def report_plan() -> None:
     """Writes the plan to the file in the host data `plan_file`, or else to pyinfra's log."""
     problems = {each.name: "its state could not be read" for each in state.failed_hosts} | _problems
     changes = [change for each in inventory if each in state.activated_hosts for change in _list_changes(each)]
     plan = Plan(
-        tuple(sorted(dict.fromkeys(changes), key=lambda change: change.machine != THIS_HOST)),
+        tuple(sorted(dict.fromkeys((*changes, *_removals)), key=lambda change: change.machine != THIS_HOST)),
         tuple(f"{name}: {problem}" for name, problem in sorted(problems.items())),
         tuple(dict.fromkeys(_notes)),
     )

@@ -19,7 +19,7 @@ from pyinfra.context import host, state
 
 from k8sfromscratch.roles.lib.cluster import is_absent
 from k8sfromscratch.roles.lib.host_data import complete_host_data, select_defaults
-from k8sfromscratch.roles.lib.plan import is_dry_run, report_plan
+from k8sfromscratch.roles.lib.plan import collect_notices, is_dry_run, report_plan
 
 __all__ = ["name_kubeconfig_at_end", "role", "select_defaults"]
 
@@ -87,6 +87,7 @@ def _has_succeeded(state: State) -> bool:
 def _get_ending() -> _Ending:
     if is_dry_run():
         state.check_for_changes = True  # `--yes` turns it off
+        logger.addFilter(collect_notices)
     ending = _Ending()
     state.add_callback_handler(ending)  # type: ignore[no-untyped-call]
     return ending

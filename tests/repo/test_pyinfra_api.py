@@ -10,7 +10,7 @@ import pytest
 ROOT = Path(__file__).resolve().parents[2]
 PUBLIC = re.compile(
     r"pyinfra(\.context|\.local|\.(facts|operations)(\.\w+)?|\.connectors\.(base|ssh|util)"
-    r"|\.api(\.(arguments|command|deploy|exceptions|facts|host|inventory|operation|state))?)?"
+    r"|\.api(\.(arguments|command|deploy|exceptions|facts|host|inventory|operation|state|util))?)?"
 )
 """The modules of pyinfra's guides for deploys, operations, facts and connectors."""
 DOCUMENTED = {"_inner", "_sudo"}
