@@ -13,6 +13,11 @@ __all__ = ["KUBERNETES_VERSION", "Cluster", "Faults", "__version__", "simulate"]
 __version__ = "0.37.0"
 """The second number is the Kubernetes release, as for client-go: 0.37.x serves Kubernetes 1.37."""
 
+DATA_FORMAT = 1
+"""Raise it if a release stores something in etcd or on disk that the release before cannot read. The provisioner then
+refuses to go back.
+"""
+
 KUBERNETES_VERSION = "v1.37.0"
 """The API level that the server has and that nodes and /version report. The schemas of `api` are of this release."""
 

@@ -1,7 +1,7 @@
 """Assigns the roles to the machines, in order.
 
 All hosts finish an operation before any host starts the next one. A role can therefore rely on what earlier roles did
-on other hosts.
+on other hosts. A running cluster changes in `rollout`: first the masters, then the workers, and then the add-ons.
 """
 
 from pyinfra.context import host
@@ -16,6 +16,7 @@ from k8sfromscratch.roles.node import node
 from k8sfromscratch.roles.pki import pki
 from k8sfromscratch.roles.preflight import has_passed, preflight
 from k8sfromscratch.roles.registry import registry
+from k8sfromscratch.roles.rollout import finish_rollout, is_first_installation, is_partial_upgrade, rollout
 from k8sfromscratch.roles.runtime import runtime
 
 
@@ -30,9 +31,14 @@ def cluster() -> None:
         # The masters start the services that the workers wait for.
         etcd()
         control_plane()
-        addons()
+        if is_first_installation():
+            addons()
         registry()
     runtime()
     node()
     log_collector()
+    rollout()
+    if "masters" in host.groups and not is_first_installation() and not is_partial_upgrade():
+        addons()
     checks()
+    finish_rollout()

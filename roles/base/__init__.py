@@ -1,32 +1,23 @@
-"""Base role of all machines: kernel settings, users for the components, and the project's Python environment.
-
-The environment is the venv /opt/k8sfromscratch. It is unpacked from the files that the control host has built
-(`provisioning.artifacts.environment`), so the machine needs no network access. Two stamp files contain the hashes of its parts: the
-dependencies, and the project's own package.
-"""
+"""Base role of all machines: kernel settings, users for the components, and the project's Python environment."""
 
 from collections.abc import Generator, Sequence
-from pathlib import Path
 from typing import Any
 
-from pyinfra.api.command import FileUploadCommand
 from pyinfra.api.operation import operation
 from pyinfra.context import host
 from pyinfra.facts.deb import DebPackages
 from pyinfra.facts.server import Sysctl
 from pyinfra.operations import apt, server
 
-from k8sfromscratch.provisioning.artifacts.environment import VENV, Environment
+from k8sfromscratch.roles.base.environment import environment, read_installed
 from k8sfromscratch.roles.lib.artifacts import get_artifacts
 from k8sfromscratch.roles.lib.cluster import get_setting, node_of
-from k8sfromscratch.roles.lib.commands import PUBLIC, File, Steps
-from k8sfromscratch.roles.lib.facts import FirstLines, MissingModules, MissingUsers
+from k8sfromscratch.roles.lib.commands import PUBLIC, File
+from k8sfromscratch.roles.lib.facts import MissingModules, MissingUsers
 from k8sfromscratch.roles.lib.files import files
 from k8sfromscratch.roles.lib.plan import announce
 from k8sfromscratch.roles.lib.role import role, select_defaults
 from k8sfromscratch.roles.lib.services import PROBE
-
-PYTHON = f"{VENV}/bin/python"
 
 PACKAGES = ("libstdc++6", "ca-certificates", "iproute2", "nftables", "iptables", "conntrack", "procps")
 USERS = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
@@ -90,7 +81,7 @@ def base() -> None:
     )
     kernel(name="Load modules, apply settings")
     users(name="Users of the components", wanted=USERS)
-    environment(name="Python environment", wanted=wanted)
+    environment(name="Python environment", wanted=wanted, installed=read_installed(wanted))
 
 
 @operation()
@@ -134,28 +125,3 @@ def users(wanted: Sequence[str]) -> Generator[str, None, None]:
         announce("create", user, "user")
     if missing:
         yield "systemd-sysusers"
-
-
-@operation()
-def environment(wanted: Environment) -> Generator[Any, None, None]:
-    """Unpacks the parts that have changed. The stamps are written last, so that an interrupted installation is
-    repeated.
-    """
-    stamps = {"dependencies": f"{VENV}/dependencies.stamp", "project": f"{VENV}/project.stamp"}
-    present = host.get_fact(FirstLines, paths=list(stamps.values()))
-    new_dependencies = present.get(stamps["dependencies"]) != wanted.dependencies_hash
-    if new_dependencies:
-        fresh = f"rm -rf {VENV} && {wanted.interpreter} -m venv --without-pip {VENV}"
-        stamp = f"echo {wanted.dependencies_hash} > {stamps['dependencies']}"
-        yield from _unpack(wanted.dependencies, wanted, wanted.site, before=fresh, after=stamp)
-    if new_dependencies or present.get(stamps["project"]) != wanted.project_hash:
-        remove_project = f"rm -rf {wanted.site}/k8sfromscratch {wanted.site}/k8sfromscratch-*"
-        stamp = f"echo {wanted.project_hash} > {stamps['project']}"
-        yield from _unpack(wanted.project, wanted, f"{wanted.site}/k8sfromscratch", before=remove_project, after=stamp)
-
-
-def _unpack(archive: Path, wanted: Environment, part: str, *, before: str, after: str) -> Generator[Any, None, None]:
-    upload_path = f"/var/tmp/{archive.name}"
-    yield FileUploadCommand(str(archive), upload_path)
-    compiling = [] if wanted.compiled else [f"{PYTHON} -m compileall -q -j 0 {part}"]
-    yield Steps(before, f"tar -xzf {upload_path} -C {wanted.site} && rm {upload_path}", *compiling, after)

@@ -12,6 +12,7 @@ from k8sfromscratch.roles.control_plane.flags import (
     controller_manager_argv,
     scheduler_argv,
     scheduler_files,
+    select_metrics_address,
 )
 from k8sfromscratch.roles.lib.cluster import get_setting
 from k8sfromscratch.roles.lib.component import component_unit
@@ -59,7 +60,11 @@ def control_plane() -> None:
     manager = [*controller_manager_argv(manager_config), *NO_PROFILES]
     scheduler = [*scheduler_argv(scheduler_config), *NO_PROFILES]
     if is_single:
-        removed_services(name="No separate services", units=[f"{CONTROLLER_MANAGER}.service", f"{SCHEDULER}.service"])
+        removed_services(
+            name="No separate services",
+            units=[f"{CONTROLLER_MANAGER}.service", f"{SCHEDULER}.service"],
+            with_rollout=True,
+        )
         text = component_unit(
             APISERVER,
             "control_plane",
@@ -79,6 +84,7 @@ def control_plane() -> None:
             description="Kubernetes API server",
         )
     )
+    address = select_metrics_address().replace("0.0.0.0", "127.0.0.1")
     services(
         name="kube-controller-manager and kube-scheduler",
         units={
@@ -96,6 +102,10 @@ def control_plane() -> None:
                 reads=[trusted_authorities(), *scheduler_inputs],
                 description="Kubernetes scheduler",
             ),
+        },
+        checks={
+            f"{CONTROLLER_MANAGER}.service": build_http_check(f"https://{address}:10257/healthz", ca="-"),
+            f"{SCHEDULER}.service": build_http_check(f"https://{address}:10259/healthz", ca="-"),
         },
     )
 

@@ -130,11 +130,15 @@ def scheduler_argv(config: File) -> list[str]:
     return SchedulerFlags(kubeconfig=config.path, config=profiles, **_secure_port(), **_build_lease_flags()).argv()
 
 
+def select_metrics_address() -> str:
+    """Returns the address on which controller manager and scheduler serve /healthz and /metrics."""
+    return "0.0.0.0" if is_monitored() else get_setting("metrics_address")
+
+
 def _secure_port() -> dict[str, Any]:
     """Returns the flags for /metrics. Users authenticate with a certificate of the cluster's CAs or with a token."""
-    address = get_setting("metrics_address")
     return {
-        "bind_address": "0.0.0.0" if is_monitored() else address,
+        "bind_address": select_metrics_address(),
         "client_ca_file": f"{REMOTE}/trusted-ca.crt",
     }
 

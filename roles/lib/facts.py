@@ -118,6 +118,10 @@ class UnitState:
     enabled: bool
     needs_reload: bool
     inputs: str
+    command: tuple[str, ...] = ()
+    """The command line of the running process."""
+    drop_ins: tuple[tuple[str, bool], ...] = ()
+    """Path of each drop-in that an administrator has added, and whether it replaces the command."""
 
 
 class Units(FactBase[dict[str, UnitState]]):
@@ -132,7 +136,12 @@ class Units(FactBase[dict[str, UnitState]]):
         """Prints the properties of all units. The inputs of a unit's process follow its properties, before the empty
         line that systemctl prints after each unit.
         """
-        inputs = "(MainPID=0) ;; (MainPID=*) grep -z ^KFS_INPUTS= /proc/${line#*=}/environ | tr '\\0' '\\n' ;;"
+        inputs = (
+            "(MainPID=0) ;; (MainPID=*) grep -z ^KFS_INPUTS= /proc/${line#*=}/environ | tr '\\0' '\\n';"
+            " echo Command=$(base64 -w 0 /proc/${line#*=}/cmdline) ;;"
+            " (Id=*) for f in /etc/systemd/system/${line#*=}.d/*.conf /run/systemd/system/${line#*=}.d/*.conf; do"
+            ' [ ! -f "$f" ] || echo "DropIn:$f=$(grep -c ^ExecStart= "$f")"; done ;;'
+        )
         show_command = (
             f"systemctl show --property=Id,ActiveState,UnitFileState,NeedDaemonReload,MainPID {' '.join(units)}"
         )
@@ -155,6 +164,12 @@ class Units(FactBase[dict[str, UnitState]]):
                 enabled=values.get("UnitFileState") == "enabled",
                 needs_reload=values.get("NeedDaemonReload") == "yes",
                 inputs=values.get("KFS_INPUTS", ""),
+                command=tuple(base64.b64decode(values.get("Command", "")).decode(errors="replace").split("\0")[:-1]),
+                drop_ins=tuple(
+                    (key.removeprefix("DropIn:"), count != "0")
+                    for key, count in values.items()
+                    if key.startswith("DropIn:")
+                ),
             )
             for unit, values in properties.items()
         }

@@ -1,15 +1,16 @@
 """Checks the health of services. Runs on a machine, and exits with 0 if all checks succeed.
 
-probe.py [--within=SECONDS --every=SECONDS] [--patience=FACTOR] UNIT CHECK [, UNIT CHECK]…
+probe.py [--within=SECONDS --every=SECONDS] [--patience=FACTOR] [--crashes=N] UNIT CHECK [, UNIT CHECK]…
 
-http URL [CA]                     the URL returns status 200
+http URL [CA [CERT KEY]]          the URL returns status 200; with the CA `-`, any certificate is accepted
 node NAME                         the Node is Ready (read with the kubelet's credentials)
 dns SERVER NAME ADDRESS           the DNS server returns ADDRESS for NAME
 run COMMAND                       the command succeeds
 
 With `--within` it repeats each check until it succeeds. If the time is over, it prints the end of the unit's log. The
 program repeats the checks itself, because starting it ten times a second would overload a machine that is starting all
-its services. `--patience=FACTOR` multiplies the time limit of each single answer, for slow machines.
+its services. `--patience=FACTOR` multiplies the time limit of each single answer, for slow machines. With
+`--crashes`, it gives up as soon as systemd has restarted one of the units this often.
 """
 
 import contextlib
@@ -25,7 +26,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 KUBECONFIG = Path("/etc/kubernetes/kubelet.kubeconfig")
-OPTIONS = {"--within", "--every", "--patience"}
+OPTIONS = {"--within", "--every", "--patience", "--crashes"}
 LOG_LINES = 40
 DNS_PORT = 53
 ANSWER_S, DNS_ANSWER_S, COMMAND_S = 5.0, 1.0, 60.0
@@ -55,8 +56,17 @@ def get(url: str, tls: Any, timeout_s: float) -> tuple[int, bytes]:
         return answer.status, answer.read()
 
 
-def answers(url: str, ca: str = "") -> Check:
-    tls = build_tls_context(cafile=ca) if ca else None
+def answers(url: str, ca: str = "", *client: str) -> Check:
+    tls = None
+    if ca == "-":
+        import ssl
+
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
+    elif ca:
+        tls = build_tls_context(cafile=ca)
+    if tls and client:
+        tls.load_cert_chain(*client)
 
     def check(patience: float) -> bool:
         status, body = get(url, tls, ANSWER_S * patience)
@@ -146,7 +156,37 @@ def succeeds(*command: str) -> Check:
 KINDS: dict[str, Callable[..., Check]] = {"http": answers, "node": node_is_ready, "dns": dns_resolves, "run": succeeds}
 
 
-def wait(create_check: Callable[[], Check], until_s: float, every_s: float, patience: float = 1) -> str | None:
+class Crashed(Exception):
+    """systemd restarts the unit again and again."""
+
+
+def watch_crashes(units: list[str], limit: int) -> Callable[[], None]:
+    """Returns a function that raises Crashed if a unit has been restarted `limit` times since this call."""
+
+    def count() -> list[int]:
+        command = ["systemctl", "show", "--value", "--property=NRestarts", *units]
+        return [int(word) for word in subprocess.run(command, capture_output=True, check=False).stdout.split()]
+
+    before, last_s = count(), time.monotonic()
+
+    def look() -> None:
+        nonlocal last_s
+        if time.monotonic() - last_s > 1:
+            last_s = time.monotonic()
+            for unit, old, new in zip(units, before, count(), strict=False):
+                if new - old >= limit:
+                    raise Crashed(unit)
+
+    return look
+
+
+def wait(
+    create_check: Callable[[], Check],
+    until_s: float,
+    every_s: float,
+    patience: float = 1,
+    look: Callable[[], None] = lambda: None,
+) -> str | None:
     """Returns None when the check succeeds, or the last problem when the time is over. Creating the check is also
     repeated, because the files that it reads may not exist yet.
     """
@@ -161,6 +201,7 @@ def wait(create_check: Callable[[], Check], until_s: float, every_s: float, pati
             why = f"{type(error).__name__}: {error}"
         if time.monotonic() + every_s > until_s:
             return why
+        look()
         time.sleep(every_s)
 
 
@@ -185,12 +226,19 @@ def main(argv: list[str]) -> int:
     options, checks = parse_arguments(list(argv))
     within_s, every_s = float(options.get("--within", 0)), float(options.get("--every", 1))
     until_s = time.monotonic() + within_s
+    crashes = int(options.get("--crashes", 0))
+    look = watch_crashes([unit for unit, _ in checks], crashes) if crashes else lambda: None
     for unit, (kind, *arguments) in checks:
-        why = wait(partial(KINDS[kind], *arguments), until_s, every_s, float(options.get("--patience", 1)))
+        try:
+            why = wait(partial(KINDS[kind], *arguments), until_s, every_s, float(options.get("--patience", 1)), look)
+            problem = f"is not healthy after {within_s:g} s ({why})"
+        except Crashed as crashed:
+            unit = why = str(crashed)
+            problem = f"has ended {crashes} times"
         if why is None:
             continue
         if within_s:
-            print(f"{unit} is not healthy after {within_s:g} s ({why}); end of its log:", flush=True)
+            print(f"{unit} {problem}; end of its log:", flush=True)
             subprocess.run(["journalctl", "--no-pager", f"--lines={LOG_LINES}", f"--unit={unit}"], check=False)
         return 1
     return 0

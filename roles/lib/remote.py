@@ -5,13 +5,13 @@
 
 import shlex
 import threading
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Iterator
 from dataclasses import dataclass, field
 from typing import Any
 
 from paramiko import SSHException
 from pyinfra.api import FunctionCommand, Host, StringCommand, operation
-from pyinfra.context import ctx_host, host
+from pyinfra.context import ctx_host, host, state
 
 ELEVATION = ("_sudo", "_sudo_password", "_use_sudo_login", "_doas", "_su_user", "_temp_dir")
 """pyinfra's arguments that make a command run as root."""
@@ -55,7 +55,7 @@ def run_on(machine: Host, command: str, *, stdin: str = "", timeout_s: float = 3
 class _Run:
     lock: Any = field(default_factory=threading.Lock)
     has_begun: bool = False
-    problem: str = ""
+    has_failed: bool = False
 
 
 _runs: dict[str | None, _Run] = {}
@@ -64,26 +64,37 @@ _runs: dict[str | None, _Run] = {}
 
 @operation()
 def once(function: Callable[[], object], is_needed: Callable[[], bool] = lambda: True) -> Generator[Any, None, None]:
-    """Calls `function` once for all hosts that have this operation. If it raises StepFailed, all of them fail.
+    """Calls `function` once for all hosts that have this operation. If it raises StepFailed, the run ends.
 
     `is_needed` returns whether the function would change the current host, and must change nothing. The function runs
     if this is true for any host.
     """
-    run = _runs.setdefault(host.current_op_hash, _Run())
-
-    def call(state: Any, host: Any) -> None:
-        with run.lock:
-            if not run.has_begun:
-                run.has_begun, run.problem = True, "the step ended with an unexpected error"
-                try:
-                    function()
-                    run.problem = ""
-                except StepFailed as error:
-                    run.problem = str(error)
-
     if is_needed():
-        yield FunctionCommand(call, (), {})
+        yield FunctionCommand(_mark_changed, (), {})
+        yield from run_once(function)
+
+
+def _mark_changed(state: Any, host: Any) -> None:
+    """pyinfra counts an operation as a change if it yields a command, and stops at the first one in a dry run."""
+
+
+def run_once(function: Callable[[], object]) -> Iterator[str]:
+    """The same as `once` inside an operation that is executed, but does not count as a change."""
+    run = _runs.setdefault(host.current_op_hash, _Run())
+    problem = "the step has failed: see the other hosts"
     with run.lock:
-        problem = run.problem
-    if problem:
-        yield f"printf '%s\\n' {shlex.quote(problem)} >&2; exit 1"
+        if not run.has_begun:
+            run.has_begun = run.has_failed = True
+            try:
+                function()
+                run.has_failed = False
+            except StepFailed as error:
+                problem = str(error)
+    if run.has_failed:
+        state.config.FAIL_PERCENT = 0
+        yield build_failure(problem)
+
+
+def build_failure(problem: str) -> str:
+    """Returns a command that fails with this message."""
+    return f"printf '%s\\n' {shlex.quote(problem)} >&2; exit 1"

@@ -17,8 +17,11 @@ from pyinfra.context import ctx_host, ctx_inventory, ctx_state
 from pyinfra.facts.deb import DebPackages
 from pyinfra.facts.server import Sysctl
 
+from k8sfromscratch import DATA_FORMAT, __version__
+from k8sfromscratch.core.lifecycle.rollout import Release
+from k8sfromscratch.provisioning.artifacts.environment import VENV
 from k8sfromscratch.roles.addons import UnappliedObjects
-from k8sfromscratch.roles.lib.commands import Steps
+from k8sfromscratch.roles.lib.commands import File, Steps
 from k8sfromscratch.roles.lib.facts import (
     CommandSucceeds,
     ContainerdImages,
@@ -31,6 +34,8 @@ from k8sfromscratch.roles.lib.facts import (
     Units,
     UnitState,
 )
+from k8sfromscratch.roles.lib.installed_code import Installed, InstalledRelease
+from k8sfromscratch.roles.lib.pending import forget_pending, get_pending
 from k8sfromscratch.roles.lib.services import inputs_of
 from tests.roles.shipping import build_state, shipping
 
@@ -87,6 +92,17 @@ class Machine:
             states[name] = UnitState(unit.inputs != "", unit.enabled, self.loaded.get(name, "") != on_disk, unit.inputs)
         return states
 
+    def _installed(self) -> Installed:
+        stamps = self._texts([f"{VENV}/dependencies.stamp", f"{VENV}/project.stamp"])
+        release = Release(__version__, DATA_FORMAT, " ".join(stamps.values())) if len(stamps) == 2 else None
+        return Installed(release, units=tuple(self.units), has_checkpoint=True)
+
+    def roll_out(self, units: dict[str, str]) -> None:
+        """Does what the role `rollout` would do with the pending units. tests/e2e/clusters tests that role."""
+        if units:
+            written = [File(SYSTEMD + name, text) for name, text in units.items()]
+            self.execute(Steps("systemctl daemon-reload", f"systemctl restart {' '.join(units)}", files=written))
+
     _FACTS: Any = field(
         default_factory=lambda: {
             Files: Machine._files,
@@ -94,6 +110,7 @@ class Machine:
             Units: Machine._units,
             DebPackages: lambda self: {package: {"1"} for package in self.packages},
             Sysctl: lambda self, keys: {key: int(self.sysctls[key]) for key in keys if key in self.sysctls},
+            InstalledRelease: Machine._installed,
             MissingUsers: lambda self, users: [each for each in users if each not in self.users],
             MissingModules: lambda self, modules: [],
             ContainerdImages: lambda self: self.images,
@@ -191,9 +208,10 @@ _COMMANDS: list[tuple[str, Callable[..., None]]] = [
     ),
     (r"rm (?:-rf )?(.+) && echo (\S+) > (\S+)", Machine._stamp),
     (r"rm -rf \S+ && /usr/bin/python3[.]\d+ -m venv .+", _nothing),
-    (r"rm -rf \S+/k8sfromscratch \S+/k8sfromscratch-\*", _nothing),
-    (r"tar -xzf (\S+) -C \S+ && rm \S+", lambda self, archive: self.contents.pop(archive)),
-    (r"/opt/k8sfromscratch/bin/python -m compileall .+", _nothing),
+    (r"rm -rf \S+ \S+/k8sfromscratch \S+/k8sfromscratch-\*", _nothing),
+    (r"umask 022", _nothing),
+    (r"tar -xzmf (\S+) -C \S+ && rm \S+", lambda self, archive: self.contents.pop(archive)),
+    (r"/usr/bin/python3[.]\d+ -m compileall .+", _nothing),
     (r"echo (\S+) > (\S+)", Machine._write_stamp),
     (r"/opt/k8sfromscratch/bin/python /usr/local/lib/k8sfromscratch/apply.py (.+)", Machine._apply),
     (r"\S+/python \S+/probe.py (?:--patience=\S+ )?--within=.+", lambda self: setattr(self, "healthy", True)),
@@ -270,7 +288,10 @@ def run_role(
             setattr(module, name, executed(operation))
         reached = build_state(hosts, hosts.__contains__)
         with ctx_host.use(host), ctx_inventory.use(Inventory(hosts)), ctx_state.use(reached), shipping(**arguments):
+            forget_pending()
             role._inner()  # type: ignore[attr-defined]
+            machine.roll_out(get_pending().units)
+            forget_pending()
     finally:
         for name, operation in replaced.items():
             setattr(module, name, operation)

@@ -37,9 +37,13 @@ import yaml
 from pyinfra.api.command import FileUploadCommand, FunctionCommand
 from pyinfra.context import ctx_host, ctx_inventory, ctx_state
 
+from k8sfromscratch import DATA_FORMAT, __version__
+from k8sfromscratch.core.lifecycle.rollout import Release
 from k8sfromscratch.roles.lib import files
 from k8sfromscratch.roles.lib.commands import File, Steps
 from k8sfromscratch.roles.lib.facts import FileState, UnitState
+from k8sfromscratch.roles.lib.installed_code import Installed
+from k8sfromscratch.roles.lib.pending import forget_pending, get_pending
 from k8sfromscratch.roles.lib.services import UNIT_MODE, inputs_of
 from tests.roles.shipping import build_state, shipping
 
@@ -121,6 +125,9 @@ class Facts:
         given = self._given[name]
         if name in self._resolve:
             return self._resolve[name](given)
+        if name == "InstalledRelease":
+            code = {key: Release(__version__, DATA_FORMAT, given[key]) for key in ("current", "next") if key in given}
+            return Installed(**{**given, **code}, has_checkpoint=True)
         if name == "Files":
             return {
                 path: state
@@ -207,8 +214,9 @@ def _changes(entry: Any, **other: str) -> dict[str, Any]:
 _WORDS: list[tuple[str, str]] = [
     (r"DEBIAN_FRONTEND=noninteractive apt-get .*Lock::Timeout=\d+ (.+)", r"install \1"),
     (r"rm -rf (\S+) && (\S+) -m venv .+", r"a new venv \1 of \2"),
-    (r"rm -rf (\S+)/k8sfromscratch \S+/k8sfromscratch-\*", r"remove our package"),
-    (r"tar -xzf \S+/([^/ ]+) -C (\S+) && rm \S+", r"unpack \1 into \2"),
+    (r"rm -rf \S+ \S+/k8sfromscratch \S+/k8sfromscratch-\*", r"remove our package"),
+    (r"rm -rf (\S+) && mkdir .*", r"an empty \1 for the same dependencies"),
+    (r"tar -xzmf \S+/([^/ ]+) -C (\S+) && rm \S+", r"unpack \1 into \2"),
     (r"\S+ -m compileall \S+ -j 0 (\S+)", r"compile \1"),
     (r"echo (\S+) > (\S+)", r"stamp \2 \1"),
     (r"ctr --namespace k8s.io images import --no-unpack \S+/([^/ ]+) && ctr .* label .* && rm \S+", r"import \1"),
@@ -237,7 +245,7 @@ def words(commands: list[Any]) -> list[str]:
             told.append(f"{command.function.__name__} {Path(file.path).name} {file.mode}")
         elif isinstance(command, Steps):
             told += [_told(file) for file in command.files]
-            told += [_in_words(each) for each in command.commands]
+            told += [_in_words(each) for each in command.commands if not each.startswith("umask")]
         else:
             told.append(_in_words(str(command)))
     return told
@@ -302,7 +310,14 @@ def run(
         stack.enter_context(ctx_inventory.use(_Inventory(members)))
         stack.enter_context(ctx_state.use(build_state(reached, limit.__contains__)))
         stack.enter_context(shipping(**{**arguments, **case.arguments}))
+        forget_pending()
+        stack.callback(forget_pending)
         role._inner()  # type: ignore[attr-defined]
+        pending = get_pending()
+        left = ["switch to the new code"] * pending.has_code
+        left += [f"remove {unit}" for unit, text in pending.units.items() if not text]
+        if left := left + [f"restart {unit} ({reason})" for unit, reason in pending.reasons.items()]:
+            done.append({"Left to the rollout": left})
     if unasked := facts.unasked():
         raise BadCase(f"the role never asks {', '.join(unasked)}")
     return done

@@ -67,7 +67,7 @@ def test_units_have_the_inputs_of_their_process(tmp_path: Path) -> None:
         output = ask(command, PATH=f"{tmp_path}:{os.environ['PATH']}")
         process.stdin.close()
     assert fact.process(output) == {
-        "etcd.service": UnitState(active=True, enabled=True, needs_reload=False, inputs="0123abcd"),
+        "etcd.service": UnitState(active=True, enabled=True, needs_reload=False, inputs="0123abcd", command=("cat",)),
         "kubelet.service": UnitState(active=False, enabled=False, needs_reload=True, inputs=""),
         "unheard-of.service": UnitState(active=False, enabled=False, needs_reload=False, inputs=""),
     }

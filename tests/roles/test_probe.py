@@ -137,7 +137,7 @@ def test_the_roles_use_checks_that_the_probe_knows() -> None:
         {
             "kube-apiserver.service": build_http_check("https://127.0.0.1:6443/readyz", ca="/etc/ca.crt"),
             "containerd.service": "run ctr version",
-        },
+        }.items(),
         "--within=60",
     )
     _python, _script, *words = line.split()

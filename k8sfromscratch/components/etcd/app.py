@@ -49,7 +49,14 @@ from k8sfromscratch.components.etcd.watch import WatchHub
 from k8sfromscratch.storage.disk.wal import WalError
 from k8sfromscratch.storage.engine.data_directory import identity
 from k8sfromscratch.storage.engine.engine import QUOTA_BYTES, Engine
-from k8sfromscratch.storage.engine.group import Group, MemberInfo, MemberRemoved
+from k8sfromscratch.storage.engine.group import (
+    BadTransferee,
+    Group,
+    MemberInfo,
+    MemberRemoved,
+    NotLeader,
+    TransferTimedOut,
+)
 from k8sfromscratch.storage.engine.lessor import CHECKPOINT_EVERY_S
 from k8sfromscratch.storage.interface import DiskFailed, StorageError, Unavailable
 
@@ -201,7 +208,7 @@ class _Server:
         """Serves until it is canceled or a part fails that the member needs."""
         flags = self._flags
         async with _listening(self._members), self._metrics_ports(), asyncio.TaskGroup() as tasks:
-            tasks.create_task(self._engine.run(), name="engine")
+            engine = tasks.create_task(self._engine.run(), name="engine")
             tasks.create_task(self._peers.run(), name="peers")
             await self._publish()
             if flags.experimental_initial_corrupt_check:
@@ -216,7 +223,23 @@ class _Server:
                 checks = corruption.check_periodically(self._member, self._peers, flags.experimental_corrupt_check_time)
                 tasks.create_task(checks, name="corruption checks")
             async with _listening(self._clients):
-                await asyncio.get_running_loop().create_future()
+                try:
+                    await asyncio.get_running_loop().create_future()
+                finally:
+                    if not engine.done():
+                        await self._hand_over()
+
+    async def _hand_over(self) -> None:
+        """Transfers the leadership before the member stops, as upstream does. Writes then need not wait for an
+        election.
+        """
+        status = self._engine.status()
+        others = {
+            voter: each.match for voter, each in status.members.items() if voter != status.id and not each.learner
+        }
+        if others:
+            with contextlib.suppress(NotLeader, BadTransferee, TransferTimedOut):
+                await self._engine.transfer_leadership(max(others, key=others.__getitem__))
 
     async def close(self) -> None:
         self._gate.close()

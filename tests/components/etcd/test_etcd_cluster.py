@@ -44,6 +44,15 @@ def test_leadership_transfer(cluster: EtcdCluster) -> None:
     assert cluster.leader() is follower
 
 
+def test_a_leader_that_stops_hands_over_without_an_election_timeout(tmp_path: Path) -> None:
+    """A new leader exists when the process has ended."""
+    with EtcdCluster(tmp_path, 3) as cluster:
+        leader = cluster.leader()
+        others = [member for member in cluster.members if member is not leader]
+        leader.stop()
+        assert {member.status().leader for member in others} & {member.id for member in others}
+
+
 def test_killed_leader_is_replaced_and_its_leases_continue(cluster: EtcdCluster) -> None:
     leader, follower = cluster.roles()
     granted = follower.call("Lease/LeaseGrant", m.LeaseGrantRequest(TTL=60), m.LeaseGrantResponse)

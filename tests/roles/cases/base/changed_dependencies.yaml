@@ -9,9 +9,7 @@ facts:
     net.ipv4.ip_forward: 1
     net.bridge.bridge-nf-call-iptables: 1
     net.bridge.bridge-nf-call-ip6tables: 1
-  FirstLines:
-    /opt/k8sfromscratch/dependencies.stamp: d0
-    /opt/k8sfromscratch/project.stamp: p1
+  InstalledRelease: {current: d0 p1}
 operations:
   - Python environment:
       - a new venv /opt/k8sfromscratch of /usr/bin/python3.11

@@ -9,9 +9,7 @@ facts:
     net.ipv4.ip_forward: 1
     net.bridge.bridge-nf-call-iptables: 1
     net.bridge.bridge-nf-call-ip6tables: 1
-  FirstLines:
-    /opt/k8sfromscratch/dependencies.stamp: d1
-    /opt/k8sfromscratch/project.stamp: p0
+  InstalledRelease: {current: d1 p0}
 operations:
   - Python environment:
       - remove our package

@@ -10,9 +10,7 @@ facts:
     net.ipv4.ip_forward: 0
     net.bridge.bridge-nf-call-iptables: absent
     net.bridge.bridge-nf-call-ip6tables: absent
-  FirstLines:
-    /opt/k8sfromscratch/dependencies.stamp: absent
-    /opt/k8sfromscratch/project.stamp: absent
+  InstalledRelease: {}
 operations:
   - System packages:
       - apt-get update

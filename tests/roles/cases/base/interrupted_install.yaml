@@ -1,4 +1,4 @@
-about: the dependencies were unpacked, but the project's package was not
+about: an incomplete installation begins again
 groups: [workers]
 facts:
   MissingPackages: []
@@ -9,11 +9,12 @@ facts:
     net.ipv4.ip_forward: 1
     net.bridge.bridge-nf-call-iptables: 1
     net.bridge.bridge-nf-call-ip6tables: 1
-  FirstLines:
-    /opt/k8sfromscratch/dependencies.stamp: d1
-    /opt/k8sfromscratch/project.stamp: absent
+  InstalledRelease: {}
 operations:
   - Python environment:
+      - a new venv /opt/k8sfromscratch of /usr/bin/python3.11
+      - unpack dependencies-d1.tar.gz into /opt/k8sfromscratch/lib/python3.11/site-packages
+      - stamp /opt/k8sfromscratch/dependencies.stamp d1
       - remove our package
       - unpack project-p1.tar.gz into /opt/k8sfromscratch/lib/python3.11/site-packages
       - stamp /opt/k8sfromscratch/project.stamp p1

@@ -10,9 +10,7 @@ facts:
     net.ipv4.ip_forward: 1
     net.bridge.bridge-nf-call-iptables: absent
     net.bridge.bridge-nf-call-ip6tables: absent
-  FirstLines:
-    /opt/k8sfromscratch/dependencies.stamp: d1
-    /opt/k8sfromscratch/project.stamp: p1
+  InstalledRelease: {current: d1 p1}
 operations:
   - Kernel settings, users, the probe:
       - write /etc/modules-load.d/k8sfromscratch.conf

@@ -4,9 +4,6 @@ data: {node_port_range: 31000-31999}
 facts:
   Files: {/etc/systemd/system/kube-apiserver.service: changed, all: as wanted}
   Units: {kube-apiserver.service: changed, all: as wanted}
-  CommandSucceeds: {all: true}
 operations:
-  - kube-apiserver:
-      - write /etc/systemd/system/kube-apiserver.service 600 root:root
-      - systemctl daemon-reload
-      - systemctl restart kube-apiserver.service
+  - Left to the rollout:
+      - restart kube-apiserver.service (its flags or files have changed)

@@ -7,7 +7,5 @@ facts:
 operations:
   - Certificates and kubeconfigs:
       - write /etc/kubernetes/scheduler.kubeconfig 600 kube-scheduler:kube-scheduler
-  - kube-controller-manager and kube-scheduler:
-      - write /etc/systemd/system/kube-scheduler.service 600 root:root
-      - systemctl daemon-reload
-      - systemctl restart kube-scheduler.service
+  - Left to the rollout:
+      - restart kube-scheduler.service (its flags or files have changed)

@@ -7,10 +7,7 @@ facts:
     /etc/systemd/system/kube-apiserver.service: changed
     all: as wanted
   Units: {kube-apiserver.service: changed, all: as wanted}
-  CommandSucceeds: {all: true}
 operations:
   - Certificates and kubeconfigs: [write /etc/kubernetes/authentication.yaml 600 kube-apiserver:kube-apiserver]
-  - kube-apiserver:
-      - write /etc/systemd/system/kube-apiserver.service 600 root:root
-      - systemctl daemon-reload
-      - systemctl restart kube-apiserver.service
+  - Left to the rollout:
+      - restart kube-apiserver.service (its flags or files have changed)

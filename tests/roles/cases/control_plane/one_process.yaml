@@ -9,15 +9,12 @@ facts:
     /etc/systemd/system/kube-apiserver.service: changed
     all: as wanted
   Units: {kube-apiserver.service: changed, all: as wanted}
-  CommandSucceeds: {all: true}
 operations:
   - Certificates and kubeconfigs:
       - write /etc/kubernetes/pki/signer-ca.key 600 kube-apiserver:kube-apiserver
       - write /etc/kubernetes/controller-manager.kubeconfig 600 kube-apiserver:kube-apiserver
       - write /etc/kubernetes/scheduler.kubeconfig 600 kube-apiserver:kube-apiserver
-  - No separate services:
-      - systemctl --quiet disable --now kube-controller-manager.service kube-scheduler.service && rm -f /etc/systemd/system/kube-controller-manager.service /etc/systemd/system/kube-scheduler.service && systemctl daemon-reload
-  - kube-apiserver:
-      - write /etc/systemd/system/kube-apiserver.service 600 root:root
-      - systemctl daemon-reload
-      - systemctl restart kube-apiserver.service
+  - Left to the rollout:
+      - remove kube-controller-manager.service
+      - remove kube-scheduler.service
+      - restart kube-apiserver.service (its flags or files have changed)

@@ -4,7 +4,5 @@ facts:
   Files: {/etc/systemd/system/etcd.service: changed, all: as wanted}
   Units: {etcd.service: changed}
 operations:
-  - etcd:
-      - write /etc/systemd/system/etcd.service 600 root:root
-      - systemctl daemon-reload
-      - systemctl restart etcd.service
+  - Left to the rollout:
+      - restart etcd.service (its flags or files have changed)

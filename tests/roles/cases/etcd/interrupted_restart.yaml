@@ -4,5 +4,5 @@ facts:
   Files: {all: as wanted}
   Units: {etcd.service: changed}
 operations:
-  - etcd:
-      - systemctl restart etcd.service
+  - Left to the rollout:
+      - restart etcd.service (its flags or files have changed)

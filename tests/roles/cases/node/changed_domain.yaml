@@ -4,9 +4,6 @@ data: {cluster_domain: other.local}
 facts:
   Files: {/etc/systemd/system/kubelet.service: changed, all: as wanted}
   Units: {kubelet.service: changed, all: as wanted}
-  CommandSucceeds: {all: true}
 operations:
-  - kubelet, kube-proxy and flannel:
-      - write /etc/systemd/system/kubelet.service 600 root:root
-      - systemctl daemon-reload
-      - systemctl restart kubelet.service
+  - Left to the rollout:
+      - restart kubelet.service (its flags or files have changed)

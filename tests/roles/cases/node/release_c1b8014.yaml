@@ -3,11 +3,8 @@ groups: [workers]
 facts:
   Files: {/etc/kubernetes/flannel.kubeconfig: left over, /etc/systemd/system/flanneld.service: changed, all: as wanted}
   Units: {flanneld.service: changed, all: as wanted}
-  CommandSucceeds: {all: true}
 operations:
   - Certificates and kubeconfigs:
       - rm -f /etc/kubernetes/flannel.kubeconfig
-  - kubelet, kube-proxy and flannel:
-      - write /etc/systemd/system/flanneld.service 600 root:root
-      - systemctl daemon-reload
-      - systemctl restart flanneld.service
+  - Left to the rollout:
+      - restart flanneld.service (its flags or files have changed)

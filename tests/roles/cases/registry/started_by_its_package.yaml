@@ -4,7 +4,7 @@ data: {registry: true}
 facts:
   MissingPackages: []
   Files: {all: as wanted}
-  Units: {docker-registry.service: changed}
+  Units: {docker-registry.service: {wanted: true, inputs: ''}}
   CommandSucceeds: {all: true}
 operations:
   - Registry:

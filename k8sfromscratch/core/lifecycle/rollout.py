@@ -1,0 +1,138 @@
+"""Decides how a running cluster gets new code or settings: the order of machines, and when a step is not safe.
+
+    masters, one at a time ─► workers, one at a time ─► add-ons
+
+Going back uses the opposite order of machines, so that no node is ever newer than the masters.
+"""
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+
+ETCD, APISERVER, KUBELET = "etcd.service", "kube-apiserver.service", "kubelet.service"
+CONTAINER_FLAGS = ("--cgroup-driver", "--container-runtime-endpoint", "--cpu-manager-policy", "--memory-manager-policy")
+"""Flags of the kubelet that running containers cannot follow. Source: kubernetes.io, "Container Runtimes" and "Control
+CPU Management Policies on the Node".
+"""
+
+
+@dataclass(frozen=True)
+class Release:
+    """The project's code on a machine. `identity` is the hash of its files, and `data_format` its DATA_FORMAT."""
+
+    version: str
+    data_format: int
+    identity: str
+
+    @property
+    def minor(self) -> int:
+        return int(self.version.split(".")[1])
+
+    def __str__(self) -> str:
+        return f"{self.version} ({self.identity[-16:][:8]})"
+
+
+@dataclass(frozen=True)
+class History:
+    """What a machine can go back to."""
+
+    is_master: bool
+    current: Release | None
+    earlier: Release | None
+    """The release before the last upgrade. None if the machine has had no upgrade, or has gone back already."""
+    is_unfinished: bool = False
+    """True if a deployment has restarted services, and has not confirmed that the cluster is healthy."""
+    is_going_back: bool = False
+    """True if a rollback has begun on the machine."""
+    changed_since: tuple[str, ...] = ()
+    """Paths of the units and settings that have changed after that upgrade."""
+
+
+def check_version(name: str, installed: Release, wanted: Release) -> str | None:
+    """Returns why the machine `name` must not get the release `wanted`, or None."""
+    if wanted.data_format < installed.data_format:
+        return (
+            f"{name} runs {installed}, and {wanted} cannot read the data that it has stored: use {installed.version} or"
+            " a later version, or restore a backup from before the upgrade on new machines"
+        )
+    if abs(wanted.minor - installed.minor) > 1:
+        step = installed.minor + (1 if wanted.minor > installed.minor else -1)
+        return (
+            f"{name} runs {installed}, and {wanted.version} is more than one minor version away: deploy a version"
+            f" {installed.version.split('.')[0]}.{step} first"
+        )
+    return None
+
+
+def order_machines(masters: Sequence[str], workers: Sequence[str], is_healthy: Mapping[str, bool]) -> list[str]:
+    """Returns the order of an upgrade. Masters whose member of etcd is not healthy come first, because their restart
+    costs no vote and may repair them.
+    """
+    return [*sorted(masters, key=lambda name: is_healthy.get(name, True)), *workers]
+
+
+def check_quorum(name: str, is_healthy: Mapping[str, bool]) -> str | None:
+    """Returns why the member `name` must not restart now, or None. `is_healthy` contains all members.
+
+    With one or two members, each restart interrupts etcd, so waiting would not help.
+    """
+    majority = len(is_healthy) // 2 + 1
+    others = sum(healthy for other, healthy in is_healthy.items() if other != name)
+    if len(is_healthy) < 3 or not is_healthy[name] or others >= majority:
+        return None
+    sick = ", ".join(other for other, healthy in is_healthy.items() if not healthy)
+    return (
+        f"etcd would lose its quorum while {name} restarts, because it is not healthy on {sick}: start or replace"
+        " these masters, and deploy again"
+    )
+
+
+def needs_drain(running: Iterable[str], wanted: Iterable[str]) -> bool:
+    """Returns whether the containers of a node must restart if its kubelet gets the command line `wanted`."""
+
+    def select(words: Iterable[str]) -> dict[str, str]:
+        return {flag: value for flag, _, value in (word.partition("=") for word in words) if flag in CONTAINER_FLAGS}
+
+    return select(running) != select(wanted)
+
+
+def describe_effect(unit: str, *, masters: int, is_drained: bool) -> str:
+    """Returns what users notice while the unit restarts."""
+    if unit in (ETCD, APISERVER):
+        return "the other masters serve the API" if masters >= 3 else "the API is away for some seconds"
+    return "the node is drained, so its pods restart" if unit == KUBELET and is_drained else "pods keep running"
+
+
+def check_way_back(machines: Mapping[str, History]) -> str | None:
+    """Returns why the stored data do not allow the earlier release, or None. Only masters store data."""
+    for name, each in machines.items():
+        if each.is_master and each.current and each.earlier and each.earlier.data_format < each.current.data_format:
+            return (
+                f"{name} has run {each.current}, and {each.earlier} cannot read the data that it has stored: stay with"
+                " this version, or restore a backup from before the upgrade on new machines"
+            )
+    return None
+
+
+def plan_rollback(machines: Mapping[str, History]) -> list[str] | str:
+    """Returns the machines that go back, in order, or the reason why none may. `machines` is in the order of upgrades.
+
+    If a deployment is unfinished, only that one is taken back. An interrupted rollback continues.
+    """
+    chosen = {name: each for name, each in machines.items() if each.is_unfinished and not each.is_going_back}
+    if chosen:
+        return check_way_back(chosen) or list(reversed(chosen))
+    # The masters are upgraded first and go back last, so the first machine knows the last upgrade.
+    first = next((each for each in machines.values() if each.earlier or each.is_going_back), None)
+    if first is None or (target := first.earlier or first.current) is None:
+        return "no machine has an earlier version: the cluster has had no upgrade, or has gone back already"
+    instead = f"install {target.version} on this host and deploy instead"
+    chosen = {name: each for name, each in machines.items() if each.is_going_back or each.current not in (None, target)}
+    for name, each in chosen.items():
+        if not each.is_going_back and each.earlier != target:
+            return f"{name} has not run {target} before its present version: {instead}"
+        if not each.is_going_back and each.changed_since:
+            return (
+                f"{name} has had other changes since the upgrade ({', '.join(each.changed_since)}), which a rollback"
+                f" would lose: take them back in the cluster's file and deploy first, or {instead}"
+            )
+    return check_way_back(chosen) or list(reversed(chosen))
