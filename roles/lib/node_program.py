@@ -153,6 +153,8 @@ class Drain:
         self._api, self._names = api, names
         self._awaited: dict[str, Replacement] = {}
         """By the controller's UID."""
+        self._first: dict[str, set[str]] = {}
+        """UIDs of the pods that each node had at first. Later pods tolerate the cordon, and would return each time."""
 
     def advance(self) -> list[str]:
         """Evicts the pods that may leave now. Returns the remaining pods with the reason, empty at the end."""
@@ -161,8 +163,9 @@ class Drain:
         for name in self._names:
             node = self._api.request("GET", f"/api/v1/nodes/{name}")
             if node and is_ready(node):  # otherwise no kubelet would end the pods
-                pods = filter(must_leave, self._api.list(f"/api/v1/pods?fieldSelector=spec.nodeName%3D{name}"))
-                remaining += [self._evict(pod) for pod in pods]
+                pods = self._api.list(f"/api/v1/pods?fieldSelector=spec.nodeName%3D{name}")
+                first = self._first.setdefault(name, {pod["metadata"]["uid"] for pod in pods})
+                remaining += [self._evict(pod) for pod in pods if pod["metadata"]["uid"] in first and must_leave(pod)]
         return remaining
 
     @property

@@ -26,6 +26,7 @@ from k8sfromscratch.components.apiserver.identity.client_certificates import Cli
 from k8sfromscratch.components.apiserver.identity.shared_secrets import authenticate_bootstrap_token
 from k8sfromscratch.components.apiserver.identity.tokens import InvalidToken, TokenVerifier
 from k8sfromscratch.components.apiserver.requests.front_proxy import FrontProxy
+from k8sfromscratch.core.apiserver.authn.revocation import is_revoked
 from k8sfromscratch.core.apiserver.authz.types import ANONYMOUS, UserInfo
 from k8sfromscratch.core.protocols.streams.websocket_handshake import BEARER_PROTOCOL
 from k8sfromscratch.core.view import View
@@ -54,7 +55,7 @@ class Authenticator:
     async def authenticate(self, request: Request, view: View) -> UserInfo:
         """Returns the user of a request. Raises Unauthorized if its credentials are invalid or missing."""
         if request.peer_certificate is not None:
-            user = self._authenticate_certificate(request, request.peer_certificate)
+            user = self._authenticate_certificate(request, request.peer_certificate, view)
             if user is not None:
                 return user
         token = bearer_token(request.headers)
@@ -100,10 +101,13 @@ class Authenticator:
             raise InvalidToken(f"the token is for the API, not for {list(audiences)}")
         return user, for_api
 
-    def _authenticate_certificate(self, request: Request, der: bytes) -> UserInfo | None:
+    def _authenticate_certificate(self, request: Request, der: bytes, view: View) -> UserInfo | None:
         certificate = self.certificates.verify(der, self.clock.now())
         if certificate is None:
             log.warning("a client certificate from %s has expired", request.remote)
+            return None
+        if is_revoked(certificate.common_name, certificate.not_before, certificate.fingerprint, view):
+            log.warning("the client certificate of %s from %s is revoked", certificate.common_name, request.remote)
             return None
         if self.front_proxy is not None and certificate.is_front_proxy:
             user = _read_proxy_user(self.front_proxy, certificate, request)

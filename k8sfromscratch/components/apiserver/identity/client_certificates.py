@@ -31,6 +31,8 @@ class VerifiedCertificate:
     user: UserInfo | None
     is_front_proxy: bool
     expires: float
+    not_before: datetime
+    fingerprint: str
 
 
 class ClientCertificates:
@@ -64,7 +66,7 @@ class ClientCertificates:
         groups = tuple(
             str(part.value) for part in certificate.subject.get_attributes_for_oid(NameOID.ORGANIZATION_NAME)
         )
-        credential = f"X509SHA256={hashlib.sha256(der).hexdigest()}"
+        fingerprint = hashlib.sha256(der).hexdigest()
         user = None
         # With --requestheader-client-ca-file, TLS also accepts certificates of the proxy's CAs and their intermediates.
         # Only certificates that a client CA has signed directly identify users then.
@@ -72,9 +74,12 @@ class ClientCertificates:
             user = UserInfo(
                 common_name,
                 (*groups, "system:authenticated"),
-                extra={"authentication.kubernetes.io/credential-id": (credential,)},
+                extra={"authentication.kubernetes.io/credential-id": (f"X509SHA256={fingerprint}",)},
             )
-        return VerifiedCertificate(common_name, user, is_front_proxy, certificate.not_valid_after_utc.timestamp())
+        expires = certificate.not_valid_after_utc.timestamp()
+        return VerifiedCertificate(
+            common_name, user, is_front_proxy, expires, certificate.not_valid_before_utc, fingerprint
+        )
 
 
 def _is_signed_by(certificate: x509.Certificate, authorities: Sequence[x509.Certificate]) -> bool:

@@ -1,1 +1,1 @@
-"""Users of external OIDC issuers: the apiserver's configuration file, and the mapping of a token's claims to a user."""
+"""Decisions of authentication: the configuration file, the users of OIDC tokens, and revoked certificates of nodes."""

@@ -1,0 +1,39 @@
+"""Decides whether the client certificate of a node is revoked. Kubernetes has no revocation, so a kubelet registers its
+node again after an administrator has deleted it.
+
+The ConfigMap kube-system/revoked-nodes has an entry for each name of a removed node:
+
+    worker-2: 2026-03-01T12:00:00Z              certificates that were issued until then are revoked
+    worker-3: 2026-03-01T12:00:00Z 9f86d081…    except the one with this SHA-256 hash
+
+A later machine with the same name gets a later certificate. The exception is for a machine that takes over a name: its
+certificate exists before the old machine is locked out.
+"""
+
+from datetime import datetime, timedelta
+
+from k8sfromscratch.api.registry import CONFIG_MAPS
+from k8sfromscratch.api.times import parse_time
+from k8sfromscratch.core.apiserver.authz.node import NODE_USER_PREFIX
+from k8sfromscratch.core.view import View
+
+NAMESPACE, NAME = "kube-system", "revoked-nodes"
+BACKDATED = timedelta(minutes=5)
+"""Our CAs and upstream's signer make a certificate valid from this time before they issue it."""
+
+
+def is_revoked(user: str, not_before: datetime, fingerprint: str, view: View) -> bool:
+    """`fingerprint` is the hexadecimal SHA-256 hash of the DER certificate. An entry that cannot be parsed revokes all
+    certificates of its node.
+    """
+    if not user.startswith(NODE_USER_PREFIX):
+        return False
+    entries = (view.get(CONFIG_MAPS, NAME, NAMESPACE) or {}).get("data") or {}
+    entry = entries.get(user.removeprefix(NODE_USER_PREFIX))
+    if entry is None:
+        return False
+    revoked_at, _, exception = entry.strip().partition(" ")
+    try:
+        return fingerprint != exception and not_before + BACKDATED <= parse_time(revoked_at)
+    except (ValueError, TypeError):
+        return True

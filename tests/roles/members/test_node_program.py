@@ -1,0 +1,134 @@
+"""The program that drains, locks out and deletes nodes, against a complete cluster with simulated nodes."""
+
+import base64
+import hashlib
+import time
+from collections.abc import Iterator
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+import pytest
+import yaml
+from cryptography.hazmat.primitives.serialization import Encoding
+
+from k8sfromscratch import Cluster
+from k8sfromscratch.component_base.tls import pki
+from k8sfromscratch.roles.lib import node_program
+from k8sfromscratch.roles.lib.node_program import Api, Drain, Refused, is_ready, run
+
+WEB = """
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: web}
+spec:
+  replicas: 2
+  selector: {matchLabels: {app: web}}
+  template:
+    metadata: {labels: {app: web}}
+    spec: {containers: [{name: web, image: nginx}]}
+"""
+BUDGET = """
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: {name: web}
+spec: {minAvailable: 2, selector: {matchLabels: {app: web}}}
+"""
+PODS = "/api/v1/namespaces/default/pods"
+
+
+class Running:
+    """A cluster with two nodes. Both pods of `web` run on the first."""
+
+    def __init__(self, cluster: Cluster, directory: Path) -> None:
+        self.cluster, self._directory = cluster, directory
+        self.api, _ = self.sign_in("admin", "system:masters")
+        self.first, self.second = "node-1", "node-2"
+        for name in (self.first, self.second):
+            cluster.wait_for(f"node/{name}", "Ready")
+
+    def start_web(self) -> None:
+        node_program.cordon(self.api, self.second)
+        self.cluster.apply(WEB)
+        self.cluster.wait_for("deployment/web", lambda web: web.get("status", {}).get("readyReplicas") == 2)
+        run(self.api, ["uncordon", self.second])
+
+    def sign_in(self, user: str, group: str, later_s: float = 0) -> tuple[Api, str]:
+        """Returns a client with a new certificate, and the certificate's fingerprint."""
+        folder, key = self._directory / "pki", pki.make_key()
+        authority = pki.Authority(pki.read_certificate(folder / "ca.crt"), pki.read_key(folder / "ca.key"))
+        now = datetime.now(UTC) + timedelta(seconds=later_s)
+        issued = pki.issue(pki.Spec(user, (group,), usages=("client",)), key, authority, now)
+        config = yaml.safe_load(Path(self.cluster.kubeconfig).read_text())
+        pair = {"client-certificate-data": pki.certificate_pem(issued), "client-key-data": pki.key_pem(key)}
+        config["users"][0]["user"] = {name: base64.b64encode(pem).decode() for name, pem in pair.items()}
+        (self._directory / "user.conf").write_text(yaml.safe_dump(config))
+        return Api(self._directory / "user.conf"), hashlib.sha256(issued.public_bytes(Encoding.DER)).hexdigest()
+
+    def is_cordoned(self, name: str) -> bool:
+        return bool(self.api.request("GET", f"/api/v1/nodes/{name}")["spec"].get("unschedulable"))
+
+
+@pytest.fixture
+def running(tmp_path: Path) -> Iterator[Running]:
+    with Cluster(nodes=2, data_dir=tmp_path) as cluster:
+        yield Running(cluster, tmp_path)
+
+
+def test_the_pods_of_a_controller_leave_one_at_a_time(running: Running) -> None:
+    running.start_web()
+    node_program.cordon(running.api, running.first)
+    assert sum("waits for the replacement" in line for line in Drain(running.api, [running.first]).advance()) == 1
+    run(running.api, ["drain", "120", running.first])
+    running.cluster.wait_for("deployment/web", lambda web: web.get("status", {}).get("readyReplicas") == 2)
+    assert [pod["spec"]["nodeName"] for pod in running.api.list(PODS) if is_ready(pod)] == [running.second] * 2
+    assert running.is_cordoned(running.first)
+
+
+def test_a_disruption_budget_stops_the_drain_and_a_users_cordon_remains(running: Running) -> None:
+    running.start_web()
+    running.cluster.apply(BUDGET)
+    running.api.request("PATCH", f"/api/v1/nodes/{running.second}", {"spec": {"unschedulable": True}})
+    with pytest.raises(Refused, match=r"default/web-.*disruption budget"):
+        run(running.api, ["drain", "0", running.first, running.second])
+    assert sum(map(is_ready, running.api.list(PODS))) == 2
+    assert (running.is_cordoned(running.first), running.is_cordoned(running.second)) == (False, True)
+
+
+def is_accepted(api: Api) -> bool:
+    try:
+        api.request("POST", "/apis/authentication.k8s.io/v1/selfsubjectreviews", {"kind": "SelfSubjectReview"})
+    except Refused as error:
+        assert error.status == 401
+        return False
+    return True
+
+
+def test_a_revoked_node_is_locked_out_and_its_name_can_be_used_again(running: Running) -> None:
+    def sign_in(name: str, later_s: float = 0) -> tuple[Api, str]:
+        return running.sign_in(f"system:node:{name}", "system:nodes", later_s)
+
+    (old, _), (successor, fingerprint), (other, _) = sign_in("gone"), sign_in("gone"), sign_in("other")
+    assert is_accepted(old)
+    run(running.api, ["revoke", "gone", str(time.time())])
+    assert (is_accepted(old), is_accepted(successor), is_accepted(other)) == (False, False, True)
+    assert is_accepted(sign_in("gone", later_s=1)[0])
+    run(running.api, ["admit", "gone", fingerprint])
+    assert (is_accepted(old), is_accepted(successor)) == (False, True)
+    assert any(line.startswith("revoked=gone ") for line in node_program.list_nodes(running.api))
+
+    node_program.write_revocation(running.api, "other", "yesterday")
+    assert not is_accepted(other)
+
+
+def test_a_master_becomes_a_worker_and_keeps_other_taints(running: Running) -> None:
+    mine, path = {"key": "mine", "effect": "NoSchedule"}, f"/api/v1/nodes/{running.first}"
+    taints = [mine, {"key": node_program.MASTER, "effect": "NoSchedule"}]
+    running.api.request("PATCH", path, {"metadata": {"labels": {node_program.MASTER: ""}}, "spec": {"taints": taints}})
+    assert f"master={running.first}" in node_program.list_nodes(running.api)
+    while f"master={running.first}" in node_program.list_nodes(running.api):
+        try:
+            run(running.api, ["demote", running.first])
+        except Refused as error:  # the kubelet has changed the node meanwhile
+            assert error.status == 409
+    found = running.api.request("GET", path)["spec"]["taints"]
+    assert mine in found and taints[1] not in found
