@@ -10,12 +10,15 @@
 
 require "json"
 
-python = File.expand_path(".venv/bin/python", __dir__)
-# Only one process creates the environment. The standard output belongs to Vagrant's command.
-File.open(File.expand_path("Makefile", __dir__)) do |lock|
-  lock.flock(File::LOCK_EX)
-  File.exist?(python) || system("make", "--no-print-directory", "venv", chdir: __dir__, out: :err) ||
-    abort("`make venv` failed with the error above. The Vagrantfile needs this environment.")
+# `kfs cluster` names its own Python.
+python = ENV["KFS_PYTHON"] || File.expand_path(".venv/bin/python", __dir__)
+unless ENV["KFS_PYTHON"]
+  # Only one process creates the environment. The standard output belongs to Vagrant's command.
+  File.open(File.expand_path("Makefile", __dir__)) do |lock|
+    lock.flock(File::LOCK_EX)
+    File.exist?(python) || system("make", "--no-print-directory", "venv", chdir: __dir__, out: :err) ||
+      abort("`make venv` failed with the error above. The Vagrantfile needs this environment.")
+  end
 end
 output = IO.popen([python, "-m", "k8sfromscratch.lab.providers.vagrant.settings"], chdir: __dir__, &:read)
 abort "Correct the error above. If a Python package is missing, run `make venv`." unless $?.success?

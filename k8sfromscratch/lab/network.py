@@ -112,6 +112,14 @@ def ensure(spec: ClusterSpec) -> None:
         _ensure_iptables(program, bridge_name(spec), chain)
 
 
+def find(spec: ClusterSpec) -> NetworkRecord | None:
+    """Returns the record for the lab's bridge if it exists. The earlier values of sysctls are unknown."""
+    if attempt(["ip", "link", "show", bridge_name(spec)]).returncode != 0:
+        return None
+    chain = f"{spec.name.upper()}-LAB-FORWARD" if is_installed(IPTABLES[0]) else ""
+    return NetworkRecord(bridge=bridge_name(spec), nft_table=f"{spec.name}-lab", iptables_chain=chain)
+
+
 def remove() -> None:
     """Removes what the record lists."""
     with LabRecord.locked() as record:

@@ -1,26 +1,25 @@
 """Configuration of the lab: a validated value that the inventory, the providers and the roles read.
 
-It comes from `inventories/lab.yaml`. An environment variable `LAB_<FIELD>` overrides a field (LAB_WORKERS=3). An
+It comes from a cluster file, by default `inventories/lab.yaml`. An environment variable `LAB_<FIELD>` overrides a field (LAB_WORKERS=3). An
 invalid value is rejected here with the name of its field, before any machine is changed. The provider checks later
 whether the address ranges overlap with networks of this host (`network.check_ranges`).
 """
 
 import os
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from difflib import get_close_matches
 from functools import cached_property
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
 
-import yaml
 from pydantic import BaseModel, ConfigDict, Field, ValidationError, field_validator, model_validator
 
-from k8sfromscratch.api.encoding import yaml_limits
 from k8sfromscratch.lab.providers.table import DEFAULT_PROVIDER, PROVIDERS, load_provider_class
+from k8sfromscratch.provisioning.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.ip_families import select_versions
-from k8sfromscratch.provisioning.paths import ROOT
+from k8sfromscratch.provisioning.paths import ROOT, paths_relative_to
 from k8sfromscratch.provisioning.settings import ClusterSettings, check_odd, check_ranges, describe_problem
 
 if TYPE_CHECKING:
@@ -31,6 +30,8 @@ else:
     ProviderName = Literal[tuple(PROVIDERS)]
 
 SPEC_FILE = ROOT / "inventories" / "lab.yaml"
+FILE_VARIABLE = "KFS_LAB_FILE"
+"""Names another file than SPEC_FILE."""
 
 TYPO_SIMILARITY = 0.8
 """Similarity of two names, from 0 to 1, at which one is a mistyped other one."""
@@ -265,24 +266,32 @@ def explain_problem(problem: Any, origin: Mapping[str, str]) -> str:
 
 
 def load_spec(
-    file: Path = SPEC_FILE,
+    file: Path | None = None,
     environ: Mapping[str, str] = os.environ,
     fixed_fields: Mapping[str, str] | None = None,
-    explain: Callable[[Any, Mapping[str, str]], str] = explain_problem,
+    explain: Callable[[Any, Mapping[str, str]], str] | None = None,
 ) -> ClusterSpec:
     """Reads the configuration file. `LAB_*` variables override its values, and `fixed_fields` overrides both.
-    Has no side effects. Raises SpecError with the message of `explain` for each invalid value.
+    Has no side effects. Raises SpecError with a message for each invalid value. `explain` replaces these messages.
     """
-    try:
-        values: Any = yaml_limits.load(file.read_text()) if file.exists() else {}
-    except (OSError, yaml.YAMLError) as error:
-        raise SpecError(f"{file}: {error}") from error
-    if values is None:
-        values = {}
-    if not isinstance(values, dict):
-        raise SpecError(f"{file}: must contain a mapping of fields to values")
+    if file is None and environ.get(FILE_VARIABLE):
+        return parse_spec(ClusterFile.read(Path(environ[FILE_VARIABLE])), environ, fixed_fields, explain)
+    file = file or SPEC_FILE
+    source = ClusterFile.read(file) if file.exists() else ClusterFile(file)
+    return parse_spec(source, environ, fixed_fields, explain, (Path(), file.parent))
+
+
+def parse_spec(
+    file: ClusterFile,
+    environ: Mapping[str, str],
+    fixed_fields: Mapping[str, str] | None = None,
+    explain: Callable[[Any, Mapping[str, str]], str] | None = None,
+    directories: Sequence[Path] = (),
+) -> ClusterSpec:
+    """Does the work of `load_spec`. Paths are relative to `directories`, by default to the file."""
     _check_names(environ)
-    origin = {str(field): str(file) for field in values}
+    values = dict(file.values)
+    origin = {str(field): file.locate({"loc": (field,)}) for field in values}
     for field in ClusterSpec.model_fields:
         variable = f"LAB_{field.upper()}"
         if variable in environ:
@@ -291,10 +300,18 @@ def load_spec(
         if fixed_fields and field in fixed_fields:
             values[field] = fixed_fields[field]
             origin[field] = "the existing lab"
+
+    def describe(problem: Any) -> str:
+        overridden = [field for field in values if values[field] is not file.values.get(field)]
+        is_in_file = problem["loc"][0] not in overridden if problem["loc"] else not overridden
+        return file.explain(problem, ClusterSpec.model_fields) if is_in_file else explain_problem(problem, origin)
+
     try:
-        return ClusterSpec.model_validate(values)
+        with paths_relative_to(*(directories or [file.original.parent])):
+            return ClusterSpec.model_validate(values)
     except ValidationError as error:
-        raise SpecError("\n".join(explain(problem, origin) for problem in error.errors())) from error
+        messages = (explain(problem, origin) if explain else describe(problem) for problem in error.errors())
+        raise SpecError("\n".join(messages)) from error
 
 
 def _check_names(environ: Mapping[str, str]) -> None:

@@ -16,15 +16,29 @@ import os
 from collections.abc import Iterable, Mapping
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from pathlib import Path
-from typing import Annotated, Any
+from typing import Annotated, Any, Literal
 
-import yaml
-from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationError, model_validator
+from pydantic import (
+    AfterValidator,
+    AliasChoices,
+    BaseModel,
+    ConfigDict,
+    Field,
+    ValidationError,
+    WithJsonSchema,
+    model_validator,
+)
 
-from k8sfromscratch.api.encoding import yaml_limits
+from k8sfromscratch.provisioning.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.ip_families import select_versions
-from k8sfromscratch.provisioning.paths import ROOT
+from k8sfromscratch.provisioning.paths import (
+    CLUSTERS_DIR,
+    IS_CHECKOUT,
+    ROOT,
+    paths_relative_to,
+    resolve_path,
+)
 from k8sfromscratch.provisioning.settings import (
     NODE_MONITOR_GRACE_PERIOD_S,
     ClusterSettings,
@@ -57,6 +71,15 @@ class Ssh(BaseModel):
     """By default, sudo is used unless the user is root."""
 
 
+def _resolve_files(values: dict[str, Any]) -> dict[str, Any]:
+    files = (name for name in ("key", "known_hosts", "config") if values.get(name) and isinstance(values[name], str))
+    return values | {name: str(resolve_path(values[name])) for name in files}
+
+
+SshValues = Annotated[dict[str, Any], AfterValidator(_resolve_files), WithJsonSchema(Ssh.model_json_schema())]
+"""Some fields of `Ssh`. They are validated after those of the cluster and of a machine are merged."""
+
+
 class OwnMachine(BaseModel):
     model_config = ConfigDict(extra="forbid", frozen=True)
 
@@ -66,7 +89,7 @@ class OwnMachine(BaseModel):
     """Address at which the other machines and this host reach it."""
     address_ipv6: IPv6Address | None = None
     """Needed if the cluster has IPv6."""
-    ssh: dict[str, Any] = Field(default_factory=dict)
+    ssh: SshValues = Field(default_factory=dict)
     kubelet_flags: Annotated[str, AfterValidator(check_kubelet_flags)] = ""
     """Flags of this machine's kubelet, which override those of all machines."""
 
@@ -74,10 +97,11 @@ class OwnMachine(BaseModel):
 class OwnMachines(ClusterSettings):
     """The settings of every cluster, and the list of machines."""
 
-    cluster: Name = Field("own", description="name of the cluster")
+    name: Name = Field("own", validation_alias=AliasChoices("name", "cluster"), description="name of the cluster")
+    provider: Literal["ssh"] = Field("ssh", description="the default if `masters` is a list")
     masters: list[OwnMachine] = Field(min_length=1, description="an odd number of machines")
     workers: list[OwnMachine] = Field(default_factory=list, description="the other machines")
-    ssh: dict[str, Any] = Field(default_factory=dict, description="SSH access to all machines")
+    ssh: SshValues = Field(default_factory=dict, description="SSH access to all machines")
     api_address: IPv4Address | None = Field(
         None, description="address at which clients reach the apiserver; by default the first master's"
     )
@@ -85,9 +109,9 @@ class OwnMachines(ClusterSettings):
         NODE_MONITOR_GRACE_PERIOD_S, gt=0, description="time without a heartbeat after which a node is not ready"
     )
     patience: float = Field(1.0, gt=0, description="factor for the time limits of health checks, for slow machines")
-    directory: str = Field(
+    directory: Annotated[str, AfterValidator(lambda path: path and str(resolve_path(path)))] = Field(
         "",
-        description="directory for the kubeconfig, certificates and the CAs' private keys; by default .clusters/CLUSTER",
+        description="directory for the kubeconfig, certificates and the CAs' private keys; by default in the state directory",
     )
 
     @model_validator(mode="after")
@@ -140,11 +164,24 @@ class OwnMachines(ClusterSettings):
             for machine in machines
         ]
 
+    def find_directory(self, *, prefers_checkout: bool = IS_CHECKOUT) -> Path:
+        """Returns the directory of the keys and the kubeconfig.
+
+        `kfs cluster` creates it in the state directory, and plain pyinfra in `.clusters` of the checkout. Both use the
+        other one's if it exists.
+        """
+        if self.directory:
+            return Path(self.directory)
+        places = [CLUSTERS_DIR / self.name, ROOT / ".clusters" / self.name]
+        if prefers_checkout:
+            places.reverse()
+        return next((place for place in places if os.path.exists(place / "pki")), places[0])
+
     def cluster_data(self) -> dict[str, Any]:
         return self.build_host_data(
-            self.cluster,
+            self.name,
             self.api_address or self.masters[0].address,
-            Path(self.directory).expanduser() if self.directory else ROOT / ".clusters" / self.cluster,
+            self.find_directory(),
             patience=self.patience,
             node_monitor_grace_period_s=self.node_monitor_grace_period_s,
         )
@@ -182,10 +219,16 @@ def load_machines(environ: Mapping[str, str] = os.environ) -> OwnMachines:
         raise SpecError(
             f"set {VARIABLE} to the file that lists your machines: docs/howto/clusters/machines.md contains an example"
         )
-    file = Path(environ[VARIABLE]).expanduser()
+    file = ClusterFile.read(Path(environ[VARIABLE]).expanduser())
+    # Files of earlier releases have paths that are relative to the working directory.
+    return parse_machines(file, Path())
+
+
+def parse_machines(file: ClusterFile, *more_directories: Path) -> OwnMachines:
+    """Validates the file. Raises SpecError with the line of each error."""
     try:
-        return OwnMachines.model_validate(yaml_limits.load(file.read_text()))
-    except (OSError, yaml.YAMLError) as error:
-        raise SpecError(f"{file}: {error}") from error
+        with paths_relative_to(file.original.parent, *more_directories):
+            return OwnMachines.model_validate(file.values)
     except ValidationError as error:
-        raise SpecError("\n".join(f"{file}: {describe_problem(problem)}" for problem in error.errors())) from error
+        messages = (file.explain(problem, OwnMachines.model_fields) for problem in error.errors())
+        raise SpecError("\n".join(messages)) from error

@@ -1,19 +1,55 @@
-"""The directories of the control host from which all deployments read."""
+"""The directories of the control host: the project's files, the cache, and the state of clusters."""
 
 import os
+from collections.abc import Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
-"""The project's checkout. A deployment only works in a checkout, because it deploys the code in it."""
+PACKAGE = Path(__file__).resolve().parents[1]
+ROOT = PACKAGE.parent
+"""The project's checkout, or the directory in which pip has installed the package."""
+IS_CHECKOUT = (ROOT / "hatch_build.py").exists()
 
-CACHE_DIR = Path(os.environ.get("KFS_CACHE_DIR", ROOT / ".cache"))
+
+def _find_user_directory(variable: str, default: str) -> Path:
+    """Returns our folder in a directory of the XDG Base Directory Specification, which ignores relative paths."""
+    named = Path(os.environ.get(variable, ""))
+    return (named if named.is_absolute() else Path.home() / default) / "k8sfromscratch"
+
+
+CACHE_DIR = Path(
+    os.environ.get("KFS_CACHE_DIR")
+    or (ROOT / ".cache" if IS_CHECKOUT else _find_user_directory("XDG_CACHE_HOME", ".cache"))
+).absolute()
 """Directory of everything that can be built again: node image, wheels, and container images. Names contain a hash of
 the sources.
 """
 
-STATE_DIR = Path(
-    os.environ.get("KFS_STATE_DIR")
-    or Path(os.environ.get("XDG_STATE_HOME") or Path.home() / ".local" / "state") / "k8sfromscratch"
-).absolute()
+STATE_DIR = Path(os.environ.get("KFS_STATE_DIR") or _find_user_directory("XDG_STATE_HOME", ".local/state")).absolute()
 CLUSTERS_DIR = STATE_DIR / "clusters"
 """Contains a directory for each cluster, with its keys and its kubeconfig."""
+
+_bases: ContextVar[tuple[Path, ...]] = ContextVar("bases", default=())
+
+
+@contextmanager
+def paths_relative_to(*directories: Path) -> Iterator[None]:
+    """Sets the directories in which `resolve_path` searches."""
+    token = _bases.set(directories)
+    try:
+        yield
+    finally:
+        _bases.reset(token)
+
+
+def resolve_path(text: str) -> Path:
+    """Returns the absolute path for a path in a cluster file: the first one that exists below the directories of
+    `paths_relative_to`, or the one below the first directory. The default is the working directory.
+    """
+    try:
+        path = Path(text).expanduser()
+    except RuntimeError:
+        raise ValueError(f"{text} names the home directory of an unknown user") from None
+    candidates = [(base / path).absolute() for base in _bases.get() or (Path(),)]
+    return next(filter(os.path.exists, candidates), candidates[0])

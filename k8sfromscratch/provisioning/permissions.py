@@ -1,5 +1,6 @@
 """Keeps files on the control host from its other users."""
 
+import os
 import stat
 from collections.abc import Iterable
 from contextlib import suppress
@@ -18,3 +19,13 @@ def make_private(paths: Iterable[Path]) -> None:
 def ensure_private_directory(directory: Path) -> None:
     directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     make_private([directory.resolve()])
+
+
+def write_private(file: Path, text: str) -> None:
+    """Replaces the file atomically with one that only its owner can read."""
+    fresh = file.with_name(f".{file.name}.{os.getpid()}")
+    with open(fresh, "w", encoding="utf-8", opener=lambda path, flags: os.open(path, flags, 0o600)) as stream:
+        stream.write(text)
+        stream.flush()
+        os.fsync(stream.fileno())
+    fresh.replace(file)

@@ -14,6 +14,7 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from k8sfromscratch.core.kubelet.images.registry_hosts import DEFAULT, InvalidRegistryHosts, parse_registry_hosts
+from k8sfromscratch.provisioning.paths import resolve_path
 
 HOSTS = "hosts.toml"
 CERTIFICATES = (".crt", ".cert", ".key")
@@ -23,7 +24,7 @@ def check_registries(directory: str) -> str:
     """Returns the absolute path, or "" if `directory` is empty. Raises ValueError if a machine could not use a file."""
     if not directory:
         return ""
-    path = Path(directory).expanduser().absolute()
+    path = resolve_path(directory)
     if not path.is_dir():
         raise ValueError(f"{path} is not a directory")
     read_registries(str(path))

@@ -26,6 +26,7 @@ from k8sfromscratch.provisioning.ip_families import (
     check_ipv6_ranges,
     select_versions,
 )
+from k8sfromscratch.provisioning.paths import resolve_path
 from k8sfromscratch.provisioning.registries import check_registries
 
 NODE_MONITOR_GRACE_PERIOD_S = 40.0
@@ -97,7 +98,7 @@ def check_scheduler(path: str) -> str:
 def _check_file(path: str, model: type[ConfigurationModel]) -> str:
     from k8sfromscratch.component_base.configuration_file import decode_yaml, read_content
 
-    file = Path(path).expanduser().absolute()
+    file = resolve_path(path)
     model.parse(decode_yaml(read_content(file)))
     return str(file)
 

@@ -86,6 +86,16 @@ def _build_missing_tool_error(program: str) -> MissingTool:
     return MissingTool(f"the program {program!r} is not installed; `make lab` as root installs all required programs")
 
 
+def require_programs(packages: Mapping[str, str]) -> None:
+    """Raises MissingTool with the command that installs the missing programs. `packages` contains the Debian package of
+    each program.
+    """
+    path = os.pathsep.join((os.environ.get("PATH", ""), "/usr/sbin"))
+    if missing := [program for program in packages if shutil.which(program, path=path) is None]:
+        names = " ".join(dict.fromkeys(packages[program] for program in missing))
+        raise MissingTool(f"this host lacks {', '.join(missing)}. On Debian and Ubuntu: sudo apt-get install {names}")
+
+
 def require_root(action: str) -> None:
     """Raises MissingTool if the user is not root. Call it before programs whose own error message does not mention
     root.

@@ -10,7 +10,7 @@ from pyinfra.context import ctx_host
 
 from k8sfromscratch.lab import connector
 from k8sfromscratch.lab.connector import LabConnector
-from k8sfromscratch.lab.deployment.events import CONNECT_REMEDY, build_fatal_event, find_remedy
+from k8sfromscratch.lab.deployment.events import CONNECT_REMEDY, find_remedy
 from k8sfromscratch.provisioning.artifacts import build as artifacts
 from k8sfromscratch.provisioning.errors import CommandFailed, MissingTool
 from k8sfromscratch.roles.lib.artifacts import get_artifacts
@@ -58,20 +58,3 @@ def test_a_machine_that_does_not_fit_on_this_host_counts_as_unreachable(
 )
 def test_a_machine_with_other_keys_is_reported_with_a_remedy(said: str) -> None:
     assert ".lab/ssh" in find_remedy([said], CONNECT_REMEDY) and "make lab-down" in find_remedy([said], CONNECT_REMEDY)
-
-
-@pytest.mark.parametrize(
-    ("error", "cause", "remedy"),
-    [
-        (
-            PyinfraError("certificates could not be made: No space left on device"),
-            "certificates could not be made: No space left on device",
-            "free some space",
-        ),
-        (MissingTool("the program 'ip' is not installed"), "the program 'ip' is not installed", "see the log"),
-        (KeyError("node_name"), "KeyError: 'node_name'", "this is a bug in the lab"),
-    ],
-)
-def test_an_error_that_ends_the_whole_run_is_reported_with_a_remedy(error: Exception, cause: str, remedy: str) -> None:
-    told = build_fatal_event(error, foreseen=not isinstance(error, KeyError))
-    assert (told.what, told.host, told.cause) == ("failed", "this host", cause) and told.remedy.startswith(remedy)

@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 
-import k8sfromscratch.lab.__main__ as lab_main
-from k8sfromscratch.lab import removal
+from k8sfromscratch.lab import lifecycle, removal
+from k8sfromscratch.lab.deployment.run import Outcome
 from k8sfromscratch.lab.record import LabRecord, MachineRecord
 from k8sfromscratch.lab.spec import ClusterSpec
 from k8sfromscratch.provisioning.errors import CommandFailed, LabError
@@ -74,28 +74,23 @@ def lab(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Machines:
     def locked(_class: type[LabRecord]) -> Iterator[LabRecord]:
         yield record
 
-    def provider_for(spec: ClusterSpec) -> Machines:
-        machines.spec = spec
-        return machines
-
     monkeypatch.setattr(LabRecord, "load", classmethod(lambda cls: record.model_copy(deep=True)))
     monkeypatch.setattr(LabRecord, "locked", classmethod(locked))
-    monkeypatch.setattr(lab_main, "LAB_DIR", tmp_path)
-    monkeypatch.setattr(lab_main, "provider_for", provider_for)
+    monkeypatch.setattr(lifecycle, "LAB_DIR", tmp_path)
     monkeypatch.setattr(removal, "run", machines.run)
     monkeypatch.setattr(removal, "attempt", machines.run)
     monkeypatch.setattr(removal, "kubectl", SimpleNamespace(ensure=lambda: "kubectl"))
-    monkeypatch.setattr(lab_main, "kubectl", SimpleNamespace(ensure=lambda: "kubectl"))
     return machines
 
 
 def up(lab: Machines, monkeypatch: pytest.MonkeyPatch, *, workers: int, deployed: int = 0) -> int:
-    def provision(*_words: Any) -> int:
+    def deploy(*_words: Any) -> Outcome:
         lab.did.append("deploy")
-        return deployed
+        return Outcome(deployed)
 
-    monkeypatch.setattr(lab_main, "_provision", provision)
-    return lab_main.up(ClusterSpec(workers=workers))
+    lab.spec = ClusterSpec(workers=workers)
+    pyinfra = SimpleNamespace(run=deploy, has_limit=False, console=SimpleNamespace(print=print))
+    return lifecycle.up(lab, pyinfra, [], {"prune": True}).status
 
 
 def test_surplus_nodes_are_drained_together_before_their_machines_are_removed(

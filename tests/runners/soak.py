@@ -88,6 +88,11 @@ _SLOW_TESTS = (
         {"KFS_KILL_SEEDS": "20"},
     ),
     Group(
+        "clusters",
+        "The commands of kfs cluster",
+        (run_pytest("clusters of their own", 14400, "tests/e2e/clusters"),),
+    ),
+    Group(
         "newcomers",
         "README and the tutorial on a new machine",
         (run_pytest("first steps", 7200, "tests/newcomers", "--timeout=3600"),),

@@ -1,4 +1,5 @@
-"""Deploys the cluster to the lab's machines, and displays the progress.
+"""Runs the program pyinfra, and displays its progress.
 
-`main` runs pyinfra in its own process, in the order that `lanes` defines. It sends `events`, which `progress` displays.
+`run` starts it. In its process, `callbacks` sends `events`, which `progress` displays. `files` contains the inventory
+and the configuration that it reads.
 """

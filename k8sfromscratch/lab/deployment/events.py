@@ -1,20 +1,27 @@
-"""Events of a deployment: the provisioner sends them as lines of JSON, and `up` displays them.
+"""Events of a deployment: `callbacks` sends them from pyinfra's process as lines of JSON, and `run` receives them.
 
-    provision (pyinfra, gevent) ──events──► up ─┬─► progress: one line for each host and phase
-                                                └─► Timings: duration of each phase
+    pyinfra ──events──► run ─┬─► progress: one line for each host and phase
+                             └─► Timings: duration of each phase
 
 A phase is the name of a role ("etcd") or a step before the roles: "Prepare", "Machine", "Look".
 """
 
 import json
+import re
 import time
 from collections.abc import Iterable
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import IO, Literal
 
-EventKind = Literal["begin", "step", "done", "failed", "lost"]
+EventKind = Literal["begin", "step", "wait", "done", "failed", "lost", "notice", "removal"]
 THIS_HOST = "this host"
+EVENTS_VARIABLE = "KFS_EVENTS_FD"
+"""Contains the file descriptor to which pyinfra writes the events."""
+PRELOAD_VARIABLE = "KFS_PRELOAD"
+"""Names a module that pyinfra imports while it waits for the preparation of this host."""
+STOPPED = "no machine was changed, because not all have passed the preflight"
+INCOMPLETE = "pyinfra ended before the deployment was complete"
 
 
 @dataclass(frozen=True)
@@ -23,9 +30,12 @@ class Event:
 
     begin     the host starts a phase
     step      an operation has ended
+    wait      other hosts run a phase that this host does not have
     done      the host has finished all operations
     failed    an operation failed, and the host stops
     lost      the connection to the machine broke
+    notice    a role has a message for the user, in `cause`
+    removal   a role has kept what `cause` names, because `prune` is not set
     """
 
     what: EventKind
@@ -67,6 +77,11 @@ class EventWriter:
             self._phases[host] = phase
             self.send(Event("begin", host, phase, place=place, of=of))
 
+    def end_phase(self, host: str, next_phase: str) -> None:
+        """Sends `wait` if the host is in another phase than the one that the other hosts begin."""
+        if self._phases.get(host, next_phase) != next_phase:
+            self.send(Event("wait", host, self._phases.pop(host)))
+
 
 @dataclass(frozen=True)
 class Span:
@@ -87,7 +102,7 @@ class Timings:
     def handle(self, event: Event) -> Span | None:
         """Processes an event. Returns the phase that it ended, if any."""
         ended = None
-        if event.what == "step":
+        if event.what in ("step", "notice", "removal"):
             return None
         if event.host in self._open:
             phase, since_s = self._open.pop(event.host)
@@ -149,14 +164,25 @@ def find_remedy(
     return next((remedy for sign, remedy in REMEDIES if sign in text), otherwise)
 
 
-def build_fatal_event(error: Exception, *, foreseen: bool) -> Event:
-    """Returns the event for an error that ended the deployment on all machines.
+def build_fatal_event(output: str) -> Event:
+    """Returns the event for an error that ended pyinfra on all machines. `output` is the end of what pyinfra printed.
 
-    The error's text determines the remedy. `foreseen` is false for errors that are our bugs. Their cause begins with
-    the error's type.
+    pyinfra has no callback for such errors. It prints them last, after `-->`. An inventory prints only its message.
     """
-    cause = str(error) if foreseen else f"{type(error).__name__}: {error}"
-    remedy = find_remedy(
-        [cause], "see the log" if foreseen else "this is a bug in the lab: the log contains the traceback"
-    )
-    return Event("failed", THIS_HOST, "Deploy", cause=cause, remedy=remedy)
+    lines = [line for line in output.splitlines() if line.strip() and not line.startswith("# ")]
+    last = max((number for number, line in enumerate(lines) if line.startswith("--> ")), default=0)
+    heading, *rest = lines[last:] or [""]
+    if (
+        "exception occurred" in heading
+        or heading.startswith("--> If this is unexpected")
+        or "Traceback (" in "".join(rest)
+    ):
+        cause = next((line for line in reversed(lines) if re.match(r"[\w.]+(Error|Exception)\b", line)), heading)
+        return Event("failed", THIS_HOST, "Deploy", cause=cause, remedy="this is a bug: the log contains the traceback")
+    if found := re.match(r"--> [\w ]+ error(?: in .+? line \d+)?: (.*)", heading):
+        cause = "\n".join((found[1], *rest))
+    elif heading.startswith("--> Loading") and rest:
+        cause = "\n".join(rest)
+    else:
+        cause = INCOMPLETE
+    return Event("failed", THIS_HOST, "Deploy", cause=cause, remedy=find_remedy([cause]))

@@ -17,7 +17,7 @@ from rich.progress_bar import ProgressBar
 from rich.spinner import Spinner
 from rich.table import Table
 
-from k8sfromscratch.lab.deployment.events import Event, Timings
+from k8sfromscratch.lab.deployment.events import THIS_HOST, Event, Timings
 
 REFRESHES_PER_S = 8
 
@@ -44,6 +44,9 @@ class Progress:
         self.began_s = time.monotonic() if began_s is None else began_s
         self.timings = Timings(self.began_s)
         self.failures: list[Event] = []
+        self.changes: list[Event] = []
+        self.messages: dict[str, dict[str, None]] = {"notice": {}, "removal": {}}
+        """The texts of each kind in their order, without repetitions."""
         self._rows: dict[str, Row] = {}
         self._spinner = Spinner("dots")
         self._live: Live | None = None
@@ -72,6 +75,9 @@ class Progress:
 
     def handle(self, event: Event) -> None:
         self._write(event)
+        if event.what in self.messages:
+            self.messages[event.what][event.cause] = None
+            return
         row = self._rows.setdefault(event.host, Row())
         span = self.timings.handle(event)
         if span is not None and self._live is None:
@@ -85,20 +91,30 @@ class Progress:
             row.phase, row.operation = event.phase, ""
         elif event.what == "step":
             row.operation = event.operation
+            self.changes += [event] if event.changed else []
+        elif event.what == "wait":
+            row.phase, row.operation = "", "waits for other machines"
         elif event.what == "done":
             row.state, row.operation = "done", ""
         else:
             row.state, row.operation = event.what, event.operation
             self.failures.append(event)
 
+    @property
+    def is_complete(self) -> bool:
+        """Whether each host has finished."""
+        return self._rows.keys() - {THIS_HOST} != set() and all(row.state == "done" for row in self._rows.values())
+
     def summary(self) -> None:
-        """Prints the duration of each phase, then the failures."""
+        """Prints the duration of each phase, then the messages of the roles and the failures."""
         table = Table(box=None, pad_edge=False, padding=(0, 2, 0, 0))
         for title in ("PHASE", "FROM", "TOOK"):
             table.add_column(title, justify="left" if title == "PHASE" else "right")
         for phase, (from_s, to_s) in self.timings.phases().items():
             table.add_row(phase, f"{from_s:.1f} s", f"{to_s - from_s:.1f} s")
         self.console.print(table)
+        for text in self.messages["notice"]:
+            self.console.print(text, highlight=False, markup=False)
         for event in self.failures:
             step = " | ".join(filter(None, (event.phase, event.operation)))
             self.console.print(f"[bold red]{escape(event.host)}: {escape(step)} failed[/]", highlight=False)

@@ -7,13 +7,15 @@ A machine is *ready* when it responds to SSH at its address with the host key fr
 import shlex
 import socket
 from abc import ABC, abstractmethod
+from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, ClassVar
 
 from k8sfromscratch.lab import keys
 from k8sfromscratch.lab.record import LAB_DIR
-from k8sfromscratch.lab.spec import ClusterSpec, Machine
+from k8sfromscratch.lab.spec import ClusterSpec, Machine, Role
+from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.provisioning.settings import NODE_MONITOR_GRACE_PERIOD_S
 
 CONTROL_PLANE_WEIGHT = 8
@@ -54,6 +56,8 @@ class Provider(ABC):
     """If another program creates and removes the machines: how to use it. The lab's record does not contain them."""
     fixed_fields: ClassVar[tuple[str, ...]] = ()
     """Fields of the configuration that cannot change while the machines exist, besides those in `lab.fixed_fields`."""
+    programs: ClassVar[Mapping[str, str]] = {}
+    """The programs that this host needs, and the Debian package of each."""
     supports_ipv6: ClassVar[bool] = False
     supports_shared_directory: ClassVar[bool] = False
     # Virtual machines may run without KVM and are then ten times slower. Health checks get six times as much time, and
@@ -82,6 +86,29 @@ class Provider(ABC):
             patience=self.patience,
             node_monitor_grace_period_s=self.node_monitor_grace_period_s,
             shares_disk=self.shares_disk(),
+        )
+
+    @classmethod
+    def build_variables(cls, directory: Path) -> dict[str, str]:
+        """Returns the environment variables that make other programs keep the lab's state in this directory."""
+        return {}
+
+    def list_hosts(self, role: Role) -> list[Any]:
+        """Returns the hosts of a group of pyinfra's inventory, with the data for the roles. Has no side effects."""
+        data = self.build_host_data()
+        return [(f"@lab/{machine.name}", dict(data)) for machine in self.spec.machines if machine.role == role]
+
+    def prepare_deployment(self) -> None:
+        """Does everything that must happen before pyinfra reads the inventory."""
+        self.prepare()
+
+    def recover(self) -> None:
+        """Writes the record again from what exists on this host, so that `tear_down` finds it. The lab's directory was
+        lost. Raises LabError if the objects belong to another lab of the same name.
+        """
+        raise LabError(
+            f"the state of the lab {self.spec.name!r} is not in {LAB_DIR}, and {self.spec.provider} machines cannot be"
+            f" found without it: if there are any, remove those whose names begin with {self.spec.name}- by hand"
         )
 
     def shares_disk(self) -> bool:

@@ -4,6 +4,8 @@ The configuration accepts the names in this table, and the providers import the 
 contains the paths of the classes, and a provider is imported when it is first used.
 """
 
+import os
+import shutil
 from pkgutil import resolve_name
 from typing import TYPE_CHECKING
 
@@ -26,3 +28,8 @@ def load_provider_class(name: str) -> "type[Provider]":
 
 def provider_for(spec: "ClusterSpec") -> "Provider":
     return spec.provider_class(spec)
+
+
+def select_provider() -> str:
+    """Returns the provider for a new cluster file: nspawn if this host can run it at once, otherwise Docker."""
+    return "nspawn" if os.geteuid() == 0 and shutil.which("systemd-nspawn") else "docker"

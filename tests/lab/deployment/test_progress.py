@@ -13,6 +13,7 @@ import pytest
 from rich.console import Console
 
 import k8sfromscratch.lab.__main__ as lab_main
+from k8sfromscratch.lab import lifecycle
 from k8sfromscratch.lab.deployment.events import Event, EventWriter, Timings, find_remedy
 from k8sfromscratch.lab.deployment.progress import Progress
 from k8sfromscratch.lab.providers.libvirt import box
@@ -142,12 +143,12 @@ def test_a_bug_is_not_reported_as_an_error_of_this_host() -> None:
 
 
 def test_a_second_run_at_the_same_time_is_rejected(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    monkeypatch.setattr(lab_main, "LAB_DIR", tmp_path)
+    monkeypatch.setattr(lifecycle, "LAB_DIR", tmp_path)
     with (
-        lab_main._lock_lab(),
+        lifecycle.lock_lab(),
         pytest.raises(LabError, match="another `make lab` or `make lab-down` is running"),
-        lab_main._lock_lab(),
+        lifecycle.lock_lab(),
     ):
         pytest.fail("two at a time")
-    with lab_main._lock_lab():
+    with lifecycle.lock_lab():
         assert (tmp_path / "up.lock").exists()

@@ -55,6 +55,7 @@ class LibvirtProvider(Provider):
     # A started machine always gets a new seed, whose format depends on the type of its image. The other values are part
     # of the domain's definition, which does not change.
     fixed_fields = ("libvirt_uri", "libvirt_bridge", "image", "memory_mb", "cpus")
+    programs = {"ip": "iproute2", "ssh-keygen": "openssh-client"}
 
     def __init__(self, spec: ClusterSpec) -> None:
         super().__init__(spec)
@@ -155,6 +156,22 @@ class LibvirtProvider(Provider):
             self._host.remove_network(recorded.network, self.spec.name)
         with LabRecord.locked() as record:
             record.libvirt = None
+
+    def recover(self) -> None:
+        """A running machine cannot show whether another directory has its keys, so this removes only stopped ones."""
+        disks = (volume for volume in self._host.volumes(self._pool) if volume.endswith(".qcow2"))
+        names = {machine.name for machine in self.spec.machines} | {disk.removesuffix(".qcow2") for disk in disks}
+        if running := sorted(domain for domain in map(self._domain_name, names) if self._host.domain_runs(domain)):
+            commands = "; ".join(f"virsh -c {self.spec.libvirt_uri} destroy {domain}" for domain in running)
+            raise NotReady(
+                f"the state of the lab {self.spec.name!r} is lost, and its machines may belong to another lab of this"
+                f" name. If they do not, power them off and run the command again: {commands}"
+            )
+        with LabRecord.locked() as record:
+            record.machines = {name: MachineRecord(root=self._domain_name(name)) for name in names}
+            record.libvirt = LibvirtRecord(
+                uri=self.spec.libvirt_uri, network="" if self.spec.libvirt_bridge else self._network, pool=self._pool
+            )
 
     def mac_address(self, machine: Machine) -> str:
         """Returns a MAC address with QEMU's prefix. It depends only on the names of the lab and the machine."""

@@ -7,6 +7,7 @@ v1 and v2.
 """
 
 import os
+import re
 import signal
 import time
 from pathlib import Path
@@ -47,6 +48,12 @@ def set_processor_weight(name: str, factor: int) -> None:
 def set_memory_limit(name: str, limit_bytes: int) -> None:
     """Limits the memory of all processes in the cgroup together. The kernel kills one of them if they need more."""
     limit_memory(f"/{name}", limit_bytes)
+
+
+def find_names(pattern: str) -> list[str]:
+    """Returns the names of the cgroups that match a regular expression."""
+    names = {group.name for hierarchy in list_hierarchies() for group in hierarchy.iterdir()}
+    return sorted(name for name in names if re.fullmatch(pattern, name))
 
 
 def processes(name: str) -> set[int]:

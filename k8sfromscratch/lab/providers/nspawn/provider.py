@@ -58,6 +58,14 @@ SHARED_INSIDE = "/mnt/shared"
 class NspawnProvider(Provider):
     # A running machine keeps its mounts and its memory.
     fixed_fields = ("shared_directory", "memory_mb", "disk_gb")
+    programs = {
+        "systemd-nspawn": "systemd-container",
+        "mmdebstrap": "mmdebstrap",
+        "mkfs.ext4": "e2fsprogs",
+        "ip": "iproute2",
+        "nft": "nftables",
+        "ssh-keygen": "openssh-client",
+    }
     supports_ipv6 = True
     supports_shared_directory = True
     patience = 1
@@ -132,6 +140,19 @@ class NspawnProvider(Provider):
             self.remove(name)
         network.remove()
         shutil.rmtree(LAB_DIR / "shared", ignore_errors=True)
+
+    def recover(self) -> None:
+        if os.geteuid() != 0:
+            raise MissingTool("nspawn machines need root: run the command as root or with sudo")
+        groups = cgroups.find_names(rf"{self.spec.name}-(master|worker)-\d+")
+        for root in (root for group in groups for pid in cgroups.processes(group) if (root := _read_root(pid))):
+            if (root.parents[2] / "record.json").exists():
+                raise LabError(f"the running lab {self.spec.name!r} belongs to {root.parents[2]}: remove it there")
+        with LabRecord.locked() as record:
+            for group in groups:
+                name = group.removeprefix(f"{self.spec.name}-")
+                record.machines[name] = MachineRecord(root=str(LAB_DIR / "machines" / name), cgroup=group)
+            record.network = network.find(self.spec)
 
     def _shared_directory(self) -> Path:
         """Returns the directory that all machines share. Creates it if it does not exist."""
@@ -338,6 +359,16 @@ def _make_directories_like(image: Path, upper: Path, directory: Path) -> None:
                 shutil.copystat(image / each, upper / each)
             elif each.name == ".ssh":
                 (upper / each).chmod(0o700)
+
+
+def _read_root(pid: int) -> Path | None:
+    """Returns the root directory of the machine if the process is systemd-nspawn."""
+    try:
+        program, *words = Path(f"/proc/{pid}/cmdline").read_text(errors="replace").split("\0")
+    except (FileNotFoundError, ProcessLookupError):
+        return None
+    roots = (word.removeprefix("--directory=") for word in words if word.startswith("--directory="))
+    return next(map(Path, roots), None) if program == "systemd-nspawn" else None
 
 
 def _read_start_time(pid: int) -> int | None:

@@ -5,15 +5,17 @@ lab's machines, such as the end-to-end tests, also works with Vagrant's machines
 """
 
 import os
+import sys
 import time
 from pathlib import Path
+from typing import Any
 
 from k8sfromscratch.lab.providers.base import Access, Provider, answers_ssh
 from k8sfromscratch.lab.providers.libvirt.host import Host
 from k8sfromscratch.lab.providers.vagrant import machines as vagrant
-from k8sfromscratch.lab.spec import Machine
+from k8sfromscratch.lab.spec import Machine, Role
 from k8sfromscratch.provisioning.errors import NotReady, SpecError
-from k8sfromscratch.provisioning.paths import ROOT
+from k8sfromscratch.provisioning.paths import PACKAGE, ROOT
 from k8sfromscratch.provisioning.shell import run
 
 COMMAND_TIMEOUT_S = 900
@@ -24,10 +26,48 @@ POLL_S = 0.5
 class VagrantProvider(Provider):
     inventory = "inventories/vagrant.py"
     own_commands = "`vagrant up` to create the cluster and `vagrant destroy -f` to remove it"
+    programs = {"vagrant": "vagrant vagrant-libvirt"}
 
     @property
     def directory(self) -> Path:
         return vagrant.directory()
+
+    @classmethod
+    def build_variables(cls, directory: Path) -> dict[str, str]:
+        return {
+            "VAGRANT_CWD": str(PACKAGE),
+            "VAGRANT_DOTFILE_PATH": str(directory / "vagrant"),
+            "KFS_PYTHON": sys.executable,
+            "KFS_VAGRANT_HOOKS": "off",
+        }
+
+    def list_hosts(self, role: Role) -> list[Any]:
+        """Returns the running machines. Raises NotReady if there are none."""
+        if not (running := vagrant.list_running_machines()):
+            raise NotReady("Vagrant has no running machine: run `vagrant up` first")
+        return [self._build_host(machine) for machine in running if self.spec.machine(machine.name).role == role]
+
+    def _build_host(self, machine: vagrant.VagrantMachine) -> tuple[str, dict[str, Any]]:
+        data = {
+            **self.build_host_data(),
+            "ssh_hostname": machine.address,
+            "ssh_port": machine.port,
+            "ssh_user": machine.user,
+            "ssh_key": str(machine.key),
+            "ssh_known_hosts_file": str(machine.known_hosts),
+            "ssh_strict_host_key_checking": "accept-new",
+            "ssh_look_for_keys": False,
+            "node_name": machine.name,
+            "node_address": str(self.spec.machine(machine.name).address),
+            "_sudo": True,
+        }
+        # This connector detects machines that end during the deployment, and explains why a machine cannot be reached.
+        return f"@own/{machine.name}", data
+
+    def prepare_deployment(self) -> None:
+        """Creates and starts the machines. Vagrant reports their addresses only afterwards."""
+        variables = {**os.environ, "KFS_VAGRANT_HOOKS": "off"}
+        run(["vagrant", "up"], cwd=ROOT, timeout_s=COMMAND_TIMEOUT_S * len(self.spec.machines), env=variables)
 
     def access(self, machine: Machine) -> Access:
         for found in vagrant.list_running_machines():

@@ -1,0 +1,80 @@
+"""`kfs cluster`: creates, changes and removes clusters on machines. A cluster file describes each cluster.
+
+To add a subcommand, add a line to `SUBCOMMANDS`, and a module with `add_arguments(parser)` and `run(arguments)`. At its
+top, the module imports only the standard library and `selection`. It imports the rest after `select`, which points the
+lab's modules to the cluster's directory. `--help` then also works without the packages of the provisioner.
+"""
+
+import argparse
+import json
+import sys
+from importlib import import_module
+from importlib.util import find_spec
+from pathlib import Path
+
+from k8sfromscratch.cli.cluster.selection import FAILED, INTERRUPTED, INVALID, reword
+from k8sfromscratch.component_base.interrupts import raise_on_signals
+from k8sfromscratch.provisioning.errors import LabError, SpecError, describe_os_error
+
+SUBCOMMANDS = {
+    "init": ("init", "write a cluster file"),
+    "apply": ("apply", "create the cluster, or change it so that it matches the file"),
+    "destroy": ("destroy", "remove the cluster with all its data; own machines remain, without our software"),
+    "list": ("listing", "list the clusters of this user"),
+    "stop": ("stop", "shut the machines of a lab down; their disks remain"),
+    "start": ("start", "start the machines of a lab, and wait until the cluster is ready"),
+    "ssh": ("ssh", "open a shell on a machine, or run a command there"),
+    "kubeconfig": ("kubeconfig", "print the administrator's kubeconfig, or add its context to yours"),
+    "kubectl": ("kubectl", "run kubectl with the cluster's kubeconfig; download kubectl if it is not installed"),
+    "schema": ("schema", "print the JSON schema of the cluster file"),
+}
+"""For each subcommand, its module in this package and its line in `--help` and in the generated reference."""
+
+EXTRAS = {"pyinfra": "lab", "rich": "lab", "jinja2": "lab", "docker": "docker", "libvirt": "libvirt"}
+"""Modules that `pip install k8sfromscratch` does not install, and the extra that contains each."""
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.epilog = "Exit codes: 0 success, 1 failure, 2 invalid arguments or file, 3 not confirmed, 130 interrupted."
+    subcommands = parser.add_subparsers(required=True, metavar="SUBCOMMAND")
+    for name, (module_name, summary) in SUBCOMMANDS.items():
+        module = import_module(f"{__package__}.{module_name}")
+        subcommand = subcommands.add_parser(name, help=summary, description=f"{summary[0].upper()}{summary[1:]}.")
+        module.add_arguments(subcommand)
+        subcommand.set_defaults(run_subcommand=module.run)
+
+
+def run(arguments: argparse.Namespace) -> int:
+    raise_on_signals()
+    try:
+        if find_spec("pyinfra") is None:
+            raise ModuleNotFoundError(name="pyinfra")
+        status: int = arguments.run_subcommand(arguments)
+        return status
+    except LabError as error:
+        status, message = INVALID if isinstance(error, SpecError) else FAILED, reword(str(error))
+    except ModuleNotFoundError as error:
+        if error.name not in EXTRAS:
+            raise
+        command = f"{sys.executable} -m pip install 'k8sfromscratch[{EXTRAS[error.name]}]'"
+        status, message = FAILED, f"this command needs the Python package {error.name}. Install it with: {command}"
+    except BrokenPipeError:
+        raise
+    except OSError as error:
+        status, message = FAILED, _describe(error)
+    except KeyboardInterrupt:
+        status, message = INTERRUPTED, "interrupted. Run the command again to continue"
+    print(f"kfs: {message}", file=sys.stderr)
+    if getattr(arguments, "json", False):
+        print(json.dumps({"succeeded": False, "error": message}, indent=2))
+    return status
+
+
+def _describe(error: OSError) -> str:
+    """The user chooses files and directories, so each error with a file is the user's to correct."""
+    try:
+        return describe_os_error(error, Path.cwd())
+    except OSError:
+        if error.filename is None:
+            raise
+        return f"{error.filename}: {error.strerror}"

@@ -1,0 +1,53 @@
+"""`kfs cluster apply`: deploys the file. Machines and objects that have left it are removed only after a question.
+
+deploy ─► the roles report removals ─► ask ─► deploy again with `prune`
+"""
+
+import argparse
+import shlex
+import shutil
+from typing import Any
+
+from k8sfromscratch.cli.cluster import selection
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    selection.add_cluster_arguments(parser)
+    parser.add_argument("--prune", action="store_true", help="remove machines and objects that have left the file")
+    parser.add_argument(
+        "--limit",
+        action="append",
+        default=[],
+        metavar="NODE",
+        help="change only these machines: names, patterns, masters or workers, separated by commas",
+    )
+    selection.add_yes(parser)
+    selection.add_json(parser)
+
+
+def run(arguments: argparse.Namespace) -> int:
+    cluster = selection.select(arguments)
+    data: dict[str, Any] = {"prune": arguments.prune or (arguments.yes and not arguments.limit)}
+    status = cluster.apply(limit=arguments.limit, **data)
+    first = cluster.outcome
+    if status == 0 and first.removals and not data["prune"] and not arguments.limit:
+        listed = "".join(f"  {subject}\n" for subject in first.removals)
+        if selection.confirm(f"No longer in {cluster.source.path}:\n{listed}Remove them?", arguments):
+            status = cluster.apply(**data | {"prune": True})
+            cluster.outcome.changes[:0] = first.changes
+            cluster.outcome.took_s += first.took_s
+        else:
+            status = selection.NOT_CONFIRMED
+    if arguments.json:
+        selection.print_json(cluster.describe_outcome() | {"kubeconfig": str(cluster.kubeconfig)})
+    elif status == selection.NOT_CONFIRMED:
+        print("The other changes are applied. `kfs cluster apply --prune` removes the rest.")
+    elif status == 0:
+        changes = len(cluster.outcome.changes)
+        kubectl = "kubectl" if shutil.which("kubectl") else "kfs cluster kubectl"
+        print(
+            f"The cluster {cluster.name} is ready after {cluster.outcome.took_s:.1f} s"
+            f" ({changes or 'no'} change{'' if changes == 1 else 's'}). Use it with:\n\n"
+            f"    export KUBECONFIG={shlex.quote(str(cluster.kubeconfig))}\n    {kubectl} get nodes\n"
+        )
+    return status

@@ -1,0 +1,38 @@
+"""`kfs cluster destroy`: removes the cluster, its keys, and its context in the user's kubeconfig."""
+
+import argparse
+
+from k8sfromscratch.cli.cluster import selection
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    selection.add_cluster_arguments(parser)
+    parser.add_argument(
+        "--skip-unreachable",
+        action="store_true",
+        help="continue if some of your own machines cannot be reached; they keep the software and their keys",
+    )
+    selection.add_yes(parser)
+    selection.add_json(parser)
+
+
+def run(arguments: argparse.Namespace) -> int:
+    cluster = selection.select(arguments, as_applied=True)
+    from k8sfromscratch.cli.cluster import contexts
+
+    kubeconfigs = contexts.find_files_with_context(cluster)
+    machines = ", ".join(cluster.machine_names)
+    question = f"Destroy the cluster {cluster.name} on {machines}, with its keys, objects and volumes?"
+    if selection.confirm(question, arguments):
+        status = cluster.destroy(skips_unreachable=arguments.skip_unreachable)
+    else:
+        status = selection.NOT_CONFIRMED
+    if status == 0:
+        for file in kubeconfigs:
+            contexts.remove_context(cluster, file)
+    if arguments.json:
+        details = cluster.describe_outcome() if status == selection.FAILED else {}
+        selection.print_json(details | {"name": cluster.name, "succeeded": status == 0})
+    elif status != selection.FAILED:
+        print(f"The cluster {cluster.name} is destroyed." if status == 0 else "Nothing was changed.")
+    return status

@@ -1,0 +1,38 @@
+"""`kfs cluster kubeconfig`: prints the administrator's kubeconfig or its path, or merges it into the user's."""
+
+import argparse
+
+from k8sfromscratch.cli.cluster import selection
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    selection.add_cluster_arguments(parser)
+    group = parser.add_mutually_exclusive_group()
+    group.add_argument("--path", action="store_true", help="print only the path of the file")
+    group.add_argument(
+        "--merge",
+        action="store_true",
+        help="add the context kfs-NAME to the first file in $KUBECONFIG or to ~/.kube/config, and select it",
+    )
+    selection.add_json(parser)
+
+
+def run(arguments: argparse.Namespace) -> int:
+    cluster = selection.select(arguments, as_applied=True)
+    from k8sfromscratch.api.encoding import yaml_limits
+    from k8sfromscratch.cli.cluster import contexts
+
+    file = cluster.require_kubeconfig()
+    if arguments.merge:
+        merged, context = contexts.merge_context(cluster), contexts.get_context_name(cluster)
+        result, text = {"kubeconfig": str(merged), "context": context}, f"The current context of {merged} is {context}."
+    elif arguments.path:
+        result, text = {"kubeconfig": str(file)}, str(file)
+    else:
+        text = file.read_text().rstrip("\n")
+        result = yaml_limits.load(text)
+    if arguments.json:
+        selection.print_json(result)
+    else:
+        print(text)
+    return 0

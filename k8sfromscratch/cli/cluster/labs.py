@@ -1,0 +1,85 @@
+"""A cluster of `kfs cluster` whose machines a provider creates on this host."""
+
+import os
+import shutil
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+from k8sfromscratch.cli.cluster.selection import DEPLOY, ManagedCluster
+from k8sfromscratch.lab import fixed_fields, lifecycle
+from k8sfromscratch.lab.deployment.run import FILES, Outcome, Pyinfra
+from k8sfromscratch.lab.providers.base import Provider
+from k8sfromscratch.lab.providers.table import provider_for
+from k8sfromscratch.lab.record import LAB_DIR, LabRecord
+from k8sfromscratch.lab.spec import FILE_VARIABLE, ClusterSpec, Machine, parse_spec
+from k8sfromscratch.provisioning.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.errors import LabError, SpecError
+from k8sfromscratch.provisioning.shell import require_programs
+
+
+class LabCluster(ManagedCluster):
+    spec: ClusterSpec
+    inventory = FILES / "lab.py"
+
+    def __init__(self, source: ClusterFile, name: str, *, as_applied: bool = False) -> None:
+        super().__init__(source, name)
+        assert self.home == LAB_DIR, "a module has imported `lab.record` before `select`, or this is a second cluster"
+        self.spec = parse_spec(source, {}, fixed_fields.load(LabRecord.load()) if as_applied else None)
+        os.environ.update({FILE_VARIABLE: str(self.file), **self.spec.provider_class.build_variables(self.home)})
+        self.provider = provider_for(self.spec)
+
+    @property
+    def directory(self) -> Path:
+        return self.provider.directory
+
+    @property
+    def machine_names(self) -> list[str]:
+        return [machine.name for machine in self.spec.machines]
+
+    def build_ssh_command(self, machine: str, command: str) -> list[str]:
+        require_programs({"ssh": "openssh-client"})
+        program, *words = self.provider.access(self.spec.machine(machine)).argv(command or "exec bash --login")
+        return [program, *([] if command else ["-t"]), *words]
+
+    def check_host(self) -> None:
+        require_programs(self.provider.programs)
+
+    def _deploy(self, pyinfra: Pyinfra, data: Mapping[str, Any]) -> Outcome:
+        try:
+            return lifecycle.up(self.provider, pyinfra, [DEPLOY], data)
+        finally:
+            if not self._exists():
+                self.applied_file.unlink(missing_ok=True)  # the user may still choose another provider
+
+    def _exists(self) -> bool:
+        """Returns whether the state directory contains something that the provider has created."""
+        return LabRecord.load() != LabRecord() or (self.directory != self.home and self.directory.parent.exists())
+
+    def destroy(self, *, skips_unreachable: bool = False) -> int:
+        with lifecycle.lock_lab():
+            try:
+                if not self._exists():
+                    self.provider.recover()
+                self.provider.tear_down()
+            except BaseException:
+                if not self._exists() and [file.name for file in self.home.iterdir()] == ["up.lock"]:
+                    shutil.rmtree(self.home)
+                raise
+            shutil.rmtree(self.home)
+        return 0
+
+
+def find_machines(cluster: ManagedCluster, names: Sequence[str]) -> tuple[Provider, list[Machine]]:
+    """Returns the provider and its existing machines with these names, or all. Raises LabError for own machines."""
+    if not isinstance(cluster, LabCluster):
+        raise LabError(
+            f"the cluster {cluster.name} runs on your own machines, which kfs cannot start or stop. Shut them down and"
+            " start them as usual: the cluster starts with them"
+        )
+    existing = cluster.provider.names() if cluster.home.exists() else {}
+    if not existing:
+        raise LabError(f"the cluster {cluster.name} has no machines: `kfs cluster apply` creates them")
+    if unknown := [name for name in names if name not in existing]:
+        raise SpecError(f"the cluster {cluster.name} has no machine {unknown[0]!r}; it has {', '.join(existing)}")
+    return cluster.provider, [machine for machine in cluster.spec.machines if machine.name in (names or existing)]

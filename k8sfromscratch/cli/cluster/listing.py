@@ -1,0 +1,78 @@
+"""`kfs cluster list`: the clusters in the state directory, and whether the apiserver of each responds."""
+
+import argparse
+import socket
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Any
+from urllib.parse import urlsplit
+
+from k8sfromscratch.cli.cluster import selection
+from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.provisioning.paths import CLUSTERS_DIR
+
+CONNECT_TIMEOUT_S = 2
+COLUMNS = ("name", "provider", "masters", "workers", "status", "file")
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    selection.add_json(parser)
+
+
+def run(arguments: argparse.Namespace) -> int:
+    from k8sfromscratch.cli.cluster import sources
+
+    with ThreadPoolExecutor() as pool:
+        clusters = list(pool.map(_describe, sources.list_names()))
+    if arguments.json:
+        selection.print_json(clusters)
+    elif not clusters:
+        print("There are no clusters. `kfs cluster init` and `kfs cluster apply` create one.")
+    else:
+        rows = [[column.upper() for column in COLUMNS], *([str(each[name]) for name in COLUMNS] for each in clusters)]
+        widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+        for row in rows:
+            print("   ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip())
+    return 0
+
+
+def _describe(name: str) -> dict[str, Any]:
+    from k8sfromscratch.cli.cluster import sources
+    from k8sfromscratch.lab.spec import ClusterSpec
+    from k8sfromscratch.provisioning.own_machines import parse_machines
+
+    home = CLUSTERS_DIR / name
+    try:
+        file = sources.build_applied(sources.read(home / selection.FILE_NAME), name)
+        if file.lists_own_machines:
+            own = parse_machines(file)
+            masters, workers = len(own.masters), len(own.workers)
+            kubeconfigs = list(own.find_directory(prefers_checkout=False).glob("admin.kubeconfig"))
+        else:
+            masters, workers = (file.values.get(key, ClusterSpec.model_fields[key].default) for key in COLUMNS[2:4])
+            kubeconfigs = [*home.glob("admin.kubeconfig"), *home.glob("*/cluster/admin.kubeconfig")]
+        return {
+            "name": name,
+            "provider": sources.read_provider(file),
+            "masters": masters,
+            "workers": workers,
+            "status": _probe(kubeconfigs[0]) if kubeconfigs else "incomplete",
+            "file": str(file.original),
+            "kubeconfig": str(kubeconfigs[0]) if kubeconfigs else None,
+        }
+    except (LabError, ValueError) as error:
+        return dict.fromkeys(COLUMNS, "") | {"name": name, "status": "damaged", "file": str(error).splitlines()[0]}
+
+
+def _probe(kubeconfig: Path) -> str:
+    """Returns `running` if one of the kubeconfig's servers accepts a connection, otherwise `unreachable`."""
+    from k8sfromscratch.client.kubeconfig_files import read_kubeconfig
+
+    for entry in read_kubeconfig([kubeconfig])["clusters"]:
+        url = urlsplit(entry["cluster"]["server"])
+        try:
+            socket.create_connection((url.hostname, url.port or 443), CONNECT_TIMEOUT_S).close()
+        except OSError:
+            continue
+        return "running"
+    return "unreachable"

@@ -1,0 +1,64 @@
+"""A cluster of `kfs cluster` on the user's own machines, which it reaches by SSH."""
+
+import os
+import shutil
+from collections.abc import Mapping
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+from k8sfromscratch.cli.cluster.selection import DEPLOY, ManagedCluster
+from k8sfromscratch.lab.deployment.run import FILES, Outcome, Pyinfra
+from k8sfromscratch.provisioning.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.own_machines import VARIABLE, OwnMachines, parse_machines
+from k8sfromscratch.provisioning.shell import require_programs
+
+RESET = "k8sfromscratch.roles.reset.reset"
+
+
+class OwnCluster(ManagedCluster):
+    spec: OwnMachines
+    inventory = FILES / "own.py"
+
+    def __init__(self, source: ClusterFile, name: str) -> None:
+        super().__init__(source, name)
+        self.spec = parse_machines(source)
+        os.environ[VARIABLE] = str(self.file)
+
+    @property
+    def directory(self) -> Path:
+        return self.spec.find_directory(prefers_checkout=False)
+
+    @property
+    def machine_names(self) -> list[str]:
+        return [machine.name for machine in (*self.spec.masters, *self.spec.workers)]
+
+    def build_ssh_command(self, machine: str, command: str) -> list[str]:
+        self.check_host()
+        (listed,) = (each for each in (*self.spec.masters, *self.spec.workers) if each.name == machine)
+        ssh = self.spec.ssh_of(listed)
+        options = {"Port": ssh.port, "User": ssh.user, "IdentityFile": ssh.key, "UserKnownHostsFile": ssh.known_hosts}
+        words = [f'-o{name}="{value}"' for name, value in options.items() if value]
+        return ["ssh", *words, "--", ssh.host or str(listed.address), *([command] if command else [])]
+
+    def check_host(self) -> None:
+        require_programs({"ssh": "openssh-client"})
+
+    def _deploy(self, pyinfra: Pyinfra, data: Mapping[str, Any]) -> Outcome:
+        return pyinfra.run([DEPLOY], data)
+
+    def destroy(self, *, skips_unreachable: bool = False) -> int:
+        self.check_host()
+        directory = self.directory
+        self.outcome = self.build_pyinfra(options=[] if skips_unreachable else ["--fail-percent=0"]).run([RESET], {})
+        failures = self.outcome.failures
+        if self.outcome.status != 0 and not (skips_unreachable and all(each.phase == "Machine" for each in failures)):
+            return self.outcome.status
+        # The directory can be one of the user's, with other files.
+        for folder in (directory / "pki", self.home):
+            with suppress(FileNotFoundError):
+                shutil.rmtree(folder)
+        (directory / "admin.kubeconfig").unlink(missing_ok=True)
+        with suppress(OSError):
+            directory.rmdir()
+        return 0

@@ -1,0 +1,248 @@
+"""Finds the cluster that a subcommand works on, and defines what subcommands can do with it.
+
+    -f FILE, or ./cluster.yaml ─┐
+                                ├─► ManagedCluster: `labs.LabCluster` or `own.OwnCluster`
+    --name NAME ─► its copy ────┘
+
+Each cluster has a folder in the state directory, its *home*. It contains a copy of the last applied file, the logs, and
+usually the keys. A process selects only one cluster, because `select` sets environment variables for the lab's modules
+and for pyinfra.
+"""
+
+import argparse
+import atexit
+import json
+import os
+import re
+import signal
+import sys
+from abc import ABC, abstractmethod
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from k8sfromscratch.provisioning.errors import LabError, SpecError
+from k8sfromscratch.provisioning.paths import CLUSTERS_DIR
+
+if TYPE_CHECKING:
+    from k8sfromscratch.lab.deployment.run import Outcome, Pyinfra
+    from k8sfromscratch.provisioning.cluster_file import ClusterFile
+
+FAILED, INVALID, NOT_CONFIRMED, INTERRUPTED = 1, 2, 3, 130
+"""Exit codes. argparse also uses 2, and shells use 130 for Ctrl-C."""
+FILE_NAME = "cluster.yaml"
+DEPLOY = "k8sfromscratch.roles.cluster.cluster"
+
+_WORDINGS = (
+    (r"another `make lab` or `make lab-down`", "another command"),
+    (r"; a second lab needs its own directory in KFS_LAB_DIR", "; a second lab needs another name"),
+    (r"make lab-down", "kfs cluster destroy"),
+    (r"`make lab` as root installs all required programs", "install it with the package manager of this host"),
+    (r"make lab|vagrant up(?=`)", "kfs cluster apply"),
+    (r"python -m k8sfromscratch\.lab status", "kfs cluster list"),
+    (r"\bLAB_([A-Z0-9_]+)", lambda found: f"the file's {found[1].lower()}"),
+    (r"^cluster spec: ", ""),
+)
+
+
+def reword(message: str) -> str:
+    """Replaces the commands and variables of the checkout's lab in a message with those of `kfs cluster`."""
+    for pattern, replacement in _WORDINGS:
+        message = re.sub(pattern, replacement, message)  # type: ignore[call-overload]
+    return message
+
+
+class ManagedCluster(ABC):
+    """A cluster file, and the state of its cluster on this host. Methods raise LabError."""
+
+    spec: Any
+    """The validated file: a `ClusterSpec` or `OwnMachines`."""
+    inventory: Path
+    outcome: "Outcome"
+    """The result of the last run of pyinfra."""
+
+    def __init__(self, source: "ClusterFile", name: str) -> None:
+        self.source, self.name = source, name
+        self.home = CLUSTERS_DIR / name
+
+    @property
+    def file(self) -> Path:
+        return self.source.path.absolute()
+
+    @property
+    def applied_file(self) -> Path:
+        """The copy of the file. It exists from the first `apply` until `destroy`."""
+        return self.home / FILE_NAME
+
+    @property
+    @abstractmethod
+    def directory(self) -> Path:
+        """The directory that contains `pki` and `admin.kubeconfig`."""
+
+    @property
+    def kubeconfig(self) -> Path:
+        return self.directory / "admin.kubeconfig"
+
+    def require_kubeconfig(self) -> Path:
+        if not self.kubeconfig.exists():
+            raise LabError(f"the cluster {self.name} has no kubeconfig in {self.directory}: run `kfs cluster apply`")
+        return self.kubeconfig
+
+    @property
+    @abstractmethod
+    def machine_names(self) -> list[str]:
+        """The names of the machines in the file, masters first."""
+
+    @abstractmethod
+    def build_ssh_command(self, machine: str, command: str) -> list[str]:
+        """Returns the command line that runs a shell command on a machine, or a login shell if it is empty."""
+
+    @abstractmethod
+    def destroy(self, *, skips_unreachable: bool = False) -> int:
+        """Removes the cluster from the machines, and its keys from this host. Returns the exit code."""
+
+    def build_pyinfra(self, *, limit: Sequence[str] = (), options: Sequence[str] = ()) -> "Pyinfra":
+        """Returns pyinfra with this cluster's inventory. `limit` contains names of machines or groups, or patterns.
+
+        It runs in the directory of the file. The progress goes to the standard error.
+        """
+        from rich.console import Console
+
+        from k8sfromscratch.lab.deployment.run import Pyinfra
+
+        cwd = next(directory for directory in self.source.original.parents if directory.is_dir())
+        console = Console(stderr=True, highlight=False, soft_wrap=True)
+        pyinfra = Pyinfra(self.inventory, cwd, self.home / "logs", console, options, reword)
+        return replace(pyinfra, options=[*options, *(f"--limit={each}" for each in self._match_hosts(limit))])
+
+    def _match_hosts(self, patterns: Sequence[str]) -> list[str]:
+        from fnmatch import filter as filter_names
+
+        hosts = []
+        for pattern in (part for each in patterns for part in each.split(",")):
+            if pattern in ("masters", "workers"):
+                hosts.append(pattern)
+            elif names := filter_names(self.machine_names, pattern):
+                hosts += [f"@*/{name}" for name in names]
+            else:
+                raise SpecError(
+                    f"--limit: no machine matches {pattern!r}; the file has {', '.join(self.machine_names)}"
+                )
+        return hosts
+
+    def apply(self, *, limit: Sequence[str] = (), **data: Any) -> int:
+        """Deploys the file with more host data, such as `prune=True`. Returns the exit code."""
+        pyinfra = self.build_pyinfra(limit=limit)
+        self.check_host()
+        if not (self.applied_file.exists() and self.kubeconfig.exists()):
+            self.source.save(self.applied_file)
+        self.outcome = self._deploy(pyinfra, data)
+        # The copy keeps the machines that still wait for their removal, so that `destroy` finds them.
+        if self.outcome.status == 0 and not limit and not self.outcome.removals:
+            self.source.save(self.applied_file)
+        return self._finish()
+
+    def run_deploy(self, function: str, /, *, host_data: Mapping[str, Any] | None = None, **arguments: Any) -> int:
+        """Runs a deploy function on all machines. Arguments are JSON values or paths. Returns the exit code."""
+        from k8sfromscratch.lab.deployment.run import build_call
+
+        self.outcome = self.build_pyinfra().run(build_call(function, arguments), host_data or {})
+        return self._finish()
+
+    @abstractmethod
+    def check_host(self) -> None:
+        """Raises MissingTool if this host lacks a program."""
+
+    @abstractmethod
+    def _deploy(self, pyinfra: "Pyinfra", data: Mapping[str, Any]) -> "Outcome": ...
+
+    def _finish(self) -> int:
+        from k8sfromscratch.cli.cluster.contexts import refresh_contexts
+
+        refresh_contexts(self)
+        return self.outcome.status
+
+    def describe_outcome(self) -> dict[str, Any]:
+        """Returns the last run for `--json`."""
+        outcome = self.outcome
+        return {
+            "name": self.name,
+            "succeeded": outcome.status == 0,
+            "took_s": round(outcome.took_s, 1),
+            "changes": [{"machine": e.host, "role": e.phase, "operation": e.operation} for e in outcome.changes],
+            "failures": [
+                {"machine": e.host, "role": e.phase, "operation": e.operation, "cause": e.cause, "remedy": e.remedy}
+                for e in outcome.failures
+            ],
+            "notices": outcome.notices,
+            "pending_removals": outcome.removals,
+            "log": outcome.log and str(outcome.log),
+        }
+
+
+def add_cluster_arguments(parser: argparse.ArgumentParser) -> None:
+    group = parser.add_mutually_exclusive_group()
+    file = group.add_argument("-f", "--file", type=Path, help=f"the cluster file (default: {FILE_NAME})")
+    file.complete = {"bash": "_shtab_compgen_files", "zsh": "_files", "tcsh": "f"}  # type: ignore[attr-defined]
+    group.add_argument("--name", help="a cluster of `kfs cluster list`, instead of a file")
+
+
+def add_yes(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("-y", "--yes", action="store_true", help="answer all questions with yes")
+
+
+def add_json(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--json", action="store_true", help="print the result as JSON")
+
+
+def print_json(value: Any) -> None:
+    print(json.dumps(value, indent=2), flush=True)
+
+
+def confirm(question: str, arguments: argparse.Namespace) -> bool:
+    """Returns whether the user agrees, by `--yes` or on the terminal. Without both, it prints how to agree."""
+    if getattr(arguments, "yes", False):
+        return True
+    if not sys.stdin.isatty():
+        print(f"{question}\nThere is no terminal for the answer. To agree, add --yes.", file=sys.stderr)
+        return False
+    print(f"{question} [y/N] ", end="", file=sys.stderr, flush=True)
+    return sys.stdin.readline().strip().lower() in ("y", "yes")
+
+
+def select(arguments: argparse.Namespace, *, as_applied: bool = False) -> ManagedCluster:
+    """Returns the cluster of `-f` or `--name`. Raises SpecError if the file is missing or invalid.
+
+    `as_applied` is for commands that only need the existing machines: see `sources.build_applied`.
+    """
+    from k8sfromscratch.cli.cluster import sources
+
+    for variable in [name for name in os.environ if name.startswith("LAB_")]:
+        del os.environ[variable]
+    source = sources.find_by_name(arguments.name) if arguments.name else sources.read(arguments.file)
+    name = sources.read_name(source)
+    os.environ["KFS_LAB_DIR"] = str(CLUSTERS_DIR / name)
+    if as_applied:
+        source = sources.build_applied(source, name)
+    else:
+        sources.check_provider(source, name)
+    if source.lists_own_machines:
+        from k8sfromscratch.cli.cluster.own import OwnCluster
+
+        return OwnCluster(source, name)
+    from k8sfromscratch.cli.cluster.labs import LabCluster
+
+    return LabCluster(source, name, as_applied=as_applied)
+
+
+def drop_separator(words: list[str]) -> list[str]:
+    """Returns the arguments for another program without a leading `--`."""
+    return words[1:] if words[:1] == ["--"] else words
+
+
+def run_in_foreground(command: Sequence[str], variables: Mapping[str, str]) -> int:
+    """Replaces this process with a program, which then gets the terminal and all signals. Does not return."""
+    atexit._run_exitfuncs()  # they delete temporary files
+    signal.signal(signal.SIGPIPE, signal.SIG_DFL)
+    os.execvpe(command[0], list(command), variables)

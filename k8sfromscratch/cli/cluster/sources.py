@@ -1,0 +1,133 @@
+"""Decides which cluster file a subcommand reads: the user's file, the copy of the last applied one, or both."""
+
+import atexit
+import re
+import shutil
+import tempfile
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from pydantic import ValidationError
+
+from k8sfromscratch.cli.cluster.selection import FILE_NAME
+from k8sfromscratch.lab.providers.table import DEFAULT_PROVIDER, PROVIDERS
+from k8sfromscratch.lab.spec import ClusterSpec
+from k8sfromscratch.provisioning.cluster_file import OWN_PROVIDER, ClusterFile
+from k8sfromscratch.provisioning.errors import SpecError
+from k8sfromscratch.provisioning.own_machines import OwnMachines
+from k8sfromscratch.provisioning.paths import CLUSTERS_DIR, paths_relative_to
+from k8sfromscratch.provisioning.settings import ClusterSettings
+
+
+def list_names() -> list[str]:
+    """Returns the clusters in the state directory."""
+    return sorted(file.parent.name for file in CLUSTERS_DIR.glob(f"*/{FILE_NAME}"))
+
+
+def read(file: Path | None) -> ClusterFile:
+    if file is None and not Path(FILE_NAME).exists():
+        others = f", or choose a cluster with --name: {', '.join(names)}" if (names := list_names()) else ""
+        raise SpecError(f"there is no {FILE_NAME} here: write one with `kfs cluster init`, name one with -f{others}")
+    return ClusterFile.read(file or Path(FILE_NAME))
+
+
+def read_copy(name: str) -> ClusterFile | None:
+    copy = CLUSTERS_DIR / name / FILE_NAME
+    return ClusterFile.read(copy) if copy.exists() else None
+
+
+def find_by_name(name: str) -> ClusterFile:
+    """Returns the file from which the cluster was applied, or its copy if it no longer describes this cluster."""
+    copy = read_copy(name) if name in list_names() else None
+    if copy is None:
+        raise SpecError(
+            f"there is no cluster {name!r} in {CLUSTERS_DIR}: `kfs cluster list` shows the clusters. If the"
+            " directory was lost, name the cluster's file with -f"
+        )
+    try:
+        original = ClusterFile.read(copy.original)
+        return original if read_name(original) == name else copy
+    except SpecError:
+        return copy
+
+
+def read_provider(file: ClusterFile) -> str:
+    provider = file.values.get("provider", OWN_PROVIDER if file.lists_own_machines else DEFAULT_PROVIDER)
+    if provider not in (known := [*PROVIDERS, OWN_PROVIDER]):
+        raise SpecError(f"{file.locate({'loc': ['provider']})}: provider: {provider!r} is none of {', '.join(known)}")
+    return str(provider)
+
+
+def read_name(file: ClusterFile) -> str:
+    """Returns the cluster's name, which is safe as the name of a folder. The other fields may be invalid."""
+    name = file.values.get("name", _get_model(file).model_fields["name"].default)
+    if not isinstance(name, str) or not re.fullmatch(r"[a-z0-9][-a-z0-9]{0,62}", name):
+        place = file.locate({"loc": ["name"]})
+        raise SpecError(f"{place}: name: must be a text of lowercase letters and digits (got {name!r})")
+    return name
+
+
+def check_provider(file: ClusterFile, name: str) -> None:
+    """Raises SpecError if a cluster of this name exists with another provider. Both would use the same keys."""
+    provider, copy = read_provider(file), read_copy(name)
+    if copy is not None and read_provider(copy) != provider:
+        raise SpecError(
+            f"{file.locate({'loc': ['provider']})}: provider: the cluster {name} exists with {read_provider(copy)}:"
+            f" choose another name, or run `kfs cluster destroy --name {name}`"
+        )
+
+
+def build_applied(file: ClusterFile, name: str) -> ClusterFile:
+    """Returns a temporary file for the cluster as it exists, which may differ from the user's file.
+
+    It has the last applied settings, without those that are no longer valid: a deleted manifest must not prevent
+    `destroy`. It has the machines of both files, because a deployment may have ended after it added some.
+    """
+    copy = read_copy(name)
+    base = copy or file
+    values = dict(base.values)
+    if copy is not None and read_provider(copy) == read_provider(file):
+        merged = values | _merge_machines(copy, file)
+        values = merged if not _find_invalid_fields(base, merged) - ClusterSettings.model_fields.keys() else values
+    read_provider(base)
+    for field in _find_invalid_fields(base, values) & ClusterSettings.model_fields.keys():
+        del values[field]
+    if _find_invalid_fields(base, values):
+        return replace(base, values=values)  # its validation reports the lines
+    directory = Path(tempfile.mkdtemp(prefix="kfs-"))
+    atexit.register(shutil.rmtree, directory, ignore_errors=True)
+    base.save(directory / FILE_NAME, values)
+    return ClusterFile.read(directory / FILE_NAME)
+
+
+def _merge_machines(copy: ClusterFile, file: ClusterFile) -> dict[str, Any]:
+    """Returns the fields for the machines of both files. The user's file has the current way to reach them."""
+    if not copy.lists_own_machines:
+        counts = {
+            group: [each.values.get(group, ClusterSpec.model_fields[group].default) for each in (copy, file)]
+            for group in ("masters", "workers")
+        }
+        return {group: max(both) for group, both in counts.items() if all(isinstance(each, int) for each in both)}
+    if file.original != copy.original or _find_invalid_fields(file, dict(file.values)) & {"masters", "workers", ""}:
+        return {}
+    machines = {group: list(file.values.get(group, ())) for group in ("masters", "workers")}
+    listed = [machine for group in machines.values() for machine in group]
+    for machine in (*copy.values["masters"], *copy.values.get("workers", ())):
+        if not any(machine["name"] == each["name"] or machine["address"] == each["address"] for each in listed):
+            machines["workers"].append(machine)
+    return {**machines, "ssh": file.values.get("ssh", {})}
+
+
+def _find_invalid_fields(file: ClusterFile, values: dict[str, Any]) -> set[str]:
+    """Returns the fields with errors. An error that concerns several fields counts as the field ""."""
+    try:
+        with paths_relative_to(file.original.parent):
+            _get_model(file).model_validate(values)
+    except ValidationError as error:
+        return {str(problem["loc"][0]) if problem["loc"] else "" for problem in error.errors()}
+    return set()
+
+
+def _get_model(file: ClusterFile) -> type[ClusterSettings]:
+    return OwnMachines if file.lists_own_machines else ClusterSpec

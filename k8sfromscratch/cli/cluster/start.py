@@ -1,0 +1,37 @@
+"""`kfs cluster start`: starts the machines of a lab. If all run, it waits for the checks that end a deployment."""
+
+import argparse
+from concurrent.futures import ThreadPoolExecutor
+
+from k8sfromscratch.cli.cluster import selection
+
+CHECKS = "k8sfromscratch.roles.checks.checks"
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    selection.add_cluster_arguments(parser)
+    parser.add_argument("nodes", nargs="*", metavar="NODE", help="names of machines (default: all)")
+    selection.add_json(parser)
+
+
+def run(arguments: argparse.Namespace) -> int:
+    cluster = selection.select(arguments, as_applied=True)
+    from k8sfromscratch.cli.cluster.labs import find_machines
+    from k8sfromscratch.lab.deployment.run import build_call
+    from k8sfromscratch.lab.lifecycle import lock_lab
+
+    provider, machines = find_machines(cluster, arguments.nodes)
+    names, status = [machine.name for machine in machines], 0
+    with lock_lab():
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(provider.ensure, machines))
+        running = provider.names()
+        if all(running.values()) and cluster.kubeconfig.exists():
+            # Without the limit, connecting would create the machines that are only in the file.
+            existing = [name for name in cluster.machine_names if name in running]
+            status = cluster.build_pyinfra(limit=existing).run(build_call(CHECKS, {}), {}).status
+    if arguments.json:
+        selection.print_json({"name": cluster.name, "succeeded": status == 0, "started": names})
+    elif status == 0:
+        print(f"Running: {', '.join(names)}.")
+    return status

@@ -1,0 +1,30 @@
+"""`kfs cluster stop`: shuts the machines of a lab down."""
+
+import argparse
+from concurrent.futures import ThreadPoolExecutor
+
+from k8sfromscratch.cli.cluster import selection
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    selection.add_cluster_arguments(parser)
+    parser.add_argument("nodes", nargs="*", metavar="NODE", help="names of machines (default: all)")
+    selection.add_json(parser)
+
+
+def run(arguments: argparse.Namespace) -> int:
+    cluster = selection.select(arguments, as_applied=True)
+    from k8sfromscratch.cli.cluster.labs import find_machines
+    from k8sfromscratch.lab.lifecycle import lock_lab
+
+    provider, machines = find_machines(cluster, arguments.nodes)
+    with lock_lab(), ThreadPoolExecutor() as pool:
+        # The kubelets of the workers report to the masters until their end.
+        for role in ("worker", "master"):
+            list(pool.map(provider.stop, [machine for machine in machines if machine.role == role]))
+    names = [machine.name for machine in machines]
+    if arguments.json:
+        selection.print_json({"name": cluster.name, "succeeded": True, "stopped": names})
+    else:
+        print(f"Stopped: {', '.join(names)}. `kfs cluster start` starts the machines again.")
+    return 0

@@ -1,0 +1,180 @@
+"""Converts pyinfra's callbacks and log records to events. This module runs in pyinfra's process.
+
+It also ends a deployment after the preflight if any host has failed so far, so that no machine is changed. A host that
+fails later leaves the deployment, and the others continue. pyinfra's `--fail-percent` cannot express this.
+"""
+
+import logging
+import os
+import re
+import sys
+from collections import defaultdict
+from importlib import import_module
+
+from pyinfra import logger
+from pyinfra.api import BaseStateCallback, Host, State
+from pyinfra.api.exceptions import PyinfraError
+from pyinfra.context import ctx_host, ctx_state
+
+from k8sfromscratch.lab.deployment.events import (
+    CONNECT_REMEDY,
+    EVENTS_VARIABLE,
+    PRELOAD_VARIABLE,
+    STOPPED,
+    THIS_HOST,
+    Event,
+    EventWriter,
+    find_remedy,
+)
+
+PREFLIGHT = "Preflight"
+CAUSE_LINES = 25
+"""Maximum number of lines that are shown of a failed operation's output."""
+CONNECTION_BROKE = "the connection to the machine broke"
+CONNECTION_BROKE_REMEDY = (
+    "run the command again, which starts the machine if it has stopped; otherwise check its console and its SSH server"
+)
+OWN_REMEDY = "correct the problem and run the command again, or name the other machines with --limit"
+_COLORS = re.compile(r"\x1b\[[\d;]*m")
+_LOST = re.compile(r"Command socket/SSH error|could not load fact")
+
+
+def attach() -> None:
+    """Registers the handlers, and waits until `run` has prepared this host. Meanwhile, it loads the roles."""
+    logging.getLogger("paramiko").setLevel(logging.CRITICAL)
+    descriptor = int(os.environ[EVENTS_VARIABLE])
+    os.set_inheritable(descriptor, False)
+    logger.addHandler(LogReader(Reporter(EventWriter(os.fdopen(descriptor, "w")))))
+    if module := os.environ.get(PRELOAD_VARIABLE):
+        import_module(module)
+    if not sys.stdin.readline():
+        raise SystemExit(1)
+
+
+def _get_name(host: Host) -> str:
+    return str(host.data.get("node_name") or host.name)
+
+
+def _get_title(state: State, op_hash: str) -> tuple[str, str]:
+    """Returns the phase, which is the name of the outermost deploy, and the rest of the operation's name."""
+    phase, _, operation = min(state.get_op_meta(op_hash).names).partition(" | ")
+    return phase, operation
+
+
+class Reporter(BaseStateCallback):
+    """pyinfra calls it before it stores an operation's result. So the results are read at the operation's end, or at
+    the disconnection if pyinfra has given up.
+    """
+
+    def __init__(self, event_writer: EventWriter) -> None:
+        self.event_writer = event_writer
+        self.logged: dict[Host, list[str]] = defaultdict(list)
+        """Warnings and errors of each host since its current operation began."""
+        self._operation = ""
+        self._started: list[Host] = []
+        self._finished: dict[Host, int] = defaultdict(int)
+        self._reported: set[Host] = set()
+        self._is_in_preflight = False
+
+    def host_before_connect(self, state: State, host: Host) -> None:  # type: ignore[override]
+        if state.is_host_in_limit(host) and not state.is_executing:
+            self.event_writer.begin_phase(_get_name(host), "Machine")
+
+    def host_connect(self, state: State, host: Host) -> None:  # type: ignore[override]
+        if state.is_host_in_limit(host) and not state.is_executing:
+            self.event_writer.begin_phase(_get_name(host), "Look")
+
+    def host_connect_error(self, state: State, host: Host, error: Exception) -> None:  # type: ignore[override]
+        if state.is_host_in_limit(host) and not state.is_executing:
+            self._reported.add(host)
+            cause = str(error)
+            remedy = find_remedy([cause], CONNECT_REMEDY) if host.name.startswith("@lab/") else OWN_REMEDY
+            self.event_writer.send(Event("failed", _get_name(host), "Machine", "connect", cause=cause, remedy=remedy))
+
+    def operation_start(self, state: State, op_hash: str) -> None:  # type: ignore[override]
+        is_preflight = _get_title(state, op_hash)[0] == PREFLIGHT
+        self._report_lost(state)
+        if self._is_in_preflight and not is_preflight and state.failed_hosts:
+            raise PyinfraError(STOPPED)
+        self._is_in_preflight, self._operation = is_preflight, op_hash
+
+    def operation_host_start(self, state: State, host: Host, op_hash: str) -> None:  # type: ignore[override]
+        if op_hash != self._operation:
+            return  # a function of another operation runs it
+        name, (phase, _) = _get_name(host), _get_title(state, op_hash)
+        if op_hash not in state.ops[host]:
+            self.event_writer.end_phase(name, phase)
+            return
+        self._started.append(host)
+        self.logged.pop(host, None)
+        self.event_writer.begin_phase(name, phase, self._finished[host], len(state.ops[host]))
+
+    def operation_end(self, state: State, op_hash: str) -> None:  # type: ignore[override]
+        started, self._started = self._started, []
+        for host in started:
+            self._report_result(state, host, op_hash)
+
+    def host_disconnect(self, state: State, host: Host) -> None:  # type: ignore[override]
+        if host not in state.activated_hosts:
+            return
+        self.operation_end(state, self._operation)
+        self._report_lost(state)
+        if host not in state.failed_hosts and self._finished[host] >= _count_operations(state, host):
+            count = self._finished[host]
+            self.event_writer.send(Event("done", _get_name(host), "", place=count, of=count))
+
+    def _report_result(self, state: State, host: Host, op_hash: str) -> None:
+        result = state.get_op_data_for_host(host, op_hash).operation_meta
+        name, (phase, operation) = _get_name(host), _get_title(state, op_hash)
+        if host not in state.failed_hosts:
+            if result.is_complete():
+                self._finished[host] += 1
+                place, of = self._finished[host], len(state.ops[host])
+                self.event_writer.send(Event("step", name, phase, operation, result.did_change(), place, of))
+            return
+        self._reported.add(host)
+        printed = [*result.stdout_lines, *result.stderr_lines] if result.is_complete() else []
+        cause = [line for line in printed or self.logged[host] if line.strip()][-CAUSE_LINES:]
+        if printed or (cause and not any(map(_LOST.search, cause))):
+            event = Event("failed", name, phase, operation, cause="\n".join(cause), remedy=find_remedy(cause))
+        else:
+            text = "\n".join((*cause, f"a command failed without output, or {CONNECTION_BROKE}"))
+            event = Event("lost", name, phase, operation, cause=text, remedy=CONNECTION_BROKE_REMEDY)
+        self.event_writer.send(event)
+
+    def _report_lost(self, state: State) -> None:
+        """Reports the hosts that failed outside of an operation, because a fact could not be read."""
+        for host in state.failed_hosts - self._reported:
+            self._reported.add(host)
+            cause = "\n".join(("the state of the machine could not be read", *self.logged[host][-CAUSE_LINES:]))
+            self.event_writer.send(Event("lost", _get_name(host), "Look", cause=cause, remedy=CONNECTION_BROKE_REMEDY))
+
+
+def _count_operations(state: State, host: Host) -> int:
+    """Returns the number of a host's operations without those that other operations have added while they ran."""
+    return sum(data.parent_op_hash is None for data in state.ops[host].values())
+
+
+class LogReader(logging.Handler):
+    """Sends the messages of `provisioning.notices`, and collects the errors of each host.
+
+    pyinfra accepts callback handlers only after it has read the inventory, and executes no file of the user between
+    that and the connections. But it logs a line, so this class registers the `Reporter`.
+    """
+
+    def __init__(self, reporter: Reporter) -> None:
+        super().__init__()
+        self._reporter = reporter
+        self._is_registered = False
+
+    def emit(self, record: logging.LogRecord) -> None:
+        if not self._is_registered and ctx_state.isset() and ctx_state.get().initialised:
+            ctx_state.get().add_callback_handler(self._reporter)
+            self._is_registered = True
+        if notice := getattr(record, "notice", None):
+            self._reporter.event_writer.send(Event(notice[0], THIS_HOST, "", cause=notice[1]))
+        elif record.levelno >= logging.WARNING and ctx_host.isset():
+            host = ctx_host.get()
+            text = _COLORS.sub("", record.getMessage().replace(host.print_prefix, ""))
+            if not text.startswith(("Traceback", "Error: executed")):
+                self._reporter.logged[host] += text.splitlines()

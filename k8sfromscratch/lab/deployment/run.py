@@ -1,0 +1,165 @@
+"""Starts the program pyinfra, writes its output to a log, and displays the events that it sends.
+
+    start pyinfra ─► prepare this host while it loads ─► a line on its standard input ─► events ─► `Outcome`
+
+pyinfra ends with the exit code 0 after an interrupt. A run therefore succeeds only if each host has reported its end.
+"""
+
+import json
+import os
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import Any
+
+from rich.console import Console
+
+from k8sfromscratch.lab.deployment.events import (
+    EVENTS_VARIABLE,
+    INCOMPLETE,
+    PRELOAD_VARIABLE,
+    STOPPED,
+    THIS_HOST,
+    Event,
+    build_fatal_event,
+)
+from k8sfromscratch.lab.deployment.progress import Progress
+from k8sfromscratch.provisioning.paths import IS_CHECKOUT, ROOT
+from k8sfromscratch.provisioning.permissions import ensure_private_directory
+
+FILES = Path(__file__).with_name("files")
+LOGS_KEPT = 10
+TAIL_BYTES = 20_000
+"""The end of the log that is searched for the error that ended pyinfra."""
+_CONSEQUENCES = (STOPPED, INCOMPLETE, "No hosts remaining", "% of hosts failed")
+"""Errors that only follow from the failures of hosts."""
+
+
+@dataclass
+class Outcome:
+    status: int
+    """The exit code: 0 if all hosts have finished, otherwise 1."""
+    took_s: float = 0
+    log: Path | None = None
+    changes: list[Event] = field(default_factory=list)
+    failures: list[Event] = field(default_factory=list)
+    notices: list[str] = field(default_factory=list)
+    removals: list[str] = field(default_factory=list)
+    """What remains only because `prune` was not set."""
+
+
+@dataclass(frozen=True)
+class Pyinfra:
+    """The program pyinfra with an inventory. `reword` adapts the texts of failures to the user's command."""
+
+    inventory: Path
+    cwd: Path
+    logs: Path
+    console: Console
+    options: Sequence[str] = ()
+    reword: Callable[[str], str] = str
+
+    @property
+    def has_limit(self) -> bool:
+        return any(option.startswith("--limit") for option in self.options)
+
+    def build_command(self, words: Sequence[str], data: Mapping[str, Any]) -> list[str]:
+        """Returns the command line. -P keeps modules in the working directory from hiding those of Python."""
+        assignments = [f"--data={name}={json.dumps(value, default=_encode_path)}" for name, value in data.items()]
+        return [sys.executable, "-P", "-m", "pyinfra", str(self.inventory), *words, *self.options, *assignments]
+
+    def build_environment(self) -> dict[str, str]:
+        """Returns pyinfra's variables. It must import this copy of the package, also if another one is installed."""
+        path = os.pathsep.join(filter(None, (str(ROOT), os.environ.get("PYTHONPATH"))))
+        kept = {name: value for name, value in os.environ.items() if name != "VIRTUAL_ENV"}
+        return {**kept, "PYINFRA_PROGRESS": "off", **({"PYTHONPATH": path} if IS_CHECKOUT else {})}
+
+    def run(
+        self, words: Sequence[str], data: Mapping[str, Any], prepare: Callable[[], object] | None = None
+    ) -> Outcome:
+        """Runs `pyinfra INVENTORY WORDS… -y` with more host data, and prints the progress and a summary."""
+        with Progress(self._create_log_path(), self.console) as progress:
+            status = self._follow(self.build_command(words, data), progress, prepare)
+            if status != 0 or not progress.is_complete:
+                status, fatal = 1, build_fatal_event(_read_tail(progress.log))
+                if not (progress.failures and any(text in fatal.cause for text in _CONSEQUENCES)):
+                    progress.handle(self._reword_event(fatal))
+            took_s = time.monotonic() - progress.began_s
+        progress.timings.save(self.logs / "phases.json", took_s)
+        progress.summary()
+        if status != 0:
+            text = f"The deployment failed. Run the command again to continue. Complete log: {progress.log}"
+            self.console.print(text, markup=False)
+        notices, removals = (list(progress.messages[kind]) for kind in ("notice", "removal"))
+        return Outcome(status, took_s, progress.log, progress.changes, progress.failures, notices, removals)
+
+    def _follow(self, command: list[str], progress: Progress, prepare: Callable[[], object] | None) -> int:
+        read_fd, write_fd = os.pipe()
+        variables = {EVENTS_VARIABLE: str(write_fd), "PYTHONUNBUFFERED": "1"}
+        if prepare is not None:
+            variables[PRELOAD_VARIABLE] = "k8sfromscratch.roles.cluster"
+        with (
+            progress.log.open("ab") as log,
+            os.fdopen(read_fd) as events,
+            subprocess.Popen(
+                [*command, "--yes", f"--config={FILES / 'config.py'}"],
+                cwd=self.cwd,
+                env=self.build_environment() | variables,
+                stdin=subprocess.PIPE,
+                stdout=log,
+                stderr=subprocess.STDOUT,
+                pass_fds=[write_fd],
+                bufsize=0,
+            ) as child,
+        ):
+            os.close(write_fd)
+            assert child.stdin is not None
+            try:
+                if prepare is not None:
+                    progress.handle(Event("begin", THIS_HOST, "Prepare"))
+                    prepare()
+                    progress.handle(Event("done", THIS_HOST, "Prepare"))
+                with suppress(BrokenPipeError):  # pyinfra has already ended: its log contains the reason
+                    child.stdin.write(b"go\n")
+                child.stdin.close()
+                for line in events:
+                    progress.handle(self._reword_event(Event.from_line(line)))
+                return child.wait()
+            except BaseException:
+                child.terminate()
+                child.wait()
+                raise
+
+    def _reword_event(self, event: Event) -> Event:
+        if not event.remedy:
+            return event
+        return replace(event, cause=self.reword(event.cause), remedy=self.reword(event.remedy))
+
+    def _create_log_path(self) -> Path:
+        """Returns the file for this run's log. Deletes all but the last few logs."""
+        ensure_private_directory(self.logs)
+        for old in sorted(self.logs.glob("up-*.log"))[: -LOGS_KEPT + 1]:
+            old.unlink(missing_ok=True)
+        log = self.logs / f"up-{time.strftime('%Y%m%d-%H%M%S')}.log"
+        log.touch(mode=0o600)
+        return log
+
+
+def build_call(function: str, arguments: Mapping[str, Any]) -> list[str]:
+    """Returns pyinfra's words for a deploy function. As JSON, the arguments keep their types."""
+    return [function, json.dumps([[], dict(arguments)], default=_encode_path)]
+
+
+def _encode_path(path: Path) -> str:
+    """pyinfra has another working directory."""
+    return str(path.absolute())
+
+
+def _read_tail(log: Path) -> str:
+    with log.open("rb") as stream:
+        stream.seek(max(log.stat().st_size - TAIL_BYTES, 0))
+        return stream.read().decode(errors="replace")

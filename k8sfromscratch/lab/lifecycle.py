@@ -1,0 +1,76 @@
+"""Creates, updates and removes a lab. `make lab` and `kfs cluster` share these steps."""
+
+import fcntl
+import shutil
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from functools import partial
+from typing import Any
+
+from k8sfromscratch.lab import fixed_fields
+from k8sfromscratch.lab.deployment.run import Outcome, Pyinfra
+from k8sfromscratch.lab.providers.base import Provider
+from k8sfromscratch.lab.record import LAB_DIR, LabRecord
+from k8sfromscratch.lab.removal import remove_workers
+from k8sfromscratch.provisioning import kubectl
+from k8sfromscratch.provisioning.artifacts import build as artifacts
+from k8sfromscratch.provisioning.errors import LabError
+
+
+def up(provider: Provider, pyinfra: Pyinfra, words: Sequence[str], data: Mapping[str, Any]) -> Outcome:
+    """Creates the machines and runs the deployment in `words`. With `prune` in `data`, removes surplus machines."""
+    spec, console = provider.spec, pyinfra.console
+    fixed_fields.check(spec)
+    with lock_lab():
+        console.print(
+            f"Lab {spec.name!r}: {spec.masters} masters, {spec.workers} workers, {spec.provider} machines,"
+            f" {spec.runtime}"
+        )
+        if provider.needs_image_build():
+            console.print("This run first builds the image of the machines, which takes some minutes.")
+        surplus = spec.surplus(provider.names())
+        outcome = pyinfra.run(words, data, partial(_prepare, provider))
+        if outcome.status != 0 or pyinfra.has_limit:
+            return outcome
+        if not data.get("prune"):
+            outcome.removals += [f"machine {name}" for name in surplus]
+            return outcome
+        if surplus:
+            console.print(f"Draining and removing {', '.join(surplus)}: no longer in the configuration")
+        remove_workers(provider, surplus)
+    return outcome
+
+
+def _prepare(provider: Provider) -> None:
+    build = partial(artifacts.ensure, monitoring=provider.spec.monitoring)
+    steps: tuple[Callable[[], object], ...] = (provider.prepare_deployment, build, kubectl.ensure)
+    with ThreadPoolExecutor() as pool:
+        for step in [pool.submit(work) for work in steps]:
+            step.result()
+
+
+def down(provider: Provider) -> bool:
+    """Removes what the record lists, and the lab's directory. Returns False if the record is empty."""
+    with lock_lab():
+        exists = LabRecord.load() != LabRecord()
+        if exists:
+            provider.tear_down()
+        shutil.rmtree(LAB_DIR)
+    return exists
+
+
+@contextmanager
+def lock_lab() -> Iterator[None]:
+    """Ensures that only one process creates or removes the lab. The kernel releases the lock if the process ends for
+    any reason.
+    """
+    LAB_DIR.mkdir(parents=True, exist_ok=True)
+    with (LAB_DIR / "up.lock").open("w") as handle:
+        try:
+            fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            raise LabError(
+                "another `make lab` or `make lab-down` is running for this lab: wait until it has ended"
+            ) from None
+        yield

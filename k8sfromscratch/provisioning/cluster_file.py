@@ -1,0 +1,135 @@
+"""Reads a cluster file, and finds the line for each error in it.
+
+    text ─► values ─► `ClusterSpec` (a lab) or `OwnMachines`, which validate them
+         └► lines     ("workers", 0, "name") → 7
+
+Paths in the file are relative to its directory. A copy from `save` has a link to the original next to it, so that its
+paths keep their meaning.
+"""
+
+import re
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field
+from difflib import get_close_matches
+from pathlib import Path
+from typing import Any, Self
+
+import yaml
+
+from k8sfromscratch.api.encoding import yaml_limits
+from k8sfromscratch.provisioning.errors import SpecError
+from k8sfromscratch.provisioning.permissions import write_private
+from k8sfromscratch.provisioning.settings import describe_problem
+
+OWN_PROVIDER = "ssh"
+"""The value of `provider` for the user's own machines."""
+
+Location = tuple[str | int, ...]
+"""The keys and indexes that lead to a value, as in pydantic's errors."""
+
+
+@dataclass(frozen=True)
+class ClusterFile:
+    path: Path
+    text: str = ""
+    values: Mapping[str, Any] = field(default_factory=dict)
+    lines: Mapping[Location, int] = field(default_factory=dict)
+    word_lines: Mapping[str, int] = field(default_factory=dict)
+    """The last line of each scalar value, and the line of each field."""
+
+    @classmethod
+    def read(cls, path: Path) -> Self:
+        """Raises SpecError if the file cannot be read, is not a mapping in YAML, or repeats a key."""
+        try:
+            text = path.read_text(encoding="utf-8")
+            values = yaml_limits.load(text)
+        except OSError as error:
+            raise SpecError(f"{path}: {error.strerror}") from error
+        except yaml.MarkedYAMLError as error:
+            mark = error.problem_mark or error.context_mark
+            reason = ", ".join(filter(None, (error.context, error.problem)))
+            raise SpecError(f"{path}:{mark.line + 1 if mark else 1}: this is not valid YAML: {reason}") from error
+        except (yaml.YAMLError, ValueError) as error:
+            raise SpecError(f"{path}: this is not valid YAML: {error}") from error
+        if values is None:
+            return cls(path, text)
+        if not isinstance(values, dict):
+            raise SpecError(f"{path}:1: must contain a mapping of fields to values")
+        lines: dict[Location, int] = {}
+        word_lines: dict[str, int] = {}
+        _index(path, yaml.compose(text, Loader=yaml.SafeLoader), (), lines, word_lines)
+        word_lines |= {str(key): lines[key,] for key in values if key != "name" and (key,) in lines}
+        if "cluster" in values:
+            line = lines["name",] = lines.get(("cluster",), 1)
+            if "name" in values:
+                raise SpecError(f"{path}:{line}: cluster: this is an earlier spelling of `name`: remove one of them")
+            values["name"] = values.pop("cluster")
+        return cls(path, text, values, lines, word_lines)
+
+    @property
+    def lists_own_machines(self) -> bool:
+        """Whether the provider is `ssh`. This is the default if the masters are a list."""
+        if "provider" in self.values:
+            return bool(self.values["provider"] == OWN_PROVIDER)
+        return isinstance(self.values.get("masters"), list)
+
+    @property
+    def original(self) -> Path:
+        """The absolute path of the file that the user wrote. It may no longer exist."""
+        link = _build_link_path(self.path)
+        return link.readlink() if link.is_symlink() else self.path.absolute()
+
+    def save(self, path: Path, values: Mapping[str, Any] | None = None) -> None:
+        """Writes a copy, with other `values` if there are any."""
+        original, link = self.original, _build_link_path(path)
+        path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        link.unlink(missing_ok=True)
+        link.symlink_to(original)
+        write_private(path, self.text if values is None else yaml.safe_dump(dict(values)))
+
+    def locate(self, problem: Any) -> str:
+        """Returns `FILE:LINE` for an error of pydantic.
+
+        An error about several fields has no location. It gets the line of the first field or value that it mentions.
+        """
+        location = tuple(problem["loc"])
+        found = [self.lines.get(location[:length]) for length in range(len(location), 0, -1)]
+        if not location:
+            words = (word.rstrip(".:") for word in re.findall(r"[\w./:-]{3,}", describe_problem(problem)))
+            found = [self.word_lines.get(word) for word in words]
+        return f"{self.path}:{next(filter(None, found), 1)}"
+
+    def explain(self, problem: Any, fields: Collection[str]) -> str:
+        """Returns a message such as `cluster.yaml:3: workers: Input should be a valid integer (got 'two')`.
+
+        `fields` are the valid fields of the file.
+        """
+        hint = ""
+        if problem["type"] == "extra_forbidden":
+            if len(problem["loc"]) == 1:
+                close = get_close_matches(str(problem["loc"][0]), fields, 1, 0.75)
+                hint = f": do you mean {close[0]}?" if close else ": this provider has no such field"
+        elif problem["loc"] and isinstance(problem["input"], str | int | float | None):
+            hint = f" (got {problem['input']!r})"
+        return f"{self.locate(problem)}: {describe_problem(problem)}{hint}"
+
+
+def _build_link_path(path: Path) -> Path:
+    return path.with_name(f"{path.name}.original")
+
+
+def _index(path: Path, node: yaml.Node, at: Location, lines: dict[Location, int], word_lines: dict[str, int]) -> None:
+    """Adds the lines of all values below `node`. PyYAML would silently drop the first of two equal keys."""
+    if isinstance(node, yaml.MappingNode):
+        for key, value in node.value:
+            location, line = (*at, str(key.value)), key.start_mark.line + 1
+            if location in lines:
+                raise SpecError(f"{path}:{line}: {key.value} is already set in line {lines[location]}")
+            lines[location] = line
+            _index(path, value, location, lines, word_lines)
+    elif isinstance(node, yaml.SequenceNode):
+        for position, item in enumerate(node.value):
+            lines[*at, position] = item.start_mark.line + 1
+            _index(path, item, (*at, position), lines, word_lines)
+    elif at != ("provider",):
+        word_lines[node.value] = node.start_mark.line + 1

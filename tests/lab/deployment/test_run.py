@@ -1,0 +1,112 @@
+"""The real pyinfra program runs small deploys on this host, and its callbacks report what happens."""
+
+import io
+import textwrap
+from pathlib import Path
+
+import pytest
+from rich.console import Console
+
+from k8sfromscratch.lab.deployment.run import Outcome, Pyinfra
+
+INVENTORY = """
+from pyinfra.connectors.local import LocalConnector
+from pyinfra.connectors.ssh import SSHConnector
+from pyinfra.api.exceptions import ConnectError
+
+def connect(self):
+    if self.host.name == "@ssh/absent":
+        raise ConnectError("no route to it")
+
+# pyinfra allows only one local host. These hosts have other names, and run their commands here, too.
+SSHConnector.connect, SSHConnector.run_shell_command = connect, LocalConnector.run_shell_command
+masters = [("@ssh/" + name, {"node_name": name}) for name in %r]
+"""
+HEADER = """
+import os, signal
+from pyinfra import host
+from pyinfra.api import deploy
+from pyinfra.api.exceptions import PyinfraError
+from pyinfra.operations import python, server
+from k8sfromscratch.provisioning.notices import notify, report_removal
+
+name = host.data.node_name
+
+def role(title, command):
+    deploy(title)(lambda: server.shell(name="step", commands=[command] if command else []))()
+"""
+
+
+def deploy(directory: Path, text: str, hosts: tuple[str, ...] = ("a", "b"), **data: object) -> tuple[Outcome, str]:
+    (directory / "inventory.py").write_text(INVENTORY % (hosts,) if hosts else 'raise SystemExit("file:3: invalid")')
+    (directory / "deploy.py").write_text(HEADER + textwrap.dedent(text))
+    shown = io.StringIO()
+    pyinfra = Pyinfra(directory / "inventory.py", directory, directory / "logs", Console(file=shown, width=300))
+    outcome = pyinfra.run(["deploy.py"], data)
+    assert "Traceback" not in shown.getvalue()
+    return outcome, shown.getvalue()
+
+
+def test_changes_notices_and_removals_are_reported_once(tmp_path: Path) -> None:
+    text = """
+    role("First", "true" if name == "a" else "")
+    notify(f"100% {host.data.word!r}")
+    report_removal("machine c")
+    """
+    outcome, shown = deploy(tmp_path, text, word="007")
+    assert (outcome.status, outcome.notices, outcome.removals) == (0, ["100% '007'"], ["machine c"])
+    assert [(event.host, event.phase, event.operation) for event in outcome.changes] == [("a", "First", "step")]
+    assert shown.count("100% '007'") == 1
+
+
+def test_a_failed_host_leaves_and_the_others_finish(tmp_path: Path) -> None:
+    text = """
+    role("Preflight", "")
+    role("Base", "echo No space left on device >&2; exit 1" if name == "b" else "")
+    role("Node", f"touch {name}")
+    """
+    outcome, shown = deploy(tmp_path, text)
+    assert outcome.status == 1 and (tmp_path / "a").exists() and not (tmp_path / "b").exists()
+    assert [(event.host, event.phase, event.cause) for event in outcome.failures] == [
+        ("b", "Base", "No space left on device")
+    ]
+    assert "What to do: free some space" in shown
+
+
+@pytest.mark.parametrize(("other", "cause"), [("b", "swap is on"), ("absent", "no route to it")])
+def test_a_failed_preflight_or_an_unreachable_host_prevents_all_changes(tmp_path: Path, other: str, cause: str) -> None:
+    text = """
+    role("Preflight", "echo swap is on; exit 1" if name == "b" else "")
+    role("Base", "touch changed")
+    """
+    outcome, _ = deploy(tmp_path, text, ("a", other))
+    assert outcome.status == 1 and not (tmp_path / "changed").exists()
+    assert [(event.host, event.cause) for event in outcome.failures] == [(other, cause)]
+
+
+def test_the_failure_of_the_last_host_has_its_cause(tmp_path: Path) -> None:
+    outcome, _ = deploy(tmp_path, 'role("Base", "echo broken; exit 1")', ("a",))
+    assert [(event.host, event.cause) for event in outcome.failures] == [("a", "broken")]
+
+
+@pytest.mark.parametrize(
+    ("text", "hosts", "cause", "remedy"),
+    [
+        ('raise PyinfraError("preflight: no:\\n  - key")', ("a",), "preflight: no:\n  - key", "correct the problem"),
+        ('{}["x"]', ("a",), "KeyError: 'x'", "this is a bug"),
+        ("", (), "file:3: invalid", "correct the problem"),
+        (
+            "python.call(function=lambda: os.kill(os.getpid(), signal.SIGINT))",
+            ("a",),
+            "pyinfra ended before",
+            "correct",
+        ),
+    ],
+    ids=["refusal", "bug", "inventory", "interrupt"],
+)
+def test_an_error_that_ends_the_whole_run_is_reported(
+    tmp_path: Path, text: str, hosts: tuple[str, ...], cause: str, remedy: str
+) -> None:
+    outcome, _ = deploy(tmp_path, text, hosts)
+    (failure,) = outcome.failures
+    assert outcome.status == 1 and failure.cause.startswith(cause) and failure.remedy.startswith(remedy)
