@@ -25,7 +25,7 @@ from yarl import URL
 from k8sfromscratch.client.credential_plugin import CredentialPlugin, CredentialPluginError, IssuedCredentials
 from k8sfromscratch.client.transport import NotConnected, Query, Reply, StreamReply, TransportError
 from k8sfromscratch.component_base.http.sockets import watch_peer
-from k8sfromscratch.component_base.tls.contexts import CertificateReload, TlsError
+from k8sfromscratch.component_base.tls.contexts import ReloadingContext, TlsError
 
 log = logging.getLogger(__name__)
 
@@ -50,7 +50,8 @@ class Refused(TransportError):
 class HttpsTransport:
     """Sends requests to the server at a URL such as `https://10.0.0.1:6443`. The first request opens the connection.
 
-    `certificate` reloads the client certificate in `tls`. `plugin` returns credentials; its function creates the TLS
+    If `tls` is a `ReloadingContext`, requests use new connections after its files have changed. `plugin` returns
+    credentials; its function creates the TLS
     context with them. `tls_server_name` replaces the URL's host in the check of the server's certificate.
     """
 
@@ -61,13 +62,13 @@ class HttpsTransport:
         tls: ssl.SSLContext | None = None,
         token: str = "",
         token_file: str = "",
-        certificate: CertificateReload | None = None,
         plugin: tuple[CredentialPlugin, Callable[[IssuedCredentials], ssl.SSLContext | None]] | None = None,
         proxy_url: str = "",
         tls_server_name: str = "",
     ) -> None:
         self._server = server.rstrip("/")
-        self._tls, self._token, self._token_file, self._certificate = tls, token, token_file, certificate
+        self._tls, self._token, self._token_file = tls, token, token_file
+        self._loaded = tls.load_current() if isinstance(tls, ReloadingContext) else None
         self._plugin = plugin
         self._issued: IssuedCredentials | None = None
         self._proxy_url, self._tls_server_name = proxy_url or None, tls_server_name or None
@@ -232,13 +233,10 @@ class HttpsTransport:
                         f"the token file {self._token_file} cannot be read: {error.strerror}"
                     ) from error
                 log.warning("keeping the previous token: %s: %s", self._token_file, error.strerror)
-        if self._certificate is not None:
-            try:
-                if self._certificate.reload_if_changed():
-                    # The server refuses requests on a connection whose certificate has expired.
-                    self._retire_session()
-            except TlsError as error:
-                log.warning("keeping the previous client certificate: %s", error)
+        if isinstance(self._tls, ReloadingContext) and (loaded := self._tls.load_current()) is not self._loaded:
+            self._loaded = loaded
+            # The server refuses requests on a connection whose certificate has expired.
+            self._retire_session()
 
 
 def _socket(address: Any) -> socket.socket:

@@ -10,7 +10,7 @@ import binascii
 import os
 import ssl
 from collections.abc import Callable, Sequence
-from dataclasses import replace
+from dataclasses import field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -19,7 +19,7 @@ from k8sfromscratch.client.rest import Client
 from k8sfromscratch.client.transport import Transport
 from k8sfromscratch.component_base.errors import Fatal, StartError
 from k8sfromscratch.component_base.temporary_folder import temporary_folder
-from k8sfromscratch.component_base.tls.contexts import CertificateReload, TlsError, TlsFiles, client_context
+from k8sfromscratch.component_base.tls.contexts import ReloadingContext, TlsError, TlsFiles, client_context
 from k8sfromscratch.core.configuration import ConfigurationError
 
 if TYPE_CHECKING:  # few kubeconfigs have a plugin
@@ -56,9 +56,14 @@ class Access:
     proxy_url: str = ""
     tls_server_name: str = ""
     """The name in the server's certificate, if it is not that in the URL."""
+    sources: tuple[str, ...] = field(default=(), compare=False)
+    """The kubeconfig files. A transport calls `reload` when they change, and uses the certificates that it returns."""
+    reload: "Callable[[], Access] | None" = field(default=None, compare=False, repr=False)
 
     def without_credentials(self) -> "Access":
-        return replace(self, token="", token_file="", cert_data=b"", key_data=b"", cert_files=None, plugin=None)
+        return replace(
+            self, token="", token_file="", cert_data=b"", key_data=b"", cert_files=None, plugin=None, reload=None
+        )
 
 
 def load_kubeconfig(path: str | Path | Sequence[Path], *, context: str | None = None) -> Access:
@@ -115,6 +120,8 @@ def load_kubeconfig(path: str | Path | Sequence[Path], *, context: str | None = 
         plugin=plugin,
         proxy_url=proxy_url,
         tls_server_name=cluster.get("tls-server-name") or "",
+        sources=tuple(map(str, files)),
+        reload=lambda: load_kubeconfig(files, context=wanted),
     )
 
 
@@ -141,25 +148,40 @@ def transport_for(access: Access) -> "HttpsTransport":
     from k8sfromscratch.client.https import HttpsTransport
 
     def use_issued(issued: "IssuedCredentials") -> ssl.SSLContext | None:
+        if not access.server.startswith("https://"):
+            return None
         return _create_tls(replace(access, cert_data=issued.cert_data, key_data=issued.key_data, cert_files=None))
 
-    tls = _create_tls(access)
     return HttpsTransport(
         access.server,
-        tls=tls,
+        tls=_follow_files(access) if access.server.startswith("https://") else None,
         token=access.token,
         token_file=access.token_file,
-        certificate=CertificateReload(tls, access.cert_files) if tls and access.cert_files else None,
         plugin=(CredentialPlugin(access.plugin), use_issued) if access.plugin else None,
         proxy_url=access.proxy_url,
         tls_server_name=access.tls_server_name,
     )
 
 
-def _create_tls(access: Access) -> ssl.SSLContext | None:
-    """Returns None if the server's URL is not https. Raises TlsError."""
-    if not access.server.startswith("https://"):
-        return None
+def _follow_files(access: Access) -> ReloadingContext:
+    """Returns a context that uses renewed certificates and a changed CA without a restart. Raises TlsError."""
+    unused = [access]
+
+    def create() -> ssl.SSLContext:
+        try:
+            present = unused.pop() if unused else access.reload() if access.reload else access
+        except KubeconfigError as error:
+            raise TlsError(str(error)) from error
+        if present.server != access.server:
+            raise TlsError(f"the kubeconfig now names another server than {access.server}")
+        return _create_tls(present)
+
+    pair = (access.cert_files.cert_file, access.cert_files.key_file) if access.cert_files else ()
+    return ReloadingContext(create, (*(access.sources if access.reload else ()), access.ca_file, *pair))
+
+
+def _create_tls(access: Access) -> ssl.SSLContext:
+    """Raises TlsError."""
     # Python's ssl module loads certificates only from files. This directory is deleted before the function returns.
     with temporary_folder() as folder:
         files = access.cert_files

@@ -1,16 +1,20 @@
 """TLS contexts for servers and clients, and reloading of renewed certificates.
 
 A reload changes the context in place. Open connections keep their session, and new connections use the new certificate.
-CA files are read only once: restart the process after changing them.
+A server reads its CA file only once. `ReloadingContext`, for clients, follows all its files.
 """
 
+import logging
 import ssl
-from collections.abc import Mapping
+from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
+from typing import Any, Self
 
 from k8sfromscratch.api.records import record
 from k8sfromscratch.component_base.errors import TlsError as TlsError
 from k8sfromscratch.component_base.tls.protocol import TlsProtocol, Version
+
+log = logging.getLogger(__name__)
 
 RELOAD_EVERY_S = 10.0
 """Interval for checking the certificate files. Certificates are renewed long before they expire, so it is not critical.
@@ -113,14 +117,14 @@ class CertificateReload:
 
     def __init__(self, context: ssl.SSLContext, files: TlsFiles) -> None:
         self._context, self.files = context, files
-        self._loaded = _stamp(files)
+        self._loaded = _stamp((files.cert_file, files.key_file))
 
     def reload_if_changed(self) -> bool:
         """Loads the files if they have changed. Returns true if they were loaded.
 
         Raises TlsError if they cannot be used, but only once for each change.
         """
-        found = _stamp(self.files)
+        found = _stamp((self.files.cert_file, self.files.key_file))
         if found == self._loaded:
             return False
         self._loaded = found
@@ -128,10 +132,48 @@ class CertificateReload:
         return True
 
 
-def _stamp(files: TlsFiles) -> tuple[tuple[int, int, int] | None, ...]:
+class ReloadingContext(ssl.SSLContext):
+    """Context of a client that calls `create` again before a connection if one of the files has changed.
+
+    If `create` raises TlsError, the constructor raises it. Later the context logs it and keeps the previous files.
+    """
+
+    def __new__(cls, create: Callable[[], ssl.SSLContext], paths: Iterable[str]) -> Self:
+        return super().__new__(cls, ssl.PROTOCOL_TLS_CLIENT)
+
+    def __init__(self, create: Callable[[], ssl.SSLContext], paths: Iterable[str]) -> None:
+        self._create, self._paths = create, tuple(filter(None, paths))
+        self._loaded = _stamp(self._paths)
+        self._current = create()
+
+    def load_current(self) -> ssl.SSLContext:
+        """Returns the context with the present files. It is another object after each change."""
+        found = _stamp(self._paths)
+        if found != self._loaded:
+            self._loaded = found
+            try:
+                self._current = self._create()
+            except TlsError as error:
+                log.warning("keeping the previous certificates: %s", error)
+        return self._current
+
+    def wrap_bio(self, *arguments: Any, **named: Any) -> ssl.SSLObject:
+        return self.load_current().wrap_bio(*arguments, **named)
+
+    def wrap_socket(self, *arguments: Any, **named: Any) -> ssl.SSLSocket:
+        return self.load_current().wrap_socket(*arguments, **named)
+
+
+def reloading_client_context(*, ca_file: str = "", files: TlsFiles | None = None, **more: Any) -> ReloadingContext:
+    """Does the same as `client_context`, and follows changes of the files."""
+    paths = (ca_file, files.cert_file, files.key_file) if files else (ca_file,)
+    return ReloadingContext(lambda: client_context(ca_file=ca_file, files=files, **more), paths)
+
+
+def _stamp(paths: Iterable[str]) -> tuple[tuple[int, int, int] | None, ...]:
     """Returns values that change when a file is written or replaced. The value of a missing file is None."""
     stamps: list[tuple[int, int, int] | None] = []
-    for path in (files.cert_file, files.key_file):
+    for path in paths:
         try:
             found = Path(path).stat()
             stamps.append((found.st_mtime_ns, found.st_ino, found.st_size))

@@ -33,6 +33,8 @@ PrivateKey = ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey
 CERT_MODE = 0o644
 KEY_MODE = 0o600
 RSA_BITS = 2048
+EXPIRES = "expires at"
+"""Beginning of the result of `needs_renewal` for a certificate that expires soon."""
 
 _USAGE_OIDS = {"server": ExtendedKeyUsageOID.SERVER_AUTH, "client": ExtendedKeyUsageOID.CLIENT_AUTH}
 _BACKDATED = timedelta(minutes=5)
@@ -105,6 +107,19 @@ def issue(spec: Spec, key: PrivateKey, authority: Authority | None, now: datetim
     return builder.sign(signer, hashes.SHA256())
 
 
+def extend(certificate: x509.Certificate, authority: Authority, validity: timedelta, now: datetime) -> x509.Certificate:
+    """Issues a certificate again, with the same key and contents but new dates."""
+    builder = x509.CertificateBuilder(
+        authority.certificate.subject,
+        certificate.subject,
+        certificate.public_key(),
+        x509.random_serial_number(),
+        extensions=list(certificate.extensions),
+    )
+    until = min(now + validity, authority.certificate.not_valid_after_utc)
+    return builder.not_valid_before(now - _BACKDATED).not_valid_after(until).sign(authority.key, hashes.SHA256())
+
+
 def request_pem(spec: Spec, key: PrivateKey) -> bytes:
     """Creates a certificate signing request (PKCS #10) with the subject and names of `spec`, in PEM format."""
     builder = x509.CertificateSigningRequestBuilder().subject_name(_name(spec))
@@ -137,7 +152,7 @@ def needs_renewal(
     if now < certificate.not_valid_before_utc:
         return f"not valid before {certificate.not_valid_before_utc:%Y-%m-%dT%H:%M:%SZ}"
     if now + wanted.renew_before >= _latest_renewal(certificate, issuer, wanted):
-        return f"expires at {certificate.not_valid_after_utc:%Y-%m-%dT%H:%M:%SZ}"
+        return f"{EXPIRES} {certificate.not_valid_after_utc:%Y-%m-%dT%H:%M:%SZ}"
     if certificate.subject != _name(wanted):
         return f"the subject is {certificate.subject.rfc4514_string()}, expected {_name(wanted).rfc4514_string()}"
     if _is_ca(certificate) != wanted.ca:
@@ -194,8 +209,11 @@ def read_certificates(path: Path) -> tuple[x509.Certificate, ...]:
 def read_key(path: Path) -> PrivateKey | None:
     """Reads a private key. Returns None if the file does not exist."""
     data = _read(path)
-    if data is None:
-        return None
+    return None if data is None else parse_key(data, str(path))
+
+
+def parse_key(data: bytes, path: str) -> PrivateKey:
+    """Parses a private key in PEM format. Raises PkiError, which names `path`."""
     try:
         key = serialization.load_pem_private_key(data, password=None)
     except (ValueError, TypeError) as error:

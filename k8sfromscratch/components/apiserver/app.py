@@ -25,7 +25,7 @@ from k8sfromscratch.component_base.errors import StartError
 from k8sfromscratch.component_base.http.server import serve
 from k8sfromscratch.component_base.telemetry.profiling import Profiling
 from k8sfromscratch.component_base.tls import pki
-from k8sfromscratch.component_base.tls.contexts import TlsError, TlsFiles, client_context
+from k8sfromscratch.component_base.tls.contexts import TlsError, TlsFiles, reloading_client_context
 from k8sfromscratch.component_base.tls.protocol import protocol_of
 from k8sfromscratch.component_base.tls.serving_certificate import find_or_create_certificate
 from k8sfromscratch.components.apiserver.config import ApiServerFlags
@@ -238,7 +238,7 @@ def _create_storage(flags: ApiServerFlags) -> Storage:
     if all(secure):
         files = TlsFiles(flags.etcd_certfile, flags.etcd_keyfile) if flags.etcd_certfile else None
         try:
-            context = client_context(ca_file=flags.etcd_cafile, files=files, alpn=("h2",))
+            context = reloading_client_context(ca_file=flags.etcd_cafile, files=files, alpn=("h2",))
         except TlsError as error:
             raise StartError(str(error)) from error
     return RemoteStorage(flags.etcd_servers, context)

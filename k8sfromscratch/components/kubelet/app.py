@@ -15,7 +15,7 @@ from k8sfromscratch.component_base.tls.pki import PkiError
 from k8sfromscratch.components.kubelet.agent import run_kubelet
 from k8sfromscratch.components.kubelet.config import KubeletFlags
 from k8sfromscratch.components.kubelet.node.certificates import (
-    with_stored_certificate,
+    follow_stored_certificate,
 )
 from k8sfromscratch.components.kubelet.options import options_from
 from k8sfromscratch.core.configuration import ConfigurationError
@@ -32,7 +32,7 @@ async def run(flags: KubeletFlags, env: Env) -> None:
         options = options_from(flags, env.clock.now())
         access = load_kubeconfig(flags.kubeconfig)
         if flags.rotate_certificates:
-            access = with_stored_certificate(access, options.rotated[0].path, env.clock.now())
+            access = follow_stored_certificate(access, options.rotated[0].path, env.clock)
         client = Client(connect(access), user_agent="kubelet", slots=RequestSlots())
     except (KubeconfigError, PkiError, OSError, InvalidProviderConfig, ConfigurationError) as error:
         raise StartError(str(error)) from error

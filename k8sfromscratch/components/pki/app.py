@@ -1,8 +1,8 @@
 """Creates missing certificates and keys, and renews those that expire or no longer match the specification.
 
 Valid files do not change. A renewed CA keeps its key, so that certificates that it signed stay valid. A CA certificate
-without a key, from an external CA, is allowed as long as nothing must be signed. All other certificates get a new key
-when they are renewed.
+without a key, from an external CA, is allowed as long as nothing must be signed. Other certificates keep their key
+if they only expire or are missing, and get a new one if their contents change.
 
 The key of a CA or of a key pair is never replaced. If it does not match its public half, no file is written.
 """
@@ -10,7 +10,7 @@ The key of a CA or of a key pair is never replaced. If it does not match its pub
 import base64
 import fcntl
 import os
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
@@ -20,6 +20,7 @@ from cryptography import x509
 
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.pki.config import AuthoritySpec, CertificateSpec, KeyPairSpec, PkiSpec, RandomKeySpec
+from k8sfromscratch.core.lifecycle.renewal import CLOCK_SKEW
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,14 +63,14 @@ class _Updater:
     _authorities: dict[str, tuple[x509.Certificate, pki.PrivateKey | None]] = field(default_factory=dict)
 
     def authority(self, entry: AuthoritySpec) -> None:
+        certificate, key = self._read(entry.name)
         wanted = pki.Spec(
-            entry.common_name,
+            _select_name(entry, certificate),
             usages=(),
             ca=True,
             validity=timedelta(days=entry.validity_days),
             renew_before=timedelta(days=entry.renew_before_days),
         )
-        certificate, key = self._read(entry.name)
         if certificate is not None:
             if key is not None and key.public_key() != certificate.public_key():
                 raise self._build_mismatch(f"{entry.name}.key", f"{entry.name}.crt")
@@ -109,6 +110,8 @@ class _Updater:
                 if key is not None
                 else "its key is missing"
             )
+            if reason is None and certificate.not_valid_after_utc > self.now + wanted.validity + CLOCK_SKEW:
+                reason = f"{pki.EXPIRES} {certificate.not_valid_after_utc:%Y-%m-%dT%H:%M:%SZ}, later than wanted"
         if reason is None:
             return
         if issuer_key is None:
@@ -116,11 +119,12 @@ class _Updater:
                 f"{entry.name}.crt must be made ({reason}), but the key of its authority, {entry.authority}.key, is not"
                 " here"
             )
-        key = pki.make_key(entry.algorithm)
+        if key is None or not (certificate is None or reason.startswith(pki.EXPIRES)):
+            key = pki.make_key(entry.algorithm)
+            # The key is written first. If the second write fails, the files do not match, and the next run creates both
+            # again.
+            self._write(f"{entry.name}.key", pki.key_pem(key), pki.KEY_MODE, reason)
         certificate = pki.issue(wanted, key, pki.Authority(issuer, issuer_key), self.now)
-        # The key is written first. If the second write fails, the files do not match, and the next run creates both
-        # again.
-        self._write(f"{entry.name}.key", pki.key_pem(key), pki.KEY_MODE, reason)
         self._write(f"{entry.name}.crt", pki.certificate_pem(certificate), pki.CERT_MODE, reason)
 
     def key_pair(self, entry: KeyPairSpec) -> None:
@@ -159,6 +163,21 @@ class _Updater:
     def _write(self, relative: str, data: bytes, mode: int, reason: str) -> None:
         self.writes.append((self.directory / relative, data, mode))
         self.changes.append(Change(relative, reason))
+
+
+def read_authority(files: Mapping[str, str], name: str) -> pki.Authority:
+    """Returns the CA `name` from the contents of its two files. Raises PkiError."""
+    try:
+        certificate = x509.load_pem_x509_certificate(files[f"{name}.crt"].encode())
+        return pki.Authority(certificate, pki.parse_key(files[f"{name}.key"].encode(), f"{name}.key"))
+    except (KeyError, ValueError) as error:
+        raise pki.PkiError(f"the certificate or the key of the CA {name} is missing or damaged") from error
+
+
+def _select_name(entry: AuthoritySpec, present: x509.Certificate | None) -> str:
+    """Returns the common name of a CA. One that a rotation has created keeps its suffix `@NUMBER`."""
+    name = present.subject.rfc4514_string().removeprefix("CN=") if present else ""
+    return name if name.startswith(f"{entry.common_name}@") else entry.common_name
 
 
 @contextmanager

@@ -18,7 +18,10 @@ from typing import Annotated, Literal, Self
 
 from pydantic import BaseModel, ConfigDict, Field, StringConstraints, field_validator, model_validator
 
-from k8sfromscratch.component_base.flags import Flags
+from k8sfromscratch.component_base.flags import Duration, Flags
+from k8sfromscratch.core.lifecycle.rotation import Condition
+
+AUTHORITY_DAYS = 3650
 
 Name = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9_][A-Za-z0-9._:-]*(/[A-Za-z0-9_][A-Za-z0-9._:-]*)*$")]
 _DNS_NAME = re.compile(r"(\*\.)?[a-z0-9_]([-a-z0-9_]*[a-z0-9])?(\.[a-z0-9_]([-a-z0-9_]*[a-z0-9])?)*\.?", re.IGNORECASE)
@@ -35,8 +38,32 @@ class PkiFlags(Flags):
     dry_run: bool = Field(False, description="only print what would change")
 
 
+class RenewFlags(Flags):
+    """Renews the certificates of this machine that have less than a third of their lifetime left."""
+
+    node_name: str = Field(description="name of this machine's Node")
+    dir: str = Field("/etc/kubernetes", description="directory of the kubeconfigs, with the certificates in pki/")
+    lifetime: Duration = Field(365 * 24 * 3600.0, gt=0, description="time for which a renewed certificate is valid")
+    interval: Duration = Field(3600.0, gt=0, description="time between two runs on the masters")
+
+
 class _Model(BaseModel):
     model_config = ConfigDict(extra="forbid", frozen=True)
+
+
+class Expectation(_Model):
+    """Input of `python -m k8sfromscratch.components.pki check`. It contains only public halves of the new keys."""
+
+    conditions: tuple[Condition, ...]
+    node_name: str = ""
+    """The node to check. If empty, a master checks the objects of the cluster."""
+    machines: tuple[str, ...] = ()
+    within_s: float = 0
+    authority: str = ""
+    front_proxy_authority: str = ""
+    client_authorities: str = ""
+    token_key: str = ""
+    encryption_key_name: str = ""
 
 
 class AuthoritySpec(_Model):
@@ -45,7 +72,7 @@ class AuthoritySpec(_Model):
     name: Name
     common_name: str = Field(min_length=1, max_length=64)
     algorithm: Literal["ec", "rsa"] = "ec"
-    validity_days: int = Field(3650, ge=1)
+    validity_days: int = Field(AUTHORITY_DAYS, ge=1)
     renew_before_days: int = Field(180, ge=0)
 
 
@@ -60,8 +87,8 @@ class CertificateSpec(_Model):
     ip_addresses: tuple[str, ...] = ()
     usages: tuple[Literal["server", "client"], ...] = ("client",)
     algorithm: Literal["ec", "rsa"] = "ec"
-    validity_days: int = Field(365, ge=1)
-    renew_before_days: int = Field(30, ge=0)
+    validity_days: float = Field(365, gt=0)
+    renew_before_days: float = Field(30, ge=0)
 
     @field_validator("ip_addresses")
     @classmethod

@@ -21,7 +21,7 @@ import orjson
 from k8sfromscratch.api.errors import InternalError, ServiceUnavailable
 from k8sfromscratch.api.registry import API_SERVICES, RESOURCES
 from k8sfromscratch.component_base.http.messages import Handler, Request, Response, Upgrade
-from k8sfromscratch.component_base.tls.contexts import TlsError, TlsFiles, client_context
+from k8sfromscratch.component_base.tls.contexts import TlsError, TlsFiles, reloading_client_context
 from k8sfromscratch.components.apiserver.aggregation.service_resolver import ServiceResolver, Unresolved
 from k8sfromscratch.components.apiserver.nodes.kubelet import Endpoint, filter_headers
 from k8sfromscratch.components.apiserver.requests.front_proxy import FrontProxy
@@ -172,7 +172,9 @@ class Aggregation:
         context = self._contexts.get(key)
         if context is None:
             ca = base64.b64decode(remote.ca_bundle)
-            context = self._contexts[key] = client_context(ca_data=ca, files=self._files, insecure=remote.insecure)
+            context = self._contexts[key] = reloading_client_context(
+                ca_data=ca, files=self._files, insecure=remote.insecure
+            )
             if len(self._contexts) > _CONTEXTS_MAX:
                 self._contexts.popitem(last=False)
         self._contexts.move_to_end(key)

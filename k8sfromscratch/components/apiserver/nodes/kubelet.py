@@ -19,7 +19,7 @@ from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import NODES
 from k8sfromscratch.component_base.errors import StartError
 from k8sfromscratch.component_base.http.sockets import watch_peer
-from k8sfromscratch.component_base.tls.contexts import TlsError, TlsFiles, client_context
+from k8sfromscratch.component_base.tls.contexts import TlsError, TlsFiles, reloading_client_context
 from k8sfromscratch.core.protocols.streams.websocket_handshake import BEARER_PROTOCOL
 from k8sfromscratch.core.view import View
 
@@ -115,8 +115,8 @@ def kubelets_from_flags(flags: "ApiServerFlags") -> Kubelets:
     )
     authority = flags.kubelet_certificate_authority
     try:
-        unchecked = client_context(files=files, insecure=True)
-        context = client_context(ca_file=authority, files=files) if authority else unchecked
+        unchecked = reloading_client_context(files=files, insecure=True)
+        context = reloading_client_context(ca_file=authority, files=files) if authority else unchecked
     except TlsError as error:
         raise StartError(str(error)) from error
     return Kubelets(context, unchecked, tuple(flags.kubelet_preferred_address_types))

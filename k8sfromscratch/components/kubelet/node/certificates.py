@@ -23,9 +23,9 @@ from k8sfromscratch.api.registry import CERTIFICATE_SIGNING_REQUESTS
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.kubeconfig import Access
 from k8sfromscratch.client.transport import TransportError
-from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.clock import Clock, Env
 from k8sfromscratch.component_base.tls import pki
-from k8sfromscratch.component_base.tls.contexts import TlsFiles
+from k8sfromscratch.component_base.tls.contexts import TlsError, TlsFiles
 from k8sfromscratch.core.backoff import backoff_s
 from k8sfromscratch.core.controllers.identity.certificates import (
     KUBELET_CLIENT,
@@ -74,6 +74,21 @@ def rotated_server(directory: Path, node_name: str, host_name: str, ips: tuple[s
 
 def _spec(node_name: str) -> pki.Spec:
     return pki.Spec(f"{NODE_PREFIX}{node_name}", organizations=(NODES_GROUP,))
+
+
+def follow_stored_certificate(access: Access, path: Path, clock: Clock) -> Access:
+    """Returns an access with the newer of the stored certificate and the kubeconfig's, also after either has changed.
+
+    Raises PkiError.
+    """
+
+    def reload() -> Access:
+        try:
+            return with_stored_certificate(access.reload() if access.reload else access, path, clock.now())
+        except (pki.PkiError, OSError) as error:
+            raise TlsError(str(error)) from error
+
+    return replace(with_stored_certificate(access, path, clock.now()), reload=reload)
 
 
 def with_stored_certificate(access: Access, path: Path, now: datetime) -> Access:
