@@ -16,6 +16,7 @@ from k8sfromscratch.roles.node import node
 from k8sfromscratch.roles.pki import pki
 from k8sfromscratch.roles.preflight import has_passed, preflight
 from k8sfromscratch.roles.registry import registry
+from k8sfromscratch.roles.renewal import renewal
 from k8sfromscratch.roles.rollout import finish_rollout, is_first_installation, is_partial_upgrade, rollout
 from k8sfromscratch.roles.runtime import runtime
 
@@ -40,5 +41,6 @@ def cluster() -> None:
     rollout()
     if "masters" in host.groups and not is_first_installation() and not is_partial_upgrade():
         addons()
+    renewal()
     checks()
     finish_rollout()

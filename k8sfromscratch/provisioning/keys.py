@@ -103,6 +103,7 @@ def create_successors(keys: KeySet, now: datetime) -> dict[str, str]:
     """Returns new CAs, a new service account key and a new encryption key, by the names of their files.
 
     Their names contain the step, because clients find a CA by its name, and the apiserver an encryption key.
+    Raises LabError.
     """
     number, signing_key = keys.step + 2, pki.make_key("rsa")
     created = {
@@ -119,7 +120,10 @@ def create_successors(keys: KeySet, now: datetime) -> dict[str, str]:
         if name == "ca":
             earlier = keys.files.get(CROSS_CERTIFICATES, "").encode()
             chain = x509.load_pem_x509_certificates(earlier) if earlier else []
-            present = read_authority(keys.files, name)
+            try:
+                present = read_authority(keys.files, name)
+            except pki.PkiError as error:
+                raise LabError(f"{error}: restore it from a backup") from error
             if present.certificate.not_valid_after_utc > now:
                 chain.insert(0, pki.issue(spec, key, present, now))
             created[CROSS_CERTIFICATES] = b"".join(map(pki.certificate_pem, chain[:CROSS_CERTIFICATES_MAX]))

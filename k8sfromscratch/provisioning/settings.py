@@ -158,6 +158,12 @@ class ClusterSettings(BaseModel):
             "address on which scheduler and controller manager serve /metrics; 0.0.0.0 if another machine reads them"
         ),
     )
+    certificate_lifetime_hours: float = Field(
+        8760.0,
+        ge=0.1,
+        le=87600,
+        description="time for which certificates are valid; machines renew theirs when a third of it is left",
+    )
     history_minutes: int = Field(
         5, ge=1, description="time for which etcd keeps earlier versions of objects, for `kfs history`"
     )

@@ -38,6 +38,11 @@ class File:
     def sha256(self) -> str:
         return hashlib.sha256(self.content.encode()).hexdigest()
 
+    @property
+    def version(self) -> str:
+        """A hash that changes if the services that read the file must restart."""
+        return self.sha256
+
 
 class Steps(StringCommand):
     """Writes files and then runs shell commands in order, until one fails.

@@ -17,6 +17,7 @@ from k8sfromscratch.provisioning.plan import build_diff
 from k8sfromscratch.roles.lib.commands import FRESH, File, Steps
 from k8sfromscratch.roles.lib.facts import Files, FileState, ReadableFiles, Texts
 from k8sfromscratch.roles.lib.plan import THIS_HOST, announce, wants_diff
+from k8sfromscratch.roles.lib.renewed import keep_renewed
 
 TEMPLATES = Environment(
     loader=FileSystemLoader(Path(__file__).parents[2] / "templates"),
@@ -52,7 +53,7 @@ def files(wanted: Sequence[File], unwanted: Sequence[str] = ()) -> Generator[Ste
     earlier releases created.
     """
     present = host.get_fact(Files, paths=[*(file.path for file in wanted), *unwanted])
-    changed = [file for file in wanted if not is_as_wanted(file, present.get(file.path))]
+    changed = [file for file in keep_renewed(wanted, present) if not is_as_wanted(file, present.get(file.path))]
     removed = [path for path in unwanted if path in present]
     announce_files(changed, present)
     for path in removed:

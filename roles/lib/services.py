@@ -46,7 +46,7 @@ def unit(template: str, reads: Sequence[File | str] = (), **values: Any) -> str:
     body = render(f"systemd/{template}", inputs="@inputs@", **values)
     digest = hashlib.sha256(body.encode())
     for dependency in reads:
-        digest.update(b"\0" + (dependency.sha256 if isinstance(dependency, File) else dependency).encode())
+        digest.update(b"\0" + (dependency.version if isinstance(dependency, File) else dependency).encode())
     return body.replace("@inputs@", digest.hexdigest()[:20])
 
 

@@ -156,7 +156,7 @@ def _kubelet_flags(kubeconfig_path: str, runtime: Mapping[str, str]) -> KubeletF
         seccomp_default=True,
         enable_system_log_query=True,
         # Only the client certificate: upstream has no controller that approves requests for serving certificates. The
-        # deployment renews the serving certificate.
+        # role `renewal` renews the serving certificate.
         rotate_certificates=True,
         shutdown_grace_period=host.data.shutdown_grace_s,
         shutdown_grace_period_critical_pods=host.data.shutdown_grace_s * CRITICAL_PART,

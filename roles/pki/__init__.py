@@ -4,40 +4,42 @@ Each deployment checks them, and copies them to the machines that need them.
 
 `build_pki_spec` lists them. `python -m k8sfromscratch.components.pki` creates missing and renews expiring certificates in
 the directory `pki_directory` of the inventory's data. It does not change other files, so machines only see real
-changes. The private keys of the CAs remain on the control host, except `signer-ca`. The controller manager uses it to
-sign approved certificate requests, and the apiserver accepts its certificates from clients and kubelets. Other roles
-call `certificate` and `kubeconfig`. The preflight has checked before that the directory belongs to these machines.
+changes. Only root can read the CAs' private keys on the masters (`copies`), and workers never get them. The controller
+manager reads that of `signer-ca` to sign approved certificate requests, and the apiserver accepts its certificates from
+clients and kubelets. Other roles call `certificate` and `kubeconfig`. During a rotation (`rotate`), the CA files contain
+the old and the new CA. The preflight has checked before that the directory belongs to these machines.
 """
 
 import base64
 import json
-import subprocess
-import sys
-import threading
 from collections.abc import Mapping
-from functools import cache
+from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
-from pyinfra.api.exceptions import PyinfraError
 from pyinfra.context import host
 
-from k8sfromscratch.provisioning.permissions import make_private
+from k8sfromscratch.core.lifecycle.keys import (
+    AUTHORITIES,
+    CROSS_CERTIFICATES,
+    SPEC,
+    KeySet,
+    join_trusted,
+    list_encryption_keys,
+)
+from k8sfromscratch.core.lifecycle.renewal import LEFT_AT_RENEWAL
 from k8sfromscratch.roles.lib.cluster import API_PORT, Node, get_setting, masters, nodes, select_apiserver_url
 from k8sfromscratch.roles.lib.commands import PUBLIC, File
 from k8sfromscratch.roles.lib.files import files, render
-from k8sfromscratch.roles.lib.plan import THIS_HOST, announce, is_dry_run
+from k8sfromscratch.roles.lib.renewed import CertificateFile
 from k8sfromscratch.roles.lib.role import role, select_defaults
-from k8sfromscratch.roles.pki.identity import AUTHORITIES
+from k8sfromscratch.roles.pki.copies import build_copy
+from k8sfromscratch.roles.pki.directory import ensure_keys, locate
 
 REMOTE = "/etc/kubernetes/pki"
 ENCRYPTION_CONFIGURATION = "/etc/kubernetes/encryption.yaml"
-SPEC = "spec.json"
 ADMINISTRATORS = "kubeadm:cluster-admins"
 """Group that `templates/manifests/administrators.yaml.j2` binds to the role cluster-admin."""
-_LOCK = threading.Lock()
-_UNWANTED = ("flannel.crt", "flannel.key")
-"""Files on the control host that earlier releases created."""
 
 
 @role(
@@ -46,6 +48,7 @@ _UNWANTED = ("flannel.crt", "flannel.key")
         "admin_kubeconfig",
         "api_address",
         "api_service_address",
+        "certificate_lifetime_hours",
         "cluster_domain",
         "cluster_name",
         "pki_directory",
@@ -54,19 +57,20 @@ _UNWANTED = ("flannel.crt", "flannel.key")
 )
 def pki() -> None:
     """Creates and renews the certificates, and installs the cluster's CA. Call it on all machines, after `base`."""
-    files(name="The cluster's authority", wanted=[authority()])
+    copies = [build_copy(get_keys())] if "masters" in host.groups else []
+    files(name="The cluster's authority", wanted=[*copies, authority()])
 
 
 def authority() -> File:
     """Returns the CA certificate that clients use to verify the apiserver."""
-    return File(f"{REMOTE}/ca.crt", _read_pki_file("ca.crt"), mode=PUBLIC)
+    return File(f"{REMOTE}/ca.crt", _read_trusted("ca.crt"), mode=PUBLIC)
 
 
 def trusted_authorities() -> File:
     """Returns the CA certificates that the apiserver accepts for users and kubelets: the cluster's CA, and the CA for
     signed requests.
     """
-    return File(f"{REMOTE}/trusted-ca.crt", _read_pki_file("ca.crt") + _read_pki_file("signer-ca.crt"), mode=PUBLIC)
+    return File(f"{REMOTE}/trusted-ca.crt", _read_trusted("ca.crt") + _read_trusted("signer-ca.crt"), mode=PUBLIC)
 
 
 def signing_authority(owner: str) -> list[File]:
@@ -80,35 +84,35 @@ def certificate(name: str, at: str, owner: str, *, authority: str | None = None)
     """Returns a certificate and its key as `AT.crt` and `AT.key` below /etc/kubernetes/pki. Only the owner can read the
     key.
     """
+    chain = get_keys().files.get(CROSS_CERTIFICATES, "") if at == "apiserver" else ""
     found = [
-        File(f"{REMOTE}/{at}.crt", _read_pki_file(f"{name}.crt"), mode=PUBLIC),
+        _build_renewable(name, f"{REMOTE}/{at}.crt", _read_pki_file(f"{name}.crt") + chain, mode=PUBLIC),
         File(f"{REMOTE}/{at}.key", _read_pki_file(f"{name}.key"), owner=owner, group=owner),
     ]
     return (
         found
         if authority is None
-        else [File(f"{REMOTE}/{authority}.crt", _read_pki_file(f"{authority}.crt"), mode=PUBLIC), *found]
+        else [File(f"{REMOTE}/{authority}.crt", _read_trusted(f"{authority}.crt"), mode=PUBLIC), *found]
     )
 
 
 def service_account_keys(owner: str) -> list[File]:
     return [
-        File(f"{REMOTE}/sa.pub", _read_pki_file("sa.pub"), mode=PUBLIC),
+        File(f"{REMOTE}/sa.pub", _read_trusted("sa.pub"), mode=PUBLIC),
         File(f"{REMOTE}/sa.key", _read_pki_file("sa.key"), owner=owner, group=owner),
     ]
 
 
 def encryption_configuration(owner: str) -> File:
-    """Returns the configuration for the encryption of Secrets in etcd. All masters use the same key. It is created once
-    and stored next to the CAs' keys.
-    """
-    content = render("encryption.yaml.j2", key=_read_pki_file("encryption.secret").strip())
+    """Returns the configuration for the encryption of Secrets in etcd. All masters use the same keys."""
+    content = render("encryption.yaml.j2", keys=list_encryption_keys(get_keys().files))
     return File(ENCRYPTION_CONFIGURATION, content, owner=owner, group=owner)
 
 
 def kubeconfig(name: str, *, user: str, at: str, owner: str = "root") -> File:
     """Returns a kubeconfig with the client certificate `name`, for a component on this machine."""
-    return File(at, _kubeconfig(name, user, {host.data.cluster_name: select_apiserver_url()}), owner=owner, group=owner)
+    content = _kubeconfig(name, user, {host.data.cluster_name: select_apiserver_url()})
+    return _build_renewable(name, at, content, owner=owner, group=owner)
 
 
 def administrators_kubeconfig() -> File:
@@ -137,7 +141,7 @@ def _kubeconfig(name: str, user: str, clusters: Mapping[str, str]) -> str:
     return render(
         "kubeconfig.j2",
         clusters=clusters,
-        ca=encode_file("ca.crt"),
+        ca=base64.b64encode(_read_trusted("ca.crt").encode()).decode(),
         user=user,
         certificate=encode_file(f"{name}.crt"),
         key=encode_file(f"{name}.key"),
@@ -192,9 +196,11 @@ def build_pki_spec() -> dict[str, Any]:
         certificates.append(_server(f"kubelet-server-{node.name}", node, common_name=f"system:node:{node.name}"))
     if get_setting("registry"):
         certificates.append(_server("registry", masters()[0], common_name="registry"))
+    days = get_lifetime() / timedelta(days=1)
+    dates = {"validity_days": days, "renew_before_days": days * LEFT_AT_RENEWAL}
     return {
         "authorities": [{"name": name, "common_name": common_name} for name, common_name in AUTHORITIES.items()],
-        "certificates": certificates,
+        "certificates": [each | dates for each in certificates],
         "key_pairs": [{"name": "sa", "algorithm": "rsa"}],
         "random_keys": [{"name": "encryption"}],
     }
@@ -224,35 +230,30 @@ def _server(name: str, node: Node, *, common_name: str, authority: str = "ca", *
     }
 
 
+def get_lifetime() -> timedelta:
+    """Returns the time for which certificates other than those of CAs are valid."""
+    return timedelta(hours=get_setting("certificate_lifetime_hours"))
+
+
+def get_keys() -> KeySet:
+    """Returns the keys that this run deploys. The first call creates missing keys and certificates."""
+    return ensure_keys(host.data.pki_directory, json.dumps(build_pki_spec(), indent=1))
+
+
 def _read_pki_file(file: str) -> str:
-    with _LOCK:
-        planned = _ensure_certificates(host.data.pki_directory, json.dumps(build_pki_spec(), indent=1))
-    return f"(a new {file})\n" if file in planned else Path(host.data.pki_directory, file).read_text()
+    get_keys()
+    return (locate(host.data.pki_directory) / file).read_text()
 
 
-@cache
-def _ensure_certificates(directory: str, spec: str) -> frozenset[str]:
-    """Creates the certificates once in each run, because all hosts share the process and the inventory.
+def _read_trusted(file: str) -> str:
+    return join_trusted(get_keys().files, file)
 
-    A dry run writes nothing, and returns the files that a real one would create or replace.
-    """
-    place = Path(directory)
-    command = [sys.executable, "-m", "k8sfromscratch.components.pki", "ensure", f"--dir={place}", "--spec=/dev/stdin"]
-    result = subprocess.run(
-        [*command, *["--dry-run"] * is_dry_run()], input=spec, capture_output=True, text=True, check=False
-    )
-    if result.returncode != 0:
-        raise PyinfraError(f"creating the certificates failed: {result.stderr.strip()}")
-    if is_dry_run():
-        planned = {change["path"]: change["reason"] for change in json.loads(result.stdout)["changed"]}
-        for file, reason in planned.items():
-            announce("update" if (place / file).exists() else "create", str(place / file), reason, machine=THIS_HOST)
-        return frozenset(planned)
-    (place / SPEC).write_text(spec)
-    make_private([place.resolve(), *(path for path in place.rglob("*") if path.suffix not in (".crt", ".pub"))])
-    for name in _UNWANTED:
-        (place / name).unlink(missing_ok=True)
-    return frozenset()
+
+def _build_renewable(name: str, path: str, content: str, **attributes: Any) -> File:
+    """Returns a file that contains the certificate `name`."""
+    (authority,) = [each["authority"] for each in build_pki_spec()["certificates"] if each["name"] == name]
+    issuer = get_keys().files[f"{authority}.crt"]
+    return CertificateFile(path, content, issuer=issuer, lifetime=get_lifetime(), **attributes)
 
 
 def read_last_deployment(directory: Path) -> tuple[frozenset[str], dict[str, frozenset[str]]]:
@@ -285,5 +286,4 @@ __all__ = [
     "service_account_keys",
     "signing_authority",
     "trusted_authorities",
-    "wanted",
 ]

@@ -1,8 +1,7 @@
 """The keys that identify a cluster: four CAs, the key that signs tokens, and the key that encrypts Secrets.
 
-They are created once. A deployment with other keys would lock out all users and nodes, and make all Secrets unreadable.
-The preflight therefore compares fingerprints of the files on the machines with those of the control host. No private
-key leaves a machine for this.
+Only a rotation replaces them. A deployment with other keys would lock out all users and nodes, and make all Secrets
+unreadable. The preflight therefore compares fingerprints of the files on the machines with those of the control host.
 """
 
 import hashlib
@@ -11,17 +10,12 @@ from pathlib import Path
 from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
-AUTHORITIES = {
-    "ca": "kubernetes-ca",
-    "etcd/ca": "etcd-ca",
-    "front-proxy-ca": "front-proxy-ca",
-    "signer-ca": "kubernetes-signer-ca",
-}
-"""Name of the files → common name."""
+from k8sfromscratch.core.lifecycle.keys import AUTHORITIES, NEXT, PREVIOUS, RETIRED, RETIRING, Files
+from k8sfromscratch.core.lifecycle.keys import ENCRYPTION_KEY as ENCRYPTION_KEY
+
 CERTIFICATES = tuple(f"{name}.crt" for name in AUTHORITIES)
 SHIPPED_KEYS = ("signer-ca.key", "sa.key")
 """Private keys that the masters have, too."""
-ENCRYPTION_KEY = "encryption.secret"
 IDENTITY = (*CERTIFICATES, *(f"{name}.key" for name in AUTHORITIES), "sa.key", ENCRYPTION_KEY)
 
 
@@ -30,9 +24,23 @@ def read_fingerprints(directory: Path) -> dict[str, str]:
     found = {}
     for name in IDENTITY:
         if (directory / name).exists():
-            text = (directory / name).read_text(errors="replace")
-            found[name] = fingerprint_certificates(text) if name in CERTIFICATES else _fingerprint_secret(text)
+            found[name] = _fingerprint(name, (directory / name).read_text(errors="replace"))
     return found
+
+
+def list_rotated_fingerprints(files: Files) -> frozenset[tuple[str, str]]:
+    """Returns the other pairs of name and fingerprint that machines of this cluster may have.
+
+    During a rotation, a file contains the old key, the new key, or both. A worker that has left the cluster and returns
+    has a retired CA. A master with retired keys is not accepted, because its data may be encrypted with them.
+    """
+    found = set()
+    for name in (*CERTIFICATES, *SHIPPED_KEYS, ENCRYPTION_KEY):
+        for other in (files[folder + name] for folder in (NEXT, PREVIOUS, RETIRING) if folder + name in files):
+            own = files.get(name, "")
+            found |= {(name, _fingerprint(name, text)) for text in (other, own + other, other + own)}
+    retired = [text for path, text in files.items() if path.startswith(RETIRED) and path.split("/")[2:] == ["ca.crt"]]
+    return frozenset(found | {("ca.crt", fingerprint_certificates(text)) for text in retired})
 
 
 def fingerprint_certificates(pem: str) -> str:
@@ -45,6 +53,10 @@ def fingerprint_certificates(pem: str) -> str:
         return ""
     encoded = (key.public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo) for key in keys)
     return hashlib.sha256(b"".join(encoded)).hexdigest()
+
+
+def _fingerprint(name: str, text: str) -> str:
+    return fingerprint_certificates(text) if name in CERTIFICATES else _fingerprint_secret(text)
 
 
 def _fingerprint_secret(text: str) -> str:

@@ -42,6 +42,8 @@ class ControlHost:
     """Name → addresses of all machines of that deployment."""
     has_kubeconfig: bool
     """True if a deployment from this directory has reached a working apiserver."""
+    rotated_keys: frozenset[tuple[str, str]] = frozenset()
+    """Names and fingerprints that machines may have instead of `keys`, because of a rotation."""
 
 
 def find_problems(machines: Sequence[Machine], control_host: ControlHost) -> list[str]:
@@ -73,7 +75,8 @@ def _check_keys(machines: Sequence[Machine], control_host: ControlHost) -> Itera
             f" Secrets unreadable: {restore}. To create a new cluster, reinstall the machines (lab: `make lab-down`)"
         )
     for machine, found in used:
-        if differing := [name for name, key in found.keys.items() if control_host.keys.get(name, key) != key]:
+        keys = [pair for pair in found.keys.items() if pair not in control_host.rotated_keys]
+        if differing := [name for name, key in keys if control_host.keys.get(name, key) != key]:
             yield (
                 f"{machine.node.name} has other keys than {control_host.pki_directory} ({', '.join(differing)}): {restore}. If"
                 f" the machine belongs to another cluster, remove it from the list, or {REINSTALL}"

@@ -19,8 +19,11 @@ from k8sfromscratch.lab.connector import LabConnector
 from k8sfromscratch.provisioning.dry_run import ABSENCE
 from k8sfromscratch.provisioning.own_connector import unreachable as reasons
 from k8sfromscratch.roles.lib.cluster import is_absent, is_unreachable, node_of
+from k8sfromscratch.roles.lib.remote import StepFailed
 from k8sfromscratch.roles.pki import read_last_deployment
-from k8sfromscratch.roles.pki.identity import read_fingerprints
+from k8sfromscratch.roles.pki.copies import take_newer_keys
+from k8sfromscratch.roles.pki.directory import locate, read_keys
+from k8sfromscratch.roles.pki.identity import list_rotated_fingerprints, read_fingerprints
 from k8sfromscratch.roles.preflight.guards import ControlHost, Machine, find_problems
 from k8sfromscratch.roles.preflight.installation import SETTINGS, Installation, ReadInstallation
 from k8sfromscratch.roles.preflight.requirements import NO_SUDO, NOT_ROOT
@@ -95,15 +98,27 @@ def _read_connected(machine: Host) -> Installation | str:
         found = machine.get_fact(ReadInstallation, timeout_s=timeout_s, _ignore_errors=True)
     if not isinstance(found, Installation):
         return NO_SUDO
-    return found if found.uid == 0 else NOT_ROOT.format(uid=found.uid)
+    if found.uid != 0:
+        return NOT_ROOT.format(uid=found.uid)
+    try:
+        if "masters" in machine.groups and found.keys:
+            take_newer_keys(machine)
+    except StepFailed as error:
+        return str(error)
+    return found
 
 
 def _read_control_host() -> ControlHost:
     directory = Path(host.data.pki_directory)
+    stored = read_keys(host.data.pki_directory)
     try:
-        masters, nodes = read_last_deployment(directory)
-        keys, has_kubeconfig = read_fingerprints(directory), Path(host.data.admin_kubeconfig).exists()
+        masters, nodes = read_last_deployment(locate(host.data.pki_directory))
+        keys, has_kubeconfig = (
+            read_fingerprints(locate(host.data.pki_directory)),
+            Path(host.data.admin_kubeconfig).exists(),
+        )
     except OSError as error:
         raise PyinfraError(f"preflight: the cluster's keys cannot be read: {error}: deploy as their owner") from error
+    rotated = list_rotated_fingerprints(stored.files if stored else {})
     settings = {name: getattr(host.data, name) for name in SETTINGS}
-    return ControlHost(str(directory), keys, settings, masters, nodes, has_kubeconfig)
+    return ControlHost(str(directory), keys, settings, masters, nodes, has_kubeconfig, rotated_keys=rotated)

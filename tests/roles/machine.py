@@ -36,6 +36,7 @@ from k8sfromscratch.roles.lib.facts import (
 )
 from k8sfromscratch.roles.lib.installed_code import Installed, InstalledRelease
 from k8sfromscratch.roles.lib.pending import forget_pending, get_pending
+from k8sfromscratch.roles.lib.renewed import Certificates
 from k8sfromscratch.roles.lib.services import inputs_of
 from tests.roles.shipping import build_state, shipping
 
@@ -115,6 +116,7 @@ class Machine:
             MissingModules: lambda self, modules: [],
             ContainerdImages: lambda self: self.images,
             CommandSucceeds: lambda self, check: self.healthy,
+            Certificates: lambda self, paths: {path: self.contents[path].decode() for path in paths},
             ReadableFiles: lambda self, patterns: [],
             UnappliedObjects: lambda self, manifests: [] if self.applied else list(manifests),
         }

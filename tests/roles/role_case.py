@@ -119,6 +119,8 @@ class Facts:
             missing = self.get(type("MissingPackages", (), {}), packages=wanted)
             return {package: {"1"} for package in wanted if package not in missing}
         arguments = {key: value for key, value in arguments.items() if not key.startswith("_")}
+        if name == "Certificates":
+            return {}  # the content of a changed file is unknown, so it is no renewal
         if name not in self._given:
             raise BadCase(f"the role asks {name}({arguments}), and the case does not give it")
         self._asked.add((name, ""))

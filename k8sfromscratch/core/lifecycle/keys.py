@@ -70,7 +70,8 @@ def is_stored(path: str) -> bool:
 
 def is_outdated(own: KeySet, other: KeySet) -> bool:
     """Returns whether `other` is a newer copy of the keys of the same cluster."""
-    return own.cluster == other.cluster and (own.step, own.revision) < (other.step, other.revision)
+    is_same = own.cluster == other.cluster or own.files.get("ca.key", "") == other.files.get("ca.key")
+    return is_same and (own.step, own.revision) < (other.step, other.revision)
 
 
 def hash_files(files: Files) -> str:

@@ -1,0 +1,46 @@
+"""The masters' copies of the cluster's keys, which only root can read.
+
+With them, the masters renew certificates and write backups, and another administrator takes over. Each deployment
+writes the control host's keys to the masters. Before that, its preflight replaces them if a master has newer ones.
+"""
+
+from pyinfra import logger
+from pyinfra.api import Host
+
+from k8sfromscratch.core.lifecycle.keys import KeySet, format_key_set, is_outdated, parse_key_set
+from k8sfromscratch.roles.lib.commands import File
+from k8sfromscratch.roles.lib.plan import THIS_HOST, announce, is_dry_run
+from k8sfromscratch.roles.lib.remote import StepFailed, run_on
+from k8sfromscratch.roles.pki.directory import read_keys, replace_keys
+
+COPY = "/etc/kubernetes/keys.json"
+
+
+def build_copy(keys: KeySet) -> File:
+    return File(COPY, format_key_set(keys))
+
+
+def read_masters_keys(master: Host) -> KeySet | None:
+    """Returns the copy of a connected master, or None if it has none or a damaged one. Raises StepFailed."""
+    result = run_on(master, f"[ ! -e {COPY} ] || cat {COPY}", timeout_s=60, check=False)
+    if not result.succeeded:  # the output may contain a part of the keys
+        raise StepFailed(f"{master.name}: {COPY} cannot be read: {result.stderr}")
+    try:
+        return parse_key_set(result.stdout)
+    except ValueError:
+        return None
+
+
+def take_newer_keys(master: Host) -> None:
+    """Replaces the control host's keys if the master has newer ones of the same cluster.
+
+    Raises StepFailed if the master cannot be read, and PyinfraError if the control host's keys cannot be written.
+    """
+    directory, other = master.data.pki_directory, read_masters_keys(master)
+    own = read_keys(directory) if other else None
+    if own and other and is_outdated(own, other):
+        replace_keys(directory, other)
+        reason = f"{master.data.node_name} has newer keys"
+        announce("update", directory, reason, machine=THIS_HOST)
+        if not is_dry_run():
+            logger.info(f"{reason}: {directory} now contains them")

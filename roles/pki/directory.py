@@ -1,0 +1,85 @@
+"""The control host's `pki` directory during one run. A dry run works on a temporary copy of it."""
+
+import atexit
+import json
+import shutil
+import subprocess
+import sys
+import tempfile
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
+from functools import cache
+from pathlib import Path
+
+from pyinfra.api.exceptions import PyinfraError
+
+from k8sfromscratch.core.lifecycle.keys import SPEC, KeySet
+from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.provisioning.keys import install_key_set, read_key_set, record_changes
+from k8sfromscratch.provisioning.permissions import make_private
+from k8sfromscratch.roles.lib.plan import THIS_HOST, announce, is_dry_run
+
+_LOCK = threading.Lock()
+_UNWANTED = ("flannel.crt", "flannel.key")
+"""Files that earlier releases created."""
+
+
+@cache
+def locate(directory: str) -> Path:
+    """Returns the directory that this run reads and writes in place of `directory`. Raises OSError."""
+    if not is_dry_run():
+        return Path(directory)
+    temporary = tempfile.mkdtemp(prefix="kfs-plan-")
+    atexit.register(shutil.rmtree, temporary, ignore_errors=True)
+    if Path(directory).exists():
+        shutil.copytree(directory, Path(temporary, "pki"))
+    return Path(temporary, "pki")
+
+
+def read_keys(directory: str) -> KeySet | None:
+    """Returns the keys as they are, or None. Raises PyinfraError."""
+    with _report_errors():
+        return read_key_set(locate(directory))
+
+
+def ensure_keys(directory: str, spec: str) -> KeySet:
+    """Creates the keys and certificates of a specification (JSON) once in each run. Raises PyinfraError."""
+    with _LOCK, _report_errors():
+        return _ensure(directory, spec)
+
+
+def replace_keys(directory: str, keys: KeySet) -> None:
+    """Raises PyinfraError."""
+    with _LOCK, _report_errors():
+        install_key_set(locate(directory), keys)
+        _ensure.cache_clear()
+
+
+@cache
+def _ensure(directory: str, spec: str) -> KeySet:
+    place = locate(directory)
+    read_key_set(place)  # completes an interrupted change
+    command = [sys.executable, "-m", "k8sfromscratch.components.pki", "ensure", f"--dir={place}", "--spec=/dev/stdin"]
+    result = subprocess.run(command, input=spec, capture_output=True, text=True, check=False)
+    if result.returncode != 0:
+        raise PyinfraError(f"creating the certificates failed: {result.stderr.strip().replace(str(place), directory)}")
+    for change in json.loads(result.stdout)["changed"] if is_dry_run() else ():
+        file = Path(directory, change["path"])
+        announce("update" if file.exists() else "create", str(file), change["reason"], machine=THIS_HOST)
+    (place / SPEC).write_text(spec)
+    for name in _UNWANTED:
+        (place / name).unlink(missing_ok=True)
+    keys = record_changes(place)
+    make_private([place.resolve(), *(path for path in place.rglob("*") if path.suffix not in (".crt", ".pub"))])
+    return keys
+
+
+@contextmanager
+def _report_errors() -> Iterator[None]:
+    try:
+        yield
+    except LabError as error:
+        raise PyinfraError(str(error)) from error
+    except OSError as error:
+        raise PyinfraError(f"the cluster's keys cannot be read or written: {error}: deploy as their owner") from error
