@@ -1,4 +1,5 @@
 import base64
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
@@ -7,6 +8,7 @@ import yaml
 from k8sfromscratch.client import KubeconfigError, kubeconfig, load_kubeconfig
 from k8sfromscratch.client.credential_plugin import GROUP
 from k8sfromscratch.client.kubeconfig_files import find_kubeconfig
+from k8sfromscratch.component_base.tls import pki
 
 
 def written(tmp_path: Path, **changes: object) -> Path:
@@ -131,3 +133,17 @@ def test_a_credential_plugin_is_relative_to_a_file_in_the_working_directory(
     plugin = load_kubeconfig([Path("config")]).plugin
     assert plugin is not None
     assert plugin.command == f"{tmp_path}/login"
+
+
+def test_a_transport_follows_the_certificates_of_its_kubeconfig(tmp_path: Path) -> None:
+    def write(name: str, server: str = "https://h:1") -> Path:
+        pem = pki.certificate_pem(pki.issue(pki.Spec(name, ca=True), pki.make_key(), None, datetime.now(UTC)))
+        cluster = {"server": server, "certificate-authority-data": base64.b64encode(pem).decode()}
+        (tmp_path / "next").mkdir(exist_ok=True)
+        return written(tmp_path / "next", clusters=[{"name": "k", "cluster": cluster}]).replace(tmp_path / "config")
+
+    context = kubeconfig._follow_files(load_kubeconfig(write("old")))
+    write("new")
+    assert "new" in str(context.load_current().get_ca_certs()[0]["subject"])
+    write("foreign", "https://other:1")
+    assert "new" in str(context.load_current().get_ca_certs()[0]["subject"])

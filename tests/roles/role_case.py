@@ -199,7 +199,7 @@ class Facts:
     def _unit(self, unit: str, entry: Any) -> UnitState:
         if entry == "absent":
             return UnitState(False, False, False, "")
-        units = self.operation["units"]  # a list if the operation removes them
+        units = [] if unit.endswith(".timer") else self.operation["units"]  # a list if the operation removes them
         wanted = UnitState(True, True, False, inputs_of(units[unit]) if isinstance(units, Mapping) else "")
         return wanted if entry == AS_WANTED else replace(wanted, **_changes(entry, inputs="another"))
 

@@ -38,7 +38,7 @@ def test_the_audit_policy_logs_changes_by_users() -> None:
 
 
 def test_secrets_are_encrypted_and_older_ones_remain_readable() -> None:
-    text = render("encryption.yaml.j2", key="MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=")
+    text = render("encryption.yaml.j2", keys=[("key1", "MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=")])
     providers = EncryptionConfiguration.parse(yaml.safe_load(text)).group_providers()["secrets", ""]
     assert providers[0].secretbox is not None
     assert providers[-1].identity is not None

@@ -81,7 +81,10 @@ def test_base_compiles_bytecode_if_the_control_host_could_not(worker: Machine, e
 def test_pki(worker: Machine, master: Machine) -> None:
     converges(pki, pki.pki, worker, others=[master])
     assert worker.contents["/etc/kubernetes/pki/ca.crt"].startswith(b"-----BEGIN CERTIFICATE-----")
-    assert "/etc/kubernetes/pki/ca.key" not in worker.contents, "authorities' keys stay on the control host"
+    assert "/etc/kubernetes/pki/ca.key" not in worker.contents, "workers get no key of a CA"
+    assert "/etc/kubernetes/keys.json" not in worker.contents
+    converges(pki, pki.pki, master, others=[worker])
+    assert master.modes["/etc/kubernetes/keys.json"] == ("600", "root", "root")
 
 
 def test_the_certificate_of_a_removed_user_is_deleted(

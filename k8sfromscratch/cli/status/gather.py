@@ -133,13 +133,17 @@ async def observe(
     certificates = [Certificate("apiserver", days(serving, now))] if serving is not None else []
     if client_certificate:
         certificates.append(Certificate("yours", days(x509.load_pem_x509_certificate(client_certificate), now)))
+    reported = [each for node in (nodes or {}).get("items") or [] for each in store.read_node_certificates(node, now)]
+    certificates += reported
     members: list[Member] = []
     if pki is not None:
         # If the API returns no control plane node, the address of the server may be that of a master. etcd's state is
         # then especially useful.
         masters = [node.address for node in shown if "control-plane" in node.roles] or [urlsplit(server).hostname or ""]
         members = await collect("etcd", store.members(pki, masters)) or []
-        certificates += await collect("certificates", asyncio.to_thread(store.certificates, pki, now)) or []
+        # Machines that report their certificates also renew them, so the directory's copies are not in use.
+        read = asyncio.to_thread(store.certificates, pki, now, only_authorities=bool(reported))
+        certificates += await collect("certificates", read) or []
     leaders = [
         _leader(lease, now) for lease in (leases or {}).get("items") or [] if lease["metadata"]["name"] in ELECTED
     ]

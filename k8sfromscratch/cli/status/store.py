@@ -5,6 +5,7 @@ it runs on. On other machines this part of the status is empty.
 """
 
 import asyncio
+import json
 import ssl
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -13,8 +14,12 @@ from pathlib import Path
 
 from cryptography import x509
 
+from k8sfromscratch.api.objects import Object, annotations_of, key_of
+from k8sfromscratch.api.times import parse_time
 from k8sfromscratch.component_base.tls.contexts import TlsFiles, client_context
 from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.core.lifecycle.keys import AUTHORITIES, CROSS_CERTIFICATES, PREVIOUS, RETIRED, RETIRING
+from k8sfromscratch.core.lifecycle.renewal import EXPIRIES
 from k8sfromscratch.storage.channel import Channel, RpcError
 from k8sfromscratch.storage.interface import StorageError
 
@@ -41,15 +46,29 @@ class Certificate:
     days_left: float
 
 
-def certificates(pki: Path, now: datetime) -> list[Certificate]:
+def certificates(pki: Path, now: datetime, *, only_authorities: bool = False) -> list[Certificate]:
     """Returns the certificates in the directory with their remaining days, those that expire first at the beginning.
-    Names are relative paths without suffix.
+    Names are relative paths without suffix. Those that a rotation has replaced are left out.
     """
     found = []
     for file in sorted(pki.rglob("*.crt")):
-        certificate = x509.load_pem_x509_certificate(file.read_bytes())
-        found.append(Certificate(str(file.relative_to(pki).with_suffix("")), days(certificate, now)))
+        name = file.relative_to(pki).with_suffix("").as_posix()
+        is_replaced = name.startswith((PREVIOUS, RETIRING, RETIRED)) or file.name == CROSS_CERTIFICATES
+        if name in AUTHORITIES or not (only_authorities or is_replaced):
+            found.append(Certificate(name, days(x509.load_pem_x509_certificate(file.read_bytes()), now)))
     return sorted(found, key=lambda each: each.days_left)
+
+
+def read_node_certificates(node: Object, now: datetime) -> list[Certificate]:
+    """Returns the certificate of a machine that expires first, from the annotation that its renewal writes. The result
+    is empty if the annotation is missing or invalid.
+    """
+    try:
+        expiries = json.loads(annotations_of(node)[EXPIRIES])
+        end, file = min((parse_time(text), file) for file, text in expiries.items())
+    except (KeyError, ValueError, TypeError, AttributeError):
+        return []
+    return [Certificate(f"{key_of(node)}: {file}", (end - now).total_seconds() / 86400)]
 
 
 def days(certificate: x509.Certificate, now: datetime) -> float:

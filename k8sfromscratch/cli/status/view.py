@@ -10,7 +10,7 @@ from k8sfromscratch.cli.status.gather import ClusterStatus, Component, Leader, N
 from k8sfromscratch.cli.status.store import Certificate, Member
 
 DAYS_SOON = 30
-"""Certificates with fewer remaining days are displayed in yellow."""
+"""Certificates with fewer remaining days are displayed in yellow, and cause a warning."""
 
 
 def draw(status: ClusterStatus, console: Console) -> None:
@@ -20,6 +20,7 @@ def draw(status: ClusterStatus, console: Console) -> None:
 def _whole(status: ClusterStatus) -> Group:
     parts: list[RenderableType] = [_headline(status)]
     parts += [Text(f"  {problem}", style="red") for problem in status.problems]
+    parts += [_warn(each) for each in status.certificates if each.days_left <= DAYS_SOON]
     failed = [name for name, well in status.checks.items() if not well]
     if failed:
         parts.append(Text(f"  not ready: {', '.join(failed)}", style="red"))
@@ -40,6 +41,12 @@ def _whole(status: ClusterStatus) -> Group:
 def _headline(status: ClusterStatus) -> Text:
     word, style = ("healthy", "green") if status.is_healthy else ("needs attention", "yellow")
     return Text.assemble((status.server, "bold"), f"  {status.version or 'does not answer'}  ", (word, style))
+
+
+def _warn(certificate: Certificate) -> Text:
+    when = f"expires in {certificate.days_left:.1f} days" if certificate.days_left > 0 else "has expired"
+    remedy = "`kfs cluster apply` renews it"
+    return Text(f"  warning: the certificate {certificate.of} {when}: {remedy}", style="yellow")
 
 
 def _table(title: str, *columns: str) -> Table:

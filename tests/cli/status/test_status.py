@@ -3,6 +3,7 @@
 import io
 import sys
 from collections.abc import Callable
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
@@ -10,7 +11,7 @@ from rich.console import Console
 
 from k8sfromscratch import KUBERNETES_VERSION
 from k8sfromscratch.cli.status.gather import ClusterStatus, Component, Leader, Node
-from k8sfromscratch.cli.status.store import Certificate, Member
+from k8sfromscratch.cli.status.store import Certificate, Member, read_node_certificates
 from k8sfromscratch.cli.status.view import draw
 from tests.support.programs.kfs_process import kfs_up
 
@@ -103,6 +104,7 @@ def test_problems_are_shown() -> None:
         "40 s ago",
         "nobody",
         "expired",
+        "warning: the certificate yours expires in 12.0 days",
         "2 CrashLoopBackOff",
         "pods: forbidden",
         "1/2",
@@ -125,3 +127,15 @@ def test_only_a_complete_cluster_is_healthy() -> None:
     ).is_healthy
     assert not ClusterStatus("s", "v", {"ping": True}, [node], [Component("coredns", "", 1, 2)]).is_healthy
     assert not ClusterStatus("s", "v", {"ping": True}, [node], members=[Member("master-2", "u", why="down")]).is_healthy
+
+
+@pytest.mark.parametrize(
+    ("text", "found"),
+    [
+        ('{"a": "2026-03-01T00:00:00Z", "b": "2026-01-11T00:00:00Z"}', [Certificate("n: b", 10.0)]),
+        *((text, []) for text in ("", "{}", "[1]", '{"a": 1}', '{"a": "soon"}')),
+    ],
+)
+def test_a_node_reports_its_certificates(text: str, found: list[Certificate]) -> None:
+    node = {"metadata": {"name": "n", "annotations": {"k8sfromscratch.io/certificates": text}}}
+    assert read_node_certificates(node, datetime(2026, 1, 1, tzinfo=UTC)) == found

@@ -1,0 +1,6 @@
+about: the timer runs
+groups: [masters]
+facts:
+  Files: {all: as wanted}
+  Units: {all: as wanted}
+operations: []
