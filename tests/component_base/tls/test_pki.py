@@ -104,9 +104,7 @@ def test_dry_run_writes_nothing(tmp_path: Path) -> None:
     ensure(tmp_path, spec(), NOW)
     before = snapshot(tmp_path)
     assert set(changed(tmp_path, spec(), NOW + timedelta(days=340), dry_run=True)) == {
-        "apiserver.key",
         "apiserver.crt",
-        "admin.key",
         "admin.crt",
     }
     assert snapshot(tmp_path) == before
