@@ -18,4 +18,6 @@ def keep_alive(connector: SSHConnector, *, unanswered_s: int) -> None:
     if hasattr(
         connection, "setsockopt"
     ):  # a connection through another machine (ProxyJump, ProxyCommand) is not a socket
+        # paramiko sends a command as several small packets, which would wait for delayed acknowledgments.
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, unanswered_s * 1000)

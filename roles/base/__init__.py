@@ -16,6 +16,7 @@ from k8sfromscratch.roles.lib.commands import PUBLIC, File
 from k8sfromscratch.roles.lib.facts import MissingModules, MissingUsers
 from k8sfromscratch.roles.lib.files import files
 from k8sfromscratch.roles.lib.plan import announce
+from k8sfromscratch.roles.lib.read_ahead import read_fact, reads
 from k8sfromscratch.roles.lib.role import role, select_defaults
 from k8sfromscratch.roles.lib.services import PROBE
 
@@ -84,10 +85,11 @@ def base() -> None:
     environment(name="Python environment", wanted=wanted, installed=read_installed(wanted))
 
 
+@reads(lambda wanted: {DebPackages: ()})
 @operation()
 def packages(wanted: Sequence[str]) -> Generator[Any, None, None]:
     """Installs Debian packages. Unlike `apt.packages` alone, it updates apt's lists only if a package is missing."""
-    installed = host.get_fact(DebPackages)
+    installed = read_fact(DebPackages)
     missing = [package for package in wanted if package not in installed]
     for package in missing:
         announce("install", package, "package")

@@ -17,6 +17,7 @@ from k8sfromscratch.provisioning.plan import build_diff
 from k8sfromscratch.roles.lib.commands import FRESH, File, Steps
 from k8sfromscratch.roles.lib.facts import Files, FileState, ReadableFiles, Texts
 from k8sfromscratch.roles.lib.plan import THIS_HOST, announce, wants_diff
+from k8sfromscratch.roles.lib.read_ahead import read_fact, reads
 from k8sfromscratch.roles.lib.renewed import keep_renewed
 
 TEMPLATES = Environment(
@@ -47,12 +48,13 @@ def render(template: str, **values: Any) -> str:
     return TEMPLATES.get_template(template).render(**values)
 
 
+@reads(lambda wanted, unwanted=(): {Files: [*(file.path for file in wanted), *unwanted]})
 @operation()
 def files(wanted: Sequence[File], unwanted: Sequence[str] = ()) -> Generator[Steps, None, None]:
     """Writes the files that differ and creates their directories. Removes the files at the paths in `unwanted`, which
     earlier releases created.
     """
-    present = host.get_fact(Files, paths=[*(file.path for file in wanted), *unwanted])
+    present = read_fact(Files, paths=[*(file.path for file in wanted), *unwanted])
     changed = [file for file in keep_renewed(wanted, present) if not is_as_wanted(file, present.get(file.path))]
     removed = [path for path in unwanted if path in present]
     announce_files(changed, present)

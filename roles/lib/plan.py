@@ -43,7 +43,7 @@ def announce(action: str, subject: str, detail: str = "", *, machine: str | None
 
     `machine` is the name of a node or `THIS_HOST`, by default the current host. No argument may contain a secret.
     """
-    change = Change(machine or host.data.node_name, action, subject, detail, diff)
+    change = Change(machine or getattr(host.data, "node_name", host.name), action, subject, detail, diff)
     if is_dry_run():
         _announced.setdefault((host.name, host.current_op_hash), []).append(change)
     elif diff:

@@ -24,6 +24,7 @@ from k8sfromscratch.roles.lib.facts import CommandSucceeds, Files, FileState, Un
 from k8sfromscratch.roles.lib.files import announce_files, is_as_wanted, render
 from k8sfromscratch.roles.lib.pending import Check, get_pending, is_rolling
 from k8sfromscratch.roles.lib.plan import announce
+from k8sfromscratch.roles.lib.read_ahead import read_ahead, read_fact, reads
 
 UNIT_DIRECTORY = "/etc/systemd/system"
 UNIT_MODE = "600"
@@ -88,6 +89,7 @@ def _explain_restart(file: File, written: FileState | None, found: UnitState) ->
     return "its unit was edited" if written is None or written.sha256 != file.sha256 else ""
 
 
+@reads(lambda units, *_, **__: {Files: [f"{UNIT_DIRECTORY}/{name}" for name in units], Units: units})
 @operation()
 def services(units: dict[str, str], checks: Mapping[str, str] | None = None) -> Generator[Steps, None, None]:
     """Writes, enables and starts the units ("etcd.service" → text), in this order.
@@ -98,8 +100,8 @@ def services(units: dict[str, str], checks: Mapping[str, str] | None = None) -> 
     wanted = {
         name: File(f"{UNIT_DIRECTORY}/{name}", text, mode=UNIT_MODE, has_secrets=False) for name, text in units.items()
     }
-    written = host.get_fact(Files, paths=[file.path for file in wanted.values()])
-    states = host.get_fact(Units, units=list(units))
+    written = read_fact(Files, paths=[file.path for file in wanted.values()])
+    states = read_fact(Units, units=list(units))
     pending, started, drop_ins = get_pending(), {}, []
     is_waiting = pending.has_code or bool(pending.units)
     pending.checks += [Check(name, words, CHECK_S) for name, words in (checks or {}).items()]
@@ -131,10 +133,11 @@ def services(units: dict[str, str], checks: Mapping[str, str] | None = None) -> 
         yield Steps(*commands, files=fresh)
 
 
+@reads(lambda units, *_, **__: {Units: units})
 @operation()
 def removed_services(units: Sequence[str], with_rollout: bool = False) -> Generator[str, None, None]:
     """Stops the units and deletes them. `with_rollout` leaves that to this role, if a restart replaces them."""
-    states = host.get_fact(Units, units=list(units))
+    states = read_fact(Units, units=list(units))
     present = [name for name in units if states[name].active or states[name].enabled]
     for name in present:
         announce("delete", name, "the service stops")
@@ -145,6 +148,7 @@ def removed_services(units: Sequence[str], with_rollout: bool = False) -> Genera
         yield f"systemctl --quiet disable --now {' '.join(present)} && rm -f {paths} && systemctl daemon-reload"
 
 
+@reads(lambda units, *_, **__: {CommandSucceeds: units.items()})
 @operation()
 def healthy(units: Mapping[str, str], timeout_s: int = CHECK_S) -> Generator[str, None, None]:
     """Waits until each unit is healthy. `units` maps each unit to its check (see `probe.py`). If a unit is not healthy
@@ -160,7 +164,11 @@ def healthy(units: Mapping[str, str], timeout_s: int = CHECK_S) -> Generator[str
         return
     patience = get_patience()
     patience_option = (f"--patience={patience:g}",) if patience > 1 else ()
-    if host.get_fact(CommandSucceeds, check=probe(units.items(), *patience_option)):
+
+    def succeed(checks: Iterable[tuple[str, str]]) -> bool:
+        return bool(host.get_fact(CommandSucceeds, check=probe(checks, *patience_option)))
+
+    if read_ahead(CommandSucceeds, units.items(), succeed) or succeed(units.items()):
         return
     yield probe(units.items(), *patience_option, f"--within={timeout_s * patience:g}", f"--every={POLL_S * patience:g}")
 
