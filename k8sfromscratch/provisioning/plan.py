@@ -79,6 +79,13 @@ class Plan:
             yield "No changes."
 
 
+def describe_absent(name: str, role: str, *, exists: bool) -> Change:
+    """Returns the one change of a lab's machine that does not run. `role` is `master` or `worker`."""
+    if exists:
+        return Change(name, "start", "machine", "its other changes are unknown until it runs")
+    return Change(name, "create", "machine", f"and install a {role}")
+
+
 def format_change(change: Change) -> Iterator[str]:
     detail = f" ({change.detail})" if change.detail else ""
     yield f"  {_SIGNS.get(change.action, '~')} {change.action} {change.subject}{detail}"

@@ -17,7 +17,16 @@ from pyinfra.api import Host
 from pyinfra.context import ctx_host, host, inventory, state
 
 from k8sfromscratch.provisioning.dry_run import ABSENCE, is_dry_run
-from k8sfromscratch.provisioning.plan import AFTER_CONFIRMATION, CLUSTER, THIS_HOST, Change, Plan, format_change
+from k8sfromscratch.provisioning.own_connector import unreachable
+from k8sfromscratch.provisioning.plan import (
+    AFTER_CONFIRMATION,
+    CLUSTER,
+    THIS_HOST,
+    Change,
+    Plan,
+    describe_absent,
+    format_change,
+)
 from k8sfromscratch.roles.lib.cluster import is_absent
 
 __all__ = [
@@ -78,7 +87,8 @@ def collect_notices(record: logging.LogRecord) -> bool:
 
 def report_plan() -> None:
     """Writes the plan to the file in the host data `plan_file`, or else to pyinfra's log."""
-    problems = {each.name: "its state could not be read" for each in state.failed_hosts} | _problems
+    problems = {each.name: unreachable.get(each.name, "its state could not be read") for each in state.failed_hosts}
+    problems |= _problems
     changes = [change for each in inventory if each in state.activated_hosts for change in _list_changes(each)]
     plan = Plan(
         tuple(sorted(dict.fromkeys((*changes, *_removals)), key=lambda change: change.machine != THIS_HOST)),
@@ -96,10 +106,8 @@ def report_plan() -> None:
 def _list_changes(machine: Host) -> Iterator[Change]:
     name = machine.data.get("node_name") or machine.name
     if is_absent(machine):
-        action = machine.data.get(ABSENCE)
         kind = "master" if "masters" in machine.groups else "worker"
-        detail = f"and install a {kind}" if action == "create" else "its other changes are unknown until it runs"
-        yield Change(name, action, "machine", detail)
+        yield describe_absent(name, kind, exists=machine.data.get(ABSENCE) == "start")
         return
     yield from _announced.get((machine.name, None), ())
     if machine.name in _problems or machine in state.failed_hosts:

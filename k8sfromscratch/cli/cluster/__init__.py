@@ -18,6 +18,7 @@ from k8sfromscratch.provisioning.errors import LabError, SpecError, describe_os_
 
 SUBCOMMANDS = {
     "init": ("init", "write a cluster file"),
+    "plan": ("plan", "list what `apply` would change, and change nothing"),
     "apply": ("apply", "create the cluster, or change it so that it matches the file"),
     "destroy": ("destroy", "remove the cluster with all its data; own machines remain, without our software"),
     "list": ("listing", "list the clusters of this user"),

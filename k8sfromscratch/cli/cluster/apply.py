@@ -14,13 +14,7 @@ from k8sfromscratch.cli.cluster import selection
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     selection.add_cluster_arguments(parser)
     parser.add_argument("--prune", action="store_true", help="remove machines and objects that have left the file")
-    parser.add_argument(
-        "--limit",
-        action="append",
-        default=[],
-        metavar="NODE",
-        help="change only these machines: names, patterns, masters or workers, separated by commas",
-    )
+    selection.add_limit(parser)
     selection.add_yes(parser)
     selection.add_json(parser)
 

@@ -15,6 +15,7 @@ from k8sfromscratch.lab.record import LAB_DIR, LabRecord
 from k8sfromscratch.lab.spec import FILE_VARIABLE, ClusterSpec, Machine, parse_spec
 from k8sfromscratch.provisioning.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.errors import LabError, SpecError
+from k8sfromscratch.provisioning.plan import AFTER_CONFIRMATION, Change, describe_absent
 from k8sfromscratch.provisioning.shell import require_programs
 
 
@@ -44,6 +45,16 @@ class LabCluster(ManagedCluster):
 
     def check_host(self) -> None:
         require_programs(self.provider.programs)
+
+    def plan_machines(self, *, prunes: bool) -> tuple[list[Change], bool]:
+        self.check_host()
+        fixed_fields.check(self.spec)
+        existing = self.provider.names() if self.home.exists() else {}
+        absent = [each for each in self.spec.machines if not existing.get(each.name)]
+        changes = [describe_absent(each.name, each.role, exists=each.name in existing) for each in absent]
+        detail = "with its disk, after a drain" + ("" if prunes else f"; {AFTER_CONFIRMATION}")
+        changes += [Change(name, "delete", "machine", detail) for name in self.spec.surplus(existing)]
+        return changes, len(absent) < len(self.spec.machines)
 
     def _deploy(self, pyinfra: Pyinfra, data: Mapping[str, Any]) -> Outcome:
         try:

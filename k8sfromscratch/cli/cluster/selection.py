@@ -28,6 +28,7 @@ from k8sfromscratch.provisioning.paths import CLUSTERS_DIR
 if TYPE_CHECKING:
     from k8sfromscratch.lab.deployment.run import Outcome, Pyinfra
     from k8sfromscratch.provisioning.cluster_file import ClusterFile
+    from k8sfromscratch.provisioning.plan import Change
 
 FAILED, INVALID, NOT_CONFIRMED, INTERRUPTED = 1, 2, 3, 130
 """Exit codes. argparse also uses 2, and shells use 130 for Ctrl-C."""
@@ -143,6 +144,11 @@ class ManagedCluster(ABC):
             self.source.save(self.applied_file)
         return self._finish()
 
+    def plan_machines(self, *, prunes: bool) -> "tuple[list[Change], bool]":
+        """Returns the machines that `apply` would create, start or remove, and whether any other machine runs."""
+        self.check_host()
+        return [], True
+
     def run_deploy(self, function: str, /, *, host_data: Mapping[str, Any] | None = None, **arguments: Any) -> int:
         """Runs a deploy function on all machines. Arguments are JSON values or paths. Returns the exit code."""
         from k8sfromscratch.lab.deployment.run import build_call
@@ -186,6 +192,16 @@ def add_cluster_arguments(parser: argparse.ArgumentParser) -> None:
     file = group.add_argument("-f", "--file", type=Path, help=f"the cluster file (default: {FILE_NAME})")
     file.complete = {"bash": "_shtab_compgen_files", "zsh": "_files", "tcsh": "f"}  # type: ignore[attr-defined]
     group.add_argument("--name", help="a cluster of `kfs cluster list`, instead of a file")
+
+
+def add_limit(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "--limit",
+        action="append",
+        default=[],
+        metavar="NODE",
+        help="change only these machines: names, patterns, masters or workers, separated by commas",
+    )
 
 
 def add_yes(parser: argparse.ArgumentParser) -> None:

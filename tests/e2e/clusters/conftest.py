@@ -184,9 +184,10 @@ class Clusters:
         self._remove_now_and_later(destroy, is_left=True)
         return cluster
 
-    def boot(self, masters: int = 1, workers: int = 0, release: str = "") -> Machines:
-        """Starts bare machines. `masters` must be odd."""
+    def boot(self, masters: int = 1, workers: int = 0, release: str = "", **variables: str) -> Machines:
+        """Starts bare machines. `masters` must be odd. `variables` are further LAB_*."""
         machines = Machines(*self._allocate(), masters, workers, release)
+        machines.environment |= variables
         self._remove_now_and_later(lambda: machines.lab("down"), machines.directory.exists())
         machines.boot()
         return machines

@@ -1,0 +1,63 @@
+"""`kfs cluster plan`: lists what `apply` would change. It runs `pyinfra --dry`, which writes the plan to a file."""
+
+import argparse
+import subprocess
+import tempfile
+from dataclasses import replace
+from pathlib import Path
+
+from k8sfromscratch.cli.cluster import selection
+from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.provisioning.plan import Plan
+
+HAS_CHANGES = 4
+"""Exit code. The lower ones have other meanings in all subcommands."""
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    selection.add_cluster_arguments(parser)
+    parser.add_argument("--diff", action="store_true", help="show the changed lines of files, without secrets")
+    parser.add_argument("--prune", action="store_true", help="show what `apply --prune` would do")
+    selection.add_limit(parser)
+    parser.add_argument("--exit-code", action="store_true", help=f"exit with {HAS_CHANGES} if there are changes")
+    selection.add_json(parser)
+
+
+def run(arguments: argparse.Namespace) -> int:
+    cluster = selection.select(arguments)
+    machines, is_any_running = cluster.plan_machines(prunes=arguments.prune)
+    if arguments.limit:
+        plan = _run_dry(cluster, arguments)
+    else:
+        plan = _run_dry(cluster, arguments) if is_any_running else Plan()
+        plan = replace(plan, changes=tuple(dict.fromkeys((*machines, *plan.changes))))
+    print(plan.dump_json() if arguments.json else "\n".join(plan.format_lines()))
+    if plan.problems:
+        return selection.FAILED
+    return HAS_CHANGES if plan.changes and arguments.exit_code else 0
+
+
+def _run_dry(cluster: selection.ManagedCluster, arguments: argparse.Namespace) -> Plan:
+    """Raises LabError if pyinfra ends without a plan."""
+    from k8sfromscratch.lab.deployment.events import build_fatal_event
+
+    pyinfra = cluster.build_pyinfra(limit=arguments.limit, options=["--dry", "--yes", *["--diff"] * arguments.diff])
+    with tempfile.TemporaryDirectory(prefix="kfs-plan-") as directory:
+        file = Path(directory, "plan.json")
+        done = subprocess.run(
+            pyinfra.build_command([selection.DEPLOY], {"plan_file": file, "prune": arguments.prune}),
+            cwd=pyinfra.cwd,
+            env=pyinfra.build_environment() | {"TMPDIR": directory},
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            errors="replace",
+            check=False,
+        )
+        plan = Plan.parse_json(file.read_text()) if file.exists() else None
+    if plan is None or (done.returncode != 0 and not plan.problems):
+        cause = build_fatal_event(done.stdout).cause
+        # Only the log has the reasons why no machine could be reached.
+        raise LabError(done.stdout.strip() if "No hosts remaining" in cause else cause)
+    return plan
