@@ -34,6 +34,7 @@ def run_on(machine: Host, command: str, *, stdin: str = "", timeout_s: float = 3
     The machine's `patience` multiplies `timeout_s`. If the command fails, exceeds its time or loses the connection,
     raises StepFailed, or without `check` returns that it has not succeeded.
     """
+    machine = ctx_host.get() if machine is host else machine  # pyinfra's `host` only refers to the current one
     arguments: dict[str, Any] = {"_timeout": round(timeout_s * (machine.data.get("patience") or 1))}
     for name in ELEVATION:
         if value := machine.data.get(name, getattr(machine.state.config, name[1:].upper(), None)):
