@@ -7,11 +7,14 @@ on other hosts. A running cluster changes in `rollout`: first the masters, then 
 from pyinfra.context import host
 
 from k8sfromscratch.roles.addons import addons
+from k8sfromscratch.roles.api_address import api_address
 from k8sfromscratch.roles.base import base
 from k8sfromscratch.roles.checks import checks
 from k8sfromscratch.roles.control_plane import control_plane
 from k8sfromscratch.roles.etcd import etcd
+from k8sfromscratch.roles.lib.hooks import hooked
 from k8sfromscratch.roles.log_collector import log_collector
+from k8sfromscratch.roles.manifests import manifests
 from k8sfromscratch.roles.node import node
 from k8sfromscratch.roles.pki import pki
 from k8sfromscratch.roles.preflight import has_passed, preflight
@@ -26,21 +29,24 @@ def cluster() -> None:
     preflight()
     if not has_passed():
         return
-    base()
-    pki()
+    hooked(base)()
+    hooked(pki)()
     if "masters" in host.groups:
         # The masters start the services that the workers wait for.
-        etcd()
-        control_plane()
+        hooked(etcd)()
+        hooked(control_plane)()
+        api_address()
         if is_first_installation():
-            addons()
-        registry()
-    runtime()
-    node()
-    log_collector()
+            hooked(addons)()
+        hooked(registry)()
+    hooked(runtime)()
+    hooked(node)()
+    hooked(log_collector)()
     rollout()
     if "masters" in host.groups and not is_first_installation() and not is_partial_upgrade():
-        addons()
+        hooked(addons)()
     renewal()
-    checks()
+    hooked(checks)()
     finish_rollout()
+    if "masters" in host.groups:
+        hooked(manifests)()

@@ -15,7 +15,7 @@ from k8sfromscratch.lab.record import LabRecord
 from k8sfromscratch.lab.spec import ClusterSpec, load_spec
 from k8sfromscratch.provisioning.errors import SpecError
 
-FIELDS = ("provider", "name", "machine_cidr", "masters", "runtime", "backend")
+FIELDS = ("provider", "name", "machine_cidr", "masters", "runtime", "backend", "cni")
 CLUSTER_FIELDS = ("pod_cidr", "service_cidr", "cluster_domain", "ip_families", "pod_cidr_ipv6", "service_cidr_ipv6")
 """Not in the record if release c1b8014 created the lab. The preflight then compares them with the services on the
 machines.

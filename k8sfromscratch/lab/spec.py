@@ -158,7 +158,13 @@ class ClusterSpec(ClusterSettings):
         for name, network in (("pod_cidr", self.pod_cidr), ("service_cidr", self.service_cidr)):
             if self.machine_cidr.overlaps(network):
                 raise ValueError(f"machine_cidr {self.machine_cidr} and {name} {network} overlap")
-        self.check_room_for_nodes(self.masters + self.workers)
+        self.check_machines({machine.name: str(machine.address) for machine in self.machines})
+        if (virtual := self.api_virtual_address) and (
+            virtual not in self.machine_cidr or virtual <= self.gateway or virtual == self.machine_cidr[-1]
+        ):
+            raise ValueError(
+                f"api_virtual_address {virtual} must be a free address of machine_cidr, such as {self.machine_cidr[10]}"
+            )
         if self.has_ipv6:
             if not self.provider_class.supports_ipv6:
                 raise ValueError(
@@ -240,11 +246,6 @@ class ClusterSpec(ClusterSettings):
         first, last = (self.machine_cidr.network_address + number for number in (200, 250))
         pools = f"{first}-{last}", f"{map_to_ipv6(first)}-{map_to_ipv6(last)}"
         return ",".join(select_versions(self.ip_families, *pools))
-
-    @property
-    def api_address(self) -> IPv4Address:
-        """Address of the apiserver: the first master."""
-        return self.machines[0].address
 
     def node_addresses(self, machine: Machine) -> list[str]:
         """Returns the addresses of a machine that Kubernetes uses, one of each IP family."""

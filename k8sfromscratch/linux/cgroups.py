@@ -75,6 +75,7 @@ def create_group(group: str, limits: GroupLimits) -> None:
         (cpu / "cpu.cfs_period_us").write_text(str(CPU_PERIOD_US))
         (cpu / "cpu.cfs_quota_us").write_text(str(limits.cpu_quota_us or -1))
     limit_memory(group, limits.memory_bytes)
+    _forbid_swap(group)
     pids, _ = _make_directory("pids", group)
     (pids / "pids.max").write_text(str(limits.pids_max or "max"))
 
@@ -91,6 +92,17 @@ def limit_memory(group: str, limit_bytes: int) -> None:
     (memory / ("memory.max" if is_v2 else "memory.limit_in_bytes")).write_text(
         str(limit_bytes or ("max" if is_v2 else -1))
     )
+
+
+def _forbid_swap(group: str) -> None:
+    """Keeps the memory of the group and of new groups below it out of the swap space, so that its limit is real.
+
+    The file is missing if the kernel does not account swap.
+    """
+    memory, is_v2 = _make_directory("memory", group)
+    file = memory / ("memory.swap.max" if is_v2 else "memory.swappiness")
+    if file.exists():
+        file.write_text("0")
 
 
 def read_memory_limit(group: str = "") -> int:

@@ -20,6 +20,7 @@ async def apply_slice(name: str, limits: GroupLimits) -> None:
         "CPUWeight": compute_weight(limits.cpu_shares),
         "CPUQuotaPerSecUSec": quota_us or _UNLIMITED,
         "MemoryMax": limits.memory_bytes or _UNLIMITED,
+        "MemorySwapMax": 0,
         "TasksMax": limits.pids_max or _UNLIMITED,
     }
     values = [str(len(properties))]

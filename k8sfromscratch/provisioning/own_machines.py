@@ -39,10 +39,12 @@ from k8sfromscratch.provisioning.paths import (
     paths_relative_to,
     resolve_path,
 )
+from k8sfromscratch.provisioning.sections.addresses import Host, is_ip, resolve_machine
+from k8sfromscratch.provisioning.sections.flags import COMPONENTS
+from k8sfromscratch.provisioning.sections.nodes import NodeSettings
 from k8sfromscratch.provisioning.settings import (
     NODE_MONITOR_GRACE_PERIOD_S,
     ClusterSettings,
-    check_kubelet_flags,
     check_odd,
     describe_problem,
 )
@@ -80,18 +82,23 @@ SshValues = Annotated[dict[str, Any], AfterValidator(_resolve_files), WithJsonSc
 """Some fields of `Ssh`. They are validated after those of the cluster and of a machine are merged."""
 
 
-class OwnMachine(BaseModel):
-    model_config = ConfigDict(extra="forbid", frozen=True)
+class OwnMachine(NodeSettings):
+    """A machine of the list. Its labels, taints and flags override those of all machines."""
 
     name: Name
     """Also the name of the node in the cluster."""
-    address: IPv4Address
-    """Address at which the other machines and this host reach it."""
+    address: Host
+    """IPv4 address or DNS name at which the other machines and this host reach it."""
     address_ipv6: IPv6Address | None = None
     """Needed if the cluster has IPv6."""
     ssh: SshValues = Field(default_factory=dict)
-    kubelet_flags: Annotated[str, AfterValidator(check_kubelet_flags)] = ""
-    """Flags of this machine's kubelet, which override those of all machines."""
+
+    def resolve(self) -> str:
+        """Returns the IPv4 address. Raises SpecError if this host cannot resolve the name."""
+        try:
+            return resolve_machine(self.address)
+        except ValueError as error:
+            raise SpecError(f"address of {self.name}: {error}") from None
 
 
 class OwnMachines(ClusterSettings):
@@ -102,9 +109,6 @@ class OwnMachines(ClusterSettings):
     masters: list[OwnMachine] = Field(min_length=1, description="an odd number of machines")
     workers: list[OwnMachine] = Field(default_factory=list, description="the other machines")
     ssh: SshValues = Field(default_factory=dict, description="SSH access to all machines")
-    api_address: IPv4Address | None = Field(
-        None, description="address at which clients reach the apiserver; by default the first master's"
-    )
     node_monitor_grace_period_s: float = Field(
         NODE_MONITOR_GRACE_PERIOD_S, gt=0, description="time without a heartbeat after which a node is not ready"
     )
@@ -125,10 +129,14 @@ class OwnMachines(ClusterSettings):
                 raise ValueError(f"{field} {', '.join(twice)} is used twice")
         for setting in ("pod_cidr", "service_cidr"):
             network: IPv4Network = getattr(self, setting)
-            inside = [f"{machine.name} ({machine.address})" for machine in machines if machine.address in network]
+            inside = [
+                f"{machine.name} ({machine.address})"
+                for machine in machines
+                if is_ip(machine.address) and IPv4Address(machine.address) in network
+            ]
             if inside:
                 raise ValueError(f"{setting} {network} contains machines: {', '.join(inside)}")
-        self.check_room_for_nodes(len(machines))
+        self.check_machines({machine.name: machine.address for machine in machines})
         if self.has_ipv6:
             self._check_ipv6(machines)
         for machine in machines:
@@ -180,19 +188,22 @@ class OwnMachines(ClusterSettings):
     def cluster_data(self) -> dict[str, Any]:
         return self.build_host_data(
             self.name,
-            self.api_address or self.masters[0].address,
+            self.masters[0].address,
             self.find_directory(),
             patience=self.patience,
             node_monitor_grace_period_s=self.node_monitor_grace_period_s,
         )
 
     def _node_data(self, machine: OwnMachine) -> dict[str, Any]:
-        addresses = select_versions(self.ip_families, str(machine.address), str(machine.address_ipv6))
+        addresses = select_versions(self.ip_families, machine.resolve(), str(machine.address_ipv6))
         return {
             "node_name": machine.name,
-            "node_address": str(machine.address),
+            "node_address": machine.resolve(),
+            "node_dns_name": "" if is_ip(machine.address) else machine.address,
             "node_ips": addresses,
-            "kubelet_flags": f"{self.kubelet_flags} {machine.kubelet_flags}".strip(),
+            "node_labels": self.node_labels | machine.labels,
+            "node_taints": [*self.node_taints, *machine.taints],
+            **{name: f"{getattr(self, name)} {getattr(machine, name)}".strip() for name in COMPONENTS},
         }
 
     def _ssh_data(self, machine: OwnMachine, environ: Mapping[str, str]) -> dict[str, Any]:

@@ -8,12 +8,12 @@ To add a setting, add a field to `ClusterSettings` and read it in a role with `g
 it has a variable LAB_*, and the reference page lists it.
 """
 
-import shlex
+from collections.abc import Mapping
 from ipaddress import IPv4Address, IPv4Network, IPv6Network
 from pathlib import Path
 from typing import Annotated, Any, Literal, Self
 
-from pydantic import AfterValidator, BaseModel, ConfigDict, Field, field_validator, model_validator
+from pydantic import AfterValidator, Field, field_validator, model_validator
 
 from k8sfromscratch.core.configuration_model import ConfigurationModel
 from k8sfromscratch.core.network.load_balancers.address_pools import parse_range
@@ -28,6 +28,13 @@ from k8sfromscratch.provisioning.ip_families import (
 )
 from k8sfromscratch.provisioning.paths import resolve_path
 from k8sfromscratch.provisioning.registries import check_registries
+from k8sfromscratch.provisioning.sections.addons import Addons
+from k8sfromscratch.provisioning.sections.addresses import CertificateName, DirectHost, OptionalHost, ProxyUrl
+from k8sfromscratch.provisioning.sections.flags import ComponentFlags
+from k8sfromscratch.provisioning.sections.hooks import Hook
+from k8sfromscratch.provisioning.sections.manifests import Sources
+from k8sfromscratch.provisioning.sections.nodes import Labels, NodeSettings, Taints
+from k8sfromscratch.provisioning.sections.section import FROM_COMMAS, FROM_YAML
 
 NODE_MONITOR_GRACE_PERIOD_S = 40.0
 """Time without a heartbeat after which a node of usual speed is not ready."""
@@ -69,20 +76,6 @@ def check_authentication(path: str) -> str:
     return _check_file(path, AuthenticationConfiguration)
 
 
-def check_kubelet_flags(text: str) -> str:
-    """Raises ValueError if a kubelet would reject these flags."""
-    if text:
-        from k8sfromscratch.component_base.flags import FlagError
-        from k8sfromscratch.components.kubelet.config import KubeletFlags  # few clusters have such flags
-
-        needed = ("kubeconfig", "tls-cert-file", "tls-private-key-file", "client-ca-file")
-        try:
-            KubeletFlags.parse([*(f"--{flag}=x" for flag in needed), *shlex.split(text)])
-        except FlagError as error:
-            raise ValueError(str(error)) from error
-    return text
-
-
 def check_scheduler(path: str) -> str:
     """Returns the absolute path of a KubeSchedulerConfiguration, or "" if `path` is empty.
 
@@ -103,10 +96,8 @@ def _check_file(path: str, model: type[ConfigurationModel]) -> str:
     return str(file)
 
 
-class ClusterSettings(BaseModel):
+class ClusterSettings(ComponentFlags):
     """Settings of a cluster that are the same for all kinds of machines. Files are those of the control host."""
-
-    model_config = ConfigDict(extra="forbid", frozen=True)
 
     runtime: Literal["containerd", "docker"] = Field(
         "containerd", serialization_alias="container_runtime", description="container runtime of the kubelets"
@@ -115,8 +106,38 @@ class ClusterSettings(BaseModel):
         "cgroupfs",
         description="cgroupfs, or systemd for slices as cgroups of pods; drain the nodes before you change it",
     )
-    kubelet_flags: Annotated[str, AfterValidator(check_kubelet_flags)] = Field(
-        "", description="more flags of all kubelets, such as `--cpu-manager-policy=static --kube-reserved=cpu=200m`"
+    node_labels: Labels = Field({}, description="labels of all nodes; in an inventory also of a host or a group")
+    node_taints: Taints = Field([], description="taints of all nodes, such as `gpu=true:NoSchedule`")
+    nodes: Annotated[dict[str, NodeSettings], FROM_YAML] = Field(
+        {}, description="`labels`, `taints` and flags of single nodes, by the node's name"
+    )
+    api_address: OptionalHost = Field(
+        "",
+        description="IP address or DNS name of the API in the kubeconfig; by default `api_virtual_address` or the first master",
+    )
+    api_names: Annotated[list[CertificateName], FROM_COMMAS] = Field(
+        [], description="more DNS names and IP addresses in the certificate of the API"
+    )
+    api_virtual_address: IPv4Address | None = Field(
+        None, description="free address of the masters' network that moves to a master whose apiserver is ready"
+    )
+    addons: Annotated[Addons, FROM_YAML] = Field(
+        Addons(), description=f"switches such as `{{ingress: false}}`, for {', '.join(Addons.model_fields)}"
+    )
+    cni: Literal["flannel", "none"] = Field(
+        "flannel", description="network plugin; with none, you install one; it cannot change while the cluster runs"
+    )
+    manifests: Sources = Field([], description="your own manifests, kustomizations and Helm charts, applied in order")
+    hooks: Annotated[list[Hook], FROM_YAML] = Field(
+        [], description="pyinfra deploy files that run before or after a role"
+    )
+    http_proxy: ProxyUrl = Field("", description="URL of the proxy through which machines get packages and images")
+    https_proxy: ProxyUrl = Field("", description="URL of the proxy for HTTPS; by default `http_proxy`")
+    no_proxy: Annotated[list[DirectHost], FROM_COMMAS] = Field(
+        [], description="hosts, domains and ranges that need no proxy, in addition to those of the cluster"
+    )
+    swap: Literal["allow", "refuse"] = Field(
+        "allow", description="whether machines may have swap space; pods never use it"
     )
     pod_cidr: IPv4Network = Field(IPv4Network("10.244.0.0/16"), description="addresses of pods")
     service_cidr: IPv4Network = Field(
@@ -215,6 +236,29 @@ class ClusterSettings(BaseModel):
             raise ValueError(f"node_port_range {self.node_port_range} is not a range of ports")
         return self
 
+    def __hash__(self) -> int:
+        """pydantic's own hash fails for lists and mappings."""
+        return hash(self.model_dump_json())
+
+    def check_machines(self, addresses: Mapping[str, str]) -> None:
+        """Raises ValueError if the settings do not fit the machines. `addresses` maps their names to their addresses."""
+        self.check_room_for_nodes(len(addresses))
+        if unknown := [name for name in self.nodes if name not in addresses]:
+            raise ValueError(f"nodes: the cluster has no node {unknown[0]}, only {', '.join(addresses)}")
+        if (virtual := self.api_virtual_address) is not None:
+            pools = [parse_range(text) for text in filter(None, self.load_balancer_ranges.split(","))]
+            users = [
+                *(name for name, address in addresses.items() if address == str(virtual)),
+                *(name for name in ("pod_cidr", "service_cidr") if virtual in getattr(self, name)),
+                *(
+                    "load_balancer_addresses"
+                    for pool in pools
+                    if pool.version == 4 and pool.first <= int(virtual) <= pool.last
+                ),
+            ]
+            if users:
+                raise ValueError(f"api_virtual_address {virtual} belongs to {users[0]}: choose a free address")
+
     def check_room_for_nodes(self, nodes: int) -> None:
         """Raises ValueError if a range of pods has no room for the ranges of all nodes."""
         for name in select_versions(self.ip_families, "pod_cidr", "pod_cidr_ipv6"):
@@ -257,7 +301,7 @@ class ClusterSettings(BaseModel):
     def build_host_data(
         self,
         name: str,
-        api_address: IPv4Address,
+        first_master: IPv4Address | str,
         directory: Path,
         *,
         patience: float = 1,
@@ -266,12 +310,14 @@ class ClusterSettings(BaseModel):
     ) -> dict[str, Any]:
         """Returns the data that each host of the cluster `name` has. The inventory adds the node's name and addresses.
 
+        `first_master` is the address of the first master.
+
         The deployment writes the certificates and the kubeconfig to `directory`. `patience` multiplies the time limits
         of health checks. `shares_disk` is true if others can fill the machines' disk.
         """
         return self.dump_settings() | {
             "cluster_name": name,
-            "api_address": str(api_address),
+            "api_address": str(self.api_address or self.api_virtual_address or first_master),
             "api_service_address": self.api_service_address,
             "dns_address": str(self.service_ranges[0].network_address + 10),
             "pki_directory": str(directory / "pki"),

@@ -1,4 +1,4 @@
-"""Objects that the cluster needs from its start: the administrators' rights, the masters' nodes, DNS, storage,
+"""Objects that the cluster needs from its start: the administrators' rights, the nodes' labels, DNS, storage,
 addresses for load balancers, Ingresses, Gateways, metrics, and agreements about services.
 
 The first master applies them before the nodes join. It uses the kubeconfig of the super-administrator, whose rights do
@@ -6,78 +6,112 @@ not depend on any object. The administrator's kubeconfig is written on the contr
 upgrade leaves the previous one, which still works.
 """
 
+import json
 from collections.abc import Generator, Sequence
+from functools import cache
 from hashlib import sha256
 from pathlib import Path
+from typing import Any
 
 import yaml
 from pyinfra.api.facts import FactBase
 from pyinfra.api.operation import operation
-from pyinfra.context import host
+from pyinfra.context import host, inventory, state
 
 from k8sfromscratch.components.dns.config import build_corefile
+from k8sfromscratch.roles.addons.apply import KUBECONFIG, REMOVED, build_node_patch, is_removed, read_manifests
 from k8sfromscratch.roles.addons.gateway_api import build_definitions
 from k8sfromscratch.roles.lib.artifacts import get_artifacts
 from k8sfromscratch.roles.lib.cluster import get_setting, is_monitored, masters, node_of
 from k8sfromscratch.roles.lib.commands import File
 from k8sfromscratch.roles.lib.component import PYTHON
 from k8sfromscratch.roles.lib.files import control_host_file, files, render
+from k8sfromscratch.roles.lib.plan import announce
 from k8sfromscratch.roles.lib.role import role, select_defaults
+from k8sfromscratch.roles.lib.settings import list_labels, list_taints, read_setting
 from k8sfromscratch.roles.pki import administrators_kubeconfig, kubeconfig
 
+ADMINISTRATOR = "/etc/kubernetes/admin.conf"
+CLUSTER = "cluster"
+"""What the plan names instead of a machine for objects of the API."""
 DIRECTORY = "/etc/kubernetes/manifests.d"
 SCRAPE_INTERVAL_S = 15
 SCRIPT = "/usr/local/lib/k8sfromscratch/apply.py"
+_PROGRAM = Path(__file__).with_name("apply.py").read_text()
 
 
 @role(
     "Add-ons",
     data_defaults=select_defaults(
-        "cluster_domain", "dns_address", "load_balancer_addresses", "monitoring", "monitoring_disk_gb"
+        "addons",
+        "cluster_domain",
+        "dns_address",
+        "load_balancer_addresses",
+        "monitoring",
+        "monitoring_disk_gb",
+        "node_labels",
+        "node_taints",
+        "nodes",
     ),
 )
 def addons() -> None:
     """Applies the add-ons, and writes the administrator's kubeconfig. Call it on masters, after `control_plane`."""
     image = get_artifacts().image("addons").reference
     prometheus = get_artifacts().image("prometheus").reference if is_monitored() else ""
-    manifests = [
-        File(f"{DIRECTORY}/administrators.yaml", render("manifests/administrators.yaml.j2")),
-        File(f"{DIRECTORY}/masters.yaml", render("manifests/masters.yaml.j2", masters=masters())),
-        File(f"{DIRECTORY}/removed.yaml", render("manifests/removed.yaml.j2")),
-        File(
-            f"{DIRECTORY}/dns.yaml",
-            render(
-                "manifests/dns.yaml.j2",
-                image=image,
-                cluster_domain=host.data.cluster_domain,
-                corefile=build_corefile(host.data.cluster_domain),
-                dns_address=host.data.dns_address,
-            ),
+    nodes = [(node_of(each).name, list_labels(each), list_taints(each)) for each in inventory]
+    texts = {
+        "administrators": render("manifests/administrators.yaml.j2"),
+        "masters": render("manifests/masters.yaml.j2", nodes=nodes),
+        "removed": render("manifests/removed.yaml.j2"),
+        "dns": render(
+            "manifests/dns.yaml.j2",
+            image=image,
+            cluster_domain=host.data.cluster_domain,
+            corefile=build_corefile(host.data.cluster_domain),
+            dns_address=host.data.dns_address,
         ),
-        File(f"{DIRECTORY}/local-path.yaml", render("manifests/local-path.yaml.j2", image=image)),
-        File(
-            f"{DIRECTORY}/load-balancer.yaml",
-            render("manifests/load-balancer.yaml.j2", addresses=host.data.load_balancer_addresses.split(",")),
+        "local-path": render("manifests/local-path.yaml.j2", image=image),
+        "load-balancer": render(
+            "manifests/load-balancer.yaml.j2", addresses=host.data.load_balancer_addresses.split(",")
         ),
-        File(f"{DIRECTORY}/gateway-api.yaml", yaml.safe_dump_all(build_definitions(), sort_keys=False)),
-        File(f"{DIRECTORY}/ingress.yaml", render("manifests/ingress.yaml.j2", image=image)),
-        File(f"{DIRECTORY}/metrics.yaml", render("manifests/metrics.yaml.j2")),
-        File(f"{DIRECTORY}/service-sla.yaml", render("manifests/service-sla.yaml")),
-        File(f"{DIRECTORY}/monitoring.yaml", build_monitoring(prometheus)),
-    ]
+        "gateway-api": _dump_definitions(),
+        "ingress": render("manifests/ingress.yaml.j2", image=image),
+        "metrics": render("manifests/metrics.yaml.j2"),
+        "service-sla": render("manifests/service-sla.yaml"),
+        "monitoring": build_monitoring(prometheus),
+    }
+    for switch, is_on in read_setting("addons"):
+        if not is_on:
+            texts[switch.replace("_", "-")] = build_removal(texts[switch.replace("_", "-")])
+    manifests = [File(f"{DIRECTORY}/{name}.yaml", text, has_secrets=False) for name, text in texts.items()]
     files(
         name="Manifests",
         wanted=[
-            File(SCRIPT, Path(__file__).with_name("apply.py").read_text(), mode="755"),
-            kubeconfig("admin", user="kubernetes-admin", at="/etc/kubernetes/admin.conf"),
+            File(SCRIPT, _PROGRAM, mode="755"),
+            kubeconfig("admin", user="kubernetes-admin", at=ADMINISTRATOR),
             kubeconfig("super-admin", user="kubernetes-super-admin", at="/etc/kubernetes/super-admin.conf"),
             *manifests,
         ],
         unwanted=[f"{DIRECTORY}/flannel.yaml"],
     )
     if node_of(host) == masters()[0]:
-        applied(name="Objects", manifests=[manifest.path for manifest in manifests])
+        applied(name="Objects", manifests=manifests)
         control_host_file(name="The administrator's kubeconfig", wanted=administrators_kubeconfig())
+
+
+@cache
+def _dump_definitions() -> str:
+    return yaml.dump_all(build_definitions(), Dumper=getattr(yaml, "CSafeDumper", yaml.SafeDumper), sort_keys=False)
+
+
+def build_removal(text: str) -> str:
+    """Returns manifests that remove the objects of an add-on, its pods before their permissions."""
+    removals = []
+    for manifest in reversed(read_manifests(text)):
+        metadata = manifest["metadata"]
+        metadata["annotations"] = metadata.get("annotations", {}) | {REMOVED: "true"}
+        removals.append({"apiVersion": manifest["apiVersion"], "kind": manifest["kind"], "metadata": metadata})
+    return yaml.safe_dump_all(removals)
 
 
 def build_monitoring(image: str) -> str:
@@ -95,16 +129,17 @@ def build_monitoring(image: str) -> str:
 
 
 class UnappliedObjects(FactBase[list[str]]):
-    """Names of the objects in the manifests that are missing or different in the cluster. Contains "unknown" if the
-    cluster does not respond.
+    """The output of the Python program on standard input: a line such as `update Service/kube-dns` for each change.
+
+    It ends with `unknown` if the cluster does not respond, and is `nothing yet` on a new master.
     """
 
     default = list
 
-    def command(self, manifests: Sequence[str]) -> str:
+    def command(self) -> str:
         return (
-            f"if [ -f {SCRIPT} ]; then {PYTHON} {SCRIPT} --check {' '.join(manifests)} || echo unknown; else echo"
-            " nothing yet; fi"
+            f"if [ -f {KUBECONFIG} -a -x {PYTHON} ]; then {PYTHON} - 2>/dev/null || echo unknown; else cat >/dev/null;"
+            " echo nothing yet; fi"
         )
 
     def process(self, output: list[str]) -> list[str]:
@@ -112,6 +147,35 @@ class UnappliedObjects(FactBase[list[str]]):
 
 
 @operation()
-def applied(manifests: Sequence[str]) -> Generator[str, None, None]:
-    if host.get_fact(UnappliedObjects, manifests=list(manifests)):
-        yield f"{PYTHON} {SCRIPT} {' '.join(manifests)}"
+def applied(manifests: Sequence[File]) -> Generator[str, None, None]:
+    """Compares the cluster with the wanted manifests and the wanted program, which a dry run has not written."""
+    objects = [each for file in manifests for each in read_manifests(file.content)]
+    absent = [
+        node_of(each).name
+        for each in inventory
+        if not state.is_host_in_limit(each) or each not in state.activated_hosts
+    ]
+    program = (
+        f"__name__ = 'apply'\n{_PROGRAM}\nobjects = json.loads({json.dumps(objects)!r})\n"
+        f"for change in converge(Api(KUBECONFIG), objects, {absent!r}, is_dry=True): print(change)\n"
+    )
+    changes = host.get_fact(UnappliedObjects, _stdin=program)
+    if changes == ["nothing yet"]:
+        created = (each for each in objects if _is_created(each, absent))
+        changes = [f"create {each['kind']}/{each['metadata']['name']}" for each in created]
+    for change in changes:
+        action, _, subject = change.partition(" ")
+        if subject:
+            announce(action, subject, machine=CLUSTER)
+        else:
+            announce("apply", "the add-ons", "the apiserver does not respond", machine=CLUSTER)
+    if changes:
+        options = [f"--absent={','.join(absent)}"] if absent else []
+        yield " ".join((PYTHON, SCRIPT, *options, *(file.path for file in manifests)))
+
+
+def _is_created(manifest: dict[str, Any], absent: Sequence[str]) -> bool:
+    """Returns whether `apply.py` creates the object in a new cluster."""
+    if manifest["kind"] == "Node":
+        return manifest["metadata"]["name"] not in absent and build_node_patch(manifest, {"metadata": {}}) is not None
+    return not is_removed(manifest)

@@ -10,6 +10,7 @@ from pyinfra.facts.server import Sysctl
 from pyinfra.operations import apt, server
 
 from k8sfromscratch.roles.base.environment import environment, read_installed
+from k8sfromscratch.roles.lib import http_proxy
 from k8sfromscratch.roles.lib.artifacts import get_artifacts
 from k8sfromscratch.roles.lib.cluster import get_setting, node_of
 from k8sfromscratch.roles.lib.commands import PUBLIC, File
@@ -54,10 +55,12 @@ def _uses_wireguard() -> bool:
     return get_setting("backend") == "wireguard"
 
 
-@role("Base", data_defaults=select_defaults("backend"))
+@role("Base", data_defaults=select_defaults(*http_proxy.SETTINGS, "backend"))
 def base() -> None:
     """Prepares any machine: packages, kernel settings, users and the Python environment. It needs no other role."""
     wanted = get_artifacts().environment
+    proxy = http_proxy.build_apt_files()
+    files(name="The proxy of apt", wanted=proxy, unwanted=[] if proxy else [http_proxy.APT_FILE])
     packages(name="System packages", wanted=(f"python{wanted.python}", *list_packages()))
     files(
         name="Kernel settings, users, the probe",

@@ -19,15 +19,21 @@ from k8sfromscratch.roles.lib.component import component_unit
 from k8sfromscratch.roles.lib.files import files
 from k8sfromscratch.roles.lib.role import role, select_defaults
 from k8sfromscratch.roles.lib.services import build_http_check, healthy, removed_services, services
+from k8sfromscratch.roles.lib.settings import add_user_flags
 from k8sfromscratch.roles.pki import REMOTE, authority, kubeconfig, signing_authority, trusted_authorities
 
 
 @role(
     "Control plane",
     data_defaults=select_defaults(
+        "api_address",
+        "api_names",
+        "api_virtual_address",
+        "apiserver_flags",
         "authentication_config",
         "cluster_domain",
         "control_plane",
+        "controller_manager_flags",
         "history_minutes",
         "metrics_address",
         "monitoring",
@@ -36,6 +42,7 @@ from k8sfromscratch.roles.pki import REMOTE, authority, kubeconfig, signing_auth
         "patience",
         "pod_cidr",
         "scheduler_config",
+        "scheduler_flags",
         "service_cidr",
     ),
 )
@@ -69,7 +76,11 @@ def control_plane() -> None:
             APISERVER,
             "control_plane",
             package="k8sfromscratch.embedded",
-            argv=[APISERVER, *apiserver, CONTROLLER_MANAGER, *manager, SCHEDULER, *scheduler],
+            argv=[
+                *(APISERVER, *add_user_flags("apiserver", apiserver)),
+                *(CONTROLLER_MANAGER, *add_user_flags("controller_manager", manager)),
+                *(SCHEDULER, *add_user_flags("scheduler", scheduler)),
+            ],
             reads=[authority(), *server_files, *signing, manager_config, *scheduler_inputs],
             description="Kubernetes API server, controller manager and scheduler",
         )

@@ -22,6 +22,8 @@ from k8sfromscratch.roles.pki import (
 LEASE_DURATION_S = 15.0
 RENEW_DEADLINE_S = 10.0
 RETRY_PERIOD_S = 2.0
+HANDOVER_S = 2.0
+"""An apiserver that stops serves for this long, while `api_virtual_address` moves to another master."""
 AUDIT_POLICY = "/etc/kubernetes/audit-policy.yaml"
 AUTHENTICATION = "/etc/kubernetes/authentication.yaml"
 SCHEDULER_CONFIGURATION = "/etc/kubernetes/scheduler.yaml"
@@ -91,6 +93,7 @@ def apiserver_argv() -> list[str]:
         audit_log_maxage=30,
         audit_log_maxbackup=10,
         audit_log_maxsize=100,
+        shutdown_delay_duration=HANDOVER_S if get_setting("api_virtual_address") else 0,
     ).argv()
 
 

@@ -21,7 +21,7 @@ from k8sfromscratch.roles.pki import REMOTE, certificate
 DATA = "/var/lib/etcd"
 
 
-@role("etcd", data_defaults=select_defaults("monitoring"))
+@role("etcd", data_defaults=select_defaults("etcd_flags", "monitoring"))
 def etcd() -> None:
     """Runs a member of etcd. Call it on masters, after `base` and `pki`."""
     node = node_of(host)

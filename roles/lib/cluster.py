@@ -9,6 +9,7 @@ from pyinfra.api.host import Host
 from pyinfra.context import host, inventory, state
 
 from k8sfromscratch.provisioning.dry_run import ABSENCE
+from k8sfromscratch.provisioning.sections.addresses import is_ip
 from k8sfromscratch.provisioning.settings import ClusterSettings
 
 API_PORT = 6443
@@ -30,6 +31,8 @@ class Node:
     address: str
     ips: tuple[str, ...]
     """The addresses that Kubernetes uses, one of each IP family of the cluster."""
+    dns_name: str = ""
+    """The name from which `address` was resolved, if there is one. The node's certificates contain it."""
 
     def find_ip(self, version: int) -> str:
         """Returns the address of an IP family, or an empty string if the cluster does not have this family."""
@@ -39,7 +42,8 @@ class Node:
 def node_of(host: Host) -> Node:
     """Reads the host's data `node_name`, `node_address` and `node_ips` (see `roles.lib.host_data`)."""
     address = host.data.node_address
-    return Node(host.data.node_name, address, tuple(getattr(host.data, "node_ips", None) or [address]))
+    ips = tuple(getattr(host.data, "node_ips", None) or [address])
+    return Node(host.data.node_name, address, ips, getattr(host.data, "node_dns_name", None) or "")
 
 
 def masters() -> list[Node]:
@@ -63,11 +67,16 @@ def is_unreachable(host: Host) -> bool:
 def uses_balancer() -> bool:
     """Returns whether this machine's components use a local load balancer for the apiservers.
 
-    It is not necessary with a single master, or if `api_address` is not a master's address and therefore an external
-    load balancer. The components of a master use the local apiserver.
+    It is not necessary with a single master, or with an external load balancer. The components of a master use the local
+    apiserver.
     """
-    addresses = [master.address for master in masters()]
-    return len(addresses) > 1 and host.data.api_address in addresses and node_of(host).address not in addresses
+    return len(masters()) > 1 and not _has_external_balancer() and node_of(host) not in masters()
+
+
+def _has_external_balancer() -> bool:
+    """Returns whether `api_address` is an IP address that no master has. Nodes never depend on a DNS name."""
+    own = [get_setting("api_virtual_address"), *(master.address for master in masters())]
+    return is_ip(host.data.api_address) and host.data.api_address not in own
 
 
 def is_monitored() -> bool:
@@ -80,4 +89,6 @@ def select_apiserver_url() -> str:
     own_node = node_of(host)
     if own_node in masters():
         return f"https://{own_node.address}:{API_PORT}"
-    return f"https://127.0.0.1:{BALANCER_PORT}" if uses_balancer() else f"https://{host.data.api_address}:{API_PORT}"
+    if uses_balancer():
+        return f"https://127.0.0.1:{BALANCER_PORT}"
+    return f"https://{host.data.api_address if _has_external_balancer() else masters()[0].address}:{API_PORT}"

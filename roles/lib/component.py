@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from k8sfromscratch.roles.lib.artifacts import get_artifacts
 from k8sfromscratch.roles.lib.commands import File
 from k8sfromscratch.roles.lib.services import get_patience, unit
+from k8sfromscratch.roles.lib.settings import add_user_flags
 
 PYTHON = "/opt/k8sfromscratch/bin/python"
 WATCHDOG_S = 60
@@ -32,7 +33,7 @@ def component_unit(
         python=PYTHON,
         package=package,
         module=module,
-        argv=argv,
+        argv=add_user_flags(module, argv),
         description=description,
         stop_s=stop_s,
         watchdog_s=round(WATCHDOG_S * max(get_patience(), 1)),

@@ -28,6 +28,7 @@ from k8sfromscratch.provisioning.dry_run import is_dry_run
 from k8sfromscratch.provisioning.ip_families import select_versions
 from k8sfromscratch.provisioning.paths import CLUSTERS_DIR
 from k8sfromscratch.provisioning.permissions import ensure_private_directory
+from k8sfromscratch.provisioning.sections.addresses import check_host, is_ip, resolve_machine
 from k8sfromscratch.provisioning.settings import (
     NODE_MONITOR_GRACE_PERIOD_S,
     ClusterSettings,
@@ -38,7 +39,7 @@ from k8sfromscratch.roles.lib.identity import Identity, Login, ReadLogin, select
 
 CLUSTER_NAME = "kubernetes"
 DERIVED = {
-    "api_address": "address of the first master",
+    "api_address": "`api_virtual_address`, or the address of the first master",
     "api_service_address": "address 1 of `service_cidr`",
     "dns_address": "address 10 of `service_cidr`",
     "pki_directory": "`pki` in the cluster's directory",
@@ -91,6 +92,7 @@ def _complete() -> str:
             _set_identity(each, identity, settings.get(each))
         _check_nodes()
         for each in plain:
+            settings[each].check_machines({other.data.node_name: other.data.node_address for other in inventory})
             _set_cluster_data(each, settings[each])
         _remember(identities)
     except (ValueError, OSError) as error:
@@ -117,7 +119,6 @@ def _read_settings(machine: Host) -> ClusterSettings:
         settings = ClusterSettings.model_validate(values)
     except ValidationError as error:
         raise ValueError(f"data of {machine.name}: {'; '.join(map(describe_problem, error.errors()))}") from None
-    settings.check_room_for_nodes(len(inventory))
     return settings
 
 
@@ -172,6 +173,9 @@ def _set_identity(machine: Host, identity: Identity, settings: ClusterSettings |
             f"the node name and the address of {machine.name} are unknown, because it cannot be reached or has no IPv4"
             " address: check `ssh` to it, or set its data node_name and node_address"
         )
+    if not is_ip(data.node_address):
+        data.node_dns_name = check_host(data.node_address)
+        data.node_address = resolve_machine(data.node_dns_name)
     if not _LABEL.fullmatch(data.node_name):
         raise ValueError(f"{data.node_name!r} is not a valid name of a node: set the data node_name of {machine.name}")
     if settings and not data.get("node_ips"):

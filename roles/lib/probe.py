@@ -3,7 +3,8 @@
 probe.py [--within=SECONDS --every=SECONDS] [--patience=FACTOR] [--crashes=N] UNIT CHECK [, UNIT CHECK]…
 
 http URL [CA [CERT KEY]]          the URL returns status 200; with the CA `-`, any certificate is accepted
-node NAME                         the Node is Ready (read with the kubelet's credentials)
+node NAME [DIRECTORY]             the Node is Ready (read with the kubelet's credentials); its kubelet only needs to have
+                                  reported while the directory contains no CNI configuration
 dns SERVER NAME ADDRESS           the DNS server returns ADDRESS for NAME
 run COMMAND                       the command succeeds
 
@@ -83,7 +84,7 @@ def build_tls_context(**authority: str) -> Any:
     return ssl.create_default_context(**authority)
 
 
-def node_is_ready(name: str) -> Check:
+def node_is_ready(name: str, networks: str = "") -> Check:
     import base64
     import json
     import tempfile
@@ -104,7 +105,8 @@ def node_is_ready(name: str) -> Check:
             raise CheckFailed(f"the apiserver returned status {status}")
         conditions = {condition["type"]: condition for condition in json.loads(body)["status"].get("conditions", [])}
         ready = conditions.get("Ready", {"status": "Unknown", "message": "the kubelet has not reported yet"})
-        if ready["status"] != "True":
+        lacks_network = networks and not any(Path(networks).glob("*.conf*"))
+        if ready["status"] != "True" and not (lacks_network and ready["status"] == "False"):
             raise CheckFailed(f"node {name} is not Ready: {ready.get('message', '')}")
         return True
 

@@ -12,7 +12,7 @@ from k8sfromscratch.roles.pki import authority, kubeconfig
 UNIT = "log-collector.service"
 
 
-@role("Log collector", data_defaults=select_defaults("log_endpoint"))
+@role("Log collector", data_defaults=select_defaults("log_collector_flags", "log_endpoint"))
 def log_collector() -> None:
     """Runs or removes the collector of logs. Call it on all machines, after `node`."""
     endpoint = get_setting("log_endpoint")

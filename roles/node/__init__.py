@@ -6,7 +6,6 @@ writes the annotations of its own node as the kubelet.
 """
 
 import math
-import shlex
 from collections.abc import Mapping
 from typing import Any
 
@@ -17,6 +16,7 @@ from k8sfromscratch.components.cri_dockerd.config import DockerFlags
 from k8sfromscratch.components.flannel.config import FlannelFlags
 from k8sfromscratch.components.kubelet.config import KubeletFlags
 from k8sfromscratch.components.proxy.config import ProxyFlags
+from k8sfromscratch.provisioning.sections.nodes import format_taint
 from k8sfromscratch.roles.lib.cluster import (
     API_PORT,
     BALANCER_PORT,
@@ -30,6 +30,7 @@ from k8sfromscratch.roles.lib.component import component_unit
 from k8sfromscratch.roles.lib.files import files
 from k8sfromscratch.roles.lib.role import role, select_defaults
 from k8sfromscratch.roles.lib.services import build_http_check, healthy, services
+from k8sfromscratch.roles.lib.settings import list_taints, uses_flannel
 from k8sfromscratch.roles.pki import REMOTE, authority, certificate, kubeconfig
 from k8sfromscratch.roles.runtime import uses_docker
 
@@ -46,12 +47,18 @@ CRITICAL_PART = 1 / 3
     "Node",
     data_defaults=select_defaults(
         "backend",
+        "balancer_flags",
         "cgroup_driver",
         "cluster_domain",
+        "cni",
         "direct_routing",
         "dns_address",
+        "flannel_flags",
+        "kube_proxy_flags",
         "kubelet_flags",
         "monitoring",
+        "node_taints",
+        "nodes",
         "patience",
         "pod_cidr",
         "shares_disk",
@@ -101,49 +108,60 @@ def node() -> None:
     )
     services(
         name="kubelet, kube-proxy and flannel",
-        units={
-            "kubelet.service": component_unit(
-                "kubelet",
-                "kubelet",
-                argv=_kubelet_flags(configs["kubelet"].path, runtime).argv(),
-                reads=[authority(), *serving, configs["kubelet"]],
-                description="Kubernetes node agent",
-                stop_s=STOP_S + math.ceil(host.data.shutdown_grace_s),
-            ),
-            "kube-proxy.service": component_unit(
-                "kube-proxy",
-                "proxy",
-                argv=proxy.argv(),
-                reads=[authority(), configs["kube-proxy"]],
-                description="Kubernetes service proxy",
-            ),
-            "flanneld.service": component_unit(
-                "flanneld",
-                "flannel",
-                argv=flannel.argv(),
-                reads=[authority(), configs["kube-proxy"], configs["kubelet"]],
-                description="Overlay network of the pods",
-            ),
-        },
+        units=_omit_flannel(
+            {
+                "kubelet.service": component_unit(
+                    "kubelet",
+                    "kubelet",
+                    argv=_kubelet_flags(configs["kubelet"].path, runtime).argv(),
+                    reads=[authority(), *serving, configs["kubelet"]],
+                    description="Kubernetes node agent",
+                    stop_s=STOP_S + math.ceil(host.data.shutdown_grace_s),
+                ),
+                "kube-proxy.service": component_unit(
+                    "kube-proxy",
+                    "proxy",
+                    argv=proxy.argv(),
+                    reads=[authority(), configs["kube-proxy"]],
+                    description="Kubernetes service proxy",
+                ),
+                "flanneld.service": component_unit(
+                    "flanneld",
+                    "flannel",
+                    argv=flannel.argv(),
+                    reads=[authority(), configs["kube-proxy"], configs["kubelet"]],
+                    description="Overlay network of the pods",
+                ),
+            }
+        ),
     )
     healthy(
         name="kubelet, kube-proxy and flannel are healthy",
-        units={
-            "kubelet.service": build_http_check("http://127.0.0.1:10248/healthz"),
-            "flanneld.service": build_http_check("http://127.0.0.1:10247/healthz"),
-            "kube-proxy.service": build_http_check("http://127.0.0.1:10256/healthz"),
-        },
+        units=_omit_flannel(
+            {
+                "kubelet.service": build_http_check("http://127.0.0.1:10248/healthz"),
+                "flanneld.service": build_http_check("http://127.0.0.1:10247/healthz"),
+                "kube-proxy.service": build_http_check("http://127.0.0.1:10256/healthz"),
+            }
+        ),
         # flannel needs the control plane, and a worker may reach this point long before it is ready.
         timeout_s=180,
     )
 
 
+def _omit_flannel(units: dict[str, str]) -> dict[str, str]:
+    """Returns the units without flanneld if the user installs the network plugin."""
+    return {name: text for name, text in units.items() if name != "flanneld.service" or uses_flannel()}
+
+
 def _kubelet_flags(kubeconfig_path: str, runtime: Mapping[str, str]) -> KubeletFlags:
     own_node = node_of(host)
-    flags = KubeletFlags(
+    return KubeletFlags(
         kubeconfig=kubeconfig_path,
         hostname_override=own_node.name,
         node_ip=[*own_node.ips],
+        # No pod can reach the node before its taints. The role `addons` changes them later.
+        register_with_taints=[format_taint(taint) for taint in list_taints(host)],
         cluster_dns=[host.data.dns_address],
         cluster_domain=host.data.cluster_domain,
         tls_cert_file=f"{REMOTE}/kubelet.crt",
@@ -163,7 +181,6 @@ def _kubelet_flags(kubeconfig_path: str, runtime: Mapping[str, str]) -> KubeletF
         **runtime,
         **_pressure_flags(),
     )
-    return KubeletFlags.parse([*flags.argv(), *shlex.split(get_setting("kubelet_flags"))])
 
 
 def _pressure_flags() -> dict[str, Any]:

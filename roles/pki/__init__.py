@@ -28,11 +28,13 @@ from k8sfromscratch.core.lifecycle.keys import (
     list_encryption_keys,
 )
 from k8sfromscratch.core.lifecycle.renewal import LEFT_AT_RENEWAL
+from k8sfromscratch.provisioning.sections.addresses import is_ip
 from k8sfromscratch.roles.lib.cluster import API_PORT, Node, get_setting, masters, nodes, select_apiserver_url
 from k8sfromscratch.roles.lib.commands import PUBLIC, File
 from k8sfromscratch.roles.lib.files import files, render
 from k8sfromscratch.roles.lib.renewed import CertificateFile
 from k8sfromscratch.roles.lib.role import role, select_defaults
+from k8sfromscratch.roles.lib.settings import read_setting
 from k8sfromscratch.roles.pki.copies import build_copy
 from k8sfromscratch.roles.pki.directory import ensure_keys, locate
 
@@ -164,6 +166,7 @@ def build_pki_spec() -> dict[str, Any]:
         _client("apiserver-etcd-client", "kube-apiserver-etcd-client", authority="etcd/ca"),
         _client("front-proxy-client", "front-proxy-client", authority="front-proxy-ca"),
     ]
+    api_names = [*filter(None, (host.data.api_address, get_setting("api_virtual_address"), *read_setting("api_names")))]
     for master in masters():
         certificates.append(_server(f"etcd/server-{master.name}", master, common_name=master.name, authority="etcd/ca"))
         # Members use the same certificate as servers and as clients.
@@ -187,8 +190,9 @@ def build_pki_spec() -> dict[str, Any]:
                     "kubernetes.default",
                     "kubernetes.default.svc",
                     f"kubernetes.default.svc.{domain}",
+                    *(name for name in api_names if not is_ip(name)),
                 ],
-                ip_addresses=[host.data.api_service_address, host.data.api_address],
+                ip_addresses=[host.data.api_service_address, *filter(is_ip, api_names)],
             )
         )
     for node in nodes():
@@ -217,7 +221,7 @@ def _client(name: str, user: str, *groups: str, authority: str = "ca") -> dict[s
 
 
 def _server(name: str, node: Node, *, common_name: str, authority: str = "ca", **more: Any) -> dict[str, Any]:
-    names = ["localhost", node.name, *more.pop("dns_names", [])]
+    names = [*filter(None, dict.fromkeys(["localhost", node.name, node.dns_name, *more.pop("dns_names", [])]))]
     addresses = sorted({"127.0.0.1", node.address, *node.ips, *more.pop("ip_addresses", [])})
     return {
         "name": name,

@@ -24,6 +24,7 @@ from k8sfromscratch.roles.lib.cluster import is_absent, is_unreachable, node_of,
 from k8sfromscratch.roles.lib.lock import hold_lock
 from k8sfromscratch.roles.lib.plan import report_problem
 from k8sfromscratch.roles.lib.role import role, select_defaults
+from k8sfromscratch.roles.lib.settings import read_setting, uses_flannel
 from k8sfromscratch.roles.preflight.machine_facts import MachineFacts, ReadMachineFacts
 from k8sfromscratch.roles.preflight.requirements import NO_SUDO, Requirements, find_unmet_requirements
 from k8sfromscratch.roles.preflight.survey import UNREACHABLE, guard_cluster
@@ -77,10 +78,18 @@ def _check_machine() -> list[str]:
         setting: [ip_network(text) for text in getattr(host.data, setting).split(",")]
         for setting in ("pod_cidr", "service_cidr")
     }
+    if facts.deployed and not uses_flannel():
+        del ranges["pod_cidr"]  # the user's network plugin has devices and routes in it, with any names
     own_node = node_of(host)
     # Masters also run a kubelet, so the workers' ports apply to every machine.
     groups = {*host.groups, "workers", *(["balanced"] if uses_balancer() else [])}
-    wanted = Requirements(frozenset(groups), (own_node.address, *own_node.ips), ranges, list_sysctls())
+    wanted = Requirements(
+        frozenset(groups),
+        (own_node.address, *own_node.ips),
+        ranges,
+        list_sysctls(),
+        allows_swap=read_setting("swap") == "allow",
+    )
     return find_unmet_requirements(facts, wanted, (before_s, after_s))
 
 

@@ -26,7 +26,15 @@ SETTINGS = {
 """Settings that cannot change, because nodes, Services and running pods use these address ranges and this domain:
 name in the host's data → (unit, flag, default). A unit has only the flags that differ from the defaults.
 """
-_FLAGS = ("initial-cluster", "node-name", "public-ip", "public-ipv6", *(flag for _, flag, _ in SETTINGS.values()))
+_FLAGS = (
+    "initial-cluster",
+    "node-name",
+    "public-ip",
+    "public-ipv6",
+    "hostname-override",
+    "node-ip",
+    *(flag for _, flag, _ in SETTINGS.values()),
+)
 
 _LIST_NODES = f"""
 import runpy
@@ -45,6 +53,7 @@ for u in etcd kube-apiserver kubelet kube-proxy flanneld; do
 done
 [ -s {DATA}/db/data.mdb ] || [ -n "$(ls -A {DATA}/wal 2>/dev/null)" ] && echo etcd_data=yes
 [ -s /etc/cni/net.d/10-flannel.conflist ] && echo overlay=yes
+ls /etc/cni/net.d/*.conf* >/dev/null 2>&1 && echo network=yes
 for f in {" ".join(CERTIFICATES)}; do [ -s {REMOTE}/$f ] && echo "certificate=$f $(tr '\n' '|' <{REMOTE}/$f)"; done
 key() {{ echo "key=$1 $(tr -d '[:space:]' | sha256sum | cut -d ' ' -f 1)"; }}
 for f in {" ".join(SHIPPED_KEYS)}; do [ -s {REMOTE}/$f ] && key $f <{REMOTE}/$f; done
@@ -64,11 +73,11 @@ class Installation:
     keys: Mapping[str, str] = field(default_factory=dict)
     """Fingerprints, by the name of the file on the control host (`roles.pki.identity`)."""
     settings: Mapping[str, str] = field(default_factory=dict)
-    """Those of `SETTINGS` that the machine's components use."""
+    """`cni`, and those of `SETTINGS` that the machine's components use."""
     node_name: str = ""
     node_ips: frozenset[str] = frozenset()
     has_joined: bool = False
-    """True if the machine has been a node of a working cluster: flanneld has received its pod range."""
+    """True if the machine has been a node of a working cluster: its network plugin has configured it."""
     has_etcd_data: bool = False
     members: Mapping[str, str] = field(default_factory=dict)
     """Name → address of the members that its etcd was started with."""
@@ -100,7 +109,10 @@ def parse(lines: Iterable[str]) -> Installation:
     flags = {(unit, flag): value for unit, flag, value in (each.split(" ", 2) for each in values.get("flag", ()))}
     members = (each.partition("=") for each in flags.get(("etcd", "initial-cluster"), "").split(",") if each)
     authorities = {name: fingerprint_certificates(pem.replace("|", "\n")) for name, pem in pairs("certificate").items()}
-    ips = (flags.get(("flanneld", flag)) for flag in ("public-ip", "public-ipv6"))
+    ips = tuple(flags.get(("flanneld", flag)) for flag in ("public-ip", "public-ipv6"))
+    plugin = {"cni": "flannel" if "flanneld" in units else "none"} if "kubelet" in units else {}
+    if plugin == {"cni": "none"}:
+        ips = tuple(flags.get(("kubelet", "node-ip"), "").split(","))
     return Installation(
         uid=int(values["uid"][0]),
         addresses=tuple(values.get("address", ())),
@@ -108,11 +120,12 @@ def parse(lines: Iterable[str]) -> Installation:
         keys={name: fingerprint for name, fingerprint in authorities.items() if fingerprint} | pairs("key"),
         settings={
             name: flags.get((unit, flag), default) for name, (unit, flag, default) in SETTINGS.items() if unit in units
-        },
+        }
+        | plugin,
         # The kubelet has the same values, but the user's `kubelet_flags` can override them.
-        node_name=flags.get(("flanneld", "node-name"), ""),
+        node_name=flags.get(("flanneld", "node-name")) or flags.get(("kube-proxy", "hostname-override"), ""),
         node_ips=frozenset(ip for ip in ips if ip),
-        has_joined="overlay" in values and "flanneld" in units,
+        has_joined=bool(plugin) and ("overlay" if "flanneld" in units else "network") in values,
         has_etcd_data="etcd_data" in values,
         members={name: urlsplit(url).hostname or "" for name, _, url in members},
         nodes={name: frozenset(rest.split()) for name, rest in pairs("node").items()} if "nodes" in values else None,

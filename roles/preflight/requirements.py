@@ -61,6 +61,7 @@ class Requirements:
     addresses: tuple[str, ...]
     ranges: Mapping[str, Sequence[Network]]
     sysctls: Mapping[str, str]
+    allows_swap: bool = False
 
 
 def find_unmet_requirements(facts: MachineFacts, requirements: Requirements, asked_s: tuple[float, float]) -> list[str]:
@@ -109,8 +110,8 @@ def _check_resources(facts: MachineFacts, requirements: Requirements) -> Iterabl
     for mount_point, free_mb in facts.disk_mb.items():
         if free_mb < needed_mb:
             yield f"{mount_point} has {free_mb} MB free: at least {needed_mb} MB are needed"
-    if facts.swap:
-        yield "swap is on: run `swapoff --all` and remove it from /etc/fstab"
+    if facts.swap and not requirements.allows_swap:
+        yield "swap is on: run `swapoff --all` and remove it from /etc/fstab, or set `swap: allow`"
 
 
 def _check_clock(facts: MachineFacts, asked_s: tuple[float, float]) -> Iterable[str]:

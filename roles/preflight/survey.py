@@ -20,6 +20,7 @@ from k8sfromscratch.provisioning.dry_run import ABSENCE
 from k8sfromscratch.provisioning.own_connector import unreachable as reasons
 from k8sfromscratch.roles.lib.cluster import is_absent, is_unreachable, node_of
 from k8sfromscratch.roles.lib.remote import StepFailed
+from k8sfromscratch.roles.lib.settings import read_setting
 from k8sfromscratch.roles.pki import read_last_deployment
 from k8sfromscratch.roles.pki.copies import take_newer_keys
 from k8sfromscratch.roles.pki.directory import locate, read_keys
@@ -120,5 +121,5 @@ def _read_control_host() -> ControlHost:
     except OSError as error:
         raise PyinfraError(f"preflight: the cluster's keys cannot be read: {error}: deploy as their owner") from error
     rotated = list_rotated_fingerprints(stored.files if stored else {})
-    settings = {name: getattr(host.data, name) for name in SETTINGS}
+    settings = {name: getattr(host.data, name) for name in SETTINGS} | {"cni": read_setting("cni")}
     return ControlHost(str(directory), keys, settings, masters, nodes, has_kubeconfig, rotated_keys=rotated)

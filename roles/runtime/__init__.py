@@ -13,14 +13,16 @@ from pyinfra.api.operation import operation
 from pyinfra.context import host
 
 from k8sfromscratch.roles.base import packages
+from k8sfromscratch.roles.lib import http_proxy
 from k8sfromscratch.roles.lib.artifacts import get_artifacts, get_release
 from k8sfromscratch.roles.lib.cluster import get_setting
 from k8sfromscratch.roles.lib.commands import File, Steps
-from k8sfromscratch.roles.lib.facts import ContainerdImages
+from k8sfromscratch.roles.lib.facts import CommandSucceeds, ContainerdImages
 from k8sfromscratch.roles.lib.files import files, private_files, render
 from k8sfromscratch.roles.lib.plan import announce
 from k8sfromscratch.roles.lib.role import role, select_defaults
 from k8sfromscratch.roles.lib.services import get_patience, healthy, services, unit
+from k8sfromscratch.roles.lib.settings import uses_flannel
 from k8sfromscratch.roles.runtime.docker import CHECKS as DOCKER_CHECKS
 from k8sfromscratch.roles.runtime.docker import CLIENT_PACKAGES, docker_config, docker_units, load_docker_images
 from k8sfromscratch.roles.runtime.docker import PACKAGES as DOCKER_PACKAGES
@@ -32,6 +34,8 @@ from k8sfromscratch.roles.runtime.registries import (
 )
 
 CONTAINERD_PACKAGES = ("containerd", "runc", "containernetworking-plugins")
+PACKAGED_PLUGINS, USERS_PLUGINS = "/usr/lib/cni", "/opt/cni/bin"
+"""Directories of CNI plugins. The published manifests of network plugins install their programs in the second."""
 PAUSE_IMAGE = "registry.k8s.io/pause:3.10"
 
 
@@ -48,7 +52,9 @@ class Image(Protocol):
     def config_digest(self) -> str: ...
 
 
-def configuration(patience: float, registries: str = CERTIFICATES, cgroup_driver: str = "cgroupfs") -> str:
+def configuration(
+    patience: float, registries: str = CERTIFICATES, cgroup_driver: str = "cgroupfs", plugins: str = PACKAGED_PLUGINS
+) -> str:
     """`registries` is a list of directories in the format of /etc/containerd/certs.d, separated by colons."""
     return render(
         "containerd/config.toml.j2",
@@ -56,6 +62,7 @@ def configuration(patience: float, registries: str = CERTIFICATES, cgroup_driver
         patience=patience,
         registries=registries,
         cgroup_driver=cgroup_driver,
+        plugins=plugins,
     )
 
 
@@ -75,26 +82,53 @@ def runtime_packages(release: str = "") -> tuple[str, ...]:
     return (*CONTAINERD_PACKAGES, *docker)
 
 
-@role("Runtime", data_defaults=select_defaults("cgroup_driver", "container_runtime", "patience", "registries"))
+@role(
+    "Runtime",
+    data_defaults=select_defaults(
+        "cgroup_driver", "cni", "container_runtime", "cri_dockerd_flags", "patience", "registries", *http_proxy.SETTINGS
+    ),
+)
 def runtime() -> None:
     """Runs the container runtime and loads the project's images. Call it on all machines, after `base`."""
     images = get_artifacts().images
     packages(name="The runtime's packages", wanted=runtime_packages(get_release()))
+    plugins = PACKAGED_PLUGINS if uses_flannel() else USERS_PLUGINS
+    if not uses_flannel():
+        copy_plugins(name="The reference plugins of CNI")
+    proxy = http_proxy.build_environment_files()
     directories, certificates = containerd_registries()
-    config = File("/etc/containerd/config.toml", configuration(get_patience(), directories, _find_cgroup_driver()))
-    files(name="containerd's configuration", wanted=[config, *certificates])
+    config = File(
+        "/etc/containerd/config.toml", configuration(get_patience(), directories, _find_cgroup_driver(), plugins)
+    )
+    files(
+        name="containerd's configuration",
+        wanted=[config, *certificates, *proxy],
+        unwanted=[] if proxy else [http_proxy.ENVIRONMENT_FILE],
+    )
     private_files(name="Credentials of registries are private", patterns=EARLIER_FILES)
-    services(name="containerd", units={"containerd.service": unit("containerd.service.j2", reads=[config])})
+    services(
+        name="containerd",
+        units={"containerd.service": unit("containerd.service.j2", reads=[config, *proxy], proxy=proxy)},
+    )
     healthy(name="containerd is healthy", units={"containerd.service": "run ctr version"})
     if uses_docker():
         mirrors, certificates = docker_registries()
         settings = docker_config(mirrors, _find_cgroup_driver())
         files(name="Docker's configuration", wanted=[settings, *certificates])
-        services(name="Docker", units=docker_units(settings, PAUSE_IMAGE))
+        services(name="Docker", units=docker_units(settings, PAUSE_IMAGE, plugins, proxy))
         healthy(name="Docker is healthy", units=DOCKER_CHECKS)
         load_docker_images(name="Images", wanted=images)
     else:
         load_images(name="Images", wanted=images)
+
+
+@operation()
+def copy_plugins() -> Generator[str, None, None]:
+    """Copies the plugins that are missing. A network plugin would write through a link into the package's file."""
+    each = f'for plugin in {PACKAGED_PLUGINS}/*; do copy="{USERS_PLUGINS}/${{plugin##*/}}"; test -e "$copy" ||'
+    if not host.get_fact(CommandSucceeds, check=f"{each} exit 1; done"):
+        announce("create", USERS_PLUGINS, "the reference plugins")
+        yield f'mkdir -p {USERS_PLUGINS} && {each} {{ cp "$plugin" "$copy.new" && mv "$copy.new" "$copy"; }} || exit 1; done'
 
 
 @operation()

@@ -33,14 +33,17 @@ def docker_config(mirrors: Sequence[str] = (), cgroup_driver: str = "cgroupfs") 
     )
 
 
-def docker_units(config: File, pause_image: str) -> dict[str, str]:
-    """Returns the units of dockerd and cri-dockerd. They need containerd."""
+def docker_units(config: File, pause_image: str, plugins: str, proxy: Sequence[File]) -> dict[str, str]:
+    """Returns the units of dockerd and cri-dockerd. They need containerd.
+
+    `plugins` is the directory of the CNI plugins, and `proxy` contains the file with the variables of a proxy.
+    """
     return {
-        "docker.service": unit("docker.service.j2", reads=[config]),
+        "docker.service": unit("docker.service.j2", reads=[config, *proxy], proxy=proxy),
         "cri-dockerd.service": component_unit(
             "cri-dockerd",
             "cri_dockerd",
-            argv=DockerFlags(pod_infra_container_image=pause_image).argv(),
+            argv=DockerFlags(pod_infra_container_image=pause_image, cni_bin_dir=plugins).argv(),
             reads=[],
             description="CRI server for Docker",
         ),

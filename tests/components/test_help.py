@@ -10,6 +10,7 @@ import pytest
 from k8sfromscratch import components
 
 COMPONENTS = (
+    "api_address",
     "apiserver",
     "balancer",
     "controller_manager",

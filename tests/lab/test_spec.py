@@ -82,14 +82,14 @@ def test_more_workers_change_no_address(workers: int, more: int) -> None:
     assert all(address in large.machine_cidr and address != large.gateway for address in addresses)
 
 
-def test_masters_have_fixed_addresses_and_the_first_is_the_api_address() -> None:
+def test_masters_have_fixed_addresses() -> None:
     spec = ClusterSpec(masters=3, workers=1)
     assert [(machine.name, str(machine.address)) for machine in spec.machines if machine.role == "master"] == [
         ("master-1", "10.89.0.11"),
         ("master-2", "10.89.0.12"),
         ("master-3", "10.89.0.13"),
     ]
-    assert spec.api_address == IPv4Address("10.89.0.11")
+    assert spec.machines[0].address == IPv4Address("10.89.0.11")
 
 
 def test_workers_can_be_removed_but_masters_cannot() -> None:

@@ -83,8 +83,8 @@ def test_hosts_override_all_group_data_of_the_lab(tmp_path: Path) -> None:
         ({"workers": [{"name": "w", "address": "192.0.2.11"}]}, "address 192.0.2.11 is used twice"),
         ({"workers": [{"name": "Worker_1", "address": "192.0.2.21"}]}, "workers.0.name: String should match pattern"),
         (
-            {"workers": [{"name": "w", "address": "worker.example.org"}]},
-            "workers.0.address: Input is not a valid IPv4 address",
+            {"workers": [{"name": "w", "address": "192.0.2.300"}]},
+            "workers.0.address: '192.0.2.300' is neither an IP address nor a DNS name",
         ),
         (
             {"pod_cidr": "192.0.0.0/16"},
@@ -95,7 +95,9 @@ def test_hosts_override_all_group_data_of_the_lab(tmp_path: Path) -> None:
         ({"node_port_range": "40000-30000"}, "node_port_range 40000-30000 is not a range of ports"),
         ({"ssh": {"user": "admin", "sudo": "perhaps"}}, "ssh of master-1: sudo: Input should be a valid boolean"),
         ({"ssh": {"username": "admin"}}, "ssh of master-1: username: Extra inputs are not permitted"),
-        ({"nodes": []}, "nodes: Extra inputs are not permitted"),
+        ({"hosts": []}, "hosts: Extra inputs are not permitted"),
+        ({"nodes": {"worker-9": {}}}, "nodes: the cluster has no node worker-9"),
+        ({"api_virtual_address": "192.0.2.11"}, "api_virtual_address 192.0.2.11 belongs to master-1"),
     ],
 )
 def test_errors_in_the_file_have_their_position(tmp_path: Path, changes: dict[str, Any], said: str) -> None:

@@ -118,7 +118,7 @@ class Machine:
             CommandSucceeds: lambda self, check: self.healthy,
             Certificates: lambda self, paths: {path: self.contents[path].decode() for path in paths},
             ReadableFiles: lambda self, patterns: [],
-            UnappliedObjects: lambda self, manifests: [] if self.applied else list(manifests),
+            UnappliedObjects: lambda self, **_: [] if self.applied else ["nothing yet"],
         }
     )
 

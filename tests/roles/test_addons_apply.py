@@ -5,7 +5,16 @@ from typing import Any
 import pytest
 import yaml
 
-from k8sfromscratch.roles.addons.apply import ANNOTATION, LAST_APPLIED, method_for, missing_pods
+from k8sfromscratch.provisioning.sections.nodes import format_taint, parse_taints
+from k8sfromscratch.roles.addons import build_removal
+from k8sfromscratch.roles.addons.apply import (
+    ANNOTATION,
+    LAST_APPLIED,
+    MASTER_ROLE,
+    build_node_patch,
+    method_for,
+    missing_pods,
+)
 from k8sfromscratch.roles.addons.gateway_api import build_definitions
 from k8sfromscratch.roles.lib.files import render
 
@@ -88,3 +97,49 @@ def test_an_edited_corefile_remains(manager: str, method: str | None) -> None:
 def test_missing_pods_of_an_addon_are_reported(kind: str, status: dict[str, int], problem: str | None) -> None:
     workload = {"kind": kind, "metadata": {"name": "dns", "generation": 2}, "spec": {"replicas": 2}, "status": status}
     assert missing_pods(workload) == problem
+
+
+def test_an_addon_that_is_turned_off_is_deleted_unless_a_user_has_replaced_it() -> None:
+    removals = list(yaml.safe_load_all(build_removal(render("manifests/metrics.yaml.j2"))))
+    assert [manifest["kind"] for manifest in removals] == ["ClusterRole", "APIService", "APIService"]
+    replaced = live(**{ANNOTATION: "older", LAST_APPLIED: "{}"})
+    assert [method_for(removals[0], DIGEST, there) for there in (OLDER, None, replaced)] == ["DELETE", None, None]
+
+
+def node(labels: dict[str, str], *taints: str) -> dict[str, Any]:
+    return {"metadata": {"labels": labels}, "spec": {"taints": parse_taints(taints)}}
+
+
+def follow(manifest: dict[str, Any], there: dict[str, Any]) -> dict[str, Any]:
+    """Returns the Node after its patch, and checks that a second patch is not necessary."""
+    patch = build_node_patch(manifest, there)
+    assert patch is not None
+    merged = {key: there["metadata"].get(key, {}) | patch["metadata"][key] for key in ("labels", "annotations")}
+    metadata = {key: {k: v for k, v in values.items() if v is not None} for key, values in merged.items()}
+    after = {"metadata": metadata, "spec": patch["spec"]}
+    assert build_node_patch(manifest, after) is None
+    return after
+
+
+def summarize(there: dict[str, Any]) -> tuple[dict[str, str], list[str]]:
+    return there["metadata"]["labels"], [format_taint(taint) for taint in there["spec"]["taints"]]
+
+
+def test_a_node_follows_its_manifest_and_keeps_the_labels_and_taints_of_others() -> None:
+    there = node({"team": "a"}, "repair:NoExecute")
+    assert build_node_patch(node({}), there) is None
+    there = follow(node({"disk": "ssd", "zone": "1"}, "gpu=a:NoSchedule", "slow:PreferNoSchedule"), there)
+    there = follow(node({"zone": "2"}, "gpu=b:NoSchedule"), there)
+    assert summarize(there) == ({"team": "a", "zone": "2"}, ["repair:NoExecute", "gpu=b:NoSchedule"])
+    there["spec"]["taints"].pop()
+    assert summarize(follow(node({"zone": "2"}, "gpu=b:NoSchedule"), there))[1][-1] == "gpu=b:NoSchedule"
+    assert summarize(follow(node({}), there)) == ({"team": "a"}, ["repair:NoExecute"])
+
+
+def test_the_taint_of_a_master_does_not_return_after_a_user_has_removed_it() -> None:
+    master = node({MASTER_ROLE: ""}, f"{MASTER_ROLE}:NoSchedule")
+    there = follow(master, node({}))
+    assert summarize(there) == summarize(master)
+    assert summarize(follow(node({}), there)) == ({}, [])
+    there["spec"]["taints"] = []
+    assert build_node_patch(master, there) is None

@@ -131,7 +131,13 @@ def test_the_settings_of_a_cluster_are_read_from_its_units(
     command = ReadInstallation.command(ReadInstallation(), timeout_s=1).replace("/etc/systemd/system", str(tmp_path))
     done = subprocess.run(["sh", "-c", command], capture_output=True, text=True, timeout=60, check=True)
     found = installation.parse(done.stdout.splitlines()).settings
-    assert found == {"cluster_domain": domain, "dns_address": "10.9.0.10", "pod_cidr": pods, "service_cidr": services}
+    assert found == {
+        "cluster_domain": domain,
+        "dns_address": "10.9.0.10",
+        "pod_cidr": pods,
+        "service_cidr": services,
+        "cni": "none",
+    }
 
 
 def test_a_route_that_overlaps_a_range_is_reported_once() -> None:

@@ -126,7 +126,7 @@ def test_only_the_first_master_applies_the_add_ons(machines: list[Machine]) -> N
     first = run(machines, 0, addons, addons.addons, image=image)
     second = run(machines, 1, addons, addons.addons, image=image)
     assert first.applied and not second.applied
-    assert first.contents["/etc/kubernetes/manifests.d/masters.yaml"].count(b"kind: Node") == 3
+    assert first.contents["/etc/kubernetes/manifests.d/masters.yaml"].count(b"NoSchedule") == 3
     assert server_of(second, "admin.conf") == "https://192.0.2.12:6443"
 
 

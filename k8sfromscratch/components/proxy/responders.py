@@ -7,15 +7,13 @@ Both use packet sockets, since no interface has the addresses. The kernel would 
 import ctypes
 import socket
 import struct
-from collections.abc import Collection, Iterator
+from collections.abc import Collection
 from typing import Protocol
 
 from k8sfromscratch.core.network.families import select_family
 from k8sfromscratch.core.network.load_balancers import arp, ndp
+from k8sfromscratch.linux.broadcasts import PACKET_MAX_BYTES, receive
 
-PACKETS_PER_STEP_MAX = 1000
-"""Under a flood of packets, the speaker still sends its heartbeats."""
-PACKET_MAX_BYTES = 2048
 _SO_ATTACH_FILTER = 26
 
 
@@ -106,15 +104,6 @@ class NdpResponder:
     def close(self) -> None:
         self._socket.close()
         self._member.close()
-
-
-def receive(source: socket.socket) -> Iterator[bytes]:
-    """Yields the packets that have arrived. Raises OSError if the interface is down or removed."""
-    for _ in range(PACKETS_PER_STEP_MAX):
-        try:
-            yield source.recv(PACKET_MAX_BYTES)
-        except BlockingIOError:
-            return
 
 
 def _open_packets(interface: str, ethernet_type: int, program: bytes = b"") -> socket.socket:

@@ -12,7 +12,6 @@ Heartbeats are IPv4 broadcasts, also for IPv6 addresses. The node's interface th
 import asyncio
 import contextlib
 import logging
-import os
 import select
 import socket
 import threading
@@ -20,15 +19,15 @@ import time
 from collections.abc import Callable, Collection
 from contextlib import closing
 
-from k8sfromscratch.components.proxy.responders import ArpResponder, NdpResponder, Responder, receive
+from k8sfromscratch.components.proxy.responders import ArpResponder, NdpResponder, Responder
 from k8sfromscratch.core.network.families import get_version
 from k8sfromscratch.core.network.load_balancers.announcer import Announcer, Heartbeat
+from k8sfromscratch.linux.broadcasts import EVERYONE, open_receiver, open_sender, receive
 
 log = logging.getLogger(__name__)
 
 PORT = 7947
 """UDP port of the heartbeats. MetalLB uses the previous one."""
-EVERYONE = "255.255.255.255"
 
 
 class Speaker:
@@ -93,7 +92,8 @@ class Speaker:
     def _speak(self, on_change: Callable[[list[str], list[str]], None]) -> None:
         with contextlib.ExitStack() as stack:
             responders: dict[int, Responder] = {4: stack.enter_context(closing(ArpResponder(self._interface)))}
-            receiver, sender = (stack.enter_context(made) for made in (self._open_receiver(), self._open_sender()))
+            receiver = stack.enter_context(open_receiver(self._interface, PORT))
+            sender = stack.enter_context(open_sender(self._interface))
             announcer = Announcer(self._node, time.monotonic())
             poll = select.poll()
             for source in (responders[4], receiver, self._wake_reader):
@@ -127,21 +127,3 @@ class Speaker:
                     responder.answer()
             for heartbeat in announcer.release_all():
                 sender.sendto(heartbeat.encode(), (EVERYONE, PORT))
-
-    def _open_receiver(self) -> socket.socket:
-        """Opens a socket that receives only broadcasts of the node's network. Pods cannot send those."""
-        opened = self._open_udp()
-        opened.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        opened.bind((EVERYONE, PORT))
-        opened.setblocking(False)
-        return opened
-
-    def _open_sender(self) -> socket.socket:
-        opened = self._open_udp()
-        opened.setsockopt(socket.SOL_SOCKET, socket.SO_BROADCAST, 1)
-        return opened
-
-    def _open_udp(self) -> socket.socket:
-        opened = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-        opened.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, os.fsencode(self._interface))
-        return opened

@@ -81,7 +81,7 @@ class Provider(ABC):
         """Returns the data that the roles read for each machine."""
         return self.spec.build_host_data(
             self.spec.name,
-            self.spec.api_address,
+            self.spec.machines[0].address,
             self.directory,
             patience=self.patience,
             node_monitor_grace_period_s=self.node_monitor_grace_period_s,

@@ -103,7 +103,7 @@ def play(needs: Callable[..., None], tmp_path: Path) -> Any:
                 client = Client(DirectTransport(server.handle, LOOPBACK))
                 await client.create(NODES, {"metadata": {"name": "node-1"}, "spec": {"podCIDR": "10.244.1.0/24"}})
                 await client.create(SERVICE_ACCOUNTS, {"metadata": {"name": "default"}}, namespace="default")
-                for manifest in yaml.safe_load_all(render("manifests/masters.yaml.j2", masters=[])):
+                for manifest in yaml.safe_load_all(render("manifests/masters.yaml.j2", nodes=[])):
                     await client.create(RESOURCES[manifest["kind"]], manifest)
                 flanneld = Client(DirectTransport(server.handle, UserInfo("system:kube-proxy", groups=GROUPS)))
                 await story(Node(client, flanneld, servers, tmp_path))

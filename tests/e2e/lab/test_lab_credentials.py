@@ -14,7 +14,7 @@ def test_no_credentials_on_a_worker_can_change_another_node(lab: Lab, tmp_path: 
     # find fails if the kubelet removes a pod's directory meanwhile. The assertion shows that the search has worked.
     files = lab.ssh(mine, "find / -xdev -name '*.kubeconfig' -o -xdev -path '/etc/kubernetes/*.conf'; true").split()
     assert "/etc/kubernetes/kubelet.kubeconfig" in files
-    server = f"--server=https://{lab.spec.api_address}:6443"
+    server = f"--server=https://{lab.spec.machines[0].address}:6443"
     for file in files:
         copy = tmp_path / "kubeconfig"
         copy.touch(mode=0o600)

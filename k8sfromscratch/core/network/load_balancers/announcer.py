@@ -14,7 +14,7 @@ failover. The other nodes only listen:
 - A node that was suspended for SILENCE_S releases its addresses, because others may hold them. It listens for SILENCE_S
   before it takes any.
 
-`components.proxy.speaker` receives and sends the packets.
+`components.proxy.speaker` and `components.api_address` receive and send the packets.
 """
 
 import hashlib
