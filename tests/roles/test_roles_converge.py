@@ -159,7 +159,7 @@ def test_addons(master: Machine, worker: Machine) -> None:
     for text in (administrator.read_text(), master.contents["/etc/kubernetes/admin.conf"].decode()):
         assert groups_of(text) == ["kubeadm:cluster-admins"]
     assert groups_of(master.contents["/etc/kubernetes/super-admin.conf"].decode()) == ["system:masters"]
-    assert b"name: master-1" in master.contents["/etc/kubernetes/manifests.d/masters.yaml"], (
+    assert b'name: "master-1"' in master.contents["/etc/kubernetes/manifests.d/masters.yaml"], (
         "a node may not label itself control-plane"
     )
     assert b"image: docker.io/k8sfromscratch/addons:1" in master.contents["/etc/kubernetes/manifests.d/dns.yaml"]
