@@ -1,19 +1,24 @@
 """Measures the time of `make lab` until the cluster's DNS works, for nspawn machines with cached images and wheels.
 Measures the first deployment, and a second one without changes.
 
-    python benchmarks/bench_lab.py [--workers 2] [--runs 3] [--json FILE]
+    python benchmarks/bench_lab.py [--workers 2] [--runs 3] [--baseline CHECKOUT] [--many-workers 20] [--json FILE]
+
+`--baseline` is a checkout of commit e59b4d1d with its `.venv`. Its runs alternate with those of this checkout.
+`--many-workers` also measures runs without changes in a larger lab, in which each machine needs 400 MB of memory.
 
 Needs root. It creates a separate lab (LAB_NAME, LAB_MACHINE_CIDR) and removes it at the end. An additional first run
-fills the caches and is not counted. Exits with 1 if a median exceeds its target.
+fills the caches and is not counted. Exits with 1 if a ratio of medians exceeds its target.
 """
 
 import argparse
 import json
 import os
+import re
 import subprocess
 import sys
 import tempfile
 import time
+from collections import Counter, defaultdict
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
@@ -21,7 +26,8 @@ from rich.console import Console
 from rich.table import Table
 
 ROOT = Path(__file__).resolve().parents[1]
-WANTED_S = {"first": 20.0, "again": 10.0}
+TARGETS = (("first", "baseline first", 0.5), ("again", "baseline again", 0.4), ("many again", "again", 4.0))
+"""A kind of run, the kind that it is compared with, and the largest ratio of their times."""
 OWN = {
     "LAB_NAME": os.environ.get("LAB_NAME", "kfsben"),
     "LAB_MACHINE_CIDR": os.environ.get("LAB_MACHINE_CIDR", "10.88.0.0/24"),
@@ -46,8 +52,9 @@ class Run:
 class Lab:
     """A lab in its own directory, so that the checkout's lab is not changed."""
 
-    def __init__(self, directory: Path, workers: int) -> None:
-        self.directory = directory
+    def __init__(self, directory: Path, workers: int, checkout: Path = ROOT) -> None:
+        self.directory, self.checkout = directory, checkout
+        self.python = sys.executable if checkout == ROOT else str(checkout / ".venv" / "bin" / "python")
         self.environment = {
             **os.environ,
             **OWN,
@@ -58,8 +65,8 @@ class Lab:
 
     def command(self, *words: str) -> None:
         subprocess.run(
-            [sys.executable, "-m", "k8sfromscratch.lab", *words],
-            cwd=ROOT,
+            [self.python, "-m", "k8sfromscratch.lab", *words],
+            cwd=self.checkout,
             env=self.environment,
             stdin=subprocess.DEVNULL,
             stdout=subprocess.DEVNULL,
@@ -79,6 +86,14 @@ class Lab:
             first, last = phases.get(span["phase"], (span["from_s"], 0.0))
             phases[span["phase"]] = first, max(last, span["from_s"] + span["took_s"])
         return Run(what, took_s, host_cpu_s, self._machines_cpu_s() - machines, phases)
+
+    def count_round_trips(self) -> dict[str, int]:
+        """Returns the number of commands on each machine in a run without changes."""
+        command = [self.python, "-m", "pyinfra", "inventories/lab.py", "deploy.py", "--yes", "--debug"]
+        done = subprocess.run(
+            command, cwd=self.checkout, env=self.environment, capture_output=True, text=True, check=True
+        )
+        return dict(sorted(Counter(re.findall(r"Running command on @lab/(\S+):", done.stderr)).items()))
 
     def _machines_cpu_s(self) -> float:
         """Returns the machines' processor time from their cgroups. It is 0 on hosts without the v1 controller that
@@ -103,10 +118,39 @@ def table(run: Run) -> Table:
     return shown
 
 
+def measure(directory: Path, arguments: argparse.Namespace, console: Console) -> dict[str, list[Run]]:
+    """Returns the runs of each kind. All labs have the same name, so only one exists at a time."""
+    labs = {"": Lab(directory / "lab", arguments.workers)}
+    if arguments.baseline:
+        labs["baseline "] = Lab(directory / "baseline", arguments.workers, arguments.baseline.resolve())
+    runs: dict[str, list[Run]] = defaultdict(list)
+    for number in range(1 + arguments.runs):
+        for prefix, lab in labs.items():
+            try:
+                if number == 0:
+                    lab.command("up")
+                    console.print(f"{prefix}round trips without changes: {lab.count_round_trips()}")
+                else:
+                    for what in (f"{prefix}first", f"{prefix}again"):
+                        runs[what].append(lab.up(what))
+            finally:
+                lab.command("down")
+    if arguments.many_workers:
+        lab = Lab(directory / "lab", arguments.many_workers)
+        try:
+            lab.command("up")
+            runs["many again"] = [lab.up(f"again with {arguments.many_workers} workers") for _ in range(arguments.runs)]
+        finally:
+            lab.command("down")
+    return runs
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--workers", type=int, default=2)
     parser.add_argument("--runs", type=int, default=3)
+    parser.add_argument("--baseline", type=Path)
+    parser.add_argument("--many-workers", type=int)
     parser.add_argument("--json", type=Path)
     arguments = parser.parse_args()
     if os.geteuid() != 0:
@@ -114,29 +158,24 @@ def main() -> int:
         return 2
     console = Console(width=100, highlight=False)
     with tempfile.TemporaryDirectory(prefix="kfs-bench-", dir="/var/tmp") as directory:
-        lab = Lab(Path(directory) / "lab", arguments.workers)
-        runs: dict[str, list[Run]] = {what: [] for what in WANTED_S}
-        try:
-            lab.command("up")
-            for _ in range(arguments.runs):
-                lab.command("down")
-                for what, times in runs.items():
-                    times.append(lab.up(what))
-        finally:
-            lab.command("down")
+        runs = measure(Path(directory), arguments, console)
     if arguments.json is not None:
         arguments.json.write_text(
             json.dumps({what: [asdict(run) for run in times] for what, times in runs.items()}, indent=1) + "\n"
         )
-    slow = 0
+    medians_s = {}
     for what, times in runs.items():
         times.sort(key=lambda run: run.took_s)
         middle = times[len(times) // 2]
+        medians_s[what] = middle.took_s
         console.print(table(middle))
-        console.print(
-            f"median of {', '.join(f'{run.took_s:.1f}' for run in times)} s; target at most {WANTED_S[what]:.0f} s\n"
-        )
-        slow += middle.took_s > WANTED_S[what]
+        console.print(f"median of {', '.join(f'{run.took_s:.1f}' for run in times)} s\n")
+    slow = 0
+    for what, other, ratio_max in TARGETS:
+        if what in medians_s and other in medians_s:
+            ratio = medians_s[what] / medians_s[other]
+            console.print(f"{what} / {other}: {ratio:.2f}; target at most {ratio_max:g}")
+            slow += ratio > ratio_max
     return 1 if slow else 0
 
 

@@ -45,6 +45,18 @@ CROSS_CERTIFICATES_MAX = 3
 ENCRYPTION_KEY_BYTES = 32
 
 
+def ensure_certificates(directory: Path, spec: str) -> dict[str, str]:
+    """Creates and renews the files of a specification (JSON). Returns the reason for each, by its relative path.
+
+    Raises LabError and OSError.
+    """
+    try:
+        changes = ensure(directory, PkiSpec.model_validate_json(spec), datetime.now(UTC))
+    except (pki.PkiError, ValueError) as error:
+        raise LabError(f"creating the certificates failed: pki: {error}") from error
+    return {change.path: change.reason for change in changes}
+
+
 def read_key_set(directory: Path) -> KeySet | None:
     """Returns the keys, or None if the directory has no CA. Raises LabError and OSError."""
     if not directory.is_dir():

@@ -2,7 +2,7 @@
 
 Each deployment checks them, and copies them to the machines that need them.
 
-`build_pki_spec` lists them. `python -m k8sfromscratch.components.pki` creates missing and renews expiring certificates in
+`build_pki_spec` lists them. `components.pki` creates missing and renews expiring certificates in
 the directory `pki_directory` of the inventory's data. It does not change other files, so machines only see real
 changes. Only root can read the CAs' private keys on the masters (`copies`), and workers never get them. The controller
 manager reads that of `signer-ca` to sign approved certificate requests, and the apiserver accepts its certificates from
@@ -241,7 +241,14 @@ def get_lifetime() -> timedelta:
 
 def get_keys() -> KeySet:
     """Returns the keys that this run deploys. The first call creates missing keys and certificates."""
-    return ensure_keys(host.data.pki_directory, json.dumps(build_pki_spec(), indent=1))
+    return ensure_keys(host.data.pki_directory, _dump_spec())
+
+
+def _dump_spec() -> str:
+    """Builds the specification once for each host, because it reads the data of all hosts."""
+    if getattr(host.data, "pki_spec", None) is None:
+        host.data.pki_spec = json.dumps(build_pki_spec(), indent=1)
+    return str(host.data.pki_spec)
 
 
 def _read_pki_file(file: str) -> str:
@@ -255,7 +262,7 @@ def _read_trusted(file: str) -> str:
 
 def _build_renewable(name: str, path: str, content: str, **attributes: Any) -> File:
     """Returns a file that contains the certificate `name`."""
-    (authority,) = [each["authority"] for each in build_pki_spec()["certificates"] if each["name"] == name]
+    (authority,) = [each["authority"] for each in json.loads(_dump_spec())["certificates"] if each["name"] == name]
     issuer = get_keys().files[f"{authority}.crt"]
     return CertificateFile(path, content, issuer=issuer, lifetime=get_lifetime(), **attributes)
 

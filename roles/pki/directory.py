@@ -1,10 +1,7 @@
 """The control host's `pki` directory during one run. A dry run works on a temporary copy of it."""
 
 import atexit
-import json
 import shutil
-import subprocess
-import sys
 import tempfile
 import threading
 from collections.abc import Iterator
@@ -16,7 +13,7 @@ from pyinfra.api.exceptions import PyinfraError
 
 from k8sfromscratch.core.lifecycle.keys import SPEC, KeySet
 from k8sfromscratch.provisioning.errors import LabError
-from k8sfromscratch.provisioning.keys import install_key_set, read_key_set, record_changes
+from k8sfromscratch.provisioning.keys import ensure_certificates, install_key_set, read_key_set, record_changes
 from k8sfromscratch.provisioning.permissions import make_private
 from k8sfromscratch.roles.lib.plan import THIS_HOST, announce, is_dry_run
 
@@ -60,13 +57,13 @@ def replace_keys(directory: str, keys: KeySet) -> None:
 def _ensure(directory: str, spec: str) -> KeySet:
     place = locate(directory)
     read_key_set(place)  # completes an interrupted change
-    command = [sys.executable, "-m", "k8sfromscratch.components.pki", "ensure", f"--dir={place}", "--spec=/dev/stdin"]
-    result = subprocess.run(command, input=spec, capture_output=True, text=True, check=False)
-    if result.returncode != 0:
-        raise PyinfraError(f"creating the certificates failed: {result.stderr.strip().replace(str(place), directory)}")
-    for change in json.loads(result.stdout)["changed"] if is_dry_run() else ():
-        file = Path(directory, change["path"])
-        announce("update" if file.exists() else "create", str(file), change["reason"], machine=THIS_HOST)
+    try:
+        reasons = ensure_certificates(place, spec)
+    except LabError as error:
+        raise PyinfraError(str(error).replace(str(place), directory)) from error
+    for path, reason in reasons.items() if is_dry_run() else ():
+        file = Path(directory, path)
+        announce("update" if file.exists() else "create", str(file), reason, machine=THIS_HOST)
     (place / SPEC).write_text(spec)
     for name in _UNWANTED:
         (place / name).unlink(missing_ok=True)

@@ -12,6 +12,7 @@ from k8sfromscratch.roles.lib.component import PYTHON
 from k8sfromscratch.roles.lib.facts import Files, Units
 from k8sfromscratch.roles.lib.files import announce_files, is_as_wanted, render
 from k8sfromscratch.roles.lib.plan import announce
+from k8sfromscratch.roles.lib.read_ahead import read_fact, reads
 from k8sfromscratch.roles.lib.role import role, select_defaults
 from k8sfromscratch.roles.lib.services import UNIT_DIRECTORY, UNIT_MODE, unit
 from k8sfromscratch.roles.pki import get_lifetime
@@ -40,13 +41,19 @@ def renewal() -> None:
     )
 
 
+@reads(
+    lambda units: {
+        Files: [f"{UNIT_DIRECTORY}/{name}" for name in units],
+        Units: [name for name in units if name.endswith(".timer")],
+    }
+)
 @operation()
 def timer(units: dict[str, str]) -> Generator[Steps, None, None]:
     """Writes a service and its timer (name → text), and starts the timer."""
     wanted = [File(f"{UNIT_DIRECTORY}/{name}", text, UNIT_MODE, has_secrets=False) for name, text in units.items()]
     (name,) = [each for each in units if each.endswith(".timer")]
-    present = host.get_fact(Files, paths=[file.path for file in wanted])
-    found = host.get_fact(Units, units=[name])[name]
+    present = read_fact(Files, paths=[file.path for file in wanted])
+    found = read_fact(Units, units=[name])[name]
     changed = [file for file in wanted if not is_as_wanted(file, present.get(file.path))]
     if changed or found.needs_reload or not (found.active and found.enabled):
         announce_files(changed, present)
