@@ -20,6 +20,7 @@ from k8sfromscratch.roles.pki import pki
 from k8sfromscratch.roles.preflight import has_passed, preflight
 from k8sfromscratch.roles.registry import registry
 from k8sfromscratch.roles.renewal import renewal
+from k8sfromscratch.roles.reset import remember
 from k8sfromscratch.roles.rollout import finish_rollout, is_first_installation, is_partial_upgrade, rollout
 from k8sfromscratch.roles.runtime import runtime
 
@@ -29,6 +30,7 @@ def cluster() -> None:
     preflight()
     if not has_passed():
         return
+    remember()
     hooked(base)()
     hooked(pki)()
     if "masters" in host.groups:

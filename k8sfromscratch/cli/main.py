@@ -16,6 +16,7 @@ from importlib import import_module
 COMMANDS = {
     "version": ("version", "print the versions"),
     "cluster": ("cluster", "create, change and remove clusters on machines, from a cluster file"),
+    "completion": ("completion", "print the script that completes the commands of kfs in a shell"),
     "status": ("status", "show the state of a cluster; exit code 1 if something needs attention"),
     "why": ("inspection.why", "explain the state of an object in one sentence, with a remedy"),
     "what-if": ("inspection.what_if", "predict on which node a pod would run, without creating it"),

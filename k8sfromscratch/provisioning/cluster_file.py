@@ -1,7 +1,7 @@
 """Reads a cluster file, and finds the line for each error in it.
 
     text ─► values ─► `ClusterSpec` (a lab) or `OwnMachines`, which validate them
-         └► lines     ("workers", 0, "name") → 7
+         └► lines     ("workers", "0", "name") → 7
 
 Paths in the file are relative to its directory. A copy from `save` has a link to the original next to it, so that its
 paths keep their meaning.
@@ -24,8 +24,8 @@ from k8sfromscratch.provisioning.settings import describe_problem
 OWN_PROVIDER = "ssh"
 """The value of `provider` for the user's own machines."""
 
-Location = tuple[str | int, ...]
-"""The keys and indexes that lead to a value, as in pydantic's errors."""
+Location = tuple[str, ...]
+"""The keys and indexes that lead to a value."""
 
 
 @dataclass(frozen=True)
@@ -92,7 +92,7 @@ class ClusterFile:
 
         An error about several fields has no location. It gets the line of the first field or value that it mentions.
         """
-        location = tuple(problem["loc"])
+        location = tuple(map(str, problem["loc"]))
         found = [self.lines.get(location[:length]) for length in range(len(location), 0, -1)]
         if not location:
             words = (word.rstrip(".:") for word in re.findall(r"[\w./:-]{3,}", describe_problem(problem)))
@@ -129,7 +129,7 @@ def _index(path: Path, node: yaml.Node, at: Location, lines: dict[Location, int]
             _index(path, value, location, lines, word_lines)
     elif isinstance(node, yaml.SequenceNode):
         for position, item in enumerate(node.value):
-            lines[*at, position] = item.start_mark.line + 1
-            _index(path, item, (*at, position), lines, word_lines)
+            lines[*at, str(position)] = item.start_mark.line + 1
+            _index(path, item, (*at, str(position)), lines, word_lines)
     elif at != ("provider",):
         word_lines[node.value] = node.start_mark.line + 1

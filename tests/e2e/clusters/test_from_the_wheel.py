@@ -1,0 +1,82 @@
+"""Follows the tutorial "From three machines to an application" in a new Debian root that has only the wheel.
+
+The reader is an unprivileged user, and the machines are plain servers. After `destroy`, they are as before.
+"""
+
+import os
+import re
+import shutil
+import sys
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+import pytest
+
+from k8sfromscratch.provisioning.paths import ROOT
+from tests.docs.pages import Reader, follow
+from tests.e2e.clusters.conftest import DIRECTORY, IS_KEPT, Clusters, run
+from tests.e2e.clusters.machine_state import compare, read_state
+from tests.support.clean_root import ENTER, PATH, copy_download_settings, make_clean_root
+
+TUTORIAL = ROOT / "docs" / "tutorials" / "three_machines.md"
+USER_ID, HOME = 4321, Path("/srv/reader")
+ADDRESSES = {"192.0.2.11": "master-1", "192.0.2.21": "worker-1", "192.0.2.22": "worker-2"}
+TIMEOUT_S = 1800
+
+
+@pytest.fixture(scope="module")
+def root(needs: Callable[..., None]) -> Iterator[Path]:
+    """Debian with what the tutorial asks for."""
+    needs("mmdebstrap", "unshare", root=True)
+    directory = DIRECTORY / "clean-root"
+    if not (IS_KEPT and directory.exists()):
+        shutil.rmtree(directory, ignore_errors=True)
+        DIRECTORY.mkdir(parents=True, exist_ok=True)
+        make_clean_root(directory, "python3-venv,openssh-client,curl")
+        run(["chroot", str(directory), "useradd", f"--uid={USER_ID}", f"--home-dir={HOME}", "reader"])
+    yield directory
+    if not IS_KEPT:
+        shutil.rmtree(directory)
+
+
+@pytest.fixture
+def home(root: Path) -> Path:
+    """The reader's home directory, with the wheel. Only the cache of an earlier test remains."""
+    directory = root / HOME.relative_to("/")
+    directory.mkdir(exist_ok=True)
+    for entry in directory.iterdir():
+        if entry.name != ".cache":
+            shutil.rmtree(entry) if entry.is_dir() else entry.unlink()
+    run([sys.executable, "-m", "pip", "wheel", "--quiet", "--no-deps", f"--wheel-dir={directory}", str(ROOT)])
+    return directory
+
+
+def follow_as_user(text: str, root: Path, tmp_path: Path, **variables: str) -> None:
+    run(["chown", "--recursive", f"{USER_ID}:{USER_ID}", str(root / HOME.relative_to("/"))])
+    page = tmp_path / TUTORIAL.name
+    page.write_text(re.sub(r"<!-- not run: .* -->", "", text))
+    drop = ("setpriv", f"--reuid={USER_ID}", f"--regid={USER_ID}", "--clear-groups")
+    enter = ("unshare", "--mount", "--propagation=private", "sh", "-ec", ENTER, str(root), *drop)
+    environment = {"HOME": str(HOME), "PATH": PATH, **copy_download_settings(root), **variables}
+    follow(page, Reader(HOME, environment, root, enter, TIMEOUT_S))
+
+
+def test_an_unprivileged_user_deploys_to_own_machines_and_restores_them(
+    clusters: Clusters, root: Path, home: Path, tmp_path: Path
+) -> None:
+    machines = clusters.boot(workers=2, release="trixie")
+    before = {name: read_state(machines, name) for name in machines.addresses}
+    (home / ".ssh").mkdir(mode=0o700)
+    for file in (machines.key, machines.known_hosts):
+        shutil.copy(file, home / ".ssh")
+    text = TUTORIAL.read_text()
+    for example, name in ADDRESSES.items():
+        text = text.replace(example, machines.addresses[name])
+
+    follow_as_user(text, root, tmp_path)
+
+    assert {name: compare(state, read_state(machines, name)) for name, state in before.items()} == {
+        name: [] for name in before
+    }
+    assert "kfs-demo" not in (home / ".kube" / "config").read_text()
+    assert os.listdir(home / ".local/state/k8sfromscratch/clusters") == []
