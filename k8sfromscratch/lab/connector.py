@@ -7,12 +7,13 @@ This lets `pyinfra inventories/lab.py deploy.py` create a complete lab. pyinfra 
 in parallel. A dry run starts no machine. It marks the host as absent, and all its facts are empty.
 """
 
+import shlex
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 from pyinfra import logger
-from pyinfra.api.command import QuoteString, StringCommand
+from pyinfra.api.command import StringCommand
 from pyinfra.api.exceptions import ConnectError, InventoryError
 from pyinfra.connectors.ssh import SSHConnector
 from pyinfra.connectors.util import CommandOutput
@@ -88,12 +89,14 @@ class LabConnector(SSHConnector):
             if isinstance(filename_or_io, str)
             else None
         )
-        if visible_path is None:
-            return super().put_file(filename_or_io, remote_filename, *more, **arguments)
-        succeeded, _ = self.run_shell_command(
-            StringCommand("ln", "--symbolic", "--force", QuoteString(visible_path), QuoteString(remote_filename))
-        )
-        return succeeded
+        if visible_path is not None:
+            # A machine that another installation of this package has started sees the cache of that one.
+            source, target = shlex.quote(visible_path), shlex.quote(remote_filename)
+            if self.run_shell_command(StringCommand(f"rm -f {target} && test -f {source} && ln -s {source} {target}"))[
+                0
+            ]:
+                return True
+        return super().put_file(filename_or_io, remote_filename, *more, **arguments)
 
 
 def _get_provider(spec: ClusterSpec) -> Provider:

@@ -20,6 +20,7 @@ SUBCOMMANDS = {
     "init": ("init", "write a cluster file"),
     "plan": ("plan", "list what `apply` would change, and change nothing"),
     "apply": ("apply", "create the cluster, or change it so that it matches the file"),
+    "rollback": ("rollback", "return to the version before the last upgrade"),
     "destroy": ("destroy", "remove the cluster with all its data; own machines remain, without our software"),
     "list": ("listing", "list the clusters of this user"),
     "stop": ("stop", "shut the machines of a lab down; their disks remain"),

@@ -23,6 +23,7 @@ from k8sfromscratch.components.kubelet.dra.drivers import ClaimFailed
 from k8sfromscratch.components.kubelet.pods.container_probes import ContainerProbes
 from k8sfromscratch.components.kubelet.pods.context import Context
 from k8sfromscratch.components.kubelet.pods.pod_actions import STEP_RETRY_S, PodActions, StepFailed
+from k8sfromscratch.components.kubelet.pods.pod_network import wait_for_network
 from k8sfromscratch.components.kubelet.pods.pod_observer import PodObserver
 from k8sfromscratch.components.kubelet.pods.pod_reporter import PodReporter
 from k8sfromscratch.components.kubelet.sources.objects import FRESH_S, REFRESH_S
@@ -383,6 +384,7 @@ class PodWorker:
     async def _perform(self, action: Action) -> None:
         match action:
             case CreateSandbox(attempt):
+                await wait_for_network(self._context, self._pod)
                 await self._set_up_volumes(FRESH_S)
                 await self._actions.prepare_claims(self._pod)
                 await self._actions.create_sandbox(self._allocated(), attempt)
