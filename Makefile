@@ -11,6 +11,11 @@ TEST_PACKAGES := $(LAB_PACKAGES) etcd-server etcd-client containerd docker.io ru
 	busybox-static qemu-utils nginx libnginx-mod-http-lua libnginx-mod-stream chromium wireguard-tools wireguard-go
 LIBVIRT_PACKAGES := $(IMAGE_PACKAGES) e2fsprogs iproute2 openssh-client qemu-system-x86 qemu-utils libvirt-daemon-system libvirt-daemon-driver-qemu libvirt-clients dnsmasq-base iptables
 VM_PACKAGES := $(LIBVIRT_PACKAGES) vagrant vagrant-libvirt
+# What `make lab` installs for each provider. Docker needs nothing.
+PROVIDER := $(or $(LAB_PROVIDER),$(shell sed -n 's/^provider: *\([a-z]*\).*/\1/p' inventories/lab.yaml),nspawn)
+PACKAGES_nspawn := $(LAB_PACKAGES)
+PACKAGES_libvirt := $(LIBVIRT_PACKAGES)
+TARGETS_libvirt := libvirt-python
 # Directory for downloaded kubectl and helm, used if they are not installed.
 export PATH := $(PATH):$(CURDIR)/.cache/bin
 CONSOLE := k8sfromscratch/cli/console/assets/index.html
@@ -59,13 +64,8 @@ libvirt-python: venv # install the Python bindings that the libvirt provider nee
 	@tools/libvirt-python $(BIN)/python
 
 lab: ## create and start a local cluster, or apply a changed configuration
-ifeq ($(LAB_PROVIDER),libvirt)
-	@tools/system-packages $(LIBVIRT_PACKAGES)
-	@$(MAKE) --no-print-directory libvirt-python
-else
-	@tools/system-packages $(LAB_PACKAGES)
-	@$(MAKE) --no-print-directory venv
-endif
+	$(if $(PACKAGES_$(PROVIDER)),@tools/system-packages $(PACKAGES_$(PROVIDER)))
+	@$(MAKE) --no-print-directory venv $(TARGETS_$(PROVIDER))
 	@$(BIN)/python -m k8sfromscratch.lab up
 
 lab-down: venv ## remove the local cluster with its machines, bridge and firewall rules

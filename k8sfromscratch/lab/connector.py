@@ -45,8 +45,10 @@ class LabConnector(SSHConnector):
         except LabError as error:
             raise InventoryError(str(error)) from error
         for machine in machines:
+            access = provider_for(spec).access(machine)
             data = {
-                "ssh_hostname": str(machine.address),
+                "ssh_hostname": access.address,
+                "ssh_port": access.port,
                 "ssh_user": "root",
                 "ssh_key": str(keys.KEY_FILE),
                 "ssh_known_hosts_file": str(keys.KNOWN_HOSTS),

@@ -11,15 +11,18 @@ wrong value, `make lab-down` would search for other machines, find none, and los
 
 from collections.abc import Mapping
 
-from k8sfromscratch.lab.record import LabRecord
+from k8sfromscratch.lab.record import LAB_DIR, LabRecord
 from k8sfromscratch.lab.spec import ClusterSpec, load_spec
-from k8sfromscratch.provisioning.errors import SpecError
+from k8sfromscratch.provisioning.errors import LabError, SpecError
 
 FIELDS = ("provider", "name", "machine_cidr", "masters", "runtime", "backend", "cni")
 CLUSTER_FIELDS = ("pod_cidr", "service_cidr", "cluster_domain", "ip_families", "pod_cidr_ipv6", "service_cidr_ipv6")
 """Not in the record if release c1b8014 created the lab. The preflight then compares them with the services on the
 machines.
 """
+
+RESTORING = LAB_DIR / "restoring"
+"""Exists while `lab.snapshots` replaces the machines and keys."""
 
 
 def load(record: LabRecord) -> Mapping[str, str]:
@@ -37,7 +40,9 @@ def load_existing_spec() -> ClusterSpec:
 
 
 def check(spec: ClusterSpec) -> None:
-    """Raises SpecError if the lab was created with other values."""
+    """Raises SpecError if the lab was created with other values, and LabError if it is partly restored."""
+    if RESTORING.exists():
+        raise LabError("a restore was interrupted: run `kfs cluster snapshot restore` again, or `make lab-down`")
     for field, saved in load(LabRecord.load()).items():
         wanted = str(getattr(spec, field, saved))
         if wanted != saved:

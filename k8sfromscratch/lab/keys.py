@@ -7,9 +7,11 @@ keys exist before the first connection, because pyinfra reads known_hosts only o
 
 from pathlib import Path
 
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
+
 from k8sfromscratch.lab.record import LAB_DIR
 from k8sfromscratch.lab.spec import ClusterSpec
-from k8sfromscratch.provisioning.shell import run
 
 KEY_FILE = LAB_DIR / "ssh" / "id_ed25519"
 KNOWN_HOSTS = LAB_DIR / "ssh" / "known_hosts"
@@ -17,12 +19,14 @@ KNOWN_HOSTS = LAB_DIR / "ssh" / "known_hosts"
 
 def ensure(spec: ClusterSpec) -> None:
     _ensure_key(KEY_FILE, "lab")
-    lines = []
+    lines, provider = [], spec.provider_class(spec)
     for machine in spec.machines:
         host_key = host_key_file(machine.name)
         _ensure_key(host_key, machine.name)
         kind, value, *_ = host_key.with_suffix(".pub").read_text().split()
-        lines.append(f"{machine.address} {kind} {value}\n")
+        access = provider.access(machine)
+        host = access.address if access.port == 22 else f"[{access.address}]:{access.port}"
+        lines.append(f"{host} {kind} {value}\n")
     text = "".join(lines)
     if not KNOWN_HOSTS.exists() or KNOWN_HOSTS.read_text() != text:
         KNOWN_HOSTS.write_text(text)
@@ -40,8 +44,11 @@ def _ensure_key(file: Path, comment: str) -> None:
     if not file.exists() or not file.with_suffix(".pub").exists():
         file.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
         new_file = file.with_name(f"{file.name}.new")
-        for half in (file, new_file, new_file.with_suffix(".new.pub")):
+        for half in (file, new_file):
             half.unlink(missing_ok=True)
-        run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", comment, "-f", new_file])
-        new_file.with_suffix(".new.pub").replace(file.with_suffix(".pub"))
+        key = Ed25519PrivateKey.generate()
+        new_file.touch(mode=0o600)
+        new_file.write_bytes(key.private_bytes(Encoding.PEM, PrivateFormat.OpenSSH, NoEncryption()))
+        public = key.public_key().public_bytes(Encoding.OpenSSH, PublicFormat.OpenSSH).decode()
+        file.with_suffix(".pub").write_text(f"{public} {comment}\n")
         new_file.replace(file)

@@ -36,6 +36,9 @@ PACKAGES = (
     *("nftables", "iptables", "iproute2", "iputils-ping", "conntrack", "tcpdump"),
 )
 
+PYTHONS = {"bookworm": "3.11", "trixie": "3.13"}
+"""The Python version of each release."""
+
 MORE_PACKAGES = {"containerd": (), "docker": ("docker.io",)}
 """Further packages for each container runtime."""
 

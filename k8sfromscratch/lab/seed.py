@@ -42,16 +42,9 @@ def files(
     """Returns the files: path without its leading slash → (mode, text). `interface` is the systemd-networkd match for
     the network interface, for example `{"Name": "host0"}`.
     """
-    host_key = keys.host_key_file(machine.name)
-    hosts = "".join(f"{other.address} {other.name}\n" for other in spec.machines)
     match = "".join(f"{key}={value}\n" for key, value in interface.items())
     return {
-        "etc/hostname": (0o644, f"{machine.name}\n"),
-        "etc/hosts": (0o644, f"127.0.0.1 localhost\n{hosts}"),
-        "etc/resolv.conf": (0o644, name_servers),
-        "etc/ssh/ssh_host_ed25519_key": (0o600, host_key.read_text()),
-        "etc/ssh/ssh_host_ed25519_key.pub": (0o644, host_key.with_suffix(".pub").read_text()),
-        "root/.ssh/authorized_keys": (0o600, keys.KEY_FILE.with_suffix(".pub").read_text()),
+        **identity_files(spec, machine, name_servers=name_servers),
         "etc/systemd/network/10-lab.network": (
             0o644,
             (
@@ -60,6 +53,20 @@ def files(
                 + (_ipv6_settings(spec, machine) if spec.has_ipv6 else "")
             ),
         ),
+    }
+
+
+def identity_files(spec: ClusterSpec, machine: Machine, *, name_servers: str) -> dict[str, tuple[int, str]]:
+    """Returns the part of `files` for a machine whose network interface is already configured when it boots."""
+    host_key = keys.host_key_file(machine.name)
+    hosts = "".join(f"{other.address} {other.name}\n" for other in spec.machines)
+    return {
+        "etc/hostname": (0o644, f"{machine.name}\n"),
+        "etc/hosts": (0o644, f"127.0.0.1 localhost\n{hosts}"),
+        "etc/resolv.conf": (0o644, name_servers),
+        "etc/ssh/ssh_host_ed25519_key": (0o600, host_key.read_text()),
+        "etc/ssh/ssh_host_ed25519_key.pub": (0o644, host_key.with_suffix(".pub").read_text()),
+        "root/.ssh/authorized_keys": (0o600, keys.KEY_FILE.with_suffix(".pub").read_text()),
     }
 
 

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError, field_validator, model_validator
 
+from k8sfromscratch.lab import host_ports
 from k8sfromscratch.lab.providers.table import DEFAULT_PROVIDER, PROVIDERS, load_provider_class
 from k8sfromscratch.provisioning.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.errors import SpecError
@@ -75,7 +76,9 @@ class ClusterSpec(ClusterSettings):
     )
     masters: int = Field(1, ge=1, le=9, description="an odd number up to 9")
     workers: int = Field(2, ge=0, le=90, description="0 to 90")
-    debian: Literal["bookworm"] = Field("bookworm", description="Debian release of the machines")
+    debian: Literal["bookworm", "trixie"] = Field(
+        "bookworm", description="Debian release of new machines: bookworm (12), or trixie (13) for nspawn and docker"
+    )
     machine_cidr: IPv4Network = Field(
         IPv4Network("10.89.0.0/24"),
         description="addresses of the machines: masters from .11, workers from .101, the host .1",
@@ -91,6 +94,22 @@ class ClusterSpec(ClusterSettings):
         "",
         pattern=r"^(/[^:]*)?$",
         description="directory of this host that all nspawn machines have as /mnt/shared; by default .lab/shared",
+    )
+    ports: str = Field(
+        "",
+        description=(
+            "ports of this host's loopback address that lead to docker machines, as `HOST_PORT:[MACHINE:]PORT[/udp]`;"
+            " by default to master-1"
+        ),
+    )
+    first_host_port: int = Field(
+        0,
+        ge=0,
+        le=host_ports.PORT_MAX - host_ports.BLOCK_SIZE,
+        description=(
+            f"first of {host_ports.BLOCK_SIZE} ports of this host for the API and SSH of docker machines; with 0, it"
+            " depends on `machine_cidr`"
+        ),
     )
     memory_mb: int = Field(
         2048, ge=512, le=1 << 20, description="memory of each machine, which its kubelet reports as capacity"
@@ -140,6 +159,15 @@ class ClusterSpec(ClusterSettings):
             raise ValueError("a /24 or larger is needed, because machines have fixed addresses in it")
         return network
 
+    @field_validator("ports", mode="before", json_schema_input_type=str | list[str])
+    @classmethod
+    def _check_ports(cls, ports: Any) -> str:
+        entries = ports if isinstance(ports, list) else [ports]
+        if not all(isinstance(entry, str) for entry in entries):
+            raise ValueError('each port must be a text in quotes, such as "8080:30080"')
+        host_ports.parse_ports(text := ",".join(entries))
+        return text
+
     @field_validator("disk_gb")
     @classmethod
     def _check_disk_size(cls, disk_gb: int) -> int:
@@ -179,7 +207,37 @@ class ClusterSpec(ClusterSettings):
                 f"shared_directory is not supported for {self.provider} machines, only for"
                 f" {_join_providers(lambda provider: provider.supports_shared_directory)}"
             )
+        if self.debian not in self.provider_class.debian_releases:
+            raise ValueError(
+                f"debian {self.debian} is not supported for {self.provider} machines, only for"
+                f" {_join_providers(lambda provider: self.debian in provider.debian_releases)}"
+            )
+        self._check_published_ports()
         return self
+
+    def _check_published_ports(self) -> None:
+        if (self.ports or self.first_host_port) and not self.provider_class.publishes_ports:
+            raise ValueError(
+                f"ports and first_host_port are not supported for {self.provider} machines, whose addresses this host"
+                f" reaches, only for {_join_providers(lambda provider: provider.publishes_ports)}"
+            )
+        for port in self.published_ports:
+            if port.machine not in (machine.name for machine in self.machines):
+                raise ValueError(f"ports: the lab has no machine {port.machine!r}")
+            if 0 <= port.host_port - self.own_ports_from < host_ports.BLOCK_SIZE:
+                raise ValueError(
+                    f"ports: {port.host_port} is one of the {host_ports.BLOCK_SIZE} ports from {self.own_ports_from},"
+                    " which the lab needs for the API and SSH"
+                )
+
+    @property
+    def published_ports(self) -> list[host_ports.HostPort]:
+        return host_ports.parse_ports(self.ports)
+
+    @property
+    def own_ports_from(self) -> int:
+        """The first port of this host in the block for the API and SSH."""
+        return self.first_host_port or host_ports.choose_first_port(self.machine_cidr)
 
     @property
     def provider_class(self) -> "type[Provider]":

@@ -29,6 +29,7 @@ the sources.
 STATE_DIR = Path(os.environ.get("KFS_STATE_DIR") or _find_user_directory("XDG_STATE_HOME", ".local/state")).absolute()
 CLUSTERS_DIR = STATE_DIR / "clusters"
 """Contains a directory for each cluster, with its keys and its kubeconfig."""
+SNAPSHOTS_DIR = STATE_DIR / "snapshots"
 
 _bases: ContextVar[tuple[Path, ...]] = ContextVar("bases", default=())
 

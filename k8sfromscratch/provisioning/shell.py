@@ -9,13 +9,16 @@ import os
 import shlex
 import shutil
 import subprocess
-from collections.abc import Mapping, Sequence
+import tempfile
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from k8sfromscratch.provisioning.errors import CommandFailed, MissingTool
 
 _PART_CHARS = 2000
 """An error contains this much of the beginning and of the end of a long output."""
+_CHUNK_BYTES = 1 << 20
 _ALONE = (
     "setpriv",
     "--pdeathsig",
@@ -80,6 +83,35 @@ def attempt(
         raise _build_missing_tool_error(words[0]) from error
     except subprocess.TimeoutExpired as error:
         raise CommandFailed(f"{shlex.join(words)} did not end within {timeout_s:g} s") from error
+
+
+def stream(argv: Sequence[str | Path]) -> Iterator[bytes]:
+    """Yields the standard output of a program in chunks. Raises CommandFailed after the last one if it failed."""
+    with _start(argv, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE) as process:
+        assert process.stdout is not None
+        while chunk := process.stdout.read(_CHUNK_BYTES):
+            yield chunk
+
+
+def feed(argv: Sequence[str | Path], chunks: Iterable[bytes]) -> None:
+    """Runs a program with the chunks as its standard input. Raises CommandFailed if it fails."""
+    with _start(argv, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL) as process:
+        assert process.stdin is not None
+        with suppress(BrokenPipeError), process.stdin:  # the program's own message states why it has ended
+            process.stdin.writelines(chunks)
+
+
+@contextmanager
+def _start(argv: Sequence[str | Path], *, stdin: int, stdout: int) -> Iterator[subprocess.Popen[bytes]]:
+    if not is_installed(str(argv[0])):
+        raise _build_missing_tool_error(str(argv[0]))
+    with tempfile.TemporaryFile() as errors:
+        with subprocess.Popen(argv, stdin=stdin, stdout=stdout, stderr=errors) as process:
+            yield process
+        if process.returncode != 0:
+            errors.seek(0)
+            output = errors.read(_PART_CHARS).decode(errors="replace").strip()
+            raise CommandFailed(f"{shlex.join(map(str, argv))} ended with {process.returncode}: {output}")
 
 
 def _build_missing_tool_error(program: str) -> MissingTool:

@@ -129,8 +129,13 @@ def _administrators_clusters() -> dict[str, str]:
     """
     name = host.data.cluster_name
     found = {name: f"https://{host.data.api_address}:{API_PORT}"}
+    urls = {master.name: f"https://{master.address}:{API_PORT}" for master in masters()}
+    if ports := getattr(host.data, "published_api_ports", None):
+        # The control host reaches the masters only through ports of its loopback address.
+        urls = {master: f"https://127.0.0.1:{ports[master]}" for master in urls}
+        found = {name: urls[masters()[0].name]}
     if len(masters()) > 1:
-        found |= {f"{name}-{master.name}": f"https://{master.address}:{API_PORT}" for master in masters()}
+        found |= {f"{name}-{master}": url for master, url in urls.items()}
     return found
 
 

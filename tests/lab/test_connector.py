@@ -14,7 +14,7 @@ from k8sfromscratch.lab.spec import load_spec
 
 def test_hosts_have_their_ssh_data() -> None:
     ((name, data, groups),) = LabConnector.make_names_data("worker-1")
-    assert (name, groups) == ("@lab/worker-1", [])
+    assert (name, groups) == ("@lab/worker-1", ["worker-1"])
     assert data["ssh_hostname"] == str(load_spec().machine("worker-1").address)
     assert data["node_name"] == "worker-1"
     assert data["ssh_strict_host_key_checking"] == "yes"

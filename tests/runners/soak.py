@@ -7,21 +7,23 @@ import os
 import sys
 from collections.abc import Sequence
 from contextlib import nullcontext
+from dataclasses import replace
 
 from k8sfromscratch.provisioning.paths import ROOT
 from tests.runners import long_run
 from tests.runners.lab_steps import KILLED, build_lab_variables, run_in_lab, run_lab_tests, run_pytest
 from tests.runners.steps import Group, Step
+from tests.support.docker_host import DockerHost
 
 DIRECTORY = ROOT / ".soak"
 
 
 def plan() -> tuple[Group, ...]:
     """Returns all groups."""
-    return (*_nspawn_labs(), *_SLOW_TESTS)
+    return (*_labs(), *_SLOW_TESTS)
 
 
-def _nspawn_labs() -> tuple[Group, ...]:
+def _labs() -> tuple[Group, ...]:
     masters, docker, newer = DIRECTORY / "masters", DIRECTORY / "docker", DIRECTORY / "containerd2"
     containers = run_pytest(
         "the tests with containers",
@@ -71,6 +73,30 @@ def _nspawn_labs() -> tuple[Group, ...]:
         ),
         _lab_with_families("dual", "A dual-stack lab", "ipv4,ipv6", "kfs46", "10.80.0.0/24"),
         _lab_with_families("ipv6", "An IPv6-only lab", "ipv6", "kfs6", "10.79.0.0/24"),
+        Group(
+            "trixie",
+            "A lab of Debian 13",
+            run_in_lab(run_lab_tests(3600), DIRECTORY / "trixie"),
+            {**build_lab_variables("nspawn", "kfs13", "10.74.0.0/24", DIRECTORY / "trixie"), "LAB_DEBIAN": "trixie"},
+        ),
+        _lab_in_docker(),
+    )
+
+
+def _lab_in_docker() -> Group:
+    directory, host = DIRECTORY / "in-docker", DockerHost(DIRECTORY / "docker-host", 73)
+    start, stop = (
+        (sys.executable, "-m", "tests.support.docker_host", action, str(host.directory), str(host.number))
+        for action in ("start", "stop")
+    )
+    inside = (
+        replace(step, command=(*host.prefix, *step.command)) for step in run_in_lab(run_lab_tests(3600), directory)
+    )
+    return Group(
+        "in-docker",
+        "A lab of machines in Docker",
+        (Step("start Docker", start, 300), *inside, Step("stop Docker", stop, 300, cleans_up=True)),
+        {**build_lab_variables("docker", "kfsid", "10.73.0.0/24", directory), "DOCKER_HOST": host.url},
     )
 
 

@@ -25,6 +25,7 @@ SUBCOMMANDS = {
     "list": ("listing", "list the clusters of this user"),
     "stop": ("stop", "shut the machines of a lab down; their disks remain"),
     "start": ("start", "start the machines of a lab, and wait until the cluster is ready"),
+    "snapshot": ("snapshot", "save the machines of a lab, restore them, or export them to a file"),
     "ssh": ("ssh", "open a shell on a machine, or run a command there"),
     "kubeconfig": ("kubeconfig", "print the administrator's kubeconfig, or add its context to yours"),
     "kubectl": ("kubectl", "run kubectl with the cluster's kubeconfig; download kubectl if it is not installed"),
@@ -32,7 +33,7 @@ SUBCOMMANDS = {
 }
 """For each subcommand, its module in this package and its line in `--help` and in the generated reference."""
 
-EXTRAS = {"pyinfra": "lab", "rich": "lab", "jinja2": "lab", "docker": "docker", "libvirt": "libvirt"}
+EXTRAS = {"pyinfra": "lab", "rich": "lab", "jinja2": "lab", "docker": "lab", "libvirt": "libvirt"}
 """Modules that `pip install k8sfromscratch` does not install, and the extra that contains each."""
 
 

@@ -234,11 +234,9 @@ def select(arguments: argparse.Namespace, *, as_applied: bool = False) -> Manage
     """
     from k8sfromscratch.cli.cluster import sources
 
-    for variable in [name for name in os.environ if name.startswith("LAB_")]:
-        del os.environ[variable]
     source = sources.find_by_name(arguments.name) if arguments.name else sources.read(arguments.file)
     name = sources.read_name(source)
-    os.environ["KFS_LAB_DIR"] = str(CLUSTERS_DIR / name)
+    point_to(name)
     if as_applied:
         source = sources.build_applied(source, name)
     else:
@@ -250,6 +248,13 @@ def select(arguments: argparse.Namespace, *, as_applied: bool = False) -> Manage
     from k8sfromscratch.cli.cluster.labs import LabCluster
 
     return LabCluster(source, name, as_applied=as_applied)
+
+
+def point_to(name: str) -> None:
+    """Makes the lab's modules use the home of this cluster. Call it before `lab.record` is imported."""
+    for variable in [variable for variable in os.environ if variable.startswith("LAB_")]:
+        del os.environ[variable]
+    os.environ["KFS_LAB_DIR"] = str(CLUSTERS_DIR / name)
 
 
 def drop_separator(words: list[str]) -> list[str]:

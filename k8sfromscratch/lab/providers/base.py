@@ -7,7 +7,7 @@ A machine is *ready* when it responds to SSH at its address with the host key fr
 import shlex
 import socket
 from abc import ABC, abstractmethod
-from collections.abc import Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, ClassVar
@@ -15,7 +15,7 @@ from typing import Any, ClassVar
 from k8sfromscratch.lab import keys
 from k8sfromscratch.lab.record import LAB_DIR
 from k8sfromscratch.lab.spec import ClusterSpec, Machine, Role
-from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.provisioning.errors import CommandFailed, LabError, SpecError
 from k8sfromscratch.provisioning.settings import NODE_MONITOR_GRACE_PERIOD_S
 
 CONTROL_PLANE_WEIGHT = 8
@@ -46,6 +46,64 @@ class Access:
         as_root = command if self.user == "root" else f"sudo sh -c {shlex.quote(command)}"
         return ["ssh", *options, f"-p{self.port}", f"{self.user}@{self.address}", as_root]
 
+    def run(self, command: str, *, timeout_s: float) -> str:
+        """Runs a shell command as root and returns its output. Needs no program `ssh`. Raises CommandFailed."""
+        import paramiko  # imported here, because it loads slowly and few commands need it
+
+        try:
+            with paramiko.SSHClient() as client:
+                client.load_system_host_keys(str(self.known_hosts))
+                key = paramiko.Ed25519Key.from_private_key_file(str(self.key))
+                client.connect(
+                    self.address, self.port, self.user, pkey=key, timeout=timeout_s, banner_timeout=timeout_s
+                )
+                _, output, _ = client.exec_command(f"exec 2>&1; {self.argv(command)[-1]}", timeout=timeout_s)
+                text, status = output.read().decode(errors="replace"), output.channel.recv_exit_status()
+        except (paramiko.SSHException, OSError, EOFError) as error:
+            raise CommandFailed(f"SSH to {self.address}:{self.port} failed: {str(error) or 'timed out'}") from error
+        if status != 0:
+            raise CommandFailed(text.strip() or f"`{command}` ended with {status}")
+        return text
+
+
+Part = tuple[str, Iterable[bytes]]
+"""Name and content of a file in an exported snapshot."""
+
+
+class MachineStore(ABC):
+    """Keeps copies of stopped machines for `lab.snapshots`. Each snapshot has its own `directory` with a unique name.
+
+    All methods raise LabError. Several threads call `save` and `restore`, each for one machine.
+    """
+
+    @abstractmethod
+    def get_architecture(self) -> str:
+        """Returns the processor of the machines, as `uname -m` prints it."""
+
+    @abstractmethod
+    def save(self, machine: str, directory: Path) -> None:
+        """Copies a stopped machine."""
+
+    @abstractmethod
+    def check(self, directory: Path) -> None:
+        """Raises LabError if something is missing that `restore` needs."""
+
+    @abstractmethod
+    def restore(self, machine: str, directory: Path) -> None:
+        """Creates a machine from its copy, and does not start it."""
+
+    @abstractmethod
+    def export_parts(self, directory: Path) -> Iterator[Part]:
+        """Yields everything that another host needs to restore the machines."""
+
+    @abstractmethod
+    def import_part(self, directory: Path, name: str, chunks: Iterable[bytes]) -> None:
+        """Stores a part. The parts arrive in the order of `export_parts`."""
+
+    @abstractmethod
+    def delete(self, directory: Path) -> None:
+        """Deletes what the snapshot has outside its directory, also if it is incomplete."""
+
 
 class Provider(ABC):
     """Creates machines of one type. The class attributes are their traits; the defaults are those of virtual machines."""
@@ -60,6 +118,9 @@ class Provider(ABC):
     """The programs that this host needs, and the Debian package of each."""
     supports_ipv6: ClassVar[bool] = False
     supports_shared_directory: ClassVar[bool] = False
+    publishes_ports: ClassVar[bool] = False
+    """Whether this host reaches the machines only through ports of its loopback address (`lab.host_ports`)."""
+    debian_releases: ClassVar[tuple[str, ...]] = ("bookworm",)
     # Virtual machines may run without KVM and are then ten times slower. Health checks get six times as much time, and
     # leases twice as much.
     patience: ClassVar[int] = 6
@@ -86,7 +147,11 @@ class Provider(ABC):
             patience=self.patience,
             node_monitor_grace_period_s=self.node_monitor_grace_period_s,
             shares_disk=self.shares_disk(),
-        )
+        ) | {"published_api_ports": self.get_api_ports()}
+
+    def get_api_ports(self) -> dict[str, int]:
+        """Returns the port of this host's loopback address that leads to each master's apiserver, if there are any."""
+        return {}
 
     @classmethod
     def build_variables(cls, directory: Path) -> dict[str, str]:
@@ -130,6 +195,16 @@ class Provider(ABC):
     def access(self, machine: Machine) -> Access:
         return Access(str(machine.address), keys.KEY_FILE, keys.KNOWN_HOSTS)
 
+    def get_store(self) -> MachineStore:
+        """Returns the store of snapshots. Raises SpecError if this provider has none."""
+        raise SpecError(
+            f"snapshots are not supported for {self.spec.provider} machines, only for nspawn and docker: use `kfs"
+            " cluster backup` to save the cluster's objects"
+        )
+
+    def check_host(self) -> None:  # noqa: B027
+        """Raises LabError if the machines conflict with something on this host. Changes nothing."""
+
     @abstractmethod
     def prepare(self) -> None:
         """Creates what all machines share: keys, node image and network. Raises LabError before any change if this host
@@ -161,9 +236,9 @@ class Provider(ABC):
         """Removes all machines and then what they share on this host."""
 
 
-def answers_ssh(address: str) -> bool:
+def answers_ssh(address: str, port: int = 22) -> bool:
     try:
-        with socket.create_connection((address, 22), timeout=1) as connection:
+        with socket.create_connection((address, port), timeout=1) as connection:
             connection.settimeout(5)
             return connection.recv(4) == b"SSH-"
     except OSError:

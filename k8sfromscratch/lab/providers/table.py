@@ -15,6 +15,7 @@ if TYPE_CHECKING:
 
 PROVIDERS = {
     "nspawn": "k8sfromscratch.lab.providers.nspawn.provider:NspawnProvider",
+    "docker": "k8sfromscratch.lab.providers.docker.provider:DockerProvider",
     "libvirt": "k8sfromscratch.lab.providers.libvirt.provider:LibvirtProvider",
     "vagrant": "k8sfromscratch.lab.providers.vagrant.provider:VagrantProvider",
 }

@@ -51,6 +51,11 @@ class Archive:
         """In this index, the field `Filename` of each package is a complete URL."""
         return Index(self._read_packages(self._mirror + suffix, self.suite + suffix) for suffix in ("", "-security"))
 
+    @property
+    def sources(self) -> str:
+        """The lines of apt's sources.list for this archive."""
+        return "".join(f"deb {self._mirror}{suffix} {self.suite}{suffix} main\n" for suffix in ("", "-security"))
+
     def list_essential(self) -> list[str]:
         """Returns the packages that every Debian system has, and on which packages need not declare a dependency."""
         return self.index.list_with("Essential: yes")

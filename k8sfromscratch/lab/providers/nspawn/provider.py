@@ -29,8 +29,9 @@ from pathlib import Path
 
 from k8sfromscratch.lab import fixed_fields, keys, network, node_image, seed
 from k8sfromscratch.lab.private import protect_lab
-from k8sfromscratch.lab.providers.base import CONTROL_PLANE_WEIGHT, Provider, answers_ssh
+from k8sfromscratch.lab.providers.base import CONTROL_PLANE_WEIGHT, MachineStore, Provider, answers_ssh
 from k8sfromscratch.lab.providers.nspawn import cgroups, disk, image_store
+from k8sfromscratch.lab.providers.nspawn.store import NEW_NAME_SERVERS, NspawnStore
 from k8sfromscratch.lab.record import LAB_DIR, LabRecord, MachineRecord
 from k8sfromscratch.lab.spec import ClusterSpec, Machine
 from k8sfromscratch.provisioning.artifacts import build as artifacts
@@ -50,7 +51,12 @@ LAUNCH = 'console=$1; shift; "$@" </dev/null >"$console" 2>&1 & echo $!'
 # Joins the machine's cgroups ($1 `cgroup.procs` files follow), then executes the remaining arguments.
 JOIN = 'count=$1; shift; while [ "$count" -gt 0 ]; do echo $$ >"$1"; shift; count=$((count - 1)); done; exec "$@"'
 # Mounts the root in a separate mount namespace ($1: options, $2: mount point), then executes the remaining arguments.
-MOUNT = 'mount -t overlay -o "$1" overlay "$2" || exit 1; shift 2; exec "$@"'
+# If the file $3 exists, it becomes the machine's resolv.conf.
+MOUNT = """
+mount -t overlay -o "$1" overlay "$2" || exit 1
+if [ -e "$3" ]; then install -T -m 644 "$3" "$2/etc/resolv.conf" && rm "$3" || exit 1; fi
+shift 3; exec "$@"
+"""
 SHIPPED_INSIDE = "/var/cache/k8sfromscratch"
 SHARED_INSIDE = "/mnt/shared"
 
@@ -64,10 +70,10 @@ class NspawnProvider(Provider):
         "mkfs.ext4": "e2fsprogs",
         "ip": "iproute2",
         "nft": "nftables",
-        "ssh-keygen": "openssh-client",
     }
     supports_ipv6 = True
     supports_shared_directory = True
+    debian_releases = ("bookworm", "trixie")
     patience = 1
     node_monitor_grace_period_s = NODE_MONITOR_GRACE_PERIOD_S
 
@@ -80,23 +86,31 @@ class NspawnProvider(Provider):
         return disk.is_shared(self.spec)
 
     def needs_image_build(self) -> bool:
-        return not node_image.path(self.spec.debian, self.spec.runtime).exists()
+        is_complete = all(os.path.isdir(LAB_DIR / "machines" / machine.name) for machine in self.spec.machines)
+        return not is_complete and not node_image.path(self.spec.debian, self.spec.runtime).exists()
 
     def is_new(self) -> bool:
         return not any((LAB_DIR / "machines").glob("*"))
+
+    def get_store(self) -> MachineStore:
+        return NspawnStore(self.spec)
+
+    def check_host(self) -> None:
+        if os.geteuid() != 0:
+            raise MissingTool("nspawn machines need root: run the command as root or with sudo")
+        self._refuse_another_lab()
+        network.check_ranges(self.spec)
+        network.check_bridge(self.spec)
 
     def prepare(self) -> None:
         with self._preparing:
             if self._prepared:
                 return
-            if os.geteuid() != 0:
-                raise MissingTool("nspawn machines need root: run the command as root or with sudo")
             fixed_fields.check(self.spec)
-            self._refuse_another_lab()
-            network.check_ranges(self.spec)
-            network.check_bridge(self.spec)
+            self.check_host()
             protect_lab()
-            self.image()
+            if self.needs_image_build():
+                self.image()
             keys.ensure(self.spec)
             with LabRecord.locked() as record:
                 fixed_fields.save(self.spec, record)
@@ -140,6 +154,7 @@ class NspawnProvider(Provider):
             self.remove(name)
         network.remove()
         shutil.rmtree(LAB_DIR / "shared", ignore_errors=True)
+        self._prepared = False
 
     def recover(self) -> None:
         if os.geteuid() != 0:
@@ -189,7 +204,7 @@ class NspawnProvider(Provider):
                 )
             return
         image = self.image()
-        built_artifacts = artifacts.ensure(monitoring=self.spec.monitoring)
+        built_artifacts = artifacts.ensure(node_image.PYTHONS[self.spec.debian], monitoring=self.spec.monitoring)
         environment = built_artifacts.environment
         is_compatible = environment.compiled and (image / environment.interpreter.lstrip("/")).exists()
         trees = [*(environment.trees if is_compatible else ()), image]
@@ -256,6 +271,7 @@ class NspawnProvider(Provider):
             "mount",
             options,
             str(machine_directory / "root"),
+            str(machine_directory / NEW_NAME_SERVERS),
         ]
         command = [
             *mounted,

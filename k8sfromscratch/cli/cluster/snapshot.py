@@ -1,0 +1,210 @@
+"""`kfs cluster snapshot`: saves the machines of a lab, and returns to that state later, also on another host."""
+
+import argparse
+import sys
+import time
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from k8sfromscratch.cli.cluster import selection
+from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.provisioning.paths import SNAPSHOTS_DIR
+
+if TYPE_CHECKING:
+    from k8sfromscratch.lab.snapshots.catalog import Catalog, Snapshot
+    from k8sfromscratch.lab.spec import ClusterSpec
+    from k8sfromscratch.provisioning.cluster_file import ClusterFile
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    actions = parser.add_subparsers(required=True, metavar="ACTION")
+    for name, function, metavar, summary in (
+        ("save", _save, "NAME", "stop the machines, copy them, and start them again; all pods restart"),
+        ("restore", _restore, "NAME|FILE", "replace the cluster with a snapshot, or create it from an exported file"),
+        ("export", _export, "NAME", "write a snapshot to a file, which contains the cluster's keys"),
+        ("list", _list, "", "list the snapshots of the cluster"),
+        ("delete", _delete, "NAME", "delete a snapshot; `destroy` keeps them"),
+    ):
+        action = actions.add_parser(name, help=summary, description=f"{summary[0].upper()}{summary[1:]}.")
+        action.set_defaults(run_action=function)
+        if metavar:
+            action.add_argument("snapshot", metavar=metavar, help="the snapshot")
+            selection.add_yes(action)
+        if function is _export:
+            action.add_argument("output", type=Path, metavar="FILE", help="the file to write")
+        selection.add_cluster_arguments(action)
+        selection.add_json(action)
+
+
+def run(arguments: argparse.Namespace) -> int:
+    status: int = arguments.run_action(arguments)
+    return status
+
+
+def _save(arguments: argparse.Namespace) -> int:
+    cluster = selection.select(arguments, as_applied=True)
+    from k8sfromscratch.cli.cluster.labs import LabCluster, find_machines
+    from k8sfromscratch.lab.lifecycle import lock_lab
+    from k8sfromscratch.lab.snapshots import operations
+    from k8sfromscratch.lab.snapshots.catalog import Catalog, check_name
+
+    if not isinstance(cluster, LabCluster):
+        raise LabError(
+            f"the cluster {cluster.name} runs on your own machines, which kfs cannot copy: `kfs cluster backup` saves"
+            " its objects"
+        )
+    check_name(name := arguments.snapshot)
+    cluster.provider.get_store()
+    provider, _ = find_machines(cluster, ())
+    catalog = Catalog(SNAPSHOTS_DIR / cluster.name)
+    if name in catalog.list_snapshots() and not selection.confirm(f"Replace the snapshot {name}?", arguments):
+        return _report_refusal(arguments)
+    with lock_lab():
+        print("Stopping the machines, copying them, and starting them again.", file=sys.stderr)
+        operations.save(provider, catalog, name)
+    return _report(arguments, f"The snapshot {name} is saved.", name=cluster.name, snapshot=name)
+
+
+def _restore(arguments: argparse.Namespace) -> int:
+    began_s, name = time.monotonic(), arguments.snapshot
+    # A file does not hide a snapshot of the same name, unless its path has a slash.
+    file = Path(name) if "/" in name or Path(name).is_file() else None
+    description = None
+    if file is not None:
+        from k8sfromscratch.lab.snapshots.archive import read_description
+
+        if "/" in name or not _has_snapshot(arguments, name):
+            description = read_description(file)
+    catalog, source = _find_catalog(arguments, description.settings.get("name", "") if description else "")
+    cluster = catalog.directory.name
+    from k8sfromscratch.cli.cluster.contexts import refresh_contexts
+    from k8sfromscratch.lab.lifecycle import lock_lab
+    from k8sfromscratch.lab.snapshots import operations
+
+    if source is not None and source.lists_own_machines:
+        raise LabError(f"the cluster {cluster} runs on your own machines: choose another name with --name")
+    saved = description or catalog.get(name).description
+    provider = operations.build_target(saved, cluster, None if source is None else source.values)
+    question = f"Replace the cluster {cluster}, with its keys, objects and volumes, by the snapshot {saved.name}?"
+    if provider.names() and not selection.confirm(question, arguments):
+        return _report_refusal(arguments)
+    if file is not None and description is not None:
+        name = operations.import_file(provider, catalog, file, description)
+    with lock_lab(), operations.locked(catalog):
+        snapshot = catalog.get(name)
+        provider.get_store().check(snapshot.directory)
+        _write_applied_file(snapshot, provider.spec, source, provider.directory)
+        operations.restore(provider, snapshot)
+    refresh_contexts(selection.select(argparse.Namespace(name=cluster, file=None), as_applied=True))
+    took_s = round(time.monotonic() - began_s, 1)
+    message = (
+        f"The cluster {cluster} has the state of the snapshot {name} after {took_s} s. Use it with:\n\n"
+        f"    kfs cluster kubectl --name {cluster} get pods --all-namespaces\n"
+    )
+    return _report(arguments, message, name=cluster, snapshot=name, took_s=took_s, kubeconfig=str(provider.kubeconfig))
+
+
+def _write_applied_file(snapshot: "Snapshot", spec: "ClusterSpec", source: "ClusterFile | None", home: Path) -> None:
+    """Writes the copy of the last applied file: the snapshot's file, with the settings that belong to this host."""
+    from k8sfromscratch.lab.snapshots.catalog import STATE
+    from k8sfromscratch.lab.snapshots.operations import CLUSTER_FILE, HOST_FIELDS
+    from k8sfromscratch.provisioning.cluster_file import ClusterFile
+
+    values = dict(ClusterFile.read(snapshot.directory / STATE / CLUSTER_FILE).values)
+    values |= {field: getattr(spec, field) for field in (*HOST_FIELDS, "masters", "workers")}
+    original = source.original if source is not None else Path(selection.FILE_NAME).absolute()
+    ClusterFile(original).save(home / selection.FILE_NAME, values)
+
+
+def _export(arguments: argparse.Namespace) -> int:
+    catalog, _ = _find_catalog(arguments)
+    from k8sfromscratch.lab.snapshots import operations
+
+    catalog.get(name := arguments.snapshot)
+    file: Path = arguments.output
+    if file.is_dir() or not file.parent.is_dir():
+        raise LabError(f"{file} cannot be written: name a file in an existing directory")
+    if file.exists() and not selection.confirm(f"Replace {file}?", arguments):
+        return _report_refusal(arguments)
+    operations.export(catalog, name, file)
+    size_bytes = file.stat().st_size
+    message = f"{file} has {size_bytes >> 20} MB. It contains the cluster's keys and Secrets."
+    return _report(arguments, message, snapshot=name, file=str(file.absolute()), size_bytes=size_bytes)
+
+
+def _list(arguments: argparse.Namespace) -> int:
+    catalog, _ = _find_catalog(arguments)
+    rows = [
+        {
+            "name": name,
+            "created": snapshot.description.created.isoformat(timespec="seconds"),
+            **{field: snapshot.description.settings[field] for field in ("provider", "masters", "workers")},
+            "version": snapshot.description.version,
+        }
+        for name, snapshot in catalog.list_snapshots().items()
+    ]
+    if arguments.json:
+        selection.print_json(rows)
+    elif not rows:
+        print(f"The cluster {catalog.directory.name} has no snapshots.", file=sys.stderr)
+    else:
+        table = [[title.upper() for title in rows[0]], *(list(row.values()) for row in rows)]
+        widths = [max(map(len, column)) for column in zip(*table, strict=True)]
+        for line in table:
+            print("   ".join(cell.ljust(width) for cell, width in zip(line, widths, strict=True)).rstrip())
+    return 0
+
+
+def _delete(arguments: argparse.Namespace) -> int:
+    catalog, _ = _find_catalog(arguments)
+    from k8sfromscratch.lab.snapshots import operations
+
+    catalog.get(name := arguments.snapshot)
+    if not selection.confirm(f"Delete the snapshot {name}?", arguments):
+        return _report_refusal(arguments)
+    operations.delete(catalog, name)
+    return _report(arguments, f"The snapshot {name} is deleted.", snapshot=name)
+
+
+def _has_snapshot(arguments: argparse.Namespace, name: str) -> bool:
+    cluster, _ = _find_cluster(arguments, "unknown")
+    return (SNAPSHOTS_DIR / cluster / name).is_symlink()
+
+
+def _find_cluster(arguments: argparse.Namespace, default: str) -> "tuple[str, ClusterFile | None]":
+    """Returns the cluster's name, and its file if it has one. The cluster need not exist.
+
+    `default` is the name if there is neither a file nor `--name`.
+    """
+    from k8sfromscratch.cli.cluster import sources
+    from k8sfromscratch.provisioning.cluster_file import ClusterFile
+
+    if not arguments.name and (arguments.file or not default or Path(selection.FILE_NAME).exists()):
+        source = sources.read(arguments.file)
+        return sources.read_name(source), source
+    name = sources.read_name(ClusterFile(Path("--name"), values={"name": arguments.name or default}))
+    return name, sources.find_by_name(name) if name in sources.list_names() else None
+
+
+def _find_catalog(arguments: argparse.Namespace, default: str = "") -> "tuple[Catalog, ClusterFile | None]":
+    from k8sfromscratch.lab.snapshots.catalog import Catalog
+
+    name, source = _find_cluster(arguments, default)
+    selection.point_to(name)
+    return Catalog(SNAPSHOTS_DIR / name), source
+
+
+def _report(arguments: argparse.Namespace, message: str, **details: Any) -> int:
+    if arguments.json:
+        selection.print_json({"succeeded": True, **details})
+    else:
+        print(message)
+    return 0
+
+
+def _report_refusal(arguments: argparse.Namespace) -> int:
+    if arguments.json:
+        selection.print_json({"succeeded": False})
+    else:
+        print("Nothing was changed.")
+    return selection.NOT_CONFIRMED
