@@ -1,5 +1,6 @@
 """Measures the time of `make lab` until the cluster's DNS works, for nspawn machines with cached images and wheels.
-Measures the first deployment, and a second one without changes.
+Measures the first deployment, a second one without changes, and the restore of a snapshot until DNS answers on
+each machine.
 
     python benchmarks/bench_lab.py [--workers 2] [--runs 3] [--baseline CHECKOUT] [--many-workers 20] [--json FILE]
 
@@ -26,7 +27,12 @@ from rich.console import Console
 from rich.table import Table
 
 ROOT = Path(__file__).resolve().parents[1]
-TARGETS = (("first", "baseline first", 0.5), ("again", "baseline again", 0.4), ("many again", "again", 4.0))
+TARGETS = (
+    ("first", "baseline first", 0.5),
+    ("again", "baseline again", 0.4),
+    ("restored", "baseline first", 0.35),
+    ("many again", "again", 4.0),
+)
 """A kind of run, the kind that it is compared with, and the largest ratio of their times."""
 OWN = {
     "LAB_NAME": os.environ.get("LAB_NAME", "kfsben"),
@@ -38,7 +44,7 @@ CPUACCT = Path("/sys/fs/cgroup/cpuacct")
 
 @dataclass(frozen=True)
 class Run:
-    """One run of `up`: elapsed time, processor time on the host and in the machines, and for each phase the time from
+    """One run of `up` or of a restore: elapsed time, processor time on the host and in the machines, and for each phase the time from
     its first host's start to its last host's end.
     """
 
@@ -61,11 +67,12 @@ class Lab:
             "LAB_MASTERS": "1",
             "LAB_WORKERS": str(workers),
             "KFS_LAB_DIR": str(directory),
+            "KFS_STATE_DIR": str(directory.parents[1]),
         }
 
-    def command(self, *words: str) -> None:
+    def command(self, *words: str, module: str = "k8sfromscratch.lab") -> None:
         subprocess.run(
-            [self.python, "-m", "k8sfromscratch.lab", *words],
+            [self.python, "-m", module, *words],
             cwd=self.checkout,
             env=self.environment,
             stdin=subprocess.DEVNULL,
@@ -73,14 +80,26 @@ class Lab:
             check=True,
         )
 
+    def snapshot(self, action: str) -> None:
+        """`kfs cluster` finds the lab by the copy of its file, which `make lab` does not write."""
+        name, workers = OWN["LAB_NAME"], int(self.environment["LAB_WORKERS"])
+        if action == "save":
+            values = {"name": name, "machine_cidr": OWN["LAB_MACHINE_CIDR"], "workers": workers}
+            (self.directory / "cluster.yaml").write_text(json.dumps(values))
+        self.command("cluster", "snapshot", action, "bench", f"--name={name}", module="k8sfromscratch.cli")
+
     def up(self, what: str) -> Run:
         children, machines = os.times(), self._machines_cpu_s()
         began_s = time.monotonic()
-        self.command("up")
+        if what == "restored":
+            self.snapshot("restore")
+        else:
+            self.command("up")
         took_s = time.monotonic() - began_s
         after = os.times()
         host_cpu_s = after.children_user + after.children_system - children.children_user - children.children_system
-        spans = json.loads((self.directory / "logs" / "phases.json").read_text())["spans"]
+        file = self.directory / "logs" / "phases.json"
+        spans = [] if what == "restored" else json.loads(file.read_text())["spans"]
         phases: dict[str, tuple[float, float]] = {}
         for span in sorted(spans, key=lambda span: float(span["from_s"])):
             first, last = phases.get(span["phase"], (span["from_s"], 0.0))
@@ -120,7 +139,7 @@ def table(run: Run) -> Table:
 
 def measure(directory: Path, arguments: argparse.Namespace, console: Console) -> dict[str, list[Run]]:
     """Returns the runs of each kind. All labs have the same name, so only one exists at a time."""
-    labs = {"": Lab(directory / "lab", arguments.workers)}
+    labs = {"": Lab(directory / "clusters" / OWN["LAB_NAME"], arguments.workers)}
     if arguments.baseline:
         labs["baseline "] = Lab(directory / "baseline", arguments.workers, arguments.baseline.resolve())
     runs: dict[str, list[Run]] = defaultdict(list)
@@ -130,9 +149,14 @@ def measure(directory: Path, arguments: argparse.Namespace, console: Console) ->
                 if number == 0:
                     lab.command("up")
                     console.print(f"{prefix}round trips without changes: {lab.count_round_trips()}")
+                    if not prefix:
+                        lab.snapshot("save")
                 else:
                     for what in (f"{prefix}first", f"{prefix}again"):
                         runs[what].append(lab.up(what))
+                    if not prefix:
+                        lab.command("down")
+                        runs["restored"].append(lab.up("restored"))
             finally:
                 lab.command("down")
     if arguments.many_workers:

@@ -108,7 +108,9 @@ class LeaderElector:
         """
         asked_at = self._env.clock.boottime()
         while not await self._try(self._renew_deadline_s / 2):
-            await asyncio.sleep(self._retry_period_s * (1 + self._env.rng.random() * JITTER))
+            # The period includes the attempt, which may have waited for an apiserver that is still starting.
+            period_s = self._retry_period_s * (1 + self._env.rng.random() * JITTER)
+            await asyncio.sleep(max(asked_at + period_s - self._env.clock.boottime(), 0))
             asked_at = self._env.clock.boottime()
         self.leading = True
         self._fence.open_until(asked_at + self._renew_deadline_s)

@@ -32,6 +32,10 @@ TRIES_MAX = 5
 RECONNECT_FIRST_S = 0.2
 """Doubled after each attempt. The attempts take 3 s in total, which is enough for a restart of the server."""
 RECONNECT_MAX_S = 1.6
+FIRST_CONTACT_TRIES_MAX = 16
+"""Until the first response, the delay is not doubled. After a boot, the apiserver starts at the same time as its clients.
+These attempts take 3 s too.
+"""
 RETRY_AFTER_MAX_S = 10.0
 LINE_MAX_BYTES = 16 * 1024 * 1024
 """Limit for one watch event. A longer line means that the stream is not a watch."""
@@ -70,7 +74,7 @@ class Client:
         slots: "RequestSlots | None" = None,
     ) -> None:
         self._transport, self._slots = transport, slots
-        self._is_metadata_only = is_metadata_only
+        self._is_metadata_only, self._has_response = is_metadata_only, False
         accept = _METADATA.format("PartialObjectMetadata") if is_metadata_only else "application/json"
         self._headers = {"Accept": accept, "User-Agent": user_agent}
         self._list_headers = self._headers
@@ -303,23 +307,29 @@ class Client:
         headers = headers or self._headers
         if body:
             headers = {**headers, "Content-Type": content_type}
-        for attempt in range(1, TRIES_MAX + 1):
+        attempt = first_contacts = 1
+        while True:
             try:
                 async with self._slots or nullcontext():
                     reply = await self._transport.request(method, path, query=query, headers=headers, body=body)
             except NotConnected:
-                if method != "GET" or attempt == TRIES_MAX:
+                if method != "GET" or attempt == TRIES_MAX or first_contacts == FIRST_CONTACT_TRIES_MAX:
                     raise
                 await asyncio.sleep(backoff_s(RECONNECT_FIRST_S, RECONNECT_MAX_S, doublings=attempt - 1))
+                if self._has_response:
+                    attempt += 1
+                else:
+                    first_contacts += 1
                 continue
+            self._has_response = True
             if reply.status < 300:
                 return _decoded(reply.body)
             retry_after = reply.headers.get("retry-after", "")
             if reply.status in (429, 503) and retry_after.isdigit() and attempt < TRIES_MAX:
                 await asyncio.sleep(min(float(retry_after), RETRY_AFTER_MAX_S))
+                attempt += 1
                 continue
             raise _error(reply.status, reply.body)
-        raise AssertionError("the last attempt returns or raises")
 
 
 def _path(res: Resource, namespace: str | None = None, name: str | None = None, subresource: str | None = None) -> str:

@@ -13,6 +13,7 @@ import pytest
 from k8sfromscratch.api.registry import CONFIG_MAPS
 from k8sfromscratch.client import Client, DirectTransport, Informer, Informers
 from k8sfromscratch.client.informer import BACKOFF_MAX_S
+from k8sfromscratch.client.rest import FIRST_CONTACT_TRIES_MAX
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Request, Response
 from tests.support.faults.virtual import run_virtual
@@ -65,7 +66,7 @@ def test_an_unreachable_server_is_asked_less_and_less_often(virtually: Callable)
         world.network.fault = "refuse"
         async with following(world.distant, world.env) as (informer, _):
             await asyncio.sleep(HOUR_S)
-            lists = len(world.network.asked) / 5
+            lists = len(world.network.asked) / FIRST_CONTACT_TRIES_MAX
             assert HOUR_S / (BACKOFF_MAX_S + 3) <= lists <= HOUR_S / (BACKOFF_MAX_S / 2 + 3) + 10
             world.network.fault = None
             async with asyncio.timeout(BACKOFF_MAX_S):

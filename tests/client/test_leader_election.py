@@ -121,3 +121,17 @@ def test_contradictory_flags_end_the_process_with_one_line(virtually: Callable) 
             LeaderElector.from_flags(world.client, world.env, flags)
 
     virtually(story)
+
+
+@pytest.mark.parametrize("starts_after_s", [0.7, 1.5, 3.1, 5.0])
+def test_a_candidate_leads_soon_after_the_apiserver_has_started(virtually: Callable, starts_after_s: float) -> None:
+    async def story(world: Any) -> None:
+        world.network.fault = "refuse"
+        candidate = Candidate(world, world.distant, "a")
+        await asyncio.sleep(starts_after_s)
+        world.network.fault = None
+        await asyncio.sleep(0.25)
+        assert candidate.began_at < float("inf")
+        await candidate.stop()
+
+    virtually(story)

@@ -84,7 +84,14 @@ def test_only_reads_without_a_connection_are_retried() -> None:
         transport.fault = "refuse"
         with pytest.raises(NotConnected):
             await client.get(PODS, "a", "n")
-        assert (len(transport.asked), round(env.clock.monotonic(), 3)) == (5, 3.0)
+        assert (len(transport.asked), round(env.clock.monotonic(), 3)) == (16, 3.0), "the server may be starting"
+        transport.fault = None
+        await client.get(PODS, "a", "n")
+        transport.asked.clear()
+        transport.fault = "refuse"
+        with pytest.raises(NotConnected):
+            await client.get(PODS, "a", "n")
+        assert (len(transport.asked), round(env.clock.monotonic(), 3)) == (5, 6.0)
         with pytest.raises(NotConnected):
             await client.create(PODS, {"metadata": {"name": "a", "namespace": "n"}})
         assert len(transport.asked) == 6

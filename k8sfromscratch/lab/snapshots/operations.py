@@ -44,6 +44,8 @@ from k8sfromscratch.provisioning.settings import describe_problem
 
 KUBECONFIG, CLUSTER_FILE = "admin.kubeconfig", "cluster.yaml"
 KEY_DIRECTORIES = ("pki", "ssh")
+KEY_NOTES = "pki.*.json"
+"""The roles keep what they know about the machines in such files next to the keys."""
 SAVING = LAB_DIR / "saving"
 HOST_FIELDS = ("name", "ports", "first_host_port", "memory_mb", "shared_directory")
 """The machines do not contain these settings, so a restored cluster can have other values."""
@@ -148,7 +150,7 @@ def restore(provider: Provider, snapshot: Snapshot) -> None:
     SAVING.unlink(missing_ok=True)
     provider.tear_down()
     with LabRecord.locked() as record:
-        record.made_with, record.left = {}, []
+        record.made_with = {}
         fixed_fields.save(provider.spec, record)
     _copy_keys(snapshot.directory / STATE, LAB_DIR)
     saved = provider_for(build_spec(snapshot.description.settings))
@@ -187,6 +189,10 @@ def _copy_keys(source: Path, target: Path) -> None:
             (target / name).unlink()
         shutil.rmtree(target / name, ignore_errors=True)
         shutil.copytree(source / name, target / name)
+    for file in target.glob(KEY_NOTES):
+        file.unlink()
+    for file in source.glob(KEY_NOTES):
+        shutil.copy(file, target)
 
 
 def export(catalog: Catalog, name: str, file: Path) -> None:
