@@ -1,21 +1,29 @@
 """Daemons that cannot run machines are reported with the remedy."""
 
+import os
+import subprocess
+import sys
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from k8sfromscratch.lab.providers.docker.daemon import connect, find_problem
-from k8sfromscratch.provisioning.errors import MissingTool
+from k8sfromscratch.lab.providers.docker.daemon import find_problem
 
 SOCKET = "http+docker://localhost"
 INFO = {"OSType": "linux", "ServerVersion": "20.10.24+dfsg1", "SecurityOptions": ["name=seccomp,profile=default"]}
 
 
-def test_a_missing_daemon_is_explained(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("DOCKER_HOST", f"unix://{tmp_path}/none")
-    with pytest.raises(MissingTool, match="Docker does not respond: install and start it"):
-        connect()
+def test_a_missing_daemon_is_explained(tmp_path: Path) -> None:
+    variables = {
+        "DOCKER_HOST": f"unix://{tmp_path}/none",
+        "LAB_PROVIDER": "docker",
+        "KFS_LAB_DIR": str(tmp_path / "lab"),
+    }
+    command = [sys.executable, "-m", "k8sfromscratch.lab", "up"]
+    done = subprocess.run(command, env=os.environ | variables, capture_output=True, text=True, check=False)
+    assert done.returncode == 1
+    assert done.stderr.startswith("lab: Docker does not respond: install and start it"), done.stderr
 
 
 @pytest.mark.parametrize("url", [SOCKET, "http://127.0.0.1:2375"])
