@@ -206,4 +206,5 @@ def _lock(directory: Path) -> Iterator[None]:
         fcntl.flock(handle, fcntl.LOCK_EX)
         yield
     finally:
+        fcntl.flock(handle, fcntl.LOCK_UN)  # in a deployment, gevent postpones `close`
         os.close(handle)

@@ -191,4 +191,5 @@ def _lock_directory(directory: Path, dry_run: bool) -> Iterator[None]:
         fcntl.flock(handle, fcntl.LOCK_EX)
         yield
     finally:
+        fcntl.flock(handle, fcntl.LOCK_UN)  # in a deployment, gevent postpones `close`
         os.close(handle)
