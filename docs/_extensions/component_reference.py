@@ -29,6 +29,7 @@ from k8sfromscratch.client import component_metrics
 from k8sfromscratch.component_base.flags import Flags
 from k8sfromscratch.lab.spec import ClusterSpec
 from k8sfromscratch.provisioning.own_machines import OwnMachines
+from k8sfromscratch.provisioning.sections.addons import Addons
 from k8sfromscratch.provisioning.settings import ClusterSettings
 from k8sfromscratch.roles.lib.host_data import DERIVED
 
@@ -186,7 +187,7 @@ def _settings_table(fields: Mapping[str, FieldInfo], has_variables: bool) -> str
         [
             _code(name),
             *([_code(f"LAB_{name.upper()}")] if has_variables else []),
-            "" if field.default in (PydanticUndefined, None, "") else _code(str(field.default)),
+            "" if field.default in (PydanticUndefined, None, "", [], {}, Addons()) else _code(str(field.default)),
             field.description or "",
         ]
         for name, field in fields.items()

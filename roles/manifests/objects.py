@@ -1,11 +1,15 @@
 """Reads the user's manifests with kubectl, and compares and writes objects with server-side apply."""
 
 import json
-import subprocess
+import os
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cache
+from pathlib import Path
 from typing import Any
+from urllib.parse import urlsplit
+
+import yaml
 
 from k8sfromscratch.provisioning import kubectl
 from k8sfromscratch.provisioning.errors import CommandFailed
@@ -49,9 +53,19 @@ def refer_to(api: Api | None, manifest: Mapping[str, Any]) -> Reference:
     return Reference(group, manifest["kind"], namespace, manifest["metadata"]["name"], version)
 
 
-def run_program(name: kubectl.Program, *words: str, stdin: str = "", timeout_s: float = 300) -> str:
-    """Returns the output of kubectl or helm. Raises LabError with the program's own message."""
-    done: subprocess.CompletedProcess[str] = attempt([kubectl.ensure(name), *words], stdin=stdin, timeout_s=timeout_s)
+def run_program(
+    name: kubectl.Program, *words: str, kubeconfig: Path | None = None, stdin: str = "", timeout_s: float = 300
+) -> str:
+    """Returns the output of kubectl or helm. Raises LabError with the program's own message.
+
+    The user's variables apply, except those that would lead to another cluster than that of `kubeconfig`.
+    """
+    variables = {key: value for key, value in os.environ.items() if not key.startswith(("HELM_KUBE", "HELM_DRIVER"))}
+    if kubeconfig:
+        server = urlsplit(yaml.safe_load(kubeconfig.read_text())["clusters"][0]["cluster"]["server"]).hostname
+        direct = ",".join(filter(None, (variables.get("NO_PROXY") or variables.get("no_proxy"), server)))
+        variables |= {"KUBECONFIG": str(kubeconfig), "NO_PROXY": direct}
+    done = attempt([kubectl.ensure(name), *words], stdin=stdin, timeout_s=timeout_s, env=variables)
     if done.returncode != 0:
         raise CommandFailed(f"{name}: {done.stderr.strip() or done.stdout.strip()}")
     return done.stdout

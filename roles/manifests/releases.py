@@ -130,6 +130,6 @@ def uninstall(api: Api, kubeconfig: Path, revision: Revision, deleted: list[Obje
 
 
 def _run_helm(kubeconfig: Path, namespace: str, timeout_s: int, *words: str, stdin: str = "") -> None:
-    access = (f"--kubeconfig={kubeconfig}", f"--namespace={namespace}", f"--timeout={timeout_s}s")
+    access = (f"--namespace={namespace}", f"--timeout={timeout_s}s")
     # The limit applies to each hook and to the wait on its own.
-    run_program("helm", *words, *access, stdin=stdin, timeout_s=3 * timeout_s + _START_S)
+    run_program("helm", *words, *access, kubeconfig=kubeconfig, stdin=stdin, timeout_s=3 * timeout_s + _START_S)

@@ -172,9 +172,16 @@ class Manifests:
             words = ("wait", "--for=condition=Complete")
         else:
             return
-        options = (f"--kubeconfig={self._kubeconfig}", f"--namespace={reference.namespace}", f"--timeout={timeout_s}s")
+        options = (f"--namespace={reference.namespace}", f"--timeout={timeout_s}s")
         try:
-            run_program("kubectl", *words, f"{reference.kind}/{reference.name}", *options, timeout_s=2 * timeout_s + 30)
+            run_program(
+                "kubectl",
+                *words,
+                f"{reference.kind}/{reference.name}",
+                *options,
+                kubeconfig=self._kubeconfig,
+                timeout_s=2 * timeout_s + 30,
+            )
         except CommandFailed as error:
             raise CommandFailed(f"{reference} is not ready after {timeout_s} s ({error})") from error
 
