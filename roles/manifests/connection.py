@@ -9,6 +9,7 @@ import yaml
 from pyinfra.context import ctx_host, host
 
 from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.provisioning.port_forward import forward_port
 from k8sfromscratch.roles.addons import ADMINISTRATOR
 from k8sfromscratch.roles.addons.apply import Api, ApiFailure
 from k8sfromscratch.roles.lib.cluster import API_PORT, node_of
@@ -53,6 +54,7 @@ def _list_servers(stack: contextlib.ExitStack) -> Iterator[str]:
     """The administrator's kubeconfig comes first, because it contains the ports that a provider publishes."""
     file = Path(host.data.admin_kubeconfig)
     clusters = yaml.safe_load(file.read_text())["clusters"] if file.exists() else []
-    yield from dict.fromkeys(
-        [*(each["cluster"]["server"] for each in clusters), f"https://{node_of(host).address}:{API_PORT}"]
-    )
+    yield from (each["cluster"]["server"] for each in clusters)
+    if port := stack.enter_context(forward_port(host.connector, API_PORT)):
+        yield f"https://127.0.0.1:{port}"
+    yield f"https://{node_of(host).address}:{API_PORT}"

@@ -217,6 +217,17 @@ def test_packages_and_images_come_through_the_proxy(cluster: Cluster) -> None:
     assert PASSWORD not in cluster.ssh("master-1", f"({readable}) | grep -a 3128; true")
 
 
+def test_manifests_need_only_ssh(cluster: Cluster) -> None:
+    gateway = IPv4Address(cluster.values["masters"][0]["ssh"]["host"]) - 10
+    rule = f"INPUT --source {gateway} --protocol tcp --dport 6443 --jump REJECT"
+    cluster.ssh("master-1", f"iptables --insert {rule}")
+    try:
+        cluster.kubectl("get", "--raw=/livez", status=1)
+        assert plan(cluster) == set()
+    finally:
+        cluster.ssh("master-1", f"iptables --delete {rule}")
+
+
 def test_the_cluster_follows_the_file(cluster: Cluster) -> None:
     check_first_deployment(cluster)
     cluster.kubectl("label", "node", "worker-1", "team=b")
