@@ -30,7 +30,9 @@ class Component:
 
     def load(self) -> type[Flags]:
         """Imports the class only now, because most clusters have no additional flags."""
-        return getattr(importlib.import_module(f"k8sfromscratch.components.{self.package}.config"), self.model)
+        module = importlib.import_module(f"k8sfromscratch.components.{self.package}.config")
+        model: type[Flags] = getattr(module, self.model)
+        return model
 
 
 def _reserve(flags: str, **settings: str) -> dict[str, str]:
