@@ -17,6 +17,7 @@ FIXED_ARGUMENTS = {
     "provisioning/artifacts/build.py: _ensure_environment",
     "provisioning/artifacts/build.py: _ensure_images",
     "component_base/temporary_folder.py: _delete_left_folders",
+    "provisioning/sections/addresses.py: resolve_machine",
 }
 """Functions that may use `functools.cache`, because no client chooses their arguments, or unknown ones raise an error."""
 
