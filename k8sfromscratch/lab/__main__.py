@@ -17,7 +17,7 @@ from k8sfromscratch.lab.record import LAB_DIR
 from k8sfromscratch.lab.spec import ClusterSpec, load_spec
 from k8sfromscratch.provisioning import kubectl
 from k8sfromscratch.provisioning.errors import LabError, SpecError, describe_os_error
-from k8sfromscratch.provisioning.paths import ROOT
+from k8sfromscratch.provisioning.paths import IS_CHECKOUT, ROOT
 
 INTERRUPTED = 130
 """Exit code that shells use for a program that Ctrl-C ended."""
@@ -40,6 +40,8 @@ inventories/lab.yaml and the variables LAB_* configure the lab, for example LAB_
 
 
 def up(spec: ClusterSpec) -> int:
+    if not IS_CHECKOUT:
+        raise LabError("this command needs the project's checkout: use `kfs cluster init` and `kfs cluster apply`")
     console = Console(highlight=False, soft_wrap=True)
     provider = provider_for(spec)
     pyinfra = Pyinfra(ROOT / provider.inventory, ROOT, LAB_DIR / "logs", console)

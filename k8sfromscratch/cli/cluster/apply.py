@@ -6,6 +6,8 @@ deploy ─► the roles report removals ─► ask ─► deploy again with `pru
 import argparse
 import shlex
 import shutil
+import sys
+from pathlib import Path
 from typing import Any
 
 from k8sfromscratch.cli.cluster import selection
@@ -21,6 +23,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(arguments: argparse.Namespace) -> int:
     cluster = selection.select(arguments)
+    if other := _find_other_file(cluster):
+        print(f"Note: the cluster {cluster.name} was last applied from another file, {other}.", file=sys.stderr)
     data: dict[str, Any] = {"prune": arguments.prune or (arguments.yes and not arguments.limit)}
     status = cluster.apply(limit=arguments.limit, **data)
     first = cluster.outcome
@@ -45,3 +49,12 @@ def run(arguments: argparse.Namespace) -> int:
             f"    export KUBECONFIG={shlex.quote(str(cluster.kubeconfig))}\n    {kubectl} get nodes\n"
         )
     return status
+
+
+def _find_other_file(cluster: selection.ManagedCluster) -> Path | None:
+    """Two projects can choose the same name by accident."""
+    from k8sfromscratch.cli.cluster import sources
+
+    copy = sources.read_copy(cluster.name)
+    is_other = copy is not None and copy.original.exists() and copy.original.resolve() != cluster.source.original.resolve()
+    return copy.original if copy is not None and is_other else None

@@ -14,7 +14,7 @@ from k8sfromscratch.lab.providers.table import provider_for
 from k8sfromscratch.lab.record import LAB_DIR, LabRecord
 from k8sfromscratch.lab.spec import FILE_VARIABLE, ClusterSpec, Machine, parse_spec
 from k8sfromscratch.provisioning.cluster_file import ClusterFile
-from k8sfromscratch.provisioning.errors import LabError, SpecError
+from k8sfromscratch.provisioning.errors import LabError, MissingTool, SpecError
 from k8sfromscratch.provisioning.plan import AFTER_CONFIRMATION, Change, describe_absent
 from k8sfromscratch.provisioning.shell import require_programs
 
@@ -44,6 +44,11 @@ class LabCluster(ManagedCluster):
         return [program, *([] if command else ["-t"]), *words]
 
     def check_host(self) -> None:
+        if self.provider.needs_root and os.geteuid() != 0:
+            raise MissingTool(
+                f"{self.spec.provider} machines need root: run the command with sudo, or choose another provider in"
+                f" {self.source.path}. Docker's machines and your own need none"
+            )
         require_programs(self.provider.programs)
 
     def plan_machines(self, *, prunes: bool) -> tuple[list[Change], bool]:

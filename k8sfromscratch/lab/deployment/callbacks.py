@@ -34,7 +34,10 @@ CONNECTION_BROKE = "the connection to the machine broke"
 CONNECTION_BROKE_REMEDY = (
     "run the command again, which starts the machine if it has stopped; otherwise check its console and its SSH server"
 )
-OWN_REMEDY = "correct the problem and run the command again, or name the other machines with --limit"
+OWN_REMEDY = (
+    "correct the problem, then run the command again. `apply --limit` and `destroy --skip-unreachable` continue without"
+    " the machine"
+)
 _COLORS = re.compile(r"\x1b\[[\d;]*m")
 _LOST = re.compile(r"Command socket/SSH error|could not load fact")
 

@@ -114,6 +114,7 @@ class Provider(ABC):
     """If another program creates and removes the machines: how to use it. The lab's record does not contain them."""
     fixed_fields: ClassVar[tuple[str, ...]] = ()
     """Fields of the configuration that cannot change while the machines exist, besides those in `lab.fixed_fields`."""
+    needs_root: ClassVar[bool] = False
     programs: ClassVar[Mapping[str, str]] = {}
     """The programs that this host needs, and the Debian package of each."""
     supports_ipv6: ClassVar[bool] = False

@@ -64,6 +64,7 @@ SHARED_INSIDE = "/mnt/shared"
 class NspawnProvider(Provider):
     # A running machine keeps its mounts and its memory.
     fixed_fields = ("shared_directory", "memory_mb", "disk_gb")
+    needs_root = True
     programs = {
         "systemd-nspawn": "systemd-container",
         "mmdebstrap": "mmdebstrap",
