@@ -56,5 +56,7 @@ def _find_other_file(cluster: selection.ManagedCluster) -> Path | None:
     from k8sfromscratch.cli.cluster import sources
 
     copy = sources.read_copy(cluster.name)
-    is_other = copy is not None and copy.original.exists() and copy.original.resolve() != cluster.source.original.resolve()
+    is_other = (
+        copy is not None and copy.original.exists() and copy.original.resolve() != cluster.source.original.resolve()
+    )
     return copy.original if copy is not None and is_other else None

@@ -109,7 +109,11 @@ def _merge_machines(copy: ClusterFile, file: ClusterFile) -> dict[str, Any]:
             for group in ("masters", "workers")
         }
         return {group: max(both) for group, both in counts.items() if all(isinstance(each, int) for each in both)}
-    if file.original.resolve() != copy.original.resolve() or _find_invalid_fields(file, dict(file.values)) & {"masters", "workers", ""}:
+    if file.original.resolve() != copy.original.resolve() or _find_invalid_fields(file, dict(file.values)) & {
+        "masters",
+        "workers",
+        "",
+    }:
         return {}
     machines = {group: list(file.values.get(group, ())) for group in ("masters", "workers")}
     listed = [machine for group in machines.values() for machine in group]

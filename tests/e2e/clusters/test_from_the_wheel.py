@@ -1,22 +1,23 @@
 """Follows the tutorial "From three machines to an application" in a new Debian root that has only the wheel.
 
-The reader is an unprivileged user, and the machines are plain servers. After `destroy`, they are as before.
+The reader is an unprivileged user. The machines are plain servers, which are as before after `destroy`, or containers.
 """
 
 import os
 import re
 import shutil
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.provisioning.paths import ROOT
+from k8sfromscratch.provisioning.paths import CACHE_DIR, ROOT
 from tests.docs.pages import Reader, follow
-from tests.e2e.clusters.conftest import DIRECTORY, IS_KEPT, Clusters, run
+from tests.e2e.clusters.conftest import DIRECTORY, IS_KEPT, NETWORK, Clusters, run
 from tests.e2e.clusters.machine_state import compare, read_state
 from tests.support.clean_root import ENTER, PATH, copy_download_settings, make_clean_root
+from tests.support.docker_host import DockerHost
 
 TUTORIAL = ROOT / "docs" / "tutorials" / "three_machines.md"
 USER_ID, HOME = 4321, Path("/srv/reader")
@@ -51,13 +52,14 @@ def home(root: Path) -> Path:
     return directory
 
 
-def follow_as_user(text: str, root: Path, tmp_path: Path, **variables: str) -> None:
+def follow_as_user(text: str, root: Path, tmp_path: Path, outer: Sequence[str] = ()) -> None:
+    """`outer` is the start of the command line that enters the root."""
     run(["chown", "--recursive", f"{USER_ID}:{USER_ID}", str(root / HOME.relative_to("/"))])
     page = tmp_path / TUTORIAL.name
     page.write_text(re.sub(r"<!-- not run: .* -->", "", text))
     drop = ("setpriv", f"--reuid={USER_ID}", f"--regid={USER_ID}", "--clear-groups")
-    enter = ("unshare", "--mount", "--propagation=private", "sh", "-ec", ENTER, str(root), *drop)
-    environment = {"HOME": str(HOME), "PATH": PATH, **copy_download_settings(root), **variables}
+    enter = (*outer, "unshare", "--mount", "--propagation=private", "sh", "-ec", ENTER, str(root), *drop)
+    environment = {"HOME": str(HOME), "PATH": PATH, **copy_download_settings(root)}
     follow(page, Reader(HOME, environment, root, enter, TIMEOUT_S))
 
 
@@ -80,3 +82,30 @@ def test_an_unprivileged_user_deploys_to_own_machines_and_restores_them(
     }
     assert "kfs-demo" not in (home / ".kube" / "config").read_text()
     assert os.listdir(home / ".local/state/k8sfromscratch/clusters") == []
+
+
+def test_a_user_with_only_docker_has_a_cluster(
+    needs: Callable[..., None], root: Path, home: Path, tmp_path: Path
+) -> None:
+    """The page's steps, with the changes that its introduction describes."""
+    needs("dockerd", "docker", "iptables", "nft", "ip", root=True)
+    init = "kfs cluster init --name demo --provider docker --workers 1\necho 'ports: 30080:30080' >>cluster.yaml\n"
+    text, count = re.subn(
+        r"kfs cluster init --name demo --masters .*?```text.*?(?=```)", init, TUTORIAL.read_text(), flags=re.S
+    )
+    assert count == 1
+    text = text.replace("192.0.2.21", "127.0.0.1").replace("worker-2   Ready…\n", "").replace(".yaml:12:", ".yaml:9:")
+    host = DockerHost(CACHE_DIR / "docker-host", NETWORK.network_address.packed[1])
+    try:
+        host.start()
+        socket = root / "run" / "docker.sock"
+        socket.touch()
+        os.chown(host.url.removeprefix("unix://"), USER_ID, USER_ID)
+        bind = 'mount --bind "$0" "$1" && shift && exec "$@"'
+        outer = (*host.prefix, "unshare", "--mount", "sh", "-c", bind, host.url.removeprefix("unix://"), str(socket))
+        follow_as_user(text, root, tmp_path, outer)
+        for listing in (["ps", "--all"], ["volume", "ls"], ["network", "ls"]):
+            label = "--filter=label=io.k8sfromscratch.cluster=demo"
+            assert run(["docker", f"--host={host.url}", *listing, "--quiet", label]).stdout == ""
+    finally:
+        host.stop()
