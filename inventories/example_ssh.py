@@ -1,7 +1,7 @@
 """pyinfra inventory of your own machines: `KFS_MACHINES=machines.yaml pyinfra inventories/example_ssh.py deploy.py`.
 
 docs/howto/clusters/machines.md describes the file and the requirements of the machines. All data for the roles comes
-from this file, because `group_data/` in this folder belongs to the lab.
+from this file.
 """
 
 from k8sfromscratch.provisioning.errors import SpecError

@@ -10,7 +10,6 @@ from k8sfromscratch.lab.spec import load_spec
 from k8sfromscratch.provisioning.errors import LabError
 
 try:
-    # The group data is that of the provider in the configuration, which may be another one. Hosts have all data.
     _provider = VagrantProvider(load_spec())
     masters, workers = _provider.list_hosts("master"), _provider.list_hosts("worker")
 except LabError as _error:

@@ -1,10 +1,10 @@
-"""Roles that machines can have. Each is a package with a `@deploy` function of the same name.
+"""Roles that machines can have. Each is a package with a function of the same name, a pyinfra deploy.
 
-`deploy.py` assigns the roles to the machines. The *control host* is the machine that runs pyinfra with this file.
+`cluster.py` assigns the roles to the machines. The *control host* is the machine that runs pyinfra.
 
 A role describes the desired state of a machine. The operations in `roles.lib` read the current state (facts), compare
-it, and yield only the missing commands. A second run therefore yields none, and pyinfra's dry run shows exactly what
-would change. `roles.lib.services` describes when services restart.
+it, and yield only the missing commands. A second run therefore yields none, and a dry run shows what would change
+(`roles.lib.plan`). `roles.lib.services` describes when services restart.
 """
 
 from pkgutil import extend_path

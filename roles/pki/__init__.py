@@ -47,6 +47,8 @@ ADMINISTRATORS = "kubeadm:cluster-admins"
 @role(
     "PKI",
     data_defaults=select_defaults(
+        "api_names",
+        "api_virtual_address",
         "admin_kubeconfig",
         "api_address",
         "api_service_address",

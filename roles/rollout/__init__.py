@@ -38,6 +38,7 @@ from k8sfromscratch.roles.rollout.machines import (
 
 @role("Rollout")
 def rollout() -> None:
+    """Restarts services and switches to new code, one machine at a time. Call it on all machines, after `node`."""
     restarts(name="Restart one machine at a time")
 
 

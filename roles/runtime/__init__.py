@@ -10,7 +10,7 @@ from typing import Any, Protocol
 
 from pyinfra.api.command import FileUploadCommand
 from pyinfra.api.operation import operation
-from pyinfra.context import host
+from pyinfra.context import host, state
 
 from k8sfromscratch.roles.base import packages
 from k8sfromscratch.roles.lib import http_proxy
@@ -19,7 +19,7 @@ from k8sfromscratch.roles.lib.cluster import get_setting
 from k8sfromscratch.roles.lib.commands import File, Steps
 from k8sfromscratch.roles.lib.facts import CommandSucceeds, ContainerdImages
 from k8sfromscratch.roles.lib.files import files, private_files, render
-from k8sfromscratch.roles.lib.plan import announce
+from k8sfromscratch.roles.lib.plan import announce, note
 from k8sfromscratch.roles.lib.role import role, select_defaults
 from k8sfromscratch.roles.lib.services import get_patience, healthy, services, unit
 from k8sfromscratch.roles.lib.settings import uses_flannel
@@ -36,6 +36,7 @@ from k8sfromscratch.roles.runtime.registries import (
 CONTAINERD_PACKAGES = ("containerd", "runc", "containernetworking-plugins")
 PACKAGED_PLUGINS, USERS_PLUGINS = "/usr/lib/cni", "/opt/cni/bin"
 """Directories of CNI plugins. The published manifests of network plugins install their programs in the second."""
+IS_STOPPED = "command -v ctr && ! systemctl is-active containerd"
 PAUSE_IMAGE = "registry.k8s.io/pause:3.10"
 
 
@@ -137,6 +138,9 @@ def load_images(wanted: Sequence[Image]) -> Generator[Any, None, None]:
 
     The label keeps the kubelet from deleting them if the disk is full, because no registry provides them.
     """
+    if not state.is_executing and host.get_fact(CommandSucceeds, check=IS_STOPPED):
+        note(f"containerd does not run on {host.data.node_name}, so the plan lacks its images")
+        return
     present = host.get_fact(ContainerdImages)
     # Images are unpacked when the first container uses them, because most machines never run most images. On slow
     # machines they are unpacked here: otherwise creating the first container would exceed its time limit again and

@@ -62,9 +62,8 @@ def test_a_sudo_password_comes_from_the_environment_and_is_used_only_with_sudo(t
     assert "_sudo_password" not in hosts["@own/worker-1"]
 
 
-def test_hosts_override_all_group_data_of_the_lab(tmp_path: Path) -> None:
-    """pyinfra reads `group_data/` next to the inventory, so a host needs its own value for each of its names."""
-    lab = runpy.run_path(str(ROOT / "inventories" / "group_data" / "all.py"))
+def test_hosts_have_all_data_that_those_of_the_lab_have(tmp_path: Path) -> None:
+    lab = runpy.run_path(str(ROOT / "inventories" / "group_data" / "lab.py"))
     names = {name for name, value in lab.items() if not name.startswith("_") and isinstance(value, (str, int, float))}
     own = loaded(tmp_path)
     ((_, data),) = own.hosts(own.masters, {})
@@ -128,7 +127,7 @@ def test_an_error_in_the_labs_configuration_has_no_traceback_in_other_inventorie
     """pyinfra reads the lab's group data for every inventory in the same folder."""
     monkeypatch.setenv("LAB_WORKERS", "many")
     with pytest.raises(SystemExit, match=r"workers: Input should be a valid integer.*from LAB_WORKERS"):
-        runpy.run_path(str(ROOT / "inventories" / "group_data" / "all.py"))
+        runpy.run_path(str(ROOT / "inventories" / "group_data" / "lab.py"))
 
 
 def test_the_example_file_is_valid(monkeypatch: pytest.MonkeyPatch) -> None:

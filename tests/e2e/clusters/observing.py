@@ -21,7 +21,8 @@ for unit in $(grep -ls KFS_INPUTS {UNITS}*.service | xargs grep -L Type=oneshot 
     echo unit $unit $process-$(systemctl is-enabled $unit)
 done
 sysctl net.ipv4.ip_forward net.bridge | sed 's/^/sysctl /; s/ = / /'
-ctr --namespace k8s.io images list | awk 'NR > 1 && $1 !~ /^sha256/ {{ print "installed", $1, $3 }}'
+systemctl -q is-active containerd && ctr --namespace k8s.io images list >/run/observed-images
+cat /run/observed-images | awk 'NR > 1 && $1 !~ /^sha256/ {{ print "installed", $1, $3 }}'
 dpkg-query --show --showformat 'installed ${{Package}} ${{Version}}\n'
 stat --format 'installed k8sfromscratch %i-%Y' /opt/k8sfromscratch/project.stamp
 """

@@ -36,6 +36,7 @@ CHANGES: dict[str, list[Step]] = {
     "kernel setting": [on_master("sysctl net.bridge.bridge-nf-call-ip6tables=0")],
     "removed package": [on_master("dpkg --remove conntrack")],
     "stopped service": [on_master("systemctl stop kube-proxy")],
+    "stopped runtime": [on_master("systemctl stop containerd")],
     "disabled service": [on_master("systemctl disable flanneld")],
     "drop-in": [
         on_master(
@@ -107,7 +108,7 @@ def test_the_plan_predicts_many_changes_at_once(clusters: Clusters) -> None:
     cluster = clusters.lab()
     cluster.apply()
     for name, steps in CHANGES.items():
-        if name not in ("edited code", "worker added and removed"):
+        if name not in ("edited code", "stopped runtime", "worker added and removed"):
             steps[0](cluster)
     check_plan(cluster)
 
