@@ -21,7 +21,7 @@ from k8sfromscratch.roles.lib.facts import CommandSucceeds
 from k8sfromscratch.roles.lib.lock import hold_lock
 from k8sfromscratch.roles.lib.plan import announce
 from k8sfromscratch.roles.lib.remote import StepFailed, run_on
-from k8sfromscratch.roles.lib.role import role
+from k8sfromscratch.roles.lib.role import role, select_defaults
 from k8sfromscratch.roles.pki import REMOTE
 from k8sfromscratch.roles.preflight.requirements import NO_SUDO
 from k8sfromscratch.roles.runtime import CONTAINERD_PACKAGES
@@ -114,7 +114,7 @@ def reset_machine(machine: Host, *, keeps_volumes: bool = False) -> None:
             notify(f"{machine.data.get('node_name') or machine.name} keeps {line.removeprefix('kept: ')}")
 
 
-@role("Reset")
+@role("Reset", data_defaults=select_defaults("cluster_name", "pki_directory"))
 def reset() -> None:
     """Resets all machines. It changes none of them if one belongs to another cluster, or if root's commands fail."""
     hold_lock()

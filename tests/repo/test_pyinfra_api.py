@@ -30,11 +30,12 @@ def find_internals(source: str) -> Iterator[str]:
             yield node.attr
 
 
-def test_roles_and_connectors_use_only_the_public_api() -> None:
-    folders = ("roles", "inventories", "k8sfromscratch/provisioning", "examples/own_deploy")
-    files = [ROOT / "deploy.py", ROOT / "k8sfromscratch/lab/connector.py"]
+def test_the_provisioner_uses_only_the_public_api() -> None:
+    folders = ("roles", "inventories", "k8sfromscratch", "examples/own_deploy")
+    files = [ROOT / "deploy.py"]
     files += [file for folder in folders for file in (ROOT / folder).rglob("*.py")]
-    assert [f"{file.relative_to(ROOT)}: {name}" for file in files for name in find_internals(file.read_text())] == []
+    sources = {file.relative_to(ROOT): text for file in files if "pyinfra" in (text := file.read_text())}
+    assert [f"{file}: {name}" for file, text in sources.items() for name in find_internals(text)] == []
 
 
 @pytest.mark.parametrize(
