@@ -15,6 +15,7 @@ VM_PACKAGES := $(LIBVIRT_PACKAGES) vagrant vagrant-libvirt
 PROVIDER := $(or $(LAB_PROVIDER),$(shell sed -n 's/^provider: *\([a-z]*\).*/\1/p' inventories/lab.yaml),nspawn)
 PACKAGES_nspawn := $(LAB_PACKAGES)
 PACKAGES_libvirt := $(LIBVIRT_PACKAGES)
+PACKAGES_vagrant := $(VM_PACKAGES)
 TARGETS_libvirt := libvirt-python
 # Directory for downloaded kubectl and helm, used if they are not installed.
 export PATH := $(PATH):$(CURDIR)/.cache/bin
@@ -27,7 +28,7 @@ PYTEST := $(BIN)/python -m pytest tests --ignore=tests/e2e --ignore=tests/newcom
 IS_ROOT := $(shell [ "$$(id -u)" = 0 ] && echo yes)
 
 .DEFAULT_GOAL := help
-.PHONY: help venv schemas console clients libvirt-python lab lab-down test e2e check fix box nightly soak conformance bench docs release
+.PHONY: help venv schemas console clients libvirt-python tools up lab lab-down test e2e check fix box nightly soak conformance bench docs release
 
 help: ## list these commands
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/\1\t\2/p' Makefile | expand -t 12
@@ -63,9 +64,14 @@ clients: venv # download kubectl and helm, unless they are installed
 libvirt-python: venv # install the Python bindings that the libvirt provider needs
 	@tools/libvirt-python $(BIN)/python
 
-lab: ## create and start a local cluster, or apply a changed configuration
+tools: ## install what the lab's provider needs, and pyinfra in .venv
 	$(if $(PACKAGES_$(PROVIDER)),@tools/system-packages $(PACKAGES_$(PROVIDER)))
 	@$(MAKE) --no-print-directory venv $(TARGETS_$(PROVIDER))
+
+up: venv ## run a cluster in this process, with simulated nodes, until Ctrl-C
+	@exec $(BIN)/kfs up
+
+lab: tools ## create and start a local cluster, or apply a changed configuration
 	@$(BIN)/python -m k8sfromscratch.lab up
 
 lab-down: venv ## remove the local cluster with its machines, bridge and firewall rules

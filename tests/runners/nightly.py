@@ -65,6 +65,11 @@ def plan(driver: str) -> tuple[Group, ...]:
         Group("own-machines", "A cluster on Debian 13 over SSH", (run_pytest("the guide", 3600, _OWN),)),
         Group("libvirt", "A lab on libvirt", run_in_lab(suite, DIRECTORY / "lab", up_s=2400), libvirt),
         Group(
+            "day-two",
+            "Upgrade, backup and restore on libvirt",
+            (run_pytest("one master", 7200, "tests/e2e/clusters/test_day_two_on_libvirt.py"),),
+        ),
+        Group(
             "vagrant",
             "A lab on Vagrant",
             (

@@ -70,6 +70,7 @@ def kill_after(cluster: Cluster, words: list[str], machine: str, version: str) -
 def test_upgrade_and_rollback(cluster: Cluster, load: Load, tmp_path: Path) -> None:
     pods, image = list_pods(cluster), read_dns_image(cluster)
     with using_version(cluster, tmp_path, NEXT):
+        assert "the other masters serve the API" in cluster.kfs("plan", status=None).stdout
         print("upgrade:", cluster.apply()["took_s"], "s")
         starts = [read_start_s(cluster, machine) for machine in MACHINES]
         assert starts == sorted(starts) and read_versions(cluster) == {"0.37.99"} and read_dns_image(cluster) != image

@@ -1,18 +1,37 @@
-"""Other versions of the project for tests of upgrades: changed copies of the package."""
+"""Other versions of the project for tests of upgrades: an earlier release, and changed copies of the package."""
 
 import shutil
+import sys
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
 import k8sfromscratch
-from k8sfromscratch.provisioning.paths import CACHE_DIR
+from k8sfromscratch.provisioning.paths import CACHE_DIR, ROOT
+from tests.e2e.clusters.conftest import run
 
+EARLIER = "e59b4d1d"
+"""The oldest commit whose clusters can be upgraded."""
 NEXT = {"__init__.py": '__version__ = "0.37.99"\n'}
 BROKEN_KUBELET = {"components/kubelet/config.py": 'import os\nassert "KFS_INPUTS" not in os.environ, "it is broken"\n'}
 """It fails only as a service, because the control host imports this module too."""
 BROKEN_DNS = {"components/dns/__main__.py": 'raise SystemExit("it is broken")\n'}
+
+
+def create_with_earlier_release(cluster: Any) -> None:
+    """Creates the lab of a cluster file with `make lab` of EARLIER, from this repository's history."""
+    checkout = CACHE_DIR / EARLIER
+    metadata = checkout / ".installed"
+    if not metadata.exists():
+        checkout.mkdir(parents=True, exist_ok=True)
+        run(["sh", "-c", f'git archive {EARLIER} | tar -x -C "$0"', str(checkout)], cwd=ROOT)
+        # pyinfra finds the connectors of that release in its metadata.
+        run([sys.executable, "-m", "pip", "install", "--quiet", "--no-deps", f"--target={metadata}", str(checkout)])
+    variables = {f"LAB_{name.upper()}": str(value) for name, value in cluster.values.items()}
+    variables |= {"KFS_LAB_DIR": str(cluster.directory), "KFS_CACHE_DIR": str(checkout / ".cache")}
+    environment = cluster.environment | variables | {"PYTHONPATH": f"{checkout}:{metadata}"}
+    run([sys.executable, "-m", "k8sfromscratch.lab", "up"], cwd=checkout, env=environment)
 
 
 @contextmanager

@@ -1,0 +1,79 @@
+"""Compares the times of an upgrade and of a restore with that of creating the cluster: three masters and two workers.
+
+    python benchmarks/bench_day_two.py [--runs 3]
+
+Needs root. The lab has its own name and directory, and is removed at the end. The new version is a copy of the package
+with another version number. Building its files is not counted, and neither is that for the first version. Exits with 1
+if a median exceeds its target.
+"""
+
+import argparse
+import os
+import shutil
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+import k8sfromscratch
+from k8sfromscratch.provisioning.paths import CACHE_DIR
+
+TARGETS = {"upgrade": 2.0, "restore": 1.5}
+"""Largest ratio to the time of creating the cluster."""
+FILE = "name: kfsday\nprovider: nspawn\nmachine_cidr: 10.88.2.0/24\nmasters: 3\nworkers: 2\n"
+
+
+def measure(directory: Path) -> dict[str, float]:
+    """Returns the elapsed seconds of each step."""
+    environment = os.environ | {"KFS_STATE_DIR": str(directory / "state"), "KFS_CACHE_DIR": str(CACHE_DIR)}
+
+    def run(*words: str) -> str:
+        return subprocess.check_output([sys.executable, *words], cwd=directory, env=environment, text=True)
+
+    def kfs(*words: str) -> float:
+        began_s = time.monotonic()
+        run("-m", "k8sfromscratch.cli", "cluster", *words)
+        return time.monotonic() - began_s
+
+    try:
+        (directory / "cluster.yaml").write_text(FILE.replace("masters: 3\nworkers: 2", "workers: 0"))
+        kfs("apply")  # fills the cache
+        kfs("destroy", "--yes")
+        (directory / "cluster.yaml").write_text(FILE)
+        times_s = {"create": kfs("apply")}
+        package = shutil.copytree(Path(k8sfromscratch.__file__).parent, directory / "next" / "k8sfromscratch")
+        with (package / "__init__.py").open("a") as file:
+            file.write("# the next version\n")
+        environment["PYTHONPATH"] = str(package.parent)
+        run("-c", "from k8sfromscratch.provisioning.artifacts import build; build.ensure()")
+        times_s["upgrade"] = kfs("apply")
+        recipient = run("-m", "k8sfromscratch.cli", "cluster", "backup", "keygen", "key").strip()
+        kfs("backup", "create", "backup.age", f"--recipient={recipient}")
+        times_s["restore"] = kfs("restore", "backup.age", "--identity=key", "--yes")
+        return times_s
+    finally:
+        kfs("destroy", "--yes")
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--runs", type=int, default=3)
+    arguments = parser.parse_args()
+    if os.geteuid() != 0:
+        print("bench_day_two: needs root, for nspawn machines", file=sys.stderr)
+        return 2
+    runs = []
+    for _ in range(arguments.runs):
+        with tempfile.TemporaryDirectory(prefix="kfs-bench-", dir="/var/tmp") as directory:
+            runs.append(measure(Path(directory)))
+    medians_s = {step: statistics.median(run[step] for run in runs) for step in runs[0]}
+    print(f"create: {medians_s['create']:.1f} s")
+    for step, target in TARGETS.items():
+        print(f"{step}: {medians_s[step]:.1f} s, ratio {medians_s[step] / medians_s['create']:.2f}, target {target}")
+    return int(any(medians_s[step] > target * medians_s["create"] for step, target in TARGETS.items()))
+
+
+if __name__ == "__main__":
+    sys.exit(main())
