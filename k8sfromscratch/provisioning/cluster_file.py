@@ -57,7 +57,7 @@ class ClusterFile:
             raise SpecError(f"{path}:1: must contain a mapping of fields to values")
         lines: dict[Location, int] = {}
         word_lines: dict[str, int] = {}
-        _index(path, yaml.compose(text, Loader=yaml.SafeLoader), (), lines, word_lines)
+        _index(path, yaml_limits.compose(text), (), lines, word_lines)
         word_lines |= {str(key): lines[key,] for key in values if key != "name" and (key,) in lines}
         if "cluster" in values:
             line = lines["name",] = lines.get(("cluster",), 1)

@@ -14,6 +14,7 @@ from pathlib import Path
 
 from k8sfromscratch.cli.cluster.selection import FAILED, INTERRUPTED, INVALID, reword
 from k8sfromscratch.component_base.interrupts import raise_on_signals
+from k8sfromscratch.lab.providers.table import PROVIDERS
 from k8sfromscratch.provisioning.errors import LabError, SpecError, describe_os_error
 
 SUBCOMMANDS = {
@@ -32,9 +33,6 @@ SUBCOMMANDS = {
     "schema": ("schema", "print the JSON schema of the cluster file"),
 }
 """For each subcommand, its module in this package and its line in `--help` and in the generated reference."""
-
-EXTRAS = {"pyinfra": "lab", "rich": "lab", "jinja2": "lab", "docker": "lab", "libvirt": "libvirt"}
-"""Modules that `pip install k8sfromscratch` does not install, and the extra that contains each."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -57,9 +55,12 @@ def run(arguments: argparse.Namespace) -> int:
     except LabError as error:
         status, message = INVALID if isinstance(error, SpecError) else FAILED, reword(str(error))
     except ModuleNotFoundError as error:
-        if error.name not in EXTRAS:
+        if not error.name or error.name.startswith("k8sfromscratch"):
             raise
-        command = f"{sys.executable} -m pip install 'k8sfromscratch[{EXTRAS[error.name]}]'"
+        # A provider's library has the provider's name, and so has its extra.
+        command = (
+            f"{sys.executable} -m pip install 'k8sfromscratch[{error.name if error.name in PROVIDERS else 'lab'}]'"
+        )
         status, message = FAILED, f"this command needs the Python package {error.name}. Install it with: {command}"
     except BrokenPipeError:
         raise

@@ -31,7 +31,7 @@ def run(arguments: argparse.Namespace) -> int:
     if status == 0 and first.removals and not data["prune"] and not arguments.limit:
         listed = "".join(f"  {subject}\n" for subject in first.removals)
         if selection.confirm(f"No longer in {cluster.source.path}:\n{listed}Remove them?", arguments):
-            status = cluster.apply(**data | {"prune": True})
+            status = cluster.apply(limit=(), **data | {"prune": True})
             cluster.outcome.changes[:0] = first.changes
             cluster.outcome.took_s += first.took_s
         else:

@@ -50,7 +50,7 @@ _WORDINGS = (
 def reword(message: str) -> str:
     """Replaces the commands and variables of the checkout's lab in a message with those of `kfs cluster`."""
     for pattern, replacement in _WORDINGS:
-        message = re.sub(pattern, replacement, message)  # type: ignore[call-overload]
+        message = re.sub(pattern, replacement, message)
     return message
 
 

@@ -10,11 +10,12 @@ import re
 import sys
 from collections import defaultdict
 from importlib import import_module
+from typing import Any
 
-from pyinfra import logger
-from pyinfra.api import BaseStateCallback, Host, State
+from pyinfra import context, logger
 from pyinfra.api.exceptions import PyinfraError
-from pyinfra.context import ctx_host, ctx_state
+from pyinfra.api.host import Host
+from pyinfra.api.state import BaseStateCallback, State
 
 from k8sfromscratch.lab.deployment.events import (
     CONNECT_REMEDY,
@@ -38,6 +39,9 @@ OWN_REMEDY = (
     "correct the problem, then run the command again. `apply --limit` and `destroy --skip-unreachable` continue without"
     " the machine"
 )
+ctx_host: Any = context.ctx_host
+ctx_state: Any = context.ctx_state
+"""pyinfra declares no types for their methods."""
 _COLORS = re.compile(r"\x1b\[[\d;]*m")
 _LOST = re.compile(r"Command socket/SSH error|could not load fact")
 

@@ -64,7 +64,7 @@ def build_environment(variables: Mapping[str, str]) -> dict[str, str]:
 class Machines:
     """nspawn machines on which nothing is deployed. They are named as in a lab: master-N and worker-N.
 
-    With a `release` such as `bookworm`, they are plain servers with the user `admin`, who has sudo. Otherwise they have
+    With a `release` such as `bookworm`, they are plain servers with the sudo user `admin`. Otherwise they have
     the lab's image, which contains all packages.
     """
 

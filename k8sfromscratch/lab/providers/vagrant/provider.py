@@ -42,7 +42,7 @@ class VagrantProvider(Provider):
         }
 
     def list_hosts(self, role: Role) -> list[Any]:
-        """Returns the running machines. Raises NotReady if there are none."""
+        """Returns the running machines. Raises NotReady if no machine runs."""
         if not (running := vagrant.list_running_machines()):
             raise NotReady("Vagrant has no running machine: run `vagrant up` first")
         return [self._build_host(machine) for machine in running if self.spec.machine(machine.name).role == role]
