@@ -65,6 +65,13 @@ TABLES = {
         *(f"docker.service:{path}" for path in ("/var/lib/docker", "/run/docker")),
         "docker-registry.service:/var/lib/docker-registry",
     ),
+    # Directories that a role creates for its files if they are missing. They are removed again if they are empty.
+    "PARENTS": (
+        *(f"/etc/{name}" for name in ("sysusers.d", "modules-load.d", "sysctl.d", "docker", "cni/net.d")),
+        "/etc/systemd/system/timers.target.wants",
+        "/usr/local/lib",
+        "/opt",
+    ),
     # Shell patterns. A package is removed only if the machine did not have it, and no other package needs it.
     "PACKAGES": (
         *PACKAGES,

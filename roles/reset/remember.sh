@@ -3,6 +3,7 @@
 #   files/       copies of units, CONFIGURATION and empty DATA  packages   the installed packages
 #   data         `used PATH` or `empty PATH` for DATA           active     the running services
 #   sysctls, links, tables, iptables                            the kernel's state
+#   absent       the PARENTS that do not exist
 #   partial      exists if our software was there first; the other files are then empty
 
 set -fu
@@ -27,7 +28,7 @@ remember() (
     mkdir -m 700 "$fresh"
     cd "$fresh"
     mkdir files
-    touch data active sysctls links tables iptables
+    touch absent data active sysctls links tables iptables
     if is_installed; then
         touch partial
         printf 'used %s\n' /var/lib/containerd /run/containerd /etc/containerd /var/lib/docker /run/docker >data
@@ -42,6 +43,7 @@ remember() (
             elif [ -n "$(find "$path/" -mindepth 1 ! -type d -print -quit)" ]; then echo "used $path"
             else echo "empty $path" && save "$path"; fi
         done >data
+        for path in $PARENTS; do [ -e "$path" ] || echo "$path"; done >absent
         list_packages >packages
         systemctl list-units --type=service --state=active --plain --no-legend | cut -d ' ' -f 1 >active
         for key in $SYSCTLS; do

@@ -32,6 +32,7 @@ reset() {
         fi
     done
     remove_packages
+    xargs -r rmdir <"$RECORD/absent" 2>/dev/null || :
     mv "$RECORD" "$RECORD.new"
     rm -rf "$RECORD.new"
 }
@@ -90,7 +91,8 @@ unmount() {
         grep -q CNI- "$RECORD/iptables" || list_mounts /run/netns | grep /cni- || :
     } | while read -r escaped; do
         point=$(printf %b "$(printf %s "$escaped" | sed 's/\\/\\0/g')")
-        umount --no-canonicalize "$point" 2>/dev/null || umount --no-canonicalize --lazy "$point"
+        # A shared mount is listed twice, and ends at once. `remove` reports a mount that remains.
+        umount --no-canonicalize "$point" 2>/dev/null || umount --no-canonicalize --lazy "$point" 2>/dev/null || :
         case $point in /run/netns/*) rm -f "$point" ;; esac
     done
     if [ -d /run/netns ] && [ -z "$(ls -A /run/netns)" ]; then
