@@ -35,7 +35,7 @@ from k8sfromscratch.core.lifecycle.keys import (
     is_stored,
     parse_key_set,
 )
-from k8sfromscratch.core.lifecycle.renewal import find_certificate, is_renewal, replace_certificate
+from k8sfromscratch.core.lifecycle.renewal import LEFT_AT_RENEWAL, find_certificate, is_renewal, replace_certificate
 from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.provisioning.permissions import ensure_private_directory
 
@@ -104,6 +104,9 @@ def renew_kubeconfig(kubeconfig: Path, directory: Path) -> None:
     text = kubeconfig.read_text()
     held = find_certificate(text)
     if held is None or not (directory / "ca.key").exists():
+        return
+    begin, end = held.not_valid_before_utc, held.not_valid_after_utc
+    if end - datetime.now(UTC) > (end - begin) * LEFT_AT_RENEWAL:
         return
     issue_certificates(directory)
     issued, authority = (pki.read_certificate(directory / name) for name in ("admin.crt", "ca.crt"))

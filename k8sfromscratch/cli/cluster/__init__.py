@@ -30,6 +30,7 @@ SUBCOMMANDS = {
     "ssh": ("ssh", "open a shell on a machine, or run a command there"),
     "kubeconfig": ("kubeconfig", "print the administrator's kubeconfig, or add its context to yours"),
     "kubectl": ("kubectl", "run kubectl with the cluster's kubeconfig; download kubectl if it is not installed"),
+    "rotate": ("rotate", "replace the certificates, the CAs, and the keys of tokens and Secrets"),
     "schema": ("schema", "print the JSON schema of the cluster file"),
 }
 """For each subcommand, its module in this package and its line in `--help` and in the generated reference."""

@@ -23,6 +23,7 @@ def run(arguments: argparse.Namespace) -> int:
     from k8sfromscratch.cli.cluster import contexts
 
     file = cluster.require_kubeconfig()
+    contexts.refresh_contexts(cluster)
     if arguments.merge:
         merged, context = contexts.merge_context(cluster), contexts.get_context_name(cluster)
         result, text = {"kubeconfig": str(merged), "context": context}, f"The current context of {merged} is {context}."

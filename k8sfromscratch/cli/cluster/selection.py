@@ -86,8 +86,12 @@ class ManagedCluster(ABC):
         return self.directory / "admin.kubeconfig"
 
     def require_kubeconfig(self) -> Path:
+        """Returns the kubeconfig. Renews its certificate if it expires soon."""
+        from k8sfromscratch.provisioning.keys import renew_kubeconfig
+
         if not self.kubeconfig.exists():
             raise LabError(f"the cluster {self.name} has no kubeconfig in {self.directory}: run `kfs cluster apply`")
+        renew_kubeconfig(self.kubeconfig, self.directory / "pki")
         return self.kubeconfig
 
     @property

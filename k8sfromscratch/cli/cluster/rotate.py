@@ -1,0 +1,67 @@
+"""`kfs cluster rotate`: replaces certificates and keys. It runs `roles.pki.rotate` until no stage is left."""
+
+import argparse
+import sys
+
+from k8sfromscratch.cli.cluster import selection
+from k8sfromscratch.core.lifecycle.keys import PARTS, KeySet
+from k8sfromscratch.provisioning.errors import LabError, SpecError
+
+DEPLOY = "k8sfromscratch.roles.pki.rotate.rotate"
+TITLES = {
+    None: "Deploying the cluster as it is, and creating the new keys",
+    "trust": "Stage trust: machines and pods accept the old and the new keys",
+    "switch": "Stage switch: machines and pods use the new keys",
+    "retire": "Stage retire: the cluster rejects the old keys",
+}
+EFFECTS = {
+    "certificates": "all certificates get new keys",
+    "authorities": "copies of kubeconfigs, and certificates that the cluster has signed for users, stop working",
+    "service-account": "tokens that were copied out of the cluster stop working",
+    "encryption": "all Secrets are written again",
+}
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    selection.add_cluster_arguments(parser)
+    parser.add_argument("parts", nargs="*", metavar="PART", help=f"some of {', '.join(PARTS)} (default: all)")
+    selection.add_yes(parser)
+    selection.add_json(parser)
+
+
+def run(arguments: argparse.Namespace) -> int:
+    cluster = selection.select(arguments)
+    from k8sfromscratch.core.lifecycle.rotation import select_parts
+
+    keys = _read_keys(cluster)
+    try:
+        parts = select_parts(arguments.parts, keys.rotation)
+    except ValueError as error:
+        raise SpecError(str(error)) from error
+    effects = "".join(f"  {part}: {EFFECTS[part]}\n" for part in parts)
+    if not keys.rotation and not selection.confirm(f"Keys of {cluster.name}:\n{effects}Replace them?", arguments):
+        return selection.NOT_CONFIRMED
+    cluster.check_host()
+    while True:
+        print(TITLES[keys.rotation.stage if keys.rotation else None], file=sys.stderr, flush=True)
+        status = cluster.run_deploy(DEPLOY, parts=list(parts))
+        before, keys = keys, _read_keys(cluster)
+        if status == 0 and keys.step == before.step:
+            raise LabError(f"the stage has not ended: see {cluster.outcome.log}, and run the command again")
+        if status != 0 or not keys.rotation:
+            break
+    if arguments.json:
+        stage = keys.rotation.stage if keys.rotation else None
+        selection.print_json(cluster.describe_outcome() | {"parts": parts, "stage": stage})
+    elif status == 0:
+        print(f"Replaced: {', '.join(parts)}. The old keys are in {cluster.directory / 'pki' / 'retired'}.")
+    return status
+
+
+def _read_keys(cluster: selection.ManagedCluster) -> KeySet:
+    from k8sfromscratch.provisioning.keys import read_key_set
+
+    keys = read_key_set(cluster.directory / "pki")
+    if keys is None:
+        raise LabError(f"the cluster {cluster.name} has no keys in {cluster.directory}: run `kfs cluster apply`")
+    return keys
