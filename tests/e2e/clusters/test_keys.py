@@ -1,4 +1,7 @@
-"""Certificates renew themselves, and `kfs cluster rotate` replaces all keys under load."""
+"""Certificates renew themselves, and `kfs cluster rotate` replaces all keys under load.
+
+The cluster has three masters. On a small host, set LAB_MASTERS=1.
+"""
 
 import base64
 import json
@@ -15,11 +18,16 @@ import pytest
 from tests.e2e.clusters.conftest import Cluster, Clusters, run
 from tests.e2e.clusters.load import under_load
 
-MACHINES = ("master-1", "master-2", "master-3", "worker-1")
+MASTERS = [f"master-{number + 1}" for number in range(int(os.environ.get("LAB_MASTERS", "3")))]
 UNITS = "etcd kube-apiserver kube-controller-manager kube-scheduler kubelet kube-proxy flanneld"
 ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"
 LIFETIME_S = 360
-TOKEN_SECRET = """
+SECRETS = """
+apiVersion: v1
+kind: Secret
+metadata: {name: password}
+stringData: {a: kept}
+---
 apiVersion: v1
 kind: Secret
 metadata: {name: token, annotations: {kubernetes.io/service-account.name: default}}
@@ -29,7 +37,7 @@ type: kubernetes.io/service-account-token
 
 @pytest.fixture(scope="module")
 def cluster(clusters: Clusters) -> Cluster:
-    created = clusters.own(clusters.boot(masters=3, workers=1))
+    created = clusters.own(clusters.boot(masters=len(MASTERS), workers=1))
     created.apply()
     return created
 
@@ -82,8 +90,7 @@ def test_all_keys_are_replaced_under_load_although_the_command_is_killed(cluster
     keys, first_step, log = cluster.directory / "pki", read_step(cluster), tmp_path / "rotate.log"
     old = Path(shutil.copytree(keys, tmp_path / "old"))
     old_kubeconfig = shutil.copy(cluster.kubeconfig, tmp_path)
-    cluster.kubectl("create", "secret", "generic", "password", "--from-literal=a=kept")
-    cluster.kubectl("apply", "--filename=-", stdin=TOKEN_SECRET)
+    cluster.kubectl("apply", "--filename=-", stdin=SECRETS)
     assert "--yes" in cluster.kfs("rotate", status=3).stderr and read_step(cluster) == first_step
     with under_load(cluster, "worker-1") as load:
         containers, old_token = list_containers(cluster), read_secret(cluster, "token", "token")
@@ -96,8 +103,8 @@ def test_all_keys_are_replaced_under_load_although_the_command_is_killed(cluster
         assert "worker-1" in cluster.kfs("rotate", status=1).stderr and read_step(cluster) == first_step + 2
         cluster.write(workers=[worker])
         started = "systemctl show --property=InvocationID kube-apiserver"
-        before = cluster.ssh("master-2", started)
-        rotate_until(cluster, lambda: time.sleep(3) or cluster.ssh("master-2", started) != before, log)
+        before = cluster.ssh("master-1", started)
+        rotate_until(cluster, lambda: time.sleep(3) or cluster.ssh("master-1", started) != before, log)
         rotate_until(cluster, lambda: read_step(cluster) == first_step + 3, log)
         assert json.loads(cluster.kfs("rotate", "--json").stdout)["stage"] is None
         period = load.take()
@@ -130,7 +137,7 @@ def test_all_keys_are_replaced_under_load_although_the_command_is_killed(cluster
 
 def test_certificates_renew_themselves(cluster: Cluster) -> None:
     def list_processes() -> list[str]:
-        return [cluster.ssh(name, f"systemctl show --property=InvocationID {UNITS}") for name in MACHINES]
+        return [cluster.ssh(name, f"systemctl show --property=InvocationID {UNITS}") for name in (*MASTERS, "worker-1")]
 
     processes = list_processes()
     try:
