@@ -149,14 +149,12 @@ class Lab:
 
     def invocations(self) -> dict[tuple[str, str], str]:
         """Returns the InvocationID of each unit that the roles created, by (machine, unit). It changes if and only if
-        the unit is restarted.
+        the unit is restarted. Units that a timer starts are left out.
         """
+        units = "cd /etc/systemd/system && for u in $(grep -l KFS_INPUTS *.service); do [ -e ${u%.*}.timer ] || echo $u; done"
         found = {}
         for machine in self.spec.machines:
-            for line in self.ssh(
-                machine.name,
-                "cd /etc/systemd/system && grep -l KFS_INPUTS *.service | xargs systemctl show -p Id,InvocationID",
-            ).split("\n\n"):
+            for line in self.ssh(machine.name, f"{units} | xargs systemctl show -p Id,InvocationID").split("\n\n"):
                 values = dict(pair.split("=", 1) for pair in line.split())
                 found[machine.name, values["Id"]] = values["InvocationID"]
         return found
