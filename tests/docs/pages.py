@@ -13,6 +13,7 @@ block changes how it runs:
 A `text` block directly after the commands shows their output. The real output must contain its lines in the same order.
 """
 
+import os
 import re
 import shlex
 import signal
@@ -104,6 +105,7 @@ class Reader:
             self._command("-c", f"cd {shlex.quote(str(self.directory))} && exec {command}"),
             env=self.environment,
             text=True,
+            start_new_session=True,
             **OUTPUT,
         )
         assert process.stdout is not None
@@ -118,9 +120,11 @@ class Reader:
             assert process.poll() is None, printed
             yield printed
         finally:
-            process.send_signal(signal.SIGINT)
+            if process.poll() is None:
+                os.killpg(process.pid, signal.SIGINT)  # as a terminal does
             rest, _ = process.communicate(timeout=STOP_TIMEOUT_S)
-        assert process.returncode == 0, printed + rest
+        # make waits for its command, and then ends with the signal.
+        assert process.returncode == (-signal.SIGINT if command.startswith("make ") else 0), printed + rest
 
     def save(self, name: str, text: str) -> None:
         """Adds the text to a file in the working directory."""
