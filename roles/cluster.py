@@ -15,6 +15,7 @@ from k8sfromscratch.roles.etcd import etcd
 from k8sfromscratch.roles.lib.hooks import hooked
 from k8sfromscratch.roles.log_collector import log_collector
 from k8sfromscratch.roles.manifests import manifests
+from k8sfromscratch.roles.members import make_way, remove_departed
 from k8sfromscratch.roles.node import node
 from k8sfromscratch.roles.pki import pki
 from k8sfromscratch.roles.preflight import has_passed, preflight
@@ -38,6 +39,8 @@ def cluster() -> None:
         hooked(etcd)()
         hooked(control_plane)()
         api_address()
+    make_way()
+    if "masters" in host.groups:
         if is_first_installation():
             hooked(addons)()
         hooked(registry)()
@@ -52,3 +55,4 @@ def cluster() -> None:
     finish_rollout()
     if "masters" in host.groups:
         hooked(manifests)()
+    remove_departed()

@@ -1,5 +1,5 @@
 """Checks that a changed configuration fits the existing lab. Some fields cannot change while a lab exists: provider,
-names, addresses of the machines, number of masters, and the cluster's IP families, address ranges and domain.
+names, addresses of the machines, and the cluster's IP families, address ranges and domain.
 
     before the first object is created ──► `save` saves the fields in the record
     any later `up`                     ──► `check` rejects different values
@@ -45,7 +45,7 @@ def check(spec: ClusterSpec) -> None:
         raise LabError("a restore was interrupted: run `kfs cluster snapshot restore` again, or `make lab-down`")
     for field, saved in load(LabRecord.load()).items():
         wanted = str(getattr(spec, field, saved))
-        if wanted != saved:
+        if wanted != saved and field != "masters":  # it is saved only for `load`
             variable = f"LAB_{field.upper()}"
             raise SpecError(
                 f"cluster spec: {field}: the existing lab was created with {saved!r}, which cannot be"

@@ -27,7 +27,10 @@ def ensure(spec: ClusterSpec) -> None:
         access = provider.access(machine)
         host = access.address if access.port == 22 else f"[{access.address}]:{access.port}"
         lines.append(f"{host} {kind} {value}\n")
-    text = "".join(lines)
+    # A machine that has left the configuration must be reached once more.
+    earlier = KNOWN_HOSTS.read_text().splitlines(keepends=True) if KNOWN_HOSTS.exists() else []
+    listed = {line.partition(" ")[0] for line in lines}
+    text = "".join((*lines, *(line for line in earlier if line.partition(" ")[0] not in listed)))
     if not KNOWN_HOSTS.exists() or KNOWN_HOSTS.read_text() != text:
         KNOWN_HOSTS.write_text(text)
 

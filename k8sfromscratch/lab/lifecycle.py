@@ -12,14 +12,15 @@ from k8sfromscratch.lab import fixed_fields
 from k8sfromscratch.lab.deployment.run import Outcome, Pyinfra
 from k8sfromscratch.lab.providers.base import Provider
 from k8sfromscratch.lab.record import LAB_DIR, LabRecord
-from k8sfromscratch.lab.removal import remove_workers
 from k8sfromscratch.provisioning import kubectl
 from k8sfromscratch.provisioning.artifacts import build as artifacts
 from k8sfromscratch.provisioning.errors import LabError
 
 
 def up(provider: Provider, pyinfra: Pyinfra, words: Sequence[str], data: Mapping[str, Any]) -> Outcome:
-    """Creates the machines and runs the deployment in `words`. With `prune` in `data`, removes surplus machines."""
+    """Creates the machines and runs the deployment in `words`. With `prune` in `data`, that removes surplus machines from
+    the cluster, and this function then deletes them.
+    """
     spec, console = provider.spec, pyinfra.console
     fixed_fields.check(spec)
     with lock_lab():
@@ -34,11 +35,11 @@ def up(provider: Provider, pyinfra: Pyinfra, words: Sequence[str], data: Mapping
         if outcome.status != 0 or pyinfra.has_limit:
             return outcome
         if not data.get("prune"):
-            outcome.removals += [f"machine {name}" for name in surplus]
+            outcome.removals += [each for name in surplus if (each := f"machine {name}") not in outcome.removals]
             return outcome
-        if surplus:
-            console.print(f"Draining and removing {', '.join(surplus)}: no longer in the configuration")
-        remove_workers(provider, surplus)
+        for name in surplus:
+            console.print(f"Deleting {name}: no longer in the configuration")
+            provider.remove(name)
     return outcome
 
 

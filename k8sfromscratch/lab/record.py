@@ -71,7 +71,7 @@ class LabRecord(BaseModel):
     libvirt: LibvirtRecord | None = None
     machines: dict[str, MachineRecord] = Field(default_factory=dict)
     left: list[str] = Field(default_factory=list)
-    """Removed machines whose nodes have not been deleted from the cluster yet."""
+    """Unused. The records of earlier releases contain it."""
 
     @classmethod
     def load(cls, lab_dir: Path = LAB_DIR) -> "LabRecord":

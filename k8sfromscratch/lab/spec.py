@@ -268,18 +268,9 @@ class ClusterSpec(ClusterSettings):
         )
 
     def surplus(self, names: Iterable[str]) -> list[str]:
-        """Returns the machines in `names` that are no longer in the configuration. Raises SpecError for a master,
-        because it contains a member of etcd.
-        """
+        """Returns the machines in `names` that are no longer in the configuration."""
         wanted = {machine.name for machine in self.machines}
-        found = [name for name in names if name not in wanted]
-        masters = [name for name in found if name.startswith("master-")]
-        if masters:
-            raise SpecError(
-                f"cluster spec: masters: {', '.join(masters)} cannot be removed from a running lab: run `make lab-down`"
-                " first, or restore LAB_MASTERS"
-            )
-        return found
+        return [name for name in names if name not in wanted]
 
     @property
     def machine_cidr_ipv6(self) -> IPv6Network:

@@ -103,7 +103,7 @@ def _etcd_servers() -> list[str]:
     """
     own_node = node_of(host)
     others = [master for master in masters() if master != own_node]
-    return [f"https://{master.address}:2379" for master in (own_node, *others)]
+    return [f"https://{address}:2379" for address in ("127.0.0.1", *(master.address for master in others))]
 
 
 def controller_manager_argv(config: File) -> list[str]:

@@ -1,24 +1,24 @@
 """Role for etcd, which stores the cluster's state. Each master has a member. Clients and members use certificates of a
 separate CA.
 
-    certificates ─► start etcd ─► the control plane's role waits for health
+    certificates ─► unit ─► members with data start ─► `roles.members` creates the cluster, and lets the others join
 
-A member of a new cluster becomes healthy only when most members run, so this role starts all without waiting. The
-apiservers load at the same time. A member that has data ignores the flags for the initial cluster. Other masters would
-form a second cluster, so the preflight rejects them (`roles.preflight.guards`).
+The unit does not name the other members, so a change of the masters restarts no member. It also cannot start a member
+without data, which could form a second cluster. `roles.members` passes the flags for that start as variables.
 """
 
 from pyinfra.context import host
 
 from k8sfromscratch.components.etcd.config import EtcdFlags
-from k8sfromscratch.roles.lib.cluster import is_monitored, masters, node_of
+from k8sfromscratch.roles.lib.cluster import is_monitored, node_of
+from k8sfromscratch.roles.lib.commands import File
 from k8sfromscratch.roles.lib.component import component_unit
+from k8sfromscratch.roles.lib.etcd_members import DATA
 from k8sfromscratch.roles.lib.files import files
 from k8sfromscratch.roles.lib.role import role, select_defaults
-from k8sfromscratch.roles.lib.services import services
+from k8sfromscratch.roles.lib.services import UNIT_DIRECTORY, UNIT_MODE, services
+from k8sfromscratch.roles.members import MemberFiles, is_moving, join_members
 from k8sfromscratch.roles.pki import REMOTE, certificate
-
-DATA = "/var/lib/etcd"
 
 
 @role("etcd", data_defaults=select_defaults("etcd_flags", "monitoring"))
@@ -29,7 +29,8 @@ def etcd() -> None:
         *certificate(f"etcd/server-{node.name}", at="etcd/server", owner="etcd", authority="etcd/ca"),
         *certificate(f"etcd/peer-{node.name}", at="etcd/peer", owner="etcd"),
     ]
-    files(name="Certificates", wanted=certificates)
+    if not is_moving():
+        files(name="Certificates", wanted=certificates)
     flags = EtcdFlags(
         name=node.name,
         data_dir=DATA,
@@ -37,7 +38,6 @@ def etcd() -> None:
         advertise_client_urls=[f"https://{node.address}:2379"],
         listen_peer_urls=[f"https://{node.address}:2380"],
         initial_advertise_peer_urls=[f"https://{node.address}:2380"],
-        initial_cluster=",".join(f"{master.name}=https://{master.address}:2380" for master in masters()),
         cert_file=f"{REMOTE}/etcd/server.crt",
         key_file=f"{REMOTE}/etcd/server.key",
         trusted_ca_file=f"{REMOTE}/etcd/ca.crt",
@@ -52,3 +52,4 @@ def etcd() -> None:
         "etcd", "etcd", argv=flags.argv(), reads=certificates, description="etcd: the cluster's state"
     )
     services(name="etcd", units={"etcd.service": text})
+    join_members(MemberFiles(tuple(certificates), File(f"{UNIT_DIRECTORY}/etcd.service", text, mode=UNIT_MODE)))

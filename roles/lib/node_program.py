@@ -99,6 +99,8 @@ def list_nodes(api: Api) -> Iterator[str]:
         yield " ".join((f"node={name}", *(each["address"] for each in addresses if each["type"] == "InternalIP")))
         if MASTER in node["metadata"].get("labels", {}):
             yield f"master={name}"
+        if CORDONED in node["metadata"].get("annotations", {}):
+            yield f"cordoned={name}"
     for volume in api.list("/api/v1/persistentvolumes"):
         for term in volume["spec"].get("nodeAffinity", {}).get("required", {}).get("nodeSelectorTerms", ()):
             for rule in (*term.get("matchExpressions", ()), *term.get("matchFields", ())):

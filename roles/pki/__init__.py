@@ -203,7 +203,9 @@ def build_pki_spec() -> dict[str, Any]:
             )
         )
     for node in nodes():
-        certificates.append(_client(f"kubelet-{node.name}", f"system:node:{node.name}", "system:nodes"))
+        # With the address, a machine that takes over the name gets another certificate, and the old one can be revoked.
+        client = _client(f"kubelet-{node.name}", f"system:node:{node.name}", "system:nodes")
+        certificates.append(client | {"ip_addresses": [node.address]})
         certificates.append(_server(f"kubelet-server-{node.name}", node, common_name=f"system:node:{node.name}"))
     if get_setting("registry"):
         certificates.append(_server("registry", masters()[0], common_name="registry"))

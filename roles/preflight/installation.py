@@ -5,15 +5,16 @@ an earlier release could lack. `guards` decides whether a deployment would damag
 """
 
 import shlex
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from urllib.parse import urlsplit
 
 from pyinfra.api.facts import FactBase
 
-from k8sfromscratch.roles.addons import SCRIPT as APPLY
-from k8sfromscratch.roles.etcd import DATA
+from k8sfromscratch.core.lifecycle.topology import Etcd, EtcdData
+from k8sfromscratch.roles.lib import nodes
 from k8sfromscratch.roles.lib.component import PYTHON
+from k8sfromscratch.roles.lib.etcd_members import DATA, build_member_command, parse_status
+from k8sfromscratch.roles.lib.node_program import KUBECONFIG
 from k8sfromscratch.roles.pki import ENCRYPTION_CONFIGURATION, REMOTE
 from k8sfromscratch.roles.pki.identity import CERTIFICATES, ENCRYPTION_KEY, SHIPPED_KEYS, fingerprint_certificates
 
@@ -27,7 +28,6 @@ SETTINGS = {
 name in the host's data → (unit, flag, default). A unit has only the flags that differ from the defaults.
 """
 _FLAGS = (
-    "initial-cluster",
     "node-name",
     "public-ip",
     "public-ipv6",
@@ -36,18 +36,13 @@ _FLAGS = (
     *(flag for _, flag, _ in SETTINGS.values()),
 )
 
-_LIST_NODES = f"""
-import runpy
-apply = runpy.run_path("{APPLY}")
-for node in apply["Api"](apply["KUBECONFIG"]).request("GET", "/api/v1/nodes")["items"]:
-    addresses = node.get("status", {{}}).get("addresses", ())
-    print("node=" + node["metadata"]["name"], *(each["address"] for each in addresses if each["type"] == "InternalIP"))
-print("nodes=listed")
-"""
+LIST_NODES_S = 15
+"""An apiserver whose etcd has no quorum does not respond. The host's `patience` multiplies this time."""
+
 _SCRIPT = rf"""
 echo "uid=$(id -u)"
 ip -o address show 2>/dev/null | awk '{{ split($4, a, "/"); print "address=" a[1] }}'
-for u in etcd kube-apiserver kubelet kube-proxy flanneld; do
+for u in etcd kube-apiserver kubelet kube-proxy flanneld apiserver-balancer; do
     f=/etc/systemd/system/$u.service
     grep -qs KFS_INPUTS $f && echo "unit=$u" && sed -En "s/^ *--({"|".join(_FLAGS)})=([^ ]*).*/flag=$u \1 \2/p" $f
 done
@@ -58,8 +53,9 @@ for f in {" ".join(CERTIFICATES)}; do [ -s {REMOTE}/$f ] && echo "certificate=$f
 key() {{ echo "key=$1 $(tr -d '[:space:]' | sha256sum | cut -d ' ' -f 1)"; }}
 for f in {" ".join(SHIPPED_KEYS)}; do [ -s {REMOTE}/$f ] && key $f <{REMOTE}/$f; done
 [ -s {ENCRYPTION_CONFIGURATION} ] && sed -n 's/^[ -]*secret://p' {ENCRYPTION_CONFIGURATION} | key {ENCRYPTION_KEY}
-[ -f {APPLY} ] && timeout "$1" {PYTHON} -c {shlex.quote(_LIST_NODES)} 2>/dev/null
-true
+if [ -e /etc/systemd/system/etcd.service ]; then
+    case $(systemctl is-active etcd.service) in active | activating) echo etcd_started=yes; esac
+fi
 """
 
 
@@ -79,24 +75,46 @@ class Installation:
     has_joined: bool = False
     """True if the machine has been a node of a working cluster: its network plugin has configured it."""
     has_etcd_data: bool = False
-    members: Mapping[str, str] = field(default_factory=dict)
-    """Name → address of the members that its etcd was started with."""
+    etcd_data: EtcdData = field(default=EtcdData(0, 0))
+    is_etcd_started: bool = False
+    etcd: Etcd | None = None
+    """The members, if this machine's member has a quorum."""
+    units: frozenset[str] = frozenset()
+    """Names of some of our services, without `.service`."""
     nodes: Mapping[str, frozenset[str]] | None = None
     """Name → addresses of the cluster's nodes. None if no apiserver responds on the machine. A node has no address
     until its kubelet has run.
     """
+    master_nodes: frozenset[str] = frozenset()
+    cordoned_nodes: frozenset[str] = frozenset()
+    """Nodes that a deployment has cordoned."""
+    volumes: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    """Name of a node → the PersistentVolumes that are bound to it."""
+    revoked: Mapping[str, str] = field(default_factory=dict)
+    """The entries of `core.apiserver.authn.revocation`."""
+
+    @property
+    def has_control_plane(self) -> bool:
+        return self.has_etcd_data or not self.units.isdisjoint(("etcd", "kube-apiserver"))
+
+
+def build_command(patience: float, with_nodes: bool = True) -> str:
+    """Returns the command whose output `parse` reads. Its two programs run at once, and print in turn."""
+    members = f"[ ! -d {DATA} ] || {build_member_command(patience, 'status')}"
+    listing = shlex.join(("timeout", f"{LIST_NODES_S * patience:g}", PYTHON, "-I", "-c", nodes.PROGRAM, "list"))
+    listing = f"[ ! -f {KUBECONFIG} ] || {listing}" if with_nodes else ":"
+    return f'{_SCRIPT}exec 2>/dev/null; {{ {members}; }} & listed=$({listing}); wait; printf "%s\\n" "$listed"'
 
 
 class ReadInstallation(FactBase[Installation]):
-    def command(self, timeout_s: float) -> str:
-        """`timeout_s` limits the request to the apiserver."""
-        return shlex.join(("sh", "-c", _SCRIPT, "installation", f"{timeout_s:g}"))
+    def command(self, patience: float) -> str:
+        return build_command(patience)
 
     def process(self, output: list[str]) -> Installation:
         return parse(output)
 
 
-def parse(lines: Iterable[str]) -> Installation:
+def parse(lines: Sequence[str]) -> Installation:
     values: dict[str, list[str]] = {}
     for line in lines:
         key, _, value = line.partition("=")
@@ -107,7 +125,8 @@ def parse(lines: Iterable[str]) -> Installation:
 
     units = values.get("unit", [])
     flags = {(unit, flag): value for unit, flag, value in (each.split(" ", 2) for each in values.get("flag", ()))}
-    members = (each.partition("=") for each in flags.get(("etcd", "initial-cluster"), "").split(",") if each)
+    etcd_data, etcd = parse_status(lines)
+    volumes = [each.split() for each in values.get("volume", ())]
     authorities = {name: fingerprint_certificates(pem.replace("|", "\n")) for name, pem in pairs("certificate").items()}
     ips = tuple(flags.get(("flanneld", flag)) for flag in ("public-ip", "public-ipv6"))
     plugin = {"cni": "flannel" if "flanneld" in units else "none"} if "kubelet" in units else {}
@@ -127,6 +146,13 @@ def parse(lines: Iterable[str]) -> Installation:
         node_ips=frozenset(ip for ip in ips if ip),
         has_joined=bool(plugin) and ("overlay" if "flanneld" in units else "network") in values,
         has_etcd_data="etcd_data" in values,
-        members={name: urlsplit(url).hostname or "" for name, _, url in members},
+        etcd_data=etcd_data,
+        is_etcd_started="etcd_started" in values,
+        etcd=etcd,
+        units=frozenset(units),
+        master_nodes=frozenset(values.get("master", ())),
+        cordoned_nodes=frozenset(values.get("cordoned", ())),
+        volumes={node: tuple(volume for other, volume in volumes if other == node) for node, _ in volumes},
+        revoked=pairs("revoked"),
         nodes={name: frozenset(rest.split()) for name, rest in pairs("node").items()} if "nodes" in values else None,
     )

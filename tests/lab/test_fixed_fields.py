@@ -63,13 +63,6 @@ def lab(directory: Path, *words: str, **environment: str) -> subprocess.Complete
         ({"name": "other"}, "name: the existing lab was created with 'kfs'"),
         ({"machine_cidr": "10.99.0.0/24"}, "machine_cidr: the existing lab was created with '10.89.0.0/24'"),
         (
-            {"masters": "3"},
-            (
-                r"masters: the existing lab was created with '1', which cannot be changed .got '3'.: restore"
-                r" LAB_MASTERS"
-            ),
-        ),
-        (
             {"pod_cidr": "10.200.0.0/16"},
             r"pod_cidr: the existing lab was created with '10.244.0.0/16', .*: restore LAB_POD_CIDR",
         ),

@@ -92,11 +92,10 @@ def test_masters_have_fixed_addresses() -> None:
     assert spec.machines[0].address == IPv4Address("10.89.0.11")
 
 
-def test_workers_can_be_removed_but_masters_cannot() -> None:
+def test_machines_that_have_left_the_configuration_are_surplus() -> None:
     spec = ClusterSpec(masters=1, workers=1)
     assert spec.surplus(["master-1", "worker-1", "worker-2"]) == ["worker-2"]
-    with pytest.raises(SpecError, match="master-2, master-3 cannot be removed from a running lab"):
-        spec.surplus(["master-1", "master-2", "master-3", "worker-2"])
+    assert spec.surplus(["master-1", "master-2", "master-3"]) == ["master-2", "master-3"]
 
 
 def test_a_mistyped_variable_is_an_error(tmp_path):

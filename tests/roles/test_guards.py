@@ -8,10 +8,12 @@ from typing import Any
 
 import pytest
 
+from k8sfromscratch.core.lifecycle.departures import plan_changes
 from k8sfromscratch.roles.lib.cluster import Node
 from k8sfromscratch.roles.pki.identity import ENCRYPTION_KEY, IDENTITY
-from k8sfromscratch.roles.preflight.guards import ControlHost, Machine, find_problems
+from k8sfromscratch.roles.preflight.guards import ControlHost, find_problems
 from k8sfromscratch.roles.preflight.installation import Installation, parse
+from k8sfromscratch.roles.preflight.observed import Machine
 from tests.roles.recorded import read_lines
 
 MASTER, WORKER, OTHER_WORKER, FRESH = (
@@ -20,7 +22,6 @@ MASTER, WORKER, OTHER_WORKER, FRESH = (
 SILENT = replace(MASTER, nodes=None)
 """A master whose apiserver does not respond."""
 OFF = "the host could not be reached"
-THREE = {f"master-{number}": f"192.0.2.1{number}" for number in (1, 2, 3)}
 HERE = ControlHost(
     "pki",
     dict.fromkeys(IDENTITY, "only on the control host") | dict(MASTER.keys),
@@ -34,6 +35,7 @@ SECOND_CHECKOUT = replace(HERE, keys={}, masters=frozenset(), nodes={}, has_kube
 
 def master(found: Installation | str = MASTER, name: str = "master-1", number: int = 11, **more: Any) -> Machine:
     address = f"192.0.2.{number}"
+    found = replace(FRESH, addresses=(address,)) if found is FRESH else found
     return Machine(Node(name, address, (address,)), True, found, **more)
 
 
@@ -46,7 +48,7 @@ def judge(*machines: Machine, here: ControlHost = HERE) -> str:
 
 
 def test_the_recorded_facts_are_parsed() -> None:
-    assert MASTER.has_etcd_data and MASTER.has_joined and MASTER.members == {"master-1": "192.0.2.11"}
+    assert MASTER.has_etcd_data and MASTER.has_joined and MASTER.has_control_plane
     assert MASTER.nodes == {"master-1": {"192.0.2.11"}, "worker-1": {"192.0.2.101"}, "worker-2": {"192.0.2.102"}}
     assert (WORKER.node_name, WORKER.node_ips, WORKER.nodes) == ("worker-1", {"192.0.2.101"}, None)
     assert WORKER.keys == {"ca.crt": MASTER.keys["ca.crt"]} and len(set(MASTER.keys.values())) == 7
@@ -99,20 +101,6 @@ def test_restored_data_need_their_keys() -> None:
     assert "pki contains no keys" in judge(master(replace(FRESH, has_etcd_data=True)), here=SECOND_CHECKOUT)
 
 
-@pytest.mark.parametrize(
-    "machines",
-    [
-        pytest.param([master(), master(FRESH, "master-2", 12), master(OFF, "master-3", 13)], id="one to three"),
-        pytest.param([master(replace(MASTER, members=THREE))], id="three to one"),
-        pytest.param([master(name="renamed")], id="renamed"),
-        pytest.param([master(number=12)], id="another address"),
-        pytest.param([master(WORKER, "worker-1", 101), worker(MASTER, "master-1", 11)], id="swapped roles"),
-    ],
-)
-def test_the_masters_cannot_change(machines: list[Machine]) -> None:
-    assert "etcd was created with the masters master-1 (192.0.2.11)" in judge(*machines)
-
-
 def test_a_single_master_without_data_starts_no_empty_cluster() -> None:
     assert "a cluster has run on worker-1" in judge(master(FRESH), worker())
     assert "a cluster has run on master-1" in judge(master(replace(MASTER, has_etcd_data=False)))
@@ -120,46 +108,62 @@ def test_a_single_master_without_data_starts_no_empty_cluster() -> None:
     assert "may still run on other machines" in judge(master(FRESH, number=12))
 
 
-@pytest.mark.parametrize(
-    ("changes", "is_excluded", "said"),
-    [
-        ({"nodes": {"master-3": frozenset({"192.0.2.13"})}}, False, "the master master-3 has lost etcd's data"),
-        ({"nodes": {"master-3": frozenset({"192.0.2.13"})}}, True, ""),
-        ({"nodes": None}, False, "no apiserver confirms that it never had any"),
-        pytest.param({"nodes": {"master-3": frozenset()}}, False, "", id="its first deployment failed"),
-        pytest.param({"nodes": None, "has_joined": False}, False, "", id="an interrupted first run"),
-    ],
-)
-def test_one_of_three_masters_without_data(changes: dict[str, Any], is_excluded: bool, said: str) -> None:
-    first = master(replace(MASTER, members=THREE, **changes))
-    found = judge(first, master(OFF, "master-2", 12), master(FRESH, "master-3", 13, is_excluded=is_excluded))
-    assert said in found and bool(found) == bool(said)
+def former(machine: Machine) -> Machine:
+    return replace(machine, is_master=False, is_former=True, was_master=machine.is_master)
 
 
-@pytest.mark.parametrize("first", [master(), master(SILENT)], ids=["apiserver", "no apiserver"])
-@pytest.mark.parametrize(
-    ("workers", "said"),
-    [
-        ([worker(name="renamed")], "is installed as the node worker-1"),
-        ([worker(name="worker-2"), worker(OTHER_WORKER, "worker-1", 102)], "is installed as the node worker-2"),
-        ([worker(replace(WORKER, addresses=("192.0.2.7",)), number=7)], "installed as the node worker-1 (192.0.2.101)"),
-        ([worker(number=7)], "has the name of the node worker-1"),
-        ([worker(FRESH, number=7)], "has the name of the node worker-1"),
-        ([worker(FRESH, "new")], "has the address of the node worker-1"),
-        ([worker(OFF, "renamed")], "has the address of the node worker-1"),
-    ],
-)
-def test_a_node_keeps_its_name_and_its_address(first: Machine, workers: list[Machine], said: str) -> None:
-    assert said in judge(first, *workers)
+def list_steps(*machines: Machine) -> list[str]:
+    plan = plan_changes(HERE.build_topology(machines))
+    assert plan.problems == ()
+    return [f"{step.action.name} {step.name}" for step in (*plan.joins, *plan.replacements)]
+
+
+def test_a_new_cluster_is_created_on_one_master() -> None:
+    steps = list_steps(*(master(FRESH, f"master-{number}", 10 + number) for number in (1, 2, 3)))
+    assert steps == ["FOUND master-1", "JOIN master-2", "PROMOTE master-2", "JOIN master-3", "PROMOTE master-3"]
+
+
+def test_no_cluster_is_created_while_a_former_master_may_have_the_data() -> None:
+    here = replace(HERE, has_kubeconfig=False)
+    assert "master-1 (192.0.2.11) may contain" in judge(master(FRESH, "new", 12), former(master(OFF)), here=here)
+    assert "new cannot join etcd" in judge(master(FRESH, "new", 12), former(master()), here=here)
+    assert "new cannot join etcd" in judge(master(FRESH, "new", 12), worker(MASTER, "master-1", 11), here=here)
 
 
 def test_empty_masters_form_no_cluster_beside_a_restored_one() -> None:
     others = (master(FRESH, "master-2", 12), master(FRESH, "master-3", 13))
-    assert "master-2 has no data of etcd" in judge(master(replace(FRESH, has_etcd_data=True)), *others)
+    assert list_steps(master(replace(FRESH, has_etcd_data=True, addresses=MASTER.addresses)), *others) == []
 
 
-def test_the_address_of_a_deleted_node_is_free() -> None:
-    assert judge(master(replace(MASTER, nodes={})), worker(FRESH, "new")) == ""
+def test_an_empty_master_does_not_join_without_a_quorum() -> None:
+    alone, empty = master(replace(SILENT, is_etcd_started=True)), master(FRESH, "master-3", 13)
+    assert "master-3 cannot join etcd, because its members have no quorum" in judge(
+        alone, master(OFF, "master-2", 12), empty
+    )
+    assert judge(alone, master(OFF, "master-2", 12), replace(empty, is_excluded=True)) == ""
+
+
+def test_the_users_own_etcd_needs_no_data_on_the_masters() -> None:
+    assert judge(master(replace(MASTER, has_etcd_data=False)), worker(), here=replace(HERE, has_own_etcd=False)) == ""
+
+
+def test_the_api_address_does_not_stay_with_a_former_master() -> None:
+    machines = master(), former(master(OFF, "master-2", 12))
+    assert "api_address 192.0.2.12 belongs to master-2" in judge(
+        *machines, here=replace(HERE, api_address="192.0.2.12")
+    )
+    assert judge(*machines, here=replace(HERE, api_address="192.0.2.11")) == ""
+
+
+@pytest.mark.parametrize("first", [master(), master(SILENT)], ids=["apiserver", "no apiserver"])
+def test_a_node_makes_way_for_another_name_or_machine(first: Machine) -> None:
+    assert "DELETE_NODE worker-1" in list_steps(first, worker(name="renamed"))
+    swapped = list_steps(first, worker(name="worker-2"), worker(OTHER_WORKER, "worker-1", 102))
+    assert {"DELETE_NODE worker-1", "DELETE_NODE worker-2"} < set(swapped)
+    assert list_steps(first, worker(OFF, "renamed")) == []
+    assert list_steps(first, worker(number=7)) == [], "the machine lacks this address, so the preflight rejects it"
+    successor = worker(FRESH, number=7)
+    assert "replaces the node worker-1 (192.0.2.101), which still runs" in judge(first, successor, former(worker()))
 
 
 @pytest.mark.parametrize(

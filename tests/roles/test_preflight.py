@@ -128,7 +128,7 @@ def test_the_settings_of_a_cluster_are_read_from_its_units(
             component_unit(name, name, argv=each.argv(), reads=[], description="d")
         )
     (tmp_path / "others.service").write_text("ExecStart=kubelet --cluster-domain=of.another.cluster")
-    command = ReadInstallation.command(ReadInstallation(), timeout_s=1).replace("/etc/systemd/system", str(tmp_path))
+    command = ReadInstallation.command(ReadInstallation(), patience=1).replace("/etc/systemd/system", str(tmp_path))
     done = subprocess.run(["sh", "-c", command], capture_output=True, text=True, timeout=60, check=True)
     found = installation.parse(done.stdout.splitlines()).settings
     assert found == {

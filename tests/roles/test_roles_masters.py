@@ -66,8 +66,8 @@ def alternative_names(machine: Machine, file: str) -> set[str]:
 def test_each_apiserver_uses_the_local_etcd_first_and_knows_the_others(machines: list[Machine], place: int) -> None:
     master = run(machines, place, control_plane, control_plane.control_plane, wheel=WHEEL)
     servers = flags(master, "kube-apiserver")["etcd-servers"].split(",")
-    assert servers[0] == f"https://{MASTERS[place]}:2379"
-    assert sorted(servers) == [f"https://{address}:2379" for address in MASTERS]
+    others = [address for address in MASTERS if address != MASTERS[place]]
+    assert servers == [f"https://{address}:2379" for address in ("127.0.0.1", *others)]
     assert flags(master, "kube-apiserver")["advertise-address"] == MASTERS[place]
 
 
@@ -145,10 +145,9 @@ def test_the_administrators_kubeconfig_names_the_cluster_and_each_master(machine
     ]
 
 
-def test_members_start_together_and_know_each_other(machines: list[Machine]) -> None:
+def test_the_unit_of_a_member_names_no_other_member(machines: list[Machine]) -> None:
     ran = [run(machines, place, etcd, etcd.etcd, wheel=WHEEL) for place in range(3)]
-    wanted = ",".join(f"master-{number}=https://{address}:2380" for number, address in enumerate(MASTERS, 1))
-    assert {flags(master, "etcd")["initial-cluster"] for master in ran} == {wanted}
+    assert MASTERS[0] not in ran[1].contents["/etc/systemd/system/etcd.service"].decode()
     assert [flags(master, "etcd")["name"] for master in ran] == ["master-1", "master-2", "master-3"]
     peer = certificate(ran[1], "etcd/peer.crt")
     usages = peer.extensions.get_extension_for_class(x509.ExtendedKeyUsage).value

@@ -58,6 +58,11 @@ def attach() -> None:
         raise SystemExit(1)
 
 
+def _is_deployed(state: State, host: Host) -> bool:
+    """Returns False for the connections that roles open, such as those to machines that have left the inventory."""
+    return host.inventory is state.inventory and state.is_host_in_limit(host) and not state.is_executing
+
+
 def _get_name(host: Host) -> str:
     return str(host.data.get("node_name") or host.name)
 
@@ -84,15 +89,15 @@ class Reporter(BaseStateCallback):
         self._is_in_preflight = False
 
     def host_before_connect(self, state: State, host: Host) -> None:  # type: ignore[override]
-        if state.is_host_in_limit(host) and not state.is_executing:
+        if _is_deployed(state, host):
             self.event_writer.begin_phase(_get_name(host), "Machine")
 
     def host_connect(self, state: State, host: Host) -> None:  # type: ignore[override]
-        if state.is_host_in_limit(host) and not state.is_executing:
+        if _is_deployed(state, host):
             self.event_writer.begin_phase(_get_name(host), "Look")
 
     def host_connect_error(self, state: State, host: Host, error: Exception) -> None:  # type: ignore[override]
-        if state.is_host_in_limit(host) and not state.is_executing:
+        if _is_deployed(state, host):
             self._reported.add(host)
             cause = str(error)
             remedy = find_remedy([cause], CONNECT_REMEDY) if host.name.startswith("@lab/") else OWN_REMEDY

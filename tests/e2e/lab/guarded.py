@@ -106,7 +106,8 @@ class Checkout:
         self._file, self.directory = directory / "machines.yaml", directory / "cluster"
         self.pki = self.directory / "pki"
         shutil.copytree(LAB_DIR / "pki", self.pki)
-        shutil.copy(LAB_DIR / "admin.kubeconfig", self.directory)
+        for name in ("admin.kubeconfig", "pki.machines.json"):
+            shutil.copy(LAB_DIR / name, self.directory)
         self.masters: list[Entry]
         self.workers: list[Entry]
         self.masters, self.workers = (

@@ -16,7 +16,6 @@ from k8sfromscratch.roles.pki.identity import IDENTITY
 from tests.e2e.lab.conftest import Lab
 from tests.e2e.lab.guarded import UNREACHABLE, Checkout, Spare, hash_files, run_python, start_spares
 
-OTHER_MASTERS = "Adding, removing, replacing or renaming masters and changing their addresses is not supported"
 RESTORE_KEYS = "copy the directory from the checkout that created the cluster"
 
 
@@ -35,10 +34,10 @@ def checkout(lab: Lab, tmp_path: Path) -> Checkout:
 # -- masters
 
 
-def test_masters_cannot_be_added(checkout: Checkout, spares: list[Spare]) -> None:
+def test_new_masters_join_and_create_no_cluster(checkout: Checkout, spares: list[Spare]) -> None:
     checkout.masters += [spares[0].listed("new-1"), spares[1].listed("new-2")]
-    assert OTHER_MASTERS in checkout.refused()
-    assert OTHER_MASTERS in checkout.refused("--limit=@own/new-1")
+    status, said = checkout.deploy("--dry", "--limit=@own/new-1")
+    assert status == 0 and said.count("as a learner") == 1 and "first member of a new cluster" not in said, said
 
 
 def test_new_masters_form_no_cluster_while_the_old_ones_are_unreachable(
@@ -50,9 +49,9 @@ def test_new_masters_form_no_cluster_while_the_old_ones_are_unreachable(
     assert "the master master-1 may contain the cluster's data and keys, but cannot be read" in checkout.refused()
 
 
-def test_a_master_and_a_worker_cannot_swap_roles(checkout: Checkout) -> None:
-    checkout.masters[0], checkout.workers[0] = checkout.workers[0], checkout.masters[0]
-    assert OTHER_MASTERS in checkout.refused()
+def test_no_master_leaves_before_its_successor_has_joined(checkout: Checkout, spares: list[Spare]) -> None:
+    checkout.masters[0] = spares[0].listed("new", **UNREACHABLE)
+    assert "the master master-1 cannot leave before new has joined" in checkout.refused("--data=prune=true")
 
 
 def test_a_master_with_an_empty_disk_starts_no_empty_cluster(checkout: Checkout, spares: list[Spare]) -> None:
@@ -60,11 +59,14 @@ def test_a_master_with_an_empty_disk_starts_no_empty_cluster(checkout: Checkout,
     checkout.masters[0] = spares[0].listed("master-1", address)
     with spares[0].changed(f"ip address add {address}/32 dev lo", f"ip address del {address}/32 dev lo"):
         said = checkout.refused("--limit=@own/master-1")
-    assert ("An empty cluster would replace it" if len(checkout.masters) == 1 else "has lost etcd's data") in said
+    assert (
+        "An empty cluster would replace it" if len(checkout.masters) == 1 else "the member master-1 still uses"
+    ) in said
 
 
 def test_the_keys_of_a_cluster_are_not_used_for_other_masters(checkout: Checkout, spares: list[Spare]) -> None:
     checkout.masters, checkout.workers = [spares[0].listed("master-1")], []
+    checkout.pki.with_name("pki.machines.json").write_text("[]")  # so the old masters cannot be reached
     assert "belongs to a cluster that may still run on other machines" in checkout.refused()
 
 
@@ -128,20 +130,11 @@ def test_a_machine_of_another_cluster_is_not_taken_over(checkout: Checkout, spar
 # -- nodes and settings
 
 
-def test_a_worker_cannot_be_renamed(checkout: Checkout) -> None:
-    worker = checkout.workers[0]
-    worker["name"] = "renamed"
-    said = checkout.refused()
-    assert f"renamed ({worker['address']}) is installed as the node worker-1" in said
-    assert "kubectl delete node worker-1" in said
-
-
-def test_a_new_machine_gets_neither_the_name_nor_the_address_of_a_node(checkout: Checkout, spares: list[Spare]) -> None:
+def test_a_new_machine_does_not_get_the_name_of_a_running_node(checkout: Checkout, spares: list[Spare]) -> None:
     address = checkout.workers[0]["address"]
-    checkout.workers = [spares[0].listed("new", address), spares[1].listed("worker-1")]
+    checkout.workers[0] = spares[0].listed("worker-1")
     said = checkout.refused()
-    assert f"has the address of the node worker-1 ({address}) in the cluster" in said
-    assert f"has the name of the node worker-1 ({address}) in the cluster" in said
+    assert f"replaces the node worker-1 ({address}), which still runs" in said and "--prune" in said
 
 
 def test_a_new_worker_needs_the_clusters_ranges_and_domain(lab: Lab, checkout: Checkout, spares: list[Spare]) -> None:

@@ -13,6 +13,7 @@ from cryptography.hazmat.primitives.serialization import Encoding
 
 from k8sfromscratch import Cluster
 from k8sfromscratch.component_base.tls import pki
+from k8sfromscratch.embedded.python_api.threaded import BlockingCluster
 from k8sfromscratch.roles.lib import node_program
 from k8sfromscratch.roles.lib.node_program import Api, Drain, Refused, is_ready, run
 
@@ -39,7 +40,7 @@ PODS = "/api/v1/namespaces/default/pods"
 class Running:
     """A cluster with two nodes. Both pods of `web` run on the first."""
 
-    def __init__(self, cluster: Cluster, directory: Path) -> None:
+    def __init__(self, cluster: BlockingCluster, directory: Path) -> None:
         self.cluster, self._directory = cluster, directory
         self.api, _ = self.sign_in("admin", "system:masters")
         self.first, self.second = "node-1", "node-2"

@@ -23,15 +23,16 @@ BACKDATED = timedelta(minutes=5)
 
 
 def is_revoked(user: str, not_before: datetime, fingerprint: str, view: View) -> bool:
-    """`fingerprint` is the hexadecimal SHA-256 hash of the DER certificate. An entry that cannot be parsed revokes all
-    certificates of its node.
-    """
+    """`fingerprint` is the hexadecimal SHA-256 hash of the user's DER certificate."""
     if not user.startswith(NODE_USER_PREFIX):
         return False
     entries = (view.get(CONFIG_MAPS, NAME, NAMESPACE) or {}).get("data") or {}
     entry = entries.get(user.removeprefix(NODE_USER_PREFIX))
-    if entry is None:
-        return False
+    return entry is not None and is_covered(entry, not_before, fingerprint)
+
+
+def is_covered(entry: str, not_before: datetime, fingerprint: str) -> bool:
+    """Returns whether an entry revokes a certificate of its node. One that cannot be parsed revokes all of them."""
     revoked_at, _, exception = entry.strip().partition(" ")
     try:
         return fingerprint != exception and not_before + BACKDATED <= parse_time(revoked_at)

@@ -1,13 +1,21 @@
-"""Drains a worker as `make lab` does before it removes a machine. Here the machine remains."""
+"""Drains a worker as a deployment does before it removes a machine. Here the machine remains."""
 
+import shlex
 from collections.abc import Iterator
 
 import pytest
 
-from k8sfromscratch.lab import removal
-from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.roles.lib.component import PYTHON
+from k8sfromscratch.roles.lib.node_program import CORDONED
+from k8sfromscratch.roles.lib.nodes import DRAIN_TIMEOUT_S, PROGRAM
 from tests.e2e.lab.conftest import Lab, Namespace
 from tests.e2e.lab.workloads import web
+
+
+def drain(lab: Lab, name: str, timeout_s: float) -> str:
+    """Returns the reason if it fails."""
+    command = shlex.join((PYTHON, "-I", "-c", PROGRAM, "drain", str(timeout_s), name))
+    return lab.ssh(lab.masters[0], f"{command} 2>&1 || true", timeout_s=timeout_s + 120)
 
 
 @pytest.fixture
@@ -18,25 +26,22 @@ def worker(lab: Lab, namespace: Namespace) -> Iterator[str]:
     yield name
     namespace.delete_all("poddisruptionbudgets")
     lab.kubectl("uncordon", name)
+    lab.kubectl("annotate", "node", name, f"{CORDONED}-")
     # A drain also evicts the pods of add-ons, which the next test may need.
     lab.kubectl("--namespace=kube-system", "rollout", "status", "deployment", "--timeout=120s", timeout_s=130)
 
 
-def test_a_worker_whose_pods_cannot_be_evicted_stays_in_use(
-    lab: Lab, namespace: Namespace, worker: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_a_worker_whose_pods_cannot_be_evicted_stays_in_use(lab: Lab, namespace: Namespace, worker: str) -> None:
     budget = {"spec": {"maxUnavailable": 0, "selector": {"matchLabels": {"app": "web"}}}}
     namespace.apply({"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": {"name": "web"}, **budget})
     namespace.kubectl("wait", "pdb/web", "--for=jsonpath={.status.expectedPods}=4", "--timeout=60s", timeout_s=70)
     # The drain always lasts until its limit. Within it, the apiserver must refuse one eviction.
-    monkeypatch.setattr(removal, "DRAIN_TIMEOUT_S", 15 * lab.patience)
-    with pytest.raises(LabError, match=f"(?s){worker} cannot be drained.*disruption budget"):
-        removal.drain(lab.provider, [worker])
+    assert "disruption budget" in drain(lab, worker, 15 * lab.patience)
     assert not lab.get("node", worker)["spec"].get("unschedulable")
     assert len(namespace.pods("app=web")) == 4
 
 
 def test_the_pods_of_a_drained_worker_run_elsewhere(lab: Lab, namespace: Namespace, worker: str) -> None:
-    removal.drain(lab.provider, [worker])
+    assert drain(lab, worker, DRAIN_TIMEOUT_S) == ""
     namespace.kubectl("rollout", "status", "deployment/web", "--timeout=90s", timeout_s=100)
     assert worker not in {pod["spec"]["nodeName"] for pod in namespace.pods("app=web")}

@@ -1,0 +1,211 @@
+"""The steps that change etcd's members, with real members on loopback addresses. Each run is killed after its first
+effect, so every step and every half of a step is followed by a new run.
+"""
+
+import os
+import shutil
+import subprocess
+import sys
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from pathlib import Path
+
+import pytest
+from google.protobuf.wrappers_pb2 import BytesValue
+
+from k8sfromscratch.components.pki.app import ensure
+from k8sfromscratch.components.pki.config import PkiSpec
+from k8sfromscratch.core.lifecycle.membership import plan_members
+from k8sfromscratch.core.lifecycle.topology import Action, Etcd, Machine, Refused, Role, Step, Topology
+from k8sfromscratch.roles.lib import member_program
+from k8sfromscratch.roles.lib.etcd_members import parse_status
+from k8sfromscratch.roles.lib.files import render
+from k8sfromscratch.roles.lib.member_program import Client
+from k8sfromscratch.roles.members.etcd_steps import converge
+from tests.support.programs.etcd_cluster import until
+
+NETWORK = f"127.{64 + os.getpid() // 256 % 128}.{os.getpid() % 256}"
+"""The ports are fixed, so each test process has its own addresses."""
+PATIENCE = 3
+
+
+class Killed(Exception):
+    pass
+
+
+@dataclass
+class Box:
+    address: str
+    data: Path
+    role: Role = Role.MASTER
+    process: subprocess.Popen[bytes] | None = None
+    listens: str = ""
+
+    def stop(self) -> None:
+        if self.process is not None:
+            self.process.kill()
+            self.process.wait()
+        self.process = None
+
+
+class Processes:
+    """Implements `etcd_steps.Masters`."""
+
+    patience = PATIENCE
+
+    def __init__(self, folder: Path) -> None:
+        self.folder, self.boxes, self.effects = folder, {}, []
+        self.survivors = 0
+        """Number of effects after which the run is not killed."""
+        peer = {"name": "peer", "authority": "ca", "common_name": "peer", "usages": ["server", "client"]}
+        peer["ip_addresses"] = [f"{NETWORK}.{number}" for number in range(1, 10)]
+        spec = {"authorities": [{"name": "ca", "common_name": "ca"}], "certificates": [peer]}
+        ensure(folder / "pki", PkiSpec.model_validate(spec), datetime.now(UTC))
+
+    def add(self, *numbers: int) -> None:
+        self.boxes |= {f"m{number}": Box(f"{NETWORK}.{number}", self.folder / f"m{number}") for number in numbers}
+
+    def connect(self, box: Box) -> Client:
+        return Client(self.folder / "pki", PATIENCE, box.listens or box.address)
+
+    def observe(self) -> Topology:
+        machines, views = [], []
+        for name, box in self.boxes.items():
+            data, view = parse_status(member_program.describe(self.connect(box), box.data))
+            views += [view] if view else []
+            held = data if (box.data / "db").exists() else None
+            found = {"is_read": True, "is_usable": True, "data": held, "is_etcd_started": box.process is not None}
+            machines.append(Machine(name, box.address, box.role, **found))
+        return Topology(tuple(machines), views[0] if views else None, may_prune=True)
+
+    def _end(self, effect: str) -> None:
+        self.effects.append(effect)
+        self.survivors -= 1
+        if self.survivors < 0:
+            raise Killed
+
+    def ask(self, machine: Machine, *words: str) -> str:
+        box = self.boxes[machine.name]
+        output = member_program.run(self.connect(box), box.data, words)
+        self._end(words[0])
+        return output
+
+    def launch(self, name: str, variables: dict[str, str]) -> None:
+        """Starts the member with the variables of the real unit."""
+        box, pki = self.boxes[name], self.folder / "pki"
+        box.stop()
+        unit = render("systemd/etcd.service.j2", **dict.fromkeys(UNIT_VALUES, ""))
+        (defaults,) = (line.split("=", 1)[1] for line in unit.splitlines() if line.startswith("Environment=ETCD"))
+        flags = [f"--name={name}", f"--data-dir={box.data}", "--election-timeout=2000", "--unsafe-no-fsync"]
+        flags += [f"--{flag}-client-urls=https://{box.address}:2379" for flag in ("listen", "advertise")]
+        flags += [f"--{flag}-peer-urls=https://{box.address}:2380" for flag in ("listen", "initial-advertise")]
+        for prefix in ("--", "--peer-"):
+            flags += [f"{prefix}cert-file={pki}/peer.crt", f"{prefix}key-file={pki}/peer.key"]
+            flags += [f"{prefix}trusted-ca-file={pki}/ca.crt", f"{prefix}client-cert-auth"]
+        environment = os.environ | dict(word.split("=", 1) for word in defaults.split()) | variables
+        with (self.folder / f"{name}.log").open("ab") as log:
+            command = [sys.executable, "-m", "k8sfromscratch.components.etcd", *flags]
+            box.process, box.listens = subprocess.Popen(command, env=environment, stderr=log), box.address
+
+    def start(self, machine: Machine, variables: dict[str, str], *, waits: bool) -> None:
+        self.launch(machine.name, variables)
+        box = self.boxes[machine.name]
+        if waits:
+            member_program.run(self.connect(box), box.data, ["wait", str(box.process.pid)])
+        else:
+            until(lambda: member_program.read_identity(box.data), "the member's data")
+        self._end("start")
+
+    def discard(self, machine: Machine) -> None:
+        self.boxes[machine.name].stop()
+        shutil.rmtree(self.boxes[machine.name].data)
+        self._end("discard")
+
+    def report(self, step: Step) -> None:
+        pass
+
+    def deploy(self) -> list[str]:
+        """Repeats the run until one ends. Returns the effects."""
+        self.effects = []
+        while True:
+            # A step with two effects is killed between them at its first attempt.
+            is_retry = self.effects[-2:] == ["add", "remove"] or (self.effects[-1:] == ["start"] and self._is_moving())
+            self.survivors = int(is_retry)
+            try:
+                converge(self, with_removals=True)
+                return self.effects
+            except Killed:
+                until(lambda: self.observe().etcd, f"a quorum after {self.effects}")
+
+    def _is_moving(self) -> bool:
+        addresses = {member.address for member in self.observe().etcd.members}
+        return any(box.process and box.address not in addresses for box in self.boxes.values())
+
+    def wait_for_voters(self, *names: str) -> Etcd:
+        def find() -> Etcd | None:
+            etcd = self.observe().etcd
+            found = etcd and {(each.name, each.address, each.is_healthy, each.is_learner) for each in etcd.members}
+            return etcd if found == {(name, self.boxes[name].address, True, False) for name in names} else None
+
+        return until(find, f"the voters {names}")
+
+
+UNIT_VALUES = ("description", "inputs", "python", "package", "module", "argv", "stop_s", "watchdog_s")
+JOIN = ["add", "remove", "add", "start", "promote"]
+"""The first learner never starts, because its run is killed. The next run removes it."""
+KEY = BytesValue(value=b"kept").SerializeToString()
+
+
+@pytest.fixture
+def masters(tmp_path: Path) -> Iterator[Processes]:
+    processes = Processes(tmp_path)
+    yield processes
+    for box in processes.boxes.values():
+        box.stop()
+
+
+def test_masters_join_are_replaced_move_and_leave(masters: Processes) -> None:
+    masters.add(1)
+    assert masters.deploy() == ["start"]
+    masters.connect(masters.boxes["m1"]).change("KV/Put", KEY)
+
+    masters.add(2, 3)
+    assert masters.deploy() == JOIN * 2
+    before = masters.wait_for_voters("m1", "m2", "m3")
+
+    # The founder loses its disk. Its unit must not create a cluster again.
+    first = masters.boxes["m1"]
+    first.stop()
+    shutil.rmtree(first.data)
+    masters.launch("m1", {})
+    assert first.process.wait() != 0 and not (first.data / "db").exists()
+    first.process = None
+    assert masters.deploy() == ["remove", *JOIN]
+    after = masters.wait_for_voters("m1", "m2", "m3")
+    assert after.cluster_id == before.cluster_id and len({each.id for each in (*before.members, *after.members)}) == 4
+
+    masters.boxes["m2"].address = f"{NETWORK}.4"
+    assert [effect for effect in masters.deploy() if effect != "lead"] == ["start", "start", "move"]
+    leader = next(each.name for each in masters.wait_for_voters("m1", "m2", "m3").members if each.is_leader)
+
+    staying, *leaving = sorted(masters.boxes, key=lambda name: name == leader)
+    for name in leaving:
+        masters.boxes[name].role = Role.FORMER
+    masters.boxes[staying].stop()
+    with pytest.raises(Refused, match=f"would lose its quorum.*repair {staying} first"):
+        plan_members(until(lambda: (found := masters.observe()).etcd and found, "a quorum"))
+    masters.launch(staying, {})
+    masters.wait_for_voters("m1", "m2", "m3")
+    assert [effect for effect in masters.deploy() if effect != "lead"] == ["remove", "remove"]
+    masters.wait_for_voters(staying)
+
+    # A removed member returns with its old data.
+    masters.boxes[leader].role = Role.MASTER
+    assert [step.action for step in plan_members(masters.observe()).joins] == [
+        Action.DISCARD,
+        Action.JOIN,
+        Action.PROMOTE,
+    ]
+    assert masters.deploy() == ["discard", *JOIN]
+    assert 2 in masters.connect(masters.boxes[leader]).call("KV/Range", KEY), "the response contains the key"
