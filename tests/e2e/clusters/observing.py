@@ -30,10 +30,9 @@ stat --format 'installed k8sfromscratch %i-%Y' /opt/k8sfromscratch/project.stamp
 
 def observe(cluster: Cluster) -> Observation:
     found: Observation = {}
-    for machine in ("master-1", "worker-1"):
-        if lines := cluster.ssh(machine, _SCRIPT, status=None).splitlines():
-            found[machine, "machine", "machine"] = "runs"
-        for kind, subject, value in map(str.split, lines):
+    for machine in sorted(path.name for path in (cluster.directory / "machines").iterdir() if path.is_dir()):
+        found[machine, "machine", "machine"] = "exists"
+        for kind, subject, value in map(str.split, cluster.ssh(machine, _SCRIPT).splitlines()):
             found[machine, kind, subject] = value
     keys = (path for path in (cluster.directory / "pki").rglob("*") if path.suffix in (".crt", ".key", ".secret"))
     for path in filter(Path.exists, (*keys, cluster.kubeconfig)):
@@ -49,10 +48,9 @@ def observe(cluster: Cluster) -> Observation:
 
 
 def _list_objects(cluster: Cluster) -> list[dict]:
-    """Uses a copy of the kubeconfig, because a test deletes the original."""
+    """Uses the master's kubeconfig, because a test deletes that of this host."""
     copy = cluster.file.with_name("observer.kubeconfig")
-    if cluster.kubeconfig.exists():
-        copy.write_bytes(cluster.kubeconfig.read_bytes())
+    copy.write_text(cluster.ssh("master-1", "cat /etc/kubernetes/admin.conf"))
     return cluster.get(KINDS, "--all-namespaces", f"--kubeconfig={copy}")["items"]
 
 
