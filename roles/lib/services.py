@@ -32,6 +32,7 @@ UNIT_MODE = "600"
 PROBE = File("/usr/local/lib/k8sfromscratch/probe.py", Path(__file__).with_name("probe.py").read_text(), mode="755")
 POLL_S = 0.1
 CHECK_S = 60
+STOPPED = "it does not run"
 DROP_INS = "/var/lib/k8sfromscratch/drop-ins"
 
 
@@ -77,7 +78,7 @@ def _list_drift(text: str, found: UnitState) -> list[str]:
 def _explain_restart(file: File, written: FileState | None, found: UnitState) -> str:
     """Returns why a service must be started again, or ""."""
     if not found.active:
-        return "it does not run"
+        return STOPPED
     if get_pending().has_code and _is_component(file.content):
         return "new code"
     if found.inputs != inputs_of(file.content):

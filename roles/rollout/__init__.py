@@ -23,7 +23,7 @@ from k8sfromscratch.roles.lib.pending import forget_pending, get_pending, is_rol
 from k8sfromscratch.roles.lib.plan import announce, note
 from k8sfromscratch.roles.lib.remote import StepFailed, once, run_on, run_once
 from k8sfromscratch.roles.lib.role import role
-from k8sfromscratch.roles.lib.services import DROP_INS
+from k8sfromscratch.roles.lib.services import DROP_INS, STOPPED
 from k8sfromscratch.roles.rollout.machines import (
     MachineBroken,
     is_master,
@@ -68,7 +68,7 @@ def restarts() -> Generator[Any, None, None]:
     pending = get_pending()
     for unit, reason in pending.reasons.items():
         effect = describe_effect(unit, masters=len(masters()), is_drained=pending.needs_drain)
-        announce("restart", unit, f"{reason}; {effect}")
+        announce(*(("start", unit) if reason == STOPPED else ("restart", unit, f"{reason}; {effect}")))
     for path in pending.drop_ins:
         announce("delete", path, f"a copy stays in {DROP_INS}")
     if pending.has_work and not pending.units:

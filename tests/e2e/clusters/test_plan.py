@@ -17,7 +17,7 @@ from tests.e2e.clusters.observing import list_changes, observe
 Step = Callable[[Cluster], object]
 UNITS = "/etc/systemd/system"
 SYSCTLS = "/etc/sysctl.d/90-k8sfromscratch.conf"
-KUBECONFIG = "/etc/kubernetes/kube-proxy.kubeconfig"
+KUBECONFIG = "/etc/kubernetes/admin.conf"
 
 
 def on_master(command: str) -> Step:
@@ -33,9 +33,9 @@ CHANGES: dict[str, list[Step]] = {
     "deleted program": [on_master("rm /usr/local/lib/k8sfromscratch/probe.py")],
     "readable key": [on_master("chmod 644 /etc/kubernetes/pki/sa.key")],
     "other owner": [on_master(f"chown nobody {KUBECONFIG}")],
-    "kernel setting": [on_master("sysctl net.bridge.bridge-nf-call-ip6tables=0")],
+    "kernel setting": [on_master("sysctl net.ipv4.ip_forward=0")],
     "removed package": [on_master("dpkg --remove conntrack")],
-    "stopped service": [on_master("systemctl stop kube-proxy")],
+    "stopped service": [on_master("systemctl stop kube-controller-manager")],
     "stopped runtime": [on_master("systemctl stop containerd")],
     "disabled service": [on_master("systemctl disable flanneld")],
     "drop-in": [
@@ -46,7 +46,7 @@ CHANGES: dict[str, list[Step]] = {
     ],
     "process with other flags": [
         on_master(
-            f"f={UNITS}/kube-proxy.service; cp -p $f /root/unit; sed -i 's/--hostname-override/--v=3 &/' $f;"
+            f"f={UNITS}/kube-proxy.service; cp -p $f /root/unit; sed -i 's/--hostname-override=master-1/& &/' $f;"
             " systemctl daemon-reload; systemctl restart kube-proxy; cp -p /root/unit $f; systemctl daemon-reload"
         )
     ],
@@ -93,7 +93,7 @@ def check_plan(cluster: Cluster) -> None:
     # The code's subject also has its version.
     predicted = {(each["machine"], each["action"], each["subject"].split()[0]) for each in plan["changes"]}
     done = set(list_changes(before, observe(cluster)))
-    assert (sorted(predicted - done), sorted(done - predicted)) == ([], [])
+    assert predicted == done, f"only predicted: {predicted - done}; only done: {done - predicted}"
 
 
 @pytest.mark.parametrize("steps", CHANGES.values(), ids=CHANGES)
