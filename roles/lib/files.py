@@ -67,11 +67,11 @@ def files(wanted: Sequence[File], unwanted: Sequence[str] = ()) -> Generator[Ste
 def announce_files(changed: Sequence[File], present: Mapping[str, FileState]) -> None:
     """Adds files that differ from their `present` state to the plan. With `--diff`, reads those without secrets."""
     edited = [file for file in changed if file.path not in present or present[file.path].sha256 != file.sha256]
-    shown = [file for file in edited if wants_diff() and (int(file.mode, 8) & stat.S_IROTH or not file.has_secrets)]
-    existing = [file.path for file in shown if file.path in present]
+    readable = [file for file in edited if wants_diff() and (int(file.mode, 8) & stat.S_IROTH or not file.has_secrets)]
+    existing = [file.path for file in readable if file.path in present]
     texts = host.get_fact(Texts, paths=existing) if existing else {}
     for file in changed:
-        diff = build_diff(texts.get(file.path, ""), file.content) if file in shown else ""
+        diff = build_diff(texts.get(file.path, ""), file.content) if file in readable else ""
         if wants_diff() and file in edited and not diff:
             diff = "(not shown, because the file may contain secrets)"
         if (before := present.get(file.path)) is None:

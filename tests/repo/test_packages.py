@@ -50,7 +50,7 @@ PACKAGES = {
     "virsh": "libvirt-clients",
 }
 """The Debian package of each program."""
-PRESENT = {"bash", "dpkg", "losetup", "make", "mount", "nsenter", "unshare"}
+PRESENT = {"bash", "dpkg", "flock", "losetup", "make", "mount", "nsenter", "unshare"}
 """These programs exist on all machines: `make` runs the tests, and the others are in Debian's essential packages."""
 DOWNLOADED = {"kubectl", "helm"}
 """If the machine does not have these programs, `k8sfromscratch.lab` downloads them."""
