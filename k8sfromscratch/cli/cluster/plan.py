@@ -30,7 +30,10 @@ def run(arguments: argparse.Namespace) -> int:
         plan = _run_dry(cluster, arguments)
     else:
         plan = _run_dry(cluster, arguments) if is_any_running else Plan()
-        plan = replace(plan, changes=tuple(dict.fromkeys((*machines, *plan.changes))))
+        # The roles also report the machines that wait for a confirmation.
+        subjects = {f"machine {change.machine}" for change in machines}
+        others = [change for change in plan.changes if change.subject not in subjects]
+        plan = replace(plan, changes=tuple(dict.fromkeys((*machines, *others))))
     print(plan.dump_json() if arguments.json else "\n".join(plan.format_lines()))
     if plan.problems:
         return selection.FAILED

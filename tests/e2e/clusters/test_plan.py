@@ -92,6 +92,9 @@ def check_plan(cluster: Cluster) -> None:
     assert list(list_changes(before, unchanged)) == []
     # The code's subject also has its version.
     predicted = {(each["machine"], each["action"], each["subject"].split()[0]) for each in plan["changes"]}
+    # The steps on a machine that is created or deleted cannot be observed one by one.
+    whole = {machine for machine, _, subject in predicted if subject == "machine"}
+    predicted = {change for change in predicted if change[0] not in whole or change[2] == "machine"}
     done = set(list_changes(before, observe(cluster)))
     assert predicted == done, f"only predicted: {predicted - done}; only done: {done - predicted}"
 
