@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from k8sfromscratch.cli.cluster import selection
 from k8sfromscratch.provisioning.errors import LabError
-from k8sfromscratch.provisioning.paths import SNAPSHOTS_DIR
+from k8sfromscratch.provisioning.paths import CLUSTERS_DIR, SNAPSHOTS_DIR
 
 if TYPE_CHECKING:
     from k8sfromscratch.lab.snapshots.catalog import Catalog, Snapshot
@@ -67,12 +67,12 @@ def _save(arguments: argparse.Namespace) -> int:
 
 def _restore(arguments: argparse.Namespace) -> int:
     began_s, name = time.monotonic(), arguments.snapshot
-    # A file does not hide a snapshot of the same name, unless its path has a slash.
     file = Path(name) if "/" in name or Path(name).is_file() else None
     description = None
     if file is not None:
         from k8sfromscratch.lab.snapshots.archive import read_description
 
+        # A file does not hide a snapshot of the same name, unless its path has a slash.
         if "/" in name or not _has_snapshot(arguments, name):
             description = read_description(file)
     catalog, source = _find_catalog(arguments, description.settings.get("name", "") if description else "")
@@ -85,6 +85,7 @@ def _restore(arguments: argparse.Namespace) -> int:
         raise LabError(f"the cluster {cluster} runs on your own machines: choose another name with --name")
     saved = description or catalog.get(name).description
     provider = operations.build_target(saved, cluster, None if source is None else source.values)
+    assert provider.directory == CLUSTERS_DIR / cluster, "a module has imported `lab.record` before `point_to`"
     question = f"Replace the cluster {cluster}, with its keys, objects and volumes, by the snapshot {saved.name}?"
     if provider.names() and not selection.confirm(question, arguments):
         return _report_refusal(arguments)

@@ -27,6 +27,7 @@ def prepare_and_save(cluster: Cluster) -> None:
     cluster.kubectl("apply", "--filename=-", stdin=json.dumps(manifest))
     cluster.kubectl("create", "secret", "generic", "password", "--from-literal=word=saved")
     in_database(cluster, "echo saved >/data/value")
+    cluster.kfs("ssh", "master-1", "echo 192.0.2.7 saved.example >>/etc/hosts")
     cluster.kfs("snapshot", "save", SNAPSHOT, "--yes")
     assert in_database(cluster, "cat /data/value; echo changed >/data/value") == "saved"
     cluster.kubectl("delete", "secret", "password")
@@ -36,6 +37,7 @@ def prepare_and_save(cluster: Cluster) -> None:
 def check_saved_state(cluster: Cluster) -> None:
     """Also changes the volume, which must not change the snapshot."""
     assert in_database(cluster, "cat /data/value; echo changed >/data/value") == "saved"
+    assert "192.0.2.7" in cluster.kfs("ssh", f"--name={cluster.name}", "master-1", "getent hosts saved.example").stdout
     assert cluster.get("secret", "password")["data"] == {"word": "c2F2ZWQ="}
     assert cluster.kubectl("get", "configmap", "later", "--ignore-not-found") == ""
     assert "10.96.0.1" in in_database(cluster, "nslookup -type=a kubernetes.default.svc.cluster.local").split()

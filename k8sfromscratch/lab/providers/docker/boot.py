@@ -16,6 +16,10 @@ VOLUMES = {"containerd": "/var/lib/containerd", "docker": "/var/lib/docker"}
 TAR = "tar --numeric-owner --sparse --xattrs --xattrs-include='*'"
 """Overlays mark replaced directories with extended attributes, which Docker's own archives lack."""
 
+KEEP_PATH, KEPT = "/usr/lib/systemd/system-shutdown/lab-keep-names", "/var/lib/lab-names"
+KEEP_SCRIPT = f"#!/bin/sh\nmkdir -p {KEPT} && cp -a /etc/hostname /etc/hosts /etc/resolv.conf {KEPT}\n"
+"""These files are empty in each new container, also in one from a snapshot. The machine copies them when it stops."""
+
 NAME_SERVER = "169.254.53.53"
 """Docker's name server listens on 127.0.0.11 of the machine, which pods cannot reach. This address leads to it."""
 
@@ -24,6 +28,8 @@ set -e
 # Docker mounts these files, so that no program could replace them.
 umount /etc/hostname /etc/hosts /etc/resolv.conf
 if [ -e {SEED} ]; then tar -xpf {SEED} -C / --no-same-owner; rm {SEED}; fi
+[ -s /etc/hostname ] || cp -a --remove-destination {KEPT}/* /etc
+{KEEP_PATH}
 if [ -e {SAVED_VOLUMES} ]; then {TAR} -xpf {SAVED_VOLUMES} -C /; rm {SAVED_VOLUMES}; fi
 
 # Docker hides parts of /proc and /sys, and protects the cgroups.

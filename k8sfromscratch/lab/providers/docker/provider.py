@@ -75,7 +75,7 @@ class DockerProvider(Provider):
 
     def __init__(self, spec: ClusterSpec) -> None:
         super().__init__(spec)
-        self._preparing = threading.Lock()
+        self._preparing = threading.RLock()
         self._prepared = False
         self._filter = {"label": f"{CLUSTER_LABEL}={spec.name}"}
 
@@ -218,7 +218,7 @@ class DockerProvider(Provider):
             cpu_shares=CPU_SHARES * (CONTROL_PLANE_WEIGHT if machine.role == "master" else 1),
             **SYSTEMD_OPTIONS,
         )
-        added = {boot.PATH: (0o755, boot.SCRIPT.encode())}
+        added = {boot.PATH: (0o755, boot.SCRIPT.encode()), boot.KEEP_PATH: (0o755, boot.KEEP_SCRIPT.encode())}
         if is_new:
             files = seed.identity_files(self.spec, machine, name_servers=f"nameserver {boot.NAME_SERVER}\n")
             files["etc/machine-id"] = (0o444, f"{uuid.uuid4().hex}\n")
@@ -280,7 +280,7 @@ class DockerProvider(Provider):
         return [*ports, *(port for port in self.spec.published_ports if port.machine == machine.name)]
 
     def _ensure_network(self) -> None:
-        with explained(f"create the network {self._network}"):
+        with self._preparing, explained(f"create the network {self._network}"):
             if self.client.networks.list(filters=self._filter):
                 return
             # Other containers get .64 to .95, which neither machines nor load balancers use.

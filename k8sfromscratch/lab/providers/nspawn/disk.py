@@ -10,14 +10,17 @@ the machine ends, even if it is killed.
 """
 
 import os
+import time
+from contextlib import suppress
 from pathlib import Path
 
 from k8sfromscratch.lab.record import LAB_DIR
 from k8sfromscratch.lab.spec import ClusterSpec
-from k8sfromscratch.provisioning.errors import CommandFailed, MissingTool
+from k8sfromscratch.provisioning.errors import CommandFailed, MissingTool, NotReady
 from k8sfromscratch.provisioning.shell import run
 
 FILE, MOUNT_POINT = "disk.img", "disk"
+RELEASE_TIMEOUT_S = 60
 
 # noinit_itable: the kernel would otherwise write zeros to all inode tables, although the new file contains only zeros.
 # Mounts the disk $1 at $2 and copies the directories $3 (upper) and $4 (containerd) to it. The data need not be durable
@@ -61,6 +64,17 @@ def create(machine: Path, size_gb: int, containerd: Path) -> None:
 def has_disk(machine: Path) -> bool:
     """Returns whether the machine has its own disk. Machines of earlier versions have none."""
     return (machine / FILE).exists()
+
+
+def wait_released(machine: Path) -> None:
+    """Waits until the kernel has unmounted the disk of a stopped machine. Before that, a copy would lack data."""
+    deadline_s, disk = time.monotonic() + RELEASE_TIMEOUT_S, str((machine / FILE).resolve())
+    for file in Path("/sys/block").glob("loop*/loop/backing_file"):
+        with suppress(OSError):  # the file disappears when the device is released
+            while file.read_text().strip() == disk:
+                if time.monotonic() > deadline_s:
+                    raise NotReady(f"{disk} is still in use as /dev/{file.parents[1].name}: unmount it")
+                time.sleep(0.05)
 
 
 def is_shared(spec: ClusterSpec, lab_dir: Path = LAB_DIR) -> bool:

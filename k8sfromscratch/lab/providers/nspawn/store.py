@@ -18,6 +18,7 @@ from pathlib import Path
 
 from k8sfromscratch.lab import seed
 from k8sfromscratch.lab.providers.base import MachineStore, Part
+from k8sfromscratch.lab.providers.nspawn import disk
 from k8sfromscratch.lab.record import LAB_DIR, LabRecord, MachineRecord
 from k8sfromscratch.lab.spec import ClusterSpec
 from k8sfromscratch.provisioning.artifacts import layers
@@ -45,6 +46,7 @@ class NspawnStore(MachineStore):
     def save(self, machine: str, directory: Path) -> None:
         known = LabRecord.load().machines[machine]
         (directory / "machines").mkdir(exist_ok=True)
+        disk.wait_released(Path(known.root))
         _copy(Path(known.root), directory / "machines" / machine)
         trees = {_identify(Path(tree)): tree for tree in known.layers}
         (directory / "machines" / f"{machine}.layers").write_text(json.dumps(trees))
