@@ -16,6 +16,12 @@ def test_only_providers_contain_the_names_of_providers() -> None:
         for file in files
         if not file.is_relative_to(ROOT / "k8sfromscratch/lab/providers")
         for node in ast.walk(ast.parse(file.read_text()))
-        if isinstance(node, ast.Constant) and node.value in PROVIDERS
+        if isinstance(node, ast.Constant)
+        and node.value in PROVIDERS
+        # These are also the names of Python packages, and of a container runtime.
+        and (
+            node.value not in ("docker", "libvirt")
+            or "provider" in file.read_text().splitlines()[node.lineno - 1].lower()
+        )
     ]
     assert found == [], "add a trait to `Provider`, and read that"
