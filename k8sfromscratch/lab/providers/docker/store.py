@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from k8sfromscratch.lab.providers.docker.provider import DockerProvider
 
 REPOSITORY = "repository"
-"""File in the snapshot's directory with the name of its images."""
+"""A part with the name of the exported images. An import keeps it as a file until the images have their new name."""
 IMAGES = "images.tar"
 
 
@@ -86,19 +86,25 @@ class DockerStore(MachineStore):
         client, loaded = self._provider.client, (directory / REPOSITORY).read_text()
         with explained("import the images of the snapshot"):
             # The exported snapshot can still exist in this Docker. Each snapshot needs its own names.
-            is_known = bool(client.api.images(loaded))
+            if client.api.images(loaded):
+                (directory / REPOSITORY).unlink()
             for message in client.api.load_image(chunks):
                 if "error" in message:
                     raise CommandFailed(f"Docker cannot import the images of the snapshot: {message['error']}")
             for machine in self._provider.spec.machines:
                 client.api.tag(f"{loaded}:{machine.name}", _get_repository(directory), machine.name)
-            if not is_known:
-                self._untag(loaded)
+            self._untag_loaded(directory)
 
     def delete(self, directory: Path) -> None:
         with explained("delete the images of the snapshot"):
+            self._untag_loaded(directory)
             self._untag(_get_repository(directory))
             self._provider.client.images.prune(filters={"dangling": True, "label": IMAGE_LABEL})
+
+    def _untag_loaded(self, directory: Path) -> None:
+        if (file := directory / REPOSITORY).exists():
+            self._untag(file.read_text())
+            file.unlink()
 
     def _untag(self, repository: str) -> None:
         """Removes the names. Docker keeps an image as long as a machine uses it."""
