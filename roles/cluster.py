@@ -8,10 +8,13 @@ from pyinfra.context import host
 
 from k8sfromscratch.roles.addons import addons
 from k8sfromscratch.roles.api_address import api_address
+from k8sfromscratch.roles.backup import backup
 from k8sfromscratch.roles.base import base
 from k8sfromscratch.roles.checks import checks
 from k8sfromscratch.roles.control_plane import control_plane
 from k8sfromscratch.roles.etcd import etcd
+from k8sfromscratch.roles.external_etcd import external_etcd
+from k8sfromscratch.roles.lib.cluster import get_setting
 from k8sfromscratch.roles.lib.hooks import hooked
 from k8sfromscratch.roles.log_collector import log_collector
 from k8sfromscratch.roles.manifests import manifests
@@ -36,7 +39,10 @@ def cluster() -> None:
     hooked(pki)()
     if "masters" in host.groups:
         # The masters start the services that the workers wait for.
-        hooked(etcd)()
+        if get_setting("external_etcd"):
+            external_etcd()
+        else:
+            hooked(etcd)()
         hooked(control_plane)()
         api_address()
     make_way()
@@ -51,6 +57,7 @@ def cluster() -> None:
     if "masters" in host.groups and not is_first_installation() and not is_partial_upgrade():
         hooked(addons)()
     renewal()
+    backup()
     hooked(checks)()
     finish_rollout()
     if "masters" in host.groups:

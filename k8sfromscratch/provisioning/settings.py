@@ -35,6 +35,7 @@ from k8sfromscratch.provisioning.sections.hooks import Hook
 from k8sfromscratch.provisioning.sections.manifests import Sources
 from k8sfromscratch.provisioning.sections.nodes import Labels, NodeSettings, Taints
 from k8sfromscratch.provisioning.sections.section import FROM_COMMAS, FROM_YAML
+from k8sfromscratch.provisioning.sections.storage import Backups, ExternalEtcd
 
 NODE_MONITOR_GRACE_PERIOD_S = 40.0
 """Time without a heartbeat after which a node of usual speed is not ready."""
@@ -204,6 +205,12 @@ class ClusterSettings(ComponentFlags):
     )
     scheduler_config: Annotated[str, AfterValidator(check_scheduler)] = Field(
         "", description="file with a KubeSchedulerConfiguration, whose profiles decide how pods are placed"
+    )
+    backups: Annotated[Backups | None, FROM_YAML] = Field(
+        None, description="scheduled backups: `recipients`, `schedule`, `keep`, `destination`, `s3`"
+    )
+    external_etcd: Annotated[ExternalEtcd | None, FROM_YAML] = Field(
+        None, description="your own etcd cluster instead of ours: `endpoints`, `ca_file`, `cert_file`, `key_file`"
     )
     registry: bool = Field(
         False, description="run a registry for images on the first master, port 5000, to which this host can push"

@@ -34,6 +34,7 @@ from k8sfromscratch.roles.pki import REMOTE, authority, kubeconfig, signing_auth
         "cluster_domain",
         "control_plane",
         "controller_manager_flags",
+        "external_etcd",
         "history_minutes",
         "metrics_address",
         "monitoring",
@@ -124,11 +125,12 @@ def control_plane() -> None:
 def _serve(unit: str) -> None:
     """Starts the apiserver's service, and waits until it and etcd are healthy."""
     services(name=APISERVER, units={f"{APISERVER}.service": unit})
+    member = {"etcd.service": build_http_check("http://127.0.0.1:2381/health")}
     # Both load at the same time, so the deployment waits for them together.
     healthy(
         name="etcd and kube-apiserver are well",
         units={
-            "etcd.service": build_http_check("http://127.0.0.1:2381/health"),
+            **({} if get_setting("external_etcd") else member),
             f"{APISERVER}.service": build_http_check("https://127.0.0.1:6443/readyz", ca=f"{REMOTE}/ca.crt"),
         },
         timeout_s=120,

@@ -8,6 +8,7 @@ from pyinfra.context import host
 from k8sfromscratch.components.apiserver.config import ApiServerFlags
 from k8sfromscratch.components.controller_manager.config import ControllerManagerFlags
 from k8sfromscratch.components.scheduler.config import SchedulerFlags
+from k8sfromscratch.roles import external_etcd
 from k8sfromscratch.roles.lib.cluster import get_setting, is_monitored, masters, node_of
 from k8sfromscratch.roles.lib.commands import File
 from k8sfromscratch.roles.lib.files import render
@@ -34,7 +35,11 @@ NO_PROFILES = ["--profiling=false"]
 def apiserver_files(owner: str) -> list[File]:
     return [
         *certificate(f"apiserver-{node_of(host).name}", at="apiserver", owner=owner),
-        *certificate("apiserver-etcd-client", at="apiserver-etcd-client", owner=owner, authority="etcd/ca"),
+        *(
+            external_etcd.list_files()
+            if get_setting("external_etcd")
+            else certificate("apiserver-etcd-client", at="apiserver-etcd-client", owner=owner, authority="etcd/ca")
+        ),
         *certificate("apiserver-kubelet-client", at="apiserver-kubelet-client", owner=owner),
         *certificate("front-proxy-client", at="front-proxy-client", owner=owner, authority="front-proxy-ca"),
         *service_account_keys(owner),
@@ -61,10 +66,7 @@ def apiserver_argv() -> list[str]:
     return ApiServerFlags(
         advertise_address=node_of(host).ips[0],
         secure_port=6443,
-        etcd_servers=_etcd_servers(),
-        etcd_cafile=f"{REMOTE}/etcd/ca.crt",
-        etcd_certfile=f"{REMOTE}/apiserver-etcd-client.crt",
-        etcd_keyfile=f"{REMOTE}/apiserver-etcd-client.key",
+        **_build_etcd_flags(),
         tls_cert_file=f"{REMOTE}/apiserver.crt",
         tls_private_key_file=f"{REMOTE}/apiserver.key",
         client_ca_file=f"{REMOTE}/trusted-ca.crt",
@@ -95,6 +97,17 @@ def apiserver_argv() -> list[str]:
         audit_log_maxsize=100,
         shutdown_delay_duration=HANDOVER_S if get_setting("api_virtual_address") else 0,
     ).argv()
+
+
+def _build_etcd_flags() -> dict[str, Any]:
+    if get_setting("external_etcd"):
+        return external_etcd.build_apiserver_flags()
+    return {
+        "etcd_servers": _etcd_servers(),
+        "etcd_cafile": f"{REMOTE}/etcd/ca.crt",
+        "etcd_certfile": f"{REMOTE}/apiserver-etcd-client.crt",
+        "etcd_keyfile": f"{REMOTE}/apiserver-etcd-client.key",
+    }
 
 
 def _etcd_servers() -> list[str]:

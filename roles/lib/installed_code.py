@@ -16,6 +16,8 @@ from k8sfromscratch.provisioning.artifacts.environment import VENV
 from k8sfromscratch.roles.lib.remote import run_on
 
 NEXT = f"{VENV}.next"
+RELEASES = "/var/lib/k8sfromscratch/release"
+"""The directory `STATE` of the program."""
 _PYTHON = f"{VENV}/bin/python"
 _PROGRAM = f"{_PYTHON} -I -S -c {shlex.quote(Path(__file__).with_name('switch_program.py').read_text())}"
 
@@ -32,6 +34,8 @@ class Installed:
     earlier: Release | None = None
     units: tuple[str, ...] = ()
     has_checkpoint: bool = False
+    is_restored: bool = False
+    """Whether a restore has stopped the services. They start together, as in a first installation."""
     unfinished: tuple[str, ...] | None = None
     """Units that an unfinished deployment has restarted."""
     was_drained: bool = False

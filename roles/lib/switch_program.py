@@ -184,6 +184,7 @@ def status() -> dict:
         "earlier": read_code(UNDO_CODE if journal else PREVIOUS_CODE) if journal or has_upgrade else None,
         "units": [Path(name).name for name in list_files(ROOT) if name.startswith(UNITS)],
         "has_checkpoint": GOOD.exists(),
+        "is_restored": (STATE / "restored").exists(),
         "unfinished": journal.get("units", []) if journal else None,
         "was_drained": (journal or read_json(PREVIOUS / "journal.json")).get("is_drained", False),
         "is_rollback": journal.get("is_rollback", False),
@@ -289,6 +290,7 @@ def commit() -> None:
         save(PREVIOUS / "after")
         if not (PREVIOUS / UNITS / "etcd.service").exists():
             (PREVIOUS / "after" / UNITS / "etcd.service").unlink(missing_ok=True)
+    (STATE / "restored").unlink(missing_ok=True)
     for directory in (UNDO_CODE, UNDO, NEXT):
         remove(directory)
     if not GOOD.exists() or list_differences(ROOT, GOOD):

@@ -20,7 +20,7 @@ from rich.table import Table
 
 from k8sfromscratch.provisioning.own_connector import unreachable as reasons
 from k8sfromscratch.roles.base import list_modules, list_packages, list_sysctls
-from k8sfromscratch.roles.lib.cluster import is_absent, is_unreachable, node_of, uses_balancer
+from k8sfromscratch.roles.lib.cluster import get_setting, is_absent, is_unreachable, node_of, uses_balancer
 from k8sfromscratch.roles.lib.lock import hold_lock
 from k8sfromscratch.roles.lib.plan import report_problem
 from k8sfromscratch.roles.lib.role import role, select_defaults
@@ -83,6 +83,7 @@ def _check_machine() -> list[str]:
     own_node = node_of(host)
     # Masters also run a kubelet, so the workers' ports apply to every machine.
     groups = {*host.groups, "workers", *(["balanced"] if uses_balancer() else [])}
+    groups |= {"external etcd"} if get_setting("external_etcd") else set()
     wanted = Requirements(
         frozenset(groups),
         (own_node.address, *own_node.ips),

@@ -62,7 +62,7 @@ def _check_keys(machines: Sequence[Machine], control_host: ControlHost) -> Itera
         for found in masters
     ):
         missing = [name for name in missing if name != ENCRYPTION_KEY]  # release c1b8014 encrypted nothing
-    restore = "copy the directory from the checkout that created the cluster, or from a backup"
+    restore = "get the keys with `kfs cluster take-over`, or copy the directory from the computer that has them"
     if missing:
         lacks = "contains no keys" if not control_host.keys else f"lacks {', '.join(missing)}"
         yield (

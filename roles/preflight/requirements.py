@@ -145,6 +145,8 @@ def _check_network(facts: MachineFacts, requirements: Requirements) -> Iterable[
     if any(":" in address for address in requirements.addresses) and not facts.has_ipv6_default:
         yield "the machine has no default route for IPv6, without which it cannot reach Services: add one"
     ports = {port: component for group in requirements.groups for port, component in PORTS.get(group, {}).items()}
+    if "external etcd" in requirements.groups:  # it may run on the masters
+        ports = {port: component for port, component in ports.items() if not component.startswith("etcd")}
     for port, component in sorted(ports.items()):
         if port in facts.ports:
             yield f"port {port} for {component} is in use by {facts.ports[port]}: stop that program"

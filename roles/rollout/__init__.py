@@ -49,8 +49,9 @@ def finish_rollout() -> None:
 
 
 def is_first_installation() -> bool:
-    """Returns whether the current host had none of our services when the role `base` read it."""
-    return not host.data.get("installed_code", Installed()).units
+    """Returns whether the current host had none of our services when the role `base` read it, or is restored."""
+    installed = host.data.get("installed_code", Installed())
+    return not installed.units or installed.is_restored
 
 
 def is_partial_upgrade() -> bool:

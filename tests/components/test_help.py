@@ -12,6 +12,7 @@ from k8sfromscratch import components
 COMPONENTS = (
     "api_address",
     "apiserver",
+    "backup",
     "balancer",
     "controller_manager",
     "dns",

@@ -17,6 +17,7 @@ ROOT = Path(__file__).resolve().parents[2]
 PACKAGES = {
     "mkfs.ext4": "e2fsprogs",
     "/usr/lib/cni/bridge": "containernetworking-plugins",
+    "age": "age",
     "chromium": "chromium",
     "conntrack": "conntrack",
     "curl": "curl",

@@ -31,6 +31,10 @@ SUBCOMMANDS = {
     "kubeconfig": ("kubeconfig", "print the administrator's kubeconfig, or add its context to yours"),
     "kubectl": ("kubectl", "run kubectl with the cluster's kubeconfig; download kubectl if it is not installed"),
     "rotate": ("rotate", "replace the certificates, the CAs, and the keys of tokens and Secrets"),
+    "backup": ("backup", "create, list, fetch and verify encrypted backups"),
+    "restore": ("restore", "return the cluster to a backup, on the same or on new machines"),
+    "take-over": ("take_over", "get the keys of a running cluster, to manage it from this computer"),
+    "support": ("support", "collect states and logs for a bug report, without secrets"),
     "schema": ("schema", "print the JSON schema of the cluster file"),
 }
 """For each subcommand, its module in this package and its line in `--help` and in the generated reference."""

@@ -61,6 +61,10 @@ class LabCluster(ManagedCluster):
         changes += [Change(name, "delete", "machine", detail) for name in self.spec.surplus(existing)]
         return changes, len(absent) < len(self.spec.machines)
 
+    def require_machines(self) -> None:
+        self.check_host()
+        find_machines(self, ())
+
     def _deploy(self, pyinfra: Pyinfra, data: Mapping[str, Any]) -> Outcome:
         try:
             return lifecycle.up(self.provider, pyinfra, [DEPLOY], data)

@@ -118,6 +118,7 @@ class ManagedCluster(ABC):
 
         cwd = next(directory for directory in self.source.original.parents if directory.is_dir())
         console = Console(stderr=True, highlight=False, soft_wrap=True)
+        options = [*options, f"--data=cluster_file={self.file}"]
         pyinfra = Pyinfra(self.inventory, cwd, self.home / "logs", console, options, reword)
         return replace(pyinfra, options=[*options, *(f"--limit={each}" for each in self._match_hosts(limit))])
 
@@ -159,6 +160,18 @@ class ManagedCluster(ABC):
 
         self.outcome = self.build_pyinfra().run(build_call(function, arguments), host_data or {})
         return self._finish()
+
+    def run_task(self, function: str, /, **arguments: Any) -> int:
+        """The same as `run_deploy`, but the function decides which machines it needs: others may be unreachable."""
+        from k8sfromscratch.lab.deployment.run import build_call
+
+        pyinfra = replace(self.build_pyinfra(), tolerates_unreachable=True)
+        self.outcome = pyinfra.run(build_call(function, arguments), {})
+        return self._finish()
+
+    def require_machines(self) -> None:
+        """Raises LabError if the cluster's machines do not exist. Connecting to those of a lab would create them."""
+        self.check_host()
 
     @abstractmethod
     def check_host(self) -> None:

@@ -61,12 +61,14 @@ def embedded(
     auditor: "MakeAuditor | None" = None,
     simulated_pods: IPv4Network | None = None,
     extensions: Mapping[str, Handler] | None = None,
+    advertises: bool = True,
 ) -> ApiServer:
     """Creates an apiserver for the current process. The caller must start it. Raises StartError.
 
     `signing_key` signs service account tokens. `tokens` contains the user of each static bearer token. `address` and
     `port` are those for clients. Certificates of `client_cas` identify users. `extensions` answer APIs by their name. By
-    default, this is the metrics API with the usage that `kubelets` report.
+    default, this is the metrics API with the usage that `kubelets` report. Without `advertises`, the apiserver leaves
+    the Service `kubernetes` as it is.
     """
     guard = security.embedded(
         env,
@@ -89,7 +91,7 @@ def embedded(
         paths=guard.paths,
         hooks=list_hooks(guard),
         ranges=ranges,
-        advertise=(address, port),
+        advertise=(address, port) if advertises else None,
         simulated_pods=simulated_pods,
         extensions=create_metrics_api(kubelets) if extensions is None else lambda server: extensions,
         auditor=auditor,

@@ -41,11 +41,15 @@ class RestoreFlags(Flags):
         "etcd-cluster", description="distinguishes clusters that start with the same members"
     )
     skip_hash_check: bool = Field(False, description="accept a copy of a database without a checksum")
+    bump_revision: int = Field(0, ge=0, description="amount by which the revision is raised; needs --mark-compacted")
+    mark_compacted: bool = Field(False, description="compact up to the raised revision, so that watchers list again")
     quota_backend_bytes: int = Field(QUOTA_BYTES, gt=0, description="largest size of the database")
 
     @model_validator(mode="after")
     def _member_of_it(self) -> Self:
         check_own_part(self.name, self.initial_advertise_peer_urls, self.members)
+        if bool(self.bump_revision) != self.mark_compacted:
+            raise ValueError("--mark-compacted required if --bump-revision > 0, and the reverse")
         return self
 
     @property
@@ -71,9 +75,17 @@ class NewMember:
 
 
 def restore(
-    snapshot: Path, data_dir: Path, beginning: NewMember, *, quota_bytes: int = QUOTA_BYTES, check: bool = True
+    snapshot: Path,
+    data_dir: Path,
+    beginning: NewMember,
+    *,
+    quota_bytes: int = QUOTA_BYTES,
+    check: bool = True,
+    bump: int = 0,
 ) -> int:
-    """Creates the data directory and returns the restored revision. Raises SnapshotError, OSError."""
+    """Creates the data directory and returns its revision. `read_snapshot` describes `check` and `bump`. Raises
+    SnapshotError, OSError.
+    """
     if data_dir.exists():
         raise SnapshotError(f"{data_dir} already exists; restore to a new directory")
     data_dir.parent.mkdir(parents=True, exist_ok=True)
@@ -81,7 +93,7 @@ def restore(
     try:
         backend = LmdbBackend(made / "db", quota_bytes)
         try:
-            revision = read_snapshot(snapshot, backend, beginning.members, check=check)
+            revision = read_snapshot(snapshot, backend, beginning.members, check=check, bump=bump)
             backend.identify(beginning.identity)
         finally:
             backend.close()
@@ -115,6 +127,7 @@ def main(argv: Sequence[str]) -> int:
             NewMember.from_flags(flags),
             quota_bytes=flags.quota_backend_bytes,
             check=not flags.skip_hash_check,
+            bump=flags.bump_revision,
         )
     except (SnapshotError, OSError) as error:
         print(f"etcd restore: {error}", file=sys.stderr)
@@ -125,7 +138,7 @@ def main(argv: Sequence[str]) -> int:
 
 def _takes_value(word: str) -> bool:
     """Returns whether the next argument is the value of this flag."""
-    return word.startswith("--") and "=" not in word and word not in ("--skip-hash-check", "--help")
+    return word.startswith("--") and "=" not in word and word not in ("--skip-hash-check", "--mark-compacted", "--help")
 
 
 if __name__ == "__main__":

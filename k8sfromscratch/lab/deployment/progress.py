@@ -105,6 +105,16 @@ class Progress:
         """Whether each host has finished."""
         return self._rows.keys() - {THIS_HOST} != set() and all(row.state == "done" for row in self._rows.values())
 
+    def excuse_unreachable(self) -> bool:
+        """Turns failed connections into notices if all other hosts have finished. Returns whether that is the case."""
+        unreachable = {event.host for event in self.failures if event.phase == "Machine"}
+        others = {name: row for name, row in self._rows.items() if name not in (*unreachable, THIS_HOST)}
+        if not unreachable or not others or any(row.state != "done" for row in others.values()):
+            return False
+        self.messages["notice"] |= {f"{event.host} was not reached: {event.cause}": None for event in self.failures}
+        self._rows, self.failures = others, []
+        return True
+
     def summary(self) -> None:
         """Prints the duration of each phase, then the messages of the roles and the failures."""
         table = Table(box=None, pad_edge=False, padding=(0, 2, 0, 0))

@@ -62,6 +62,8 @@ class Pyinfra:
     console: Console
     options: Sequence[str] = ()
     reword: Callable[[str], str] = str
+    tolerates_unreachable: bool = False
+    """Whether a run succeeds if all hosts that it reaches finish."""
 
     @property
     def has_limit(self) -> bool:
@@ -84,6 +86,8 @@ class Pyinfra:
         """Runs `pyinfra INVENTORY WORDS… -y` with more host data, and prints the progress and a summary."""
         with Progress(self._create_log_path(), self.console) as progress:
             status = self._follow(self.build_command(words, data), progress, prepare)
+            if self.tolerates_unreachable and progress.excuse_unreachable():
+                status = 0
             if status != 0 or not progress.is_complete:
                 status, fatal = 1, build_fatal_event(_read_tail(progress.log))
                 if not (progress.failures and any(text in fatal.cause for text in _CONSEQUENCES)):

@@ -15,6 +15,7 @@ members, members_removed                                   see `storage.engine.m
 import hashlib
 import mmap
 from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from typing import BinaryIO
 
@@ -35,6 +36,7 @@ from k8sfromscratch.storage.engine.membership import MEMBERS, REMOVED, Membershi
 CHUNK_BYTES = 1024 * 1024
 COMMIT_VALUES = 10_000
 """The number of values per transaction of a restore."""
+REVISION_MAX = 2**63 - 1
 SMALL_BUCKETS = (b"auth", b"authUsers", b"authRoles", b"alarm")
 EMPTY_BUCKETS = (b"cluster",)
 """Upstream's restore requires this bucket and clears it."""
@@ -71,12 +73,27 @@ def write_snapshot(backend: LmdbBackend, file: BinaryIO) -> None:
     file.flush()
 
 
-def read_snapshot(path: Path, backend: LmdbBackend, members: Sequence[MemberInfo], *, check: bool = True) -> int:
-    """Fills an empty database for a new cluster with these members, and returns the snapshot's revision.
+def read_snapshot(
+    path: Path, backend: LmdbBackend, members: Sequence[MemberInfo], *, check: bool = True, bump: int = 0
+) -> int:
+    """Fills an empty database for a new cluster with these members, and returns its revision.
 
-    Without `check`, it also accepts a copy of a member's database, which has no checksum. Raises SnapshotError,
-    OSError.
+    Without `check`, it also accepts a copy of a member's database, which has no checksum. `bump` is added to the
+    snapshot's revision, and all earlier revisions are then compacted. Raises SnapshotError, OSError.
     """
+    with _open(path, check=check) as reader:
+        return _fill(reader, backend, members, bump)
+
+
+def read_revision(path: Path) -> int:
+    """Returns the revision of a snapshot. Raises SnapshotError, OSError."""
+    with _open(path, check=True) as reader:
+        compacted = _main(dict(reader.bucket(b"meta")).get(b"scheduledCompactRev", b""))
+        return max(1, compacted, max((_main(key[:17]) for key, _ in reader.bucket(b"key")), default=0))
+
+
+@contextmanager
+def _open(path: Path, *, check: bool) -> Iterator[Reader]:
     try:
         with (
             path.open("rb") as file,
@@ -89,7 +106,7 @@ def read_snapshot(path: Path, backend: LmdbBackend, members: Sequence[MemberInfo
             with data[: len(data) - _DIGEST_BYTES if signed else len(data)] as database:
                 reader = Reader(database)
                 try:
-                    return _fill(reader, backend, members)
+                    yield reader
                 finally:
                     reader.release()
     except (BboltError, DecodeError, ValueError) as error:
@@ -106,7 +123,7 @@ def _check(path: Path, data: memoryview, *, signed: bool) -> None:
         raise SnapshotError(f"{path}: the checksum does not match the database: the file is damaged")
 
 
-def _fill(reader: Reader, backend: LmdbBackend, members: Sequence[MemberInfo]) -> int:
+def _fill(reader: Reader, backend: LmdbBackend, members: Sequence[MemberInfo], bump: int) -> int:
     leases = {int.from_bytes(key, "big", signed=True): _life(raw) for key, raw in reader.bucket(b"lease")}
     buckets = {name: dict(reader.bucket(name)) for name in SMALL_BUCKETS} | Membership(members).buckets()
     voters = first_start([each.id for each in members]).conf_state
@@ -127,8 +144,12 @@ def _fill(reader: Reader, backend: LmdbBackend, members: Sequence[MemberInfo]) -
         if waiting == COMMIT_VALUES:
             commit(finished)
             waiting = 0
+    if bump:
+        scheduled = revision = revision + bump
+        if revision > REVISION_MAX:
+            raise ValueError(f"the raised revision {revision} does not fit into 63 bits")
     commit(finished)
-    if scheduled > finished:  # the snapshot contains a compaction that was not finished: finish it
+    if scheduled > finished:  # a snapshot can also contain a compaction that was not finished
         store = MvccStore(backend)
         store.restore(backend.values(), revision, finished)
         store.compact(scheduled)

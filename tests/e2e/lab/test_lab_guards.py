@@ -16,7 +16,7 @@ from k8sfromscratch.roles.pki.identity import IDENTITY
 from tests.e2e.lab.conftest import Lab
 from tests.e2e.lab.guarded import UNREACHABLE, Checkout, Spare, hash_files, run_python, start_spares
 
-RESTORE_KEYS = "copy the directory from the checkout that created the cluster"
+RESTORE_KEYS = "get the keys with `kfs cluster take-over`"
 
 
 @pytest.fixture(scope="module")

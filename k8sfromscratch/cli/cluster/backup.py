@@ -1,0 +1,179 @@
+"""`kfs cluster backup`: creates, lists, fetches, verifies and unpacks backups. `restore` has its own module."""
+
+import argparse
+import getpass
+import os
+import sys
+from datetime import UTC, datetime
+from pathlib import Path
+
+from k8sfromscratch.cli.cluster import selection
+from k8sfromscratch.provisioning.errors import LabError, SpecError
+
+CREATE = "k8sfromscratch.roles.backup.create.create"
+STORED = "k8sfromscratch.roles.backup.stored.stored"
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.epilog = "A backup contains the objects, the keys and the cluster file, but not the contents of volumes."
+    actions = parser.add_subparsers(required=True, metavar="ACTION")
+
+    def add(name: str, function: object, summary: str) -> argparse.ArgumentParser:
+        action = actions.add_parser(name, help=summary, description=f"{summary[0].upper()}{summary[1:]}.")
+        action.set_defaults(run_action=function)
+        return action
+
+    keygen = add("keygen", _keygen, "write a private key for backups, and print its public key")
+    keygen.add_argument("identity", type=Path, metavar="FILE", help="the new file")
+
+    create = add("create", _create, "write a backup to a file on this computer")
+    create.add_argument("backup", type=Path, nargs="?", metavar="FILE", help="default: CLUSTER_TIME.tar.gz.age")
+    create.add_argument(
+        "-r",
+        "--recipient",
+        action="append",
+        default=[],
+        metavar="KEY",
+        help="public key of age or SSH; by default those of the setting `backups`, or else a passphrase",
+    )
+    create.add_argument(
+        "--final", action="store_true", help="stop the apiservers first, for a move without lost writes"
+    )
+    selection.add_cluster_arguments(create)
+
+    listing = add("list", _read_stored, "list the scheduled backups")
+    listing.set_defaults(fetch="")
+    selection.add_cluster_arguments(listing)
+
+    fetch = add("fetch", _read_stored, "copy a scheduled backup into the working directory")
+    fetch.add_argument("fetch", nargs="?", default="latest", metavar="NAME", help="default: the newest one")
+    selection.add_cluster_arguments(fetch)
+
+    verify = add("verify", _verify, "start an embedded cluster from a backup, and report what it contains")
+    verify.add_argument("backup", type=Path, metavar="FILE")
+    add_identity(verify)
+    selection.add_json(verify)
+
+    extract = add("extract", _extract, "unpack the snapshot, the keys and the cluster file of a backup")
+    extract.add_argument("backup", type=Path, metavar="FILE")
+    extract.add_argument("directory", type=Path, metavar="DIRECTORY", help="it is created if it is missing")
+    add_identity(extract)
+
+
+def run(arguments: argparse.Namespace) -> int:
+    status: int = arguments.run_action(arguments)
+    return status
+
+
+def add_identity(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "-i",
+        "--identity",
+        default="",
+        type=lambda text: text and os.path.abspath(os.path.expanduser(text)),
+        metavar="FILE",
+        help="private key that opens the backup; a passphrase comes from the terminal or KFS_BACKUP_PASSPHRASE",
+    )
+
+
+def ask_passphrase(backup: Path | None) -> None:
+    """Asks for the passphrase of this backup if it has one, or of a new backup. The deploys read it from the variable."""
+    from k8sfromscratch.provisioning.backup.opening import PASSPHRASE, archive, explaining
+
+    with explaining():
+        is_needed = backup is None or archive.has_passphrase(backup)
+    if is_needed and not os.environ.get(PASSPHRASE) and sys.stdin.isatty():
+        os.environ[PASSPHRASE] = getpass.getpass("Passphrase of the backup: ")
+        if backup is None and getpass.getpass("Repeat it: ") != os.environ[PASSPHRASE]:
+            raise SpecError("the passphrases differ")
+
+
+def _keygen(arguments: argparse.Namespace) -> int:
+    from k8sfromscratch.provisioning.backup.opening import archive
+
+    if arguments.identity.exists():
+        raise SpecError(f"{arguments.identity} exists already, and backups may need it: choose another name")
+    text, public_key = archive.create_identity()
+    with archive.create_file(arguments.identity) as file:
+        file.write(text.encode())
+    print(f"Keep a copy of {arguments.identity} elsewhere: no backup opens without it. Public key:", file=sys.stderr)
+    print(public_key)
+    return 0
+
+
+def _create(arguments: argparse.Namespace) -> int:
+    cluster = selection.select(arguments)
+    from k8sfromscratch.core.lifecycle.backups import name_backup
+    from k8sfromscratch.provisioning.backup.opening import select_cipher
+
+    recipients = arguments.recipient or (cluster.spec.backups.recipients if cluster.spec.backups else [])
+    if not recipients:
+        ask_passphrase(None)
+    select_cipher(recipients)
+    cluster.require_machines()
+    file = arguments.backup or Path(name_backup(cluster.name, datetime.now(UTC)))
+    return cluster.run_task(CREATE, file=file, recipients=recipients, final=arguments.final)
+
+
+def _read_stored(arguments: argparse.Namespace) -> int:
+    cluster = selection.select(arguments)
+    from k8sfromscratch.provisioning.backup.stored import list_bucket, report_stored
+
+    setting = cluster.spec.backups
+    if setting is None:
+        raise SpecError(f"{cluster.source.path} has no setting `backups`, so no backups are scheduled")
+    if setting.destination.startswith("s3://"):
+        print(*report_stored(list_bucket(setting.model_dump()), cluster.name, arguments.fetch, Path.cwd()), sep="\n")
+        return 0
+    cluster.require_machines()
+    return cluster.run_task(STORED, fetch=arguments.fetch, directory=Path.cwd())
+
+
+def _verify(arguments: argparse.Namespace) -> int:
+    import asyncio
+    import logging
+
+    from k8sfromscratch.provisioning.backup.opening import archive, open_backup
+    from k8sfromscratch.provisioning.backup.verification import read_contents
+
+    ask_passphrase(arguments.backup)
+    logging.getLogger("k8sfromscratch").addHandler(logging.NullHandler())  # the report names unreadable objects
+    with open_backup(arguments.backup, arguments.identity) as backup:
+        contents = asyncio.run(read_contents(backup))
+        manifest, has_file = backup.manifest, (backup.folder / archive.CLUSTER_FILE).exists()
+    if arguments.json:
+        found = {"revision": backup.revision, "has_cluster_file": has_file, **vars(contents)}
+        selection.print_json({"succeeded": not contents.unreadable, **manifest.model_dump(mode="json"), **found})
+        return selection.FAILED if contents.unreadable else 0
+    print(f"Backup of the cluster {manifest.cluster}")
+    print(
+        f"Made: {manifest.created:%Y-%m-%d %H:%M:%S %Z}, by release {manifest.version}, at revision {backup.revision}"
+    )
+    print(f"Machines: {', '.join([*manifest.masters, *manifest.workers])}")
+    print(f"Contains: snapshot, keys{', cluster file' if has_file else ''}\n")
+    for resource, count in contents.objects.items():
+        print(f"{count:>8}  {resource}")
+    print("\nThe contents of volumes are not included.")
+    if contents.unreadable:
+        raise LabError("the apiserver cannot read these objects:\n  " + "\n  ".join(contents.unreadable))
+    print("An apiserver has started with this backup, and has decrypted all Secrets.")
+    return 0
+
+
+def _extract(arguments: argparse.Namespace) -> int:
+    import shutil
+
+    from k8sfromscratch.provisioning.backup.opening import archive, open_backup
+
+    directory: Path = arguments.directory
+    if directory.exists() and {path.name for path in directory.iterdir()} & set(archive.FILES):
+        raise SpecError(f"{directory} already contains files of a backup: choose a new directory")
+    ask_passphrase(arguments.backup)
+    with open_backup(arguments.backup, arguments.identity) as backup:
+        directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+        for name in archive.FILES:
+            if (backup.folder / name).exists():
+                with (backup.folder / name).open("rb") as source, archive.create_file(directory / name) as output:
+                    shutil.copyfileobj(source, output)
+                print(directory / name)
+    return 0

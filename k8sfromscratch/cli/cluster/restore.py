@@ -1,0 +1,72 @@
+"""`kfs cluster restore`: returns the cluster to a backup, on the machines of the cluster file.
+
+open the backup ─► ask ─► the deploy `restore` replaces data and keys ─► `apply` starts the cluster
+"""
+
+import argparse
+import shlex
+import sys
+import time
+from pathlib import Path
+
+from k8sfromscratch.cli.cluster import selection
+from k8sfromscratch.cli.cluster.backup import add_identity, ask_passphrase
+
+RESTORE = "k8sfromscratch.roles.backup.restore.restore"
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.epilog = f"Without {selection.FILE_NAME}, -f and --name, it writes and uses the backup's cluster file."
+    parser.add_argument("backup", type=Path, metavar="FILE", help="the backup")
+    add_identity(parser)
+    parser.add_argument(
+        "--replace-keys", action="store_true", help="accept a backup with other keys than the machines'"
+    )
+    parser.add_argument(
+        "--ignore-address",
+        action="append",
+        default=[],
+        metavar="ADDRESS",
+        help="the address of an earlier master that another cluster now uses",
+    )
+    selection.add_cluster_arguments(parser)
+    selection.add_yes(parser)
+
+
+def run(arguments: argparse.Namespace) -> int:
+    from k8sfromscratch.provisioning.backup.opening import archive, open_backup
+
+    ask_passphrase(arguments.backup)
+    with open_backup(arguments.backup, arguments.identity) as backup:
+        saved, file = backup.folder / archive.CLUSTER_FILE, Path(selection.FILE_NAME)
+        if not (arguments.file or arguments.name or file.exists()) and saved.exists():
+            with archive.create_file(file) as output:
+                output.write(saved.read_bytes())
+            print(f"Wrote the backup's {file}. For other machines, answer no and edit it.", file=sys.stderr)
+    cluster = selection.select(arguments)
+    cluster.check_host()
+    question = (
+        f"Return the cluster {cluster.name} ({', '.join(cluster.machine_names)}) to the backup of"
+        f" {backup.manifest.cluster} from {backup.manifest.created:%Y-%m-%d %H:%M:%S %Z}? All later changes are undone,"
+        " and volumes stay as they are."
+    )
+    if not selection.confirm(question, arguments):
+        return selection.NOT_CONFIRMED
+    began_s = time.monotonic()
+    status = cluster.run_task(
+        RESTORE,
+        file=arguments.backup,
+        identity=arguments.identity,
+        replace_keys=arguments.replace_keys,
+        ignore_addresses=arguments.ignore_address,
+    )
+    if status != 0:
+        return status
+    if cluster.apply() != 0:
+        print("The data are restored. `kfs cluster apply` continues from here.", file=sys.stderr)
+        return selection.FAILED
+    print(
+        f"The cluster {cluster.name} is restored after {time.monotonic() - began_s:.1f} s. Use it with:\n\n"
+        f"    export KUBECONFIG={shlex.quote(str(cluster.kubeconfig))}\n"
+    )
+    return 0
