@@ -9,6 +9,7 @@ from pyinfra.context import host
 from k8sfromscratch.roles.addons import addons
 from k8sfromscratch.roles.api_address import api_address
 from k8sfromscratch.roles.backup import backup
+from k8sfromscratch.roles.backup.guard import guard_store
 from k8sfromscratch.roles.base import base
 from k8sfromscratch.roles.checks import checks
 from k8sfromscratch.roles.control_plane import control_plane
@@ -31,6 +32,7 @@ from k8sfromscratch.roles.runtime import runtime
 
 def cluster() -> None:
     """Installs or updates the cluster on the groups `masters` and `workers`. pyinfra calls it once for each host."""
+    guard_store()
     preflight()
     if not has_passed():
         return

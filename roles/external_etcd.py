@@ -23,7 +23,7 @@ from k8sfromscratch.core.lifecycle.backups import format_time
 from k8sfromscratch.core.lifecycle.external_etcd import Content, check_store
 from k8sfromscratch.provisioning.backup.authorities import has_common_authority
 from k8sfromscratch.roles.backup import machines
-from k8sfromscratch.roles.backup.machines import DATA
+from k8sfromscratch.roles.backup.machines import DATA, EXTERNAL_ETCD
 from k8sfromscratch.roles.lib.cluster import get_setting, masters, node_of
 from k8sfromscratch.roles.lib.commands import File
 from k8sfromscratch.roles.lib.component import PYTHON
@@ -33,7 +33,6 @@ from k8sfromscratch.roles.lib.role import role, select_defaults
 from k8sfromscratch.roles.lib.services import UNIT_DIRECTORY
 from k8sfromscratch.roles.pki import authority
 
-DIRECTORY = "/etc/kubernetes/external-etcd"
 OWNER = "kube-apiserver"
 FILES = {
     "ca_file": ("etcd_cafile", "ca.crt"),
@@ -76,8 +75,8 @@ def external_etcd() -> None:
 def list_files() -> list[File]:
     """Returns the certificates, which the role `control_plane` writes."""
     setting = get_setting("external_etcd")
-    return [
-        File(f"{DIRECTORY}/{name}", Path(setting[field]).read_text(), owner=OWNER, group=OWNER)
+    return [File(f"{EXTERNAL_ETCD}/README", "The apiserver uses an external etcd.\n")] + [
+        File(f"{EXTERNAL_ETCD}/{name}", Path(setting[field]).read_text(), owner=OWNER, group=OWNER)
         for field, (_, name) in FILES.items()
         if setting.get(field)
     ]
@@ -85,7 +84,7 @@ def list_files() -> list[File]:
 
 def build_apiserver_flags() -> dict[str, Any]:
     setting = get_setting("external_etcd")
-    paths = {flag: f"{DIRECTORY}/{name}" for field, (flag, name) in FILES.items() if setting.get(field)}
+    paths = {flag: f"{EXTERNAL_ETCD}/{name}" for field, (flag, name) in FILES.items() if setting.get(field)}
     return {"etcd_servers": setting["endpoints"], **paths}
 
 

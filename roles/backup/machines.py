@@ -24,6 +24,9 @@ from k8sfromscratch.roles.lib.remote import StepFailed, once, run_on
 from k8sfromscratch.roles.lib.services import UNIT_DIRECTORY
 
 DATA = "/var/lib/etcd"
+UNFINISHED = f"{DATA}/restore-unfinished"
+EXTERNAL_ETCD = "/etc/kubernetes/external-etcd"
+"""It exists on a master whose apiserver uses an external etcd."""
 FIXED_SETTINGS = ("pod_cidr", "service_cidr", "cluster_domain")
 CHUNK_MIB = 4
 TRANSFER_S = 1800

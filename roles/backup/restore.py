@@ -37,7 +37,14 @@ from k8sfromscratch.provisioning.backup.restored_data import build_members
 from k8sfromscratch.provisioning.keys import install_key_set, read_key_set
 from k8sfromscratch.provisioning.notices import notify
 from k8sfromscratch.roles.backup import machines
-from k8sfromscratch.roles.backup.machines import DATA, build_data_move, build_move, build_removal
+from k8sfromscratch.roles.backup.machines import (
+    DATA,
+    EXTERNAL_ETCD,
+    UNFINISHED,
+    build_data_move,
+    build_move,
+    build_removal,
+)
 from k8sfromscratch.roles.lib.cluster import API_PORT, get_setting, masters, node_of, nodes
 from k8sfromscratch.roles.lib.installed_code import RELEASES
 from k8sfromscratch.roles.lib.lock import hold_lock
@@ -47,7 +54,7 @@ from k8sfromscratch.roles.lib.services import UNIT_DIRECTORY
 from k8sfromscratch.roles.pki import ENCRYPTION_CONFIGURATION, REMOTE, read_last_deployment
 from k8sfromscratch.roles.pki.copies import COPY, read_masters_keys
 
-STAGED, UNFINISHED = f"{DATA}/restored", f"{DATA}/restore-unfinished"
+STAGED = f"{DATA}/restored"
 CONTROL_PLANE = ("kube-controller-manager", "kube-scheduler", "kube-apiserver", "etcd")
 NODE_SERVICES = ("kubelet", "kube-proxy", "flanneld", "apiserver-balancer")
 """The deployment starts them at once with the new addresses and keys. Pods keep running meanwhile."""
@@ -190,5 +197,9 @@ def _stop(machine: Host) -> None:
 
 def _set_aside(aside: str, has_other_keys: bool, machine: Host) -> None:
     """The masters' copy of the keys always goes, because it names the earlier machines."""
-    keys = [COPY, *([REMOTE, ENCRYPTION_CONFIGURATION, "/var/lib/kubelet/pki"] if has_other_keys else [])]
+    keys = [
+        COPY,
+        EXTERNAL_ETCD,
+        *([REMOTE, ENCRYPTION_CONFIGURATION, "/var/lib/kubelet/pki"] if has_other_keys else []),
+    ]
     run_on(machine, f"{build_data_move(aside)}; {build_move(keys, f'/etc/kubernetes/{aside}')}")

@@ -119,8 +119,8 @@ def serve_bucket(address: str, folder: Path) -> Iterator[str]:
             server.terminate()
 
 
-def schedule_backups(cluster: Cluster, guide: Guide, gateway: str, tmp_path: Path) -> None:
-    folder = cluster.file.parent
+def schedule_backups(cluster: Cluster, guide: Guide, machines: Machines, tmp_path: Path) -> None:
+    folder, gateway = cluster.file.parent, machines.addresses["master-1"].rpartition(".")[0] + ".1"
     (folder / "s3-credentials").write_text(f"aws_access_key_id = cluster\naws_secret_access_key = {S3_SECRET}\n")
     setting = {"recipients": [(folder / "backup.pub").read_text().strip()], "keep": 2}
     cluster.write(backups=setting | {"schedule": "at noon"})
@@ -137,7 +137,6 @@ def schedule_backups(cluster: Cluster, guide: Guide, gateway: str, tmp_path: Pat
         report = json.loads(cluster.kfs("backup", "verify", fetched.name, "-ibackup.key", "--json").stdout)
         assert report["has_cluster_file"] and report["objects"]["secrets"] >= 1
         fetched.unlink()
-        check_report(cluster, Guide("support.md"), "support report", "report.tar.gz", is_healthy=True)
 
     stored = "ls /var/backups/k8sfromscratch"
     cluster.write(backups=setting | {"schedule": "*:*:0/10"})
@@ -145,6 +144,7 @@ def schedule_backups(cluster: Cluster, guide: Guide, gateway: str, tmp_path: Pat
     cluster.ssh("master-1", f"until {stored} | grep -q age; do sleep 1; done; systemctl stop kfs-backup.timer")
     cluster.write(backups=setting)
     cluster.apply()
+    write_inventory(cluster, machines)
 
 
 def list_secrets(cluster: Cluster) -> set[str]:
@@ -161,7 +161,7 @@ def list_secrets(cluster: Cluster) -> set[str]:
 
 def check_report(cluster: Cluster, guide: Guide, word: str, name: str, *, is_healthy: bool) -> None:
     secrets = list_secrets(cluster)
-    cluster.ssh("master-1", "cat > /root/leak", stdin=f"begin of the leak {PASSWORD}\n")
+    cluster.ssh("master-1", "cat > /root/leak", stdin=f"begin of the leak {PASSWORD} {S3_SECRET}\n")
     cluster.ssh("master-1", f"cat > {LEAK}; systemctl start kfs-leak; journalctl --sync", stdin=LEAKING_UNIT)
     guide.follow(cluster, word)
     cluster.ssh("master-1", f"rm {LEAK}; systemctl daemon-reload")
@@ -218,11 +218,7 @@ def check_restored(cluster: Cluster, pod: str, seconds: int) -> None:
     assert {each["metadata"]["name"] for each in cluster.get("pods")["items"]} == {"before", pod}
 
 
-def test_backup_takeover_report_and_restores(clusters: Clusters, tmp_path: Path, needs: Callable[..., None]) -> None:
-    needs("curl")
-    machines, guide = clusters.boot(masters=3, workers=1), Guide("backup.md")
-    first, second, third = (machines.listed(f"master-{number}") for number in (1, 2, 3))
-    cluster = clusters.own(machines, masters=[first])
+def create_cluster(cluster: Cluster, guide: Guide) -> None:
     began_s = time.monotonic()
     cluster.apply()
     print(f"created in {time.monotonic() - began_s:.1f} s")
@@ -230,46 +226,61 @@ def test_backup_takeover_report_and_restores(clusters: Clusters, tmp_path: Path,
     probe = {"exec": {"command": ["sh", "-c", "echo the probe prints $PASSWORD; false"]}}
     variable = {"name": "PASSWORD", "valueFrom": {"secretKeyRef": {"name": "db", "key": "password"}}}
     start_pod(cluster, "before", 90000, env=[variable], readinessProbe=probe)
-    process = find_process(cluster, 90000)
+    for word in ("keygen", "backup verify", "backup extract"):
+        guide.follow(cluster, word)
 
-    guide.follow(cluster, "keygen")
-    guide.follow(cluster, "backup verify")
-    guide.follow(cluster, "backup extract")
-    schedule_backups(cluster, guide, first["address"].rpartition(".")[0] + ".1", tmp_path)
-    write_inventory(cluster, machines)
-    take_over(cluster, tmp_path)
-    guide.follow(cluster, "pyinfra")
 
-    # The same machines, after restores that were killed at each step.
+def restore_on_the_same_machines(cluster: Cluster, guide: Guide) -> None:
+    """Restores that are killed after each step come first."""
     start_pod(cluster, "after", 90001)
     revision = cluster.get("pod", "after")["metadata"]["resourceVersion"]
     kill_restores(cluster)
-    check_report(cluster, Guide("support.md"), "pyinfra", "plain-report.tar.gz", is_healthy=False)
     print(guide.follow(cluster, "cluster restore"))
-    assert guide.remaining == []
     watched = cluster.kubectl("get", f"--raw=/api/v1/pods?watch=1&timeoutSeconds=60&resourceVersion={revision}")
     assert json.loads(watched)["object"]["code"] == 410
     check_restored(cluster, "second", 90002)
     assert cluster.ssh("master-1", "ls /var/lib/etcd/before-*/db/data.mdb")
 
-    # Three masters, of which two are new.
-    cluster.write(masters=[first, second, third])
+
+def restore_on_three_masters(cluster: Cluster, machines: Machines) -> None:
+    cluster.write(masters=[machines.listed(f"master-{number}") for number in (1, 2, 3)])
     refuse_bad_restores(cluster)
     cluster.kfs(*RESTORE)
     check_restored(cluster, "third", 90003)
 
-    # The quorum is lost. Another computer restores the survivor's data to a master with another name and address.
+
+def restore_without_quorum_and_state(cluster: Cluster, machines: Machines, tmp_path: Path) -> None:
+    """Another computer restores the survivor's data to a master with another name and address."""
     machines.lab("stop", "master-2")
     cluster.ssh("master-3", "systemctl stop etcd")
     done = cluster.kfs("backup", "create", "last.age")
     assert "etcd has no quorum" in done.stdout + done.stderr
     other = on_another_computer(cluster, tmp_path / "last")
-    other.write(masters=[third | {"name": "new-master"}])
+    other.write(masters=[machines.listed("master-3", name="new-master")])
     words = ("restore", "last.age", *RESTORE[2:])
-    assert f"the earlier master {first['address']} still serves" in refuse(other, *words)
+    assert f"the earlier master {machines.addresses['master-1']} still serves" in refuse(other, *words)
     machines.lab("stop", "master-1")
     other.kfs(*words)
     assert [node["metadata"]["name"] for node in other.get("nodes")["items"]] == ["new-master", "worker-1"]
     assert read_password(other) == PASSWORD and other.get("pod", "third")
     start_pod(other, "last", 90004)
+
+
+def test_backup_takeover_report_and_restores(clusters: Clusters, tmp_path: Path, needs: Callable[..., None]) -> None:
+    needs("curl")
+    machines, guide, report = clusters.boot(masters=3, workers=1), Guide("backup.md"), Guide("support.md")
+    cluster = clusters.own(machines, masters=[machines.listed("master-1")])
+    create_cluster(cluster, guide)
+    process = find_process(cluster, 90000)
+    schedule_backups(cluster, guide, machines, tmp_path)
+    check_report(cluster, report, "support report", "report.tar.gz", is_healthy=True)
+    take_over(cluster, tmp_path)
+    guide.follow(cluster, "pyinfra")
+    cluster.ssh("master-1", "systemctl stop kube-apiserver etcd")
+    check_report(cluster, report, "pyinfra", "plain-report.tar.gz", is_healthy=False)
+    cluster.apply()
+    restore_on_the_same_machines(cluster, guide)
+    restore_on_three_masters(cluster, machines)
+    restore_without_quorum_and_state(cluster, machines, tmp_path)
     assert find_process(cluster, 90000) == process, "a pod of the backup keeps running through all restores"
+    assert guide.remaining == report.remaining == []
