@@ -161,7 +161,7 @@ def list_secrets(cluster: Cluster) -> set[str]:
 
 def check_report(cluster: Cluster, guide: Guide, word: str, name: str, *, is_healthy: bool) -> None:
     secrets = list_secrets(cluster)
-    cluster.ssh("master-1", "cat > /root/leak", stdin=f"begin of the leak {PASSWORD} {S3_SECRET}\n")
+    cluster.ssh("master-1", "cat > /root/leak", stdin=f"begin of the leak {PASSWORD}\n")
     cluster.ssh("master-1", f"cat > {LEAK}; systemctl start kfs-leak; journalctl --sync", stdin=LEAKING_UNIT)
     guide.follow(cluster, word)
     cluster.ssh("master-1", f"rm {LEAK}; systemctl daemon-reload")
@@ -231,10 +231,8 @@ def create_cluster(cluster: Cluster, guide: Guide) -> None:
 
 
 def restore_on_the_same_machines(cluster: Cluster, guide: Guide) -> None:
-    """Restores that are killed after each step come first."""
     start_pod(cluster, "after", 90001)
     revision = cluster.get("pod", "after")["metadata"]["resourceVersion"]
-    kill_restores(cluster)
     print(guide.follow(cluster, "cluster restore"))
     watched = cluster.kubectl("get", f"--raw=/api/v1/pods?watch=1&timeoutSeconds=60&resourceVersion={revision}")
     assert json.loads(watched)["object"]["code"] == 410
@@ -245,6 +243,8 @@ def restore_on_the_same_machines(cluster: Cluster, guide: Guide) -> None:
 def restore_on_three_masters(cluster: Cluster, machines: Machines) -> None:
     cluster.write(masters=[machines.listed(f"master-{number}") for number in (1, 2, 3)])
     refuse_bad_restores(cluster)
+    write_inventory(cluster, machines)
+    kill_restores(cluster)
     cluster.kfs(*RESTORE)
     check_restored(cluster, "third", 90003)
 

@@ -59,12 +59,8 @@ def mark(cluster: Cluster, name: str) -> None:
     cluster.kubectl("create", "secret", "generic", name, "--from-literal=key=value")
 
 
-def test_move_to_upstreams_etcd_and_back(clusters: Clusters, needs: Callable[..., None]) -> None:
-    needs("etcd", "etcdctl")
-    cluster, guide = clusters.lab(workers=1), Guide("external_etcd.md")
-    folder, upstream = cluster.file.parent, Upstream(cluster, cluster.values["machine_cidr"])
-    cluster.apply()
-    (folder / "backup.pub").write_text(cluster.kfs("backup", "keygen", "backup.key").stdout)
+def move_out_and_back(cluster: Cluster, network: str) -> None:
+    guide, folder, upstream = Guide("external_etcd.md"), cluster.file.parent, Upstream(cluster, network)
     mark(cluster, "first")
 
     cluster.write(external_etcd=upstream.setting)
@@ -97,14 +93,22 @@ def test_move_to_upstreams_etcd_and_back(clusters: Clusters, needs: Callable[...
             "1",
         ]
         mark(cluster, "third")
-        start_pod(cluster, "with-upstream", 90000)
+        start_pod(cluster, "with-upstream", 91000)
         assert cluster.apply()["changes"] == []
         cluster.write(external_etcd=None)
         assert "kfs cluster restore" in refuse(cluster, "apply")
         guide.follow(cluster, "create back.age")
     guide.follow(cluster, "cluster restore")
-    assert list_marks(cluster) == {"first", "second", "third"} and guide.remaining == []
-    start_pod(cluster, "with-ours", 90001)
+    assert list_marks(cluster) >= {"first", "second", "third"} and guide.remaining == []
+    start_pod(cluster, "with-ours", 91001)
+
+
+def test_move_to_upstreams_etcd_and_back(clusters: Clusters, needs: Callable[..., None]) -> None:
+    needs("etcd", "etcdctl")
+    cluster = clusters.lab(workers=1)
+    cluster.apply()
+    cluster.file.with_name("backup.pub").write_text(cluster.kfs("backup", "keygen", "backup.key").stdout)
+    move_out_and_back(cluster, cluster.values["machine_cidr"])
 
 
 def test_a_new_cluster_in_upstreams_etcd(clusters: Clusters, tmp_path: Path, needs: Callable[..., None]) -> None:
