@@ -24,6 +24,7 @@ from k8sfromscratch.roles.lib.files import announce_files as announce_files
 from k8sfromscratch.roles.lib.files import files, render
 from k8sfromscratch.roles.lib.files import is_as_wanted as is_as_wanted
 from k8sfromscratch.roles.lib.plan import announce
+from k8sfromscratch.roles.lib.read_ahead import read_fact, reads
 from k8sfromscratch.roles.lib.role import role, select_defaults
 from k8sfromscratch.roles.lib.services import UNIT_DIRECTORY, unit
 from k8sfromscratch.roles.lib.services import UNIT_MODE as UNIT_MODE
@@ -76,11 +77,12 @@ def _list_inputs(s3: Mapping[str, Any]) -> dict[str, File]:
     return {flag: File(f"{DIRECTORY}/{flag.removesuffix('_file')}", text) for flag, text in texts.items() if text}
 
 
+@reads(lambda: {Files: [f"{UNIT_DIRECTORY}/{TIMER}"]})
 @operation()
 def removed_timer() -> Generator[Steps, None, None]:
     """The backups remain."""
     path = f"{UNIT_DIRECTORY}/{TIMER}"
-    if host.get_fact(Files, paths=[path]):
+    if path in read_fact(Files, paths=[path]):
         announce("delete", TIMER, "the stored backups remain")
         yield Steps(
             f"systemctl --quiet disable --now {TIMER}",

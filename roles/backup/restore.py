@@ -53,6 +53,7 @@ from k8sfromscratch.roles.lib.role import role, select_defaults
 from k8sfromscratch.roles.lib.services import UNIT_DIRECTORY
 from k8sfromscratch.roles.pki import ENCRYPTION_CONFIGURATION, REMOTE, read_last_deployment
 from k8sfromscratch.roles.pki.copies import COPY, read_masters_keys
+from k8sfromscratch.roles.reset import RECORD, build_script
 
 STAGED = f"{DATA}/restored"
 CONTROL_PLANE = ("kube-controller-manager", "kube-scheduler", "kube-apiserver", "etcd")
@@ -174,6 +175,9 @@ def _find_serving(addresses: set[str], connected: list[Host]) -> list[str]:
 
 def _stage(master: Host, files: Mapping[str, Path]) -> None:
     """On a new machine, the files belong to root until systemd gives the directory to the user etcd."""
+    run_on(
+        master, f"if [ -d {RECORD} ]; then cat >/dev/null; else sh; fi", stdin=build_script()
+    )  # otherwise `reset` would keep the data as the user's
     run_on(master, f"umask 077; rm -rf {STAGED} && mkdir -p {STAGED}/db")
     try:
         machines.upload(master, files[node_of(master).name], f"{STAGED}/data.gz")

@@ -39,6 +39,7 @@ TABLES = {
         "/opt/k8sfromscratch.*",
         "/usr/local/lib/k8sfromscratch",
         "/var/lib/k8sfromscratch",
+        "/var/lib/etcd/before-????????T??????Z",
         "/run/k8sfromscratch*/",
         *(f"/etc/{folder}.d/*k8sfromscratch*" for folder in ("sysctl", "modules-load", "sysusers", "apt/apt.conf")),
         "/etc/containerd/registries-*",

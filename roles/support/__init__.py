@@ -16,21 +16,27 @@ import re
 import shlex
 import tarfile
 import time
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import Any
 
+import yaml
 from pyinfra.api import Host
 from pyinfra.context import host, inventory
 
 from k8sfromscratch.core.lifecycle.redaction import list_spellings, redact, redact_fields
 from k8sfromscratch.provisioning.backup.opening import VERSION, archive, explaining
+from k8sfromscratch.provisioning.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.errors import LabError, SpecError
+from k8sfromscratch.provisioning.keys import read_key_set
 from k8sfromscratch.provisioning.notices import notify
 from k8sfromscratch.roles.backup import machines
 from k8sfromscratch.roles.lib.cluster import node_of
 from k8sfromscratch.roles.lib.component import PYTHON
 from k8sfromscratch.roles.lib.remote import StepFailed, run_on
 from k8sfromscratch.roles.lib.role import role
+from k8sfromscratch.roles.pki.copies import read_masters_keys
 
 LOG_LINES = 5000
 COMMAND_S = 20
@@ -87,7 +93,8 @@ def _collect(file: Path, logs: str) -> None:
     connected = machines.list_connected()
     problems = [f"{node_of(each).name} was not reached" for each in inventory if each not in connected]
     secrets = [str(password).encode() for each in inventory if (password := each.data.get("_sudo_password"))]
-    texts = {"cluster.yaml": machines.read_cluster_file()}
+    secrets += _list_keys()
+    texts = {"cluster.yaml": _read_cluster_file()}
     for log in Path(logs).glob("*.log") if logs else ():
         texts[f"deployments/{log.name}"] = log.read_text(errors="replace")
     for machine, parts in machines.run_parallel(_read_machine, connected).items():
@@ -115,6 +122,27 @@ def _collect(file: Path, logs: str) -> None:
     for problem in problems:
         notify(redact(problem, spellings))
     notify(f"Wrote {file}. It contains names and addresses, but no keys, tokens or values of Secrets.")
+
+
+def _list_keys() -> list[bytes]:
+    """A journal puts a time before each line of a key, so its shape is not enough."""
+    copies = []
+    with suppress(LabError, OSError):
+        copies.append(read_key_set(Path(host.data.pki_directory)))
+    for master in machines.list_connected("masters"):
+        with suppress(StepFailed):
+            copies.append(read_masters_keys(master))
+    files = [item for keys in copies if keys for item in keys.files.items()]
+    return [text.encode() for name, text in files if name.endswith((".key", ".secret"))]
+
+
+def _read_cluster_file() -> str:
+    """Leaves out the values of Helm charts. An inventory in Python is left out completely."""
+    try:
+        values = ClusterFile.read(Path(host.data.cluster_file)).values if host.data.get("cluster_file") else None
+    except SpecError:
+        return ""
+    return yaml.safe_dump(redact_fields(values, also=("values",)), sort_keys=False) if values else ""
 
 
 def _read_machine(machine: Host) -> dict[str, str]:

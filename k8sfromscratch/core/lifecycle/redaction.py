@@ -8,7 +8,7 @@ by field   what users often use for passwords: variables, commands, annotations
 import base64
 import json
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from typing import Any
 from urllib.parse import quote
 
@@ -64,18 +64,20 @@ def redact(text: str, spellings: Iterable[str]) -> str:
     return _NAMED.sub(rf"\1{REMOVED}", _SHAPES.sub(REMOVED, text))
 
 
-def redact_fields(value: Any, name: str = "") -> Any:
-    """Returns a copy of an API object without the fields that users fill with free text. `name` is its field."""
-    if name in _USERS_FIELDS:
+def redact_fields(value: Any, name: str = "", also: Collection[str] = ()) -> Any:
+    """Returns a copy of an API object without the fields that users fill with free text. `name` is its field, and
+    `also` has more fields to remove.
+    """
+    if name in _USERS_FIELDS or name in also:
         return REMOVED
     if isinstance(value, list):
-        return [redact_fields(item, name) for item in value]
+        return [redact_fields(item, name, also) for item in value]
     if not isinstance(value, dict):
         return value
     if name == "annotations":
         return {key: text if _OWN_ANNOTATIONS.match(key) else REMOVED for key, text in value.items()}
     return {
-        key: REMOVED if (name, key) == ("env", "value") else redact_fields(item, key)
+        key: REMOVED if (name, key) == ("env", "value") else redact_fields(item, key, also)
         for key, item in value.items()
         if key != "managedFields"
     }
