@@ -33,7 +33,7 @@ def read_installed(wanted: Environment) -> Installed:
     change, if the machine must not get the code `wanted`.
     """
     installed = host.data.installed_code = host.get_fact(InstalledRelease)
-    if installed.current and installed.units:
+    if installed.current and installed.units and not installed.is_restored:
         name, release = node_of(host).name, describe_release(wanted)
         problem = check_version(name, installed.current, release)
         if "masters" in host.groups and APISERVER not in installed.units and installed.current != release:

@@ -95,7 +95,8 @@ def find_restore_problems(restore: Restore) -> list[str]:
             "the cluster has `external_etcd`, whose members this tool does not manage. Remove the setting to restore"
             " into the masters' own etcd, or restore the snapshot from `kfs cluster backup extract` with etcdutl"
         )
-    if _parse_version(restore.backup_version) > _parse_version(restore.version):
+    saved, own = _parse_version(restore.backup_version), _parse_version(restore.version)
+    if saved > own or own[:2] > [saved[0], saved[1] + 1]:  # an upgrade also skips no minor version
         problems.append(
             f"release {restore.backup_version} wrote the backup, and this is {restore.version}: install that release"
         )

@@ -62,6 +62,7 @@ def test_an_unreachable_worker_does_not_prevent_a_restore() -> None:
         ({"serving": ["192.0.2.1"]}, "192.0.2.1 still serves"),
         ({"settings": {"a": "2"}}, "a is 1 in the backup"),
         ({"backup_version": "0.11.0"}, "release 0.11.0 wrote the backup"),
+        ({"backup_version": "0.8.0"}, "release 0.8.0 wrote the backup"),
         ({"has_external_etcd": True}, "external_etcd"),
     ],
 )
