@@ -76,7 +76,7 @@ part() {{ echo "@@@ $1"; timeout "$limit" sh -c "$2" 2>&1 </dev/null | base64 -w
 {chr(10).join(shlex.join(("part", name, command)) for name, command in COMMANDS.items())}
 for u in {_UNITS}; do part logs/$u.log "journalctl --no-pager -o short-iso-precise --lines={LOG_LINES} -u $u"; done
 echo "@@@ secrets"
-sed -n 's/^[ -]*secret: *//p; s/^[^#]*\\(key\\|token\\)[a-z_]* *= *//Ip' /etc/kubernetes/encryption.yaml \\
+sed -n 's/^[ -]*secret: *//p; s/^[^#]*\\(access_key\\|token\\) *= *//Ip' /etc/kubernetes/encryption.yaml \\
     /etc/kubernetes/backup/s3_credentials 2>/dev/null | base64 -w 8000
 """
 
