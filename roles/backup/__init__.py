@@ -14,7 +14,7 @@ from pyinfra.api import DeployError, operation
 from pyinfra.context import host
 
 from k8sfromscratch.components.backup.config import BackupFlags
-from k8sfromscratch.roles.backup.machines import describe_cluster, read_cluster_file
+from k8sfromscratch.roles.backup.machines import DEFAULTS, describe_cluster, read_cluster_file
 from k8sfromscratch.roles.lib.cluster import get_setting, node_of
 from k8sfromscratch.roles.lib.commands import File, Steps
 from k8sfromscratch.roles.lib.component import PYTHON
@@ -25,7 +25,7 @@ from k8sfromscratch.roles.lib.files import files, render
 from k8sfromscratch.roles.lib.files import is_as_wanted as is_as_wanted
 from k8sfromscratch.roles.lib.plan import announce
 from k8sfromscratch.roles.lib.read_ahead import read_fact, reads
-from k8sfromscratch.roles.lib.role import role, select_defaults
+from k8sfromscratch.roles.lib.role import role
 from k8sfromscratch.roles.lib.services import UNIT_DIRECTORY, unit
 from k8sfromscratch.roles.lib.services import UNIT_MODE as UNIT_MODE
 from k8sfromscratch.roles.pki.copies import COPY
@@ -36,7 +36,7 @@ SERVICE, TIMER = "kfs-backup.service", "kfs-backup.timer"
 DIRECTORY = "/etc/kubernetes/backup"
 
 
-@role("Backups", data_defaults=select_defaults("backups", "cluster_name"))
+@role("Backups", data_defaults=DEFAULTS)
 def backup() -> None:
     """Installs or removes the timer of scheduled backups. Call it on all machines, after `control_plane`."""
     setting = get_setting("backups")

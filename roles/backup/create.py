@@ -24,18 +24,19 @@ from k8sfromscratch.provisioning.backup.opening import (
 from k8sfromscratch.provisioning.keys import read_key_set
 from k8sfromscratch.provisioning.notices import notify
 from k8sfromscratch.roles.backup import machines
+from k8sfromscratch.roles.backup.machines import DEFAULTS
 from k8sfromscratch.roles.lib.cluster import get_setting, masters, node_of
 from k8sfromscratch.roles.lib.component import PYTHON
 from k8sfromscratch.roles.lib.lock import hold_lock
 from k8sfromscratch.roles.lib.remote import StepFailed, run_on
-from k8sfromscratch.roles.lib.role import role, select_defaults
+from k8sfromscratch.roles.lib.role import role
 from k8sfromscratch.roles.pki.copies import read_masters_keys
 
 SNAPSHOT = "/var/lib/k8sfromscratch/snapshot.db"
 """On a master. The lock keeps a second command away from it."""
 
 
-@role("Backup", data_defaults=select_defaults("backups", "cluster_name", "pki_directory", *machines.FIXED_SETTINGS))
+@role("Backup", data_defaults=DEFAULTS)
 def create(file: str, recipients: str | Sequence[str] = (), final: bool = False) -> None:
     """Writes `file`, which must not exist.
 

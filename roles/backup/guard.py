@@ -3,13 +3,13 @@
 from pyinfra.api import DeployError
 from pyinfra.context import host
 
-from k8sfromscratch.roles.backup.machines import DATA, EXTERNAL_ETCD, UNFINISHED
+from k8sfromscratch.roles.backup.machines import DATA, DEFAULTS, EXTERNAL_ETCD, UNFINISHED
 from k8sfromscratch.roles.lib.cluster import get_setting, node_of
 from k8sfromscratch.roles.lib.remote import run_on
-from k8sfromscratch.roles.lib.role import role, select_defaults
+from k8sfromscratch.roles.lib.role import role
 
 
-@role("Preflight", data_defaults=select_defaults("external_etcd"))
+@role("Preflight", data_defaults=DEFAULTS)
 def guard_store() -> None:
     """A machine that cannot be read is left to the preflight, which explains the reason."""
     if "masters" not in host.groups:

@@ -21,6 +21,7 @@ from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.roles.lib.cluster import is_absent, masters, node_of, nodes
 from k8sfromscratch.roles.lib.component import PYTHON
 from k8sfromscratch.roles.lib.remote import StepFailed, once, run_on
+from k8sfromscratch.roles.lib.role import select_defaults
 from k8sfromscratch.roles.lib.services import UNIT_DIRECTORY
 
 DATA = "/var/lib/etcd"
@@ -28,6 +29,10 @@ UNFINISHED = f"{DATA}/restore-unfinished"
 EXTERNAL_ETCD = "/etc/kubernetes/external-etcd"
 """It exists on a master whose apiserver uses an external etcd."""
 FIXED_SETTINGS = ("pod_cidr", "service_cidr", "cluster_domain")
+DEFAULTS = select_defaults(
+    "admin_kubeconfig", "backups", "cluster_name", "external_etcd", "pki_directory", *FIXED_SETTINGS
+)
+"""The data that the deploys of this package read."""
 CHUNK_MIB = 4
 TRANSFER_S = 1800
 _TOOL = Path(config.__file__).with_name("etcd_tool.py")

@@ -39,6 +39,7 @@ from k8sfromscratch.provisioning.notices import notify
 from k8sfromscratch.roles.backup import machines
 from k8sfromscratch.roles.backup.machines import (
     DATA,
+    DEFAULTS,
     EXTERNAL_ETCD,
     UNFINISHED,
     build_data_move,
@@ -49,7 +50,7 @@ from k8sfromscratch.roles.lib.cluster import API_PORT, get_setting, masters, nod
 from k8sfromscratch.roles.lib.installed_code import RELEASES
 from k8sfromscratch.roles.lib.lock import hold_lock
 from k8sfromscratch.roles.lib.remote import StepFailed, run_on
-from k8sfromscratch.roles.lib.role import role, select_defaults
+from k8sfromscratch.roles.lib.role import role
 from k8sfromscratch.roles.lib.services import UNIT_DIRECTORY
 from k8sfromscratch.roles.pki import ENCRYPTION_CONFIGURATION, REMOTE, read_last_deployment
 from k8sfromscratch.roles.pki.copies import COPY, read_masters_keys
@@ -63,7 +64,7 @@ PORTS = (2379, 2380, API_PORT)
 CONNECT_S = 2
 
 
-@role("Restore", data_defaults=select_defaults("external_etcd", "pki_directory", *machines.FIXED_SETTINGS))
+@role("Restore", data_defaults=DEFAULTS)
 def restore(file: str, identity: str = "", replace_keys: bool = False, ignore_addresses: Sequence[str] = ()) -> None:
     """Replaces the cluster's state by that of the backup `file`.
 

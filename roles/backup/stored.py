@@ -13,12 +13,13 @@ from pyinfra.context import host
 from k8sfromscratch.provisioning.backup.stored import Stored, list_bucket, report_stored
 from k8sfromscratch.provisioning.notices import notify
 from k8sfromscratch.roles.backup import SERVICE, machines
+from k8sfromscratch.roles.backup.machines import DEFAULTS
 from k8sfromscratch.roles.lib.cluster import get_setting, node_of
 from k8sfromscratch.roles.lib.remote import run_on
-from k8sfromscratch.roles.lib.role import role, select_defaults
+from k8sfromscratch.roles.lib.role import role
 
 
-@role("Stored backups", data_defaults=select_defaults("backups", "cluster_name"))
+@role("Stored backups", data_defaults=DEFAULTS)
 def stored(fetch: str = "", directory: str = ".") -> None:
     """Lists the backups. With `fetch`, the name of a backup or `latest`, copies it into `directory` instead."""
     if not get_setting("backups"):

@@ -15,16 +15,17 @@ from k8sfromscratch.provisioning.backup.opening import open_backup
 from k8sfromscratch.provisioning.keys import install_key_set, read_key_set
 from k8sfromscratch.provisioning.notices import notify
 from k8sfromscratch.roles.backup import machines
+from k8sfromscratch.roles.backup.machines import DEFAULTS
 from k8sfromscratch.roles.lib.cluster import node_of
 from k8sfromscratch.roles.lib.files import write_on_control_host
 from k8sfromscratch.roles.lib.lock import hold_lock
 from k8sfromscratch.roles.lib.remote import StepFailed
-from k8sfromscratch.roles.lib.role import role, select_defaults
+from k8sfromscratch.roles.lib.role import role
 from k8sfromscratch.roles.pki import REMOTE, administrators_kubeconfig
 from k8sfromscratch.roles.pki.copies import read_masters_keys
 
 
-@role("Take over", data_defaults=select_defaults("pki_directory", "admin_kubeconfig"))
+@role("Take over", data_defaults=DEFAULTS)
 def take_over(backup: str = "", identity: str = "") -> None:
     """Takes the keys from the masters, or from the file `backup`. `identity` is the file of its private key; a
     passphrase is in the variable KFS_BACKUP_PASSPHRASE.

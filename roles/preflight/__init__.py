@@ -37,7 +37,15 @@ _problems_by_host: dict[str, list[str]] = {}
 @role(
     "Preflight",
     data_defaults=select_defaults(
-        "cni", "swap", "admin_kubeconfig", "cluster_domain", "dns_address", "pki_directory", "pod_cidr", "service_cidr"
+        "cni",
+        "swap",
+        "external_etcd",
+        "admin_kubeconfig",
+        "cluster_domain",
+        "dns_address",
+        "pki_directory",
+        "pod_cidr",
+        "service_cidr",
     ),
 )
 def preflight() -> None:
