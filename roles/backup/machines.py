@@ -20,11 +20,11 @@ from k8sfromscratch.components.backup import config
 from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.roles.lib.cluster import is_absent, masters, node_of, nodes
 from k8sfromscratch.roles.lib.component import PYTHON
+from k8sfromscratch.roles.lib.etcd_members import DATA
 from k8sfromscratch.roles.lib.remote import StepFailed, once, run_on
 from k8sfromscratch.roles.lib.role import select_defaults
 from k8sfromscratch.roles.lib.services import UNIT_DIRECTORY
 
-DATA = "/var/lib/etcd"
 UNFINISHED = f"{DATA}/restore-unfinished"
 EXTERNAL_ETCD = "/etc/kubernetes/external-etcd"
 """It exists on a master whose apiserver uses an external etcd."""

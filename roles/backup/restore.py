@@ -52,8 +52,9 @@ from k8sfromscratch.roles.lib.lock import hold_lock
 from k8sfromscratch.roles.lib.remote import StepFailed, run_on
 from k8sfromscratch.roles.lib.role import role
 from k8sfromscratch.roles.lib.services import UNIT_DIRECTORY
-from k8sfromscratch.roles.pki import ENCRYPTION_CONFIGURATION, REMOTE, read_last_deployment
+from k8sfromscratch.roles.pki import ENCRYPTION_CONFIGURATION, REMOTE
 from k8sfromscratch.roles.pki.copies import COPY, read_masters_keys
+from k8sfromscratch.roles.preflight.known_machines import read_known_machines
 from k8sfromscratch.roles.reset import RECORD, build_script
 
 STAGED = f"{DATA}/restored"
@@ -152,10 +153,8 @@ def _restore(backup: Backup, may_replace_keys: bool, ignored: Sequence[str]) -> 
 
 def _list_earlier_masters(backup: Backup, connected: list[Host]) -> set[str]:
     """Returns the addresses of masters that the backup, this host or a machine knows, and that the list lacks."""
-    names, addresses = read_last_deployment(Path(host.data.pki_directory))
-    known = {*backup.manifest.masters.values(), *(address for name in names for address in addresses.get(name, ()))}
-    units = " ".join(f"{UNIT_DIRECTORY}/{name}.service" for name in ("etcd", "apiserver-balancer"))
-    command = f"grep -hs -e --initial-cluster= -e --backends= {units}; true"
+    known = {*backup.manifest.masters.values(), *(each.address for each in read_known_machines() if each.was_master)}
+    command = f"grep -hs -e --backends= {UNIT_DIRECTORY}/apiserver-balancer.service; true"
     for result in machines.run_parallel(lambda each: run_on(each, command), connected).values():
         known |= set(re.findall(r"\d+(?:\.\d+){3}", result.stdout))
     return known - {address for each in connected for address in (node_of(each).address, *node_of(each).ips)}
