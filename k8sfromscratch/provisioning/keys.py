@@ -26,6 +26,7 @@ from k8sfromscratch.core.lifecycle.keys import (
     CROSS_CERTIFICATES,
     ENCRYPTION_KEY,
     ENCRYPTION_KEY_NAME,
+    RETIRED,
     SPEC,
     KeySet,
     archive_lost_keys,
@@ -97,6 +98,18 @@ def issue_certificates(directory: Path) -> None:
         ensure(directory, PkiSpec.model_validate_json((directory / SPEC).read_bytes()), datetime.now(UTC))
     except (pki.PkiError, ValueError) as error:
         raise LabError(f"the certificates in {directory} cannot be issued: {error}") from error
+
+
+def retire_certificate(directory: Path, file: str) -> None:
+    """Deletes a certificate, and archives its key. `ensure` would otherwise use that key again. Raises OSError."""
+    key = Path(file).with_suffix(".key")
+    with suppress(FileNotFoundError):
+        content = (directory / key).read_bytes()
+        pki.write(
+            directory / f"{RETIRED}removed-{hashlib.sha256(content).hexdigest()[:12]}" / key, content, pki.KEY_MODE
+        )
+        (directory / key).unlink()
+    (directory / file).unlink(missing_ok=True)
 
 
 def renew_kubeconfig(kubeconfig: Path, directory: Path) -> None:

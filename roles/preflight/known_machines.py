@@ -18,6 +18,7 @@ from pyinfra.api.inventory import Inventory
 from pyinfra.connectors.ssh import SSHConnector
 from pyinfra.context import host, inventory, state
 
+from k8sfromscratch.provisioning.keys import retire_certificate
 from k8sfromscratch.provisioning.permissions import ensure_private_directory
 from k8sfromscratch.roles.lib.cluster import node_of
 from k8sfromscratch.roles.lib.commands import File
@@ -120,9 +121,9 @@ def remember_machines(known: Iterable[KnownMachine]) -> None:
 
 
 def forget_machine(name: str, address: str) -> None:
-    """Also deletes the certificates of the name, so that a later machine gets some that are not revoked."""
+    """Also retires the certificates of the name, so that a later machine gets other keys, which are not revoked."""
     if all(node_of(each).name != name for each in inventory):
         for pattern in CERTIFICATES:
             if (file := pattern.format(name)) not in ("apiserver-etcd-client.crt", "apiserver-kubelet-client.crt"):
-                Path(host.data.pki_directory, file).unlink(missing_ok=True)
+                retire_certificate(Path(host.data.pki_directory), file)
     _write(each for each in read_known_machines() if (each.name, each.address) != (name, address))

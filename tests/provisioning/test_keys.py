@@ -21,7 +21,14 @@ from k8sfromscratch.components.pki.app import ensure
 from k8sfromscratch.components.pki.config import PkiSpec
 from k8sfromscratch.core.lifecycle import rotation
 from k8sfromscratch.core.lifecycle.keys import AUTHORITIES, PARTS, KeySet, is_outdated, join_trusted
-from k8sfromscratch.provisioning.keys import create_successors, install_key_set, read_key_set, record_changes
+from k8sfromscratch.provisioning.keys import (
+    create_successors,
+    install_key_set,
+    issue_certificates,
+    read_key_set,
+    record_changes,
+    retire_certificate,
+)
 from k8sfromscratch.roles.pki.identity import fingerprint_certificates, list_rotated_fingerprints
 
 SPEC = {
@@ -125,3 +132,12 @@ def test_the_preflight_accepts_the_previous_stage_but_no_retired_key_of_a_master
         assert all(is_accepted(stages[each], stages[number], "etcd/ca.crt") for each in (number - 1, number))
     assert is_accepted(stages[0], stages[4], "ca.crt") and not is_accepted(stages[0], stages[4], "etcd/ca.crt")
     assert not any(is_accepted(later, stages[0], "ca.crt") for later in stages[1:])
+
+
+def test_a_later_machine_does_not_get_the_key_of_a_removed_one(directory: Path) -> None:
+    old = (directory / "api.key").read_text()
+    for _ in range(2):
+        retire_certificate(directory, "api.crt")
+    issue_certificates(directory)
+    files = record_changes(directory).files
+    assert files["api.key"] != old and old in files.values()
