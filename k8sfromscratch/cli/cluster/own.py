@@ -58,7 +58,8 @@ class OwnCluster(ManagedCluster):
         for folder in (directory / "pki", self.home):
             with suppress(FileNotFoundError):
                 shutil.rmtree(folder)
-        (directory / "admin.kubeconfig").unlink(missing_ok=True)
+        for name in ("admin.kubeconfig", "pki.machines.json"):
+            (directory / name).unlink(missing_ok=True)
         with suppress(OSError):
             directory.rmdir()
         return 0
