@@ -22,8 +22,7 @@ from pyinfra.context import host, state
 from k8sfromscratch.core.lifecycle.backups import format_time
 from k8sfromscratch.core.lifecycle.external_etcd import Content, check_store
 from k8sfromscratch.provisioning.backup.authorities import has_common_authority
-from k8sfromscratch.roles.backup import machines
-from k8sfromscratch.roles.backup.machines import DATA, EXTERNAL_ETCD
+from k8sfromscratch.roles.lib import tasks
 from k8sfromscratch.roles.lib.cluster import get_setting, masters, node_of
 from k8sfromscratch.roles.lib.commands import File
 from k8sfromscratch.roles.lib.component import PYTHON
@@ -31,6 +30,7 @@ from k8sfromscratch.roles.lib.plan import announce
 from k8sfromscratch.roles.lib.remote import StepFailed, once, run_on
 from k8sfromscratch.roles.lib.role import role, select_defaults
 from k8sfromscratch.roles.lib.services import UNIT_DIRECTORY
+from k8sfromscratch.roles.lib.tasks import DATA, EXTERNAL_ETCD
 from k8sfromscratch.roles.pki import authority
 
 OWNER = "kube-apiserver"
@@ -98,7 +98,7 @@ def retired_store() -> Generator[str, None, None]:
         announce("delete", "etcd.service", f"its data stay in {DATA}/before-TIME")
     if "member" in found.traits or (_is_changed(found) and "serving" not in found.traits):
         units = ["etcd", *([] if "serving" in found.traits else ["kube-apiserver"])]
-        yield f"{machines.build_removal(units)}; {machines.build_data_move(f'before-{format_time(datetime.now(UTC))}')}"
+        yield f"{tasks.build_removal(units)}; {tasks.build_data_move(f'before-{format_time(datetime.now(UTC))}')}"
 
 
 def _read_machine(machine: Host) -> _Machine:
@@ -122,8 +122,8 @@ def _check_early() -> str | None:
 def _check() -> bool:
     """Returns False if no master has our Python. Raises StepFailed if the apiservers must not use the store."""
     setting = get_setting("external_etcd")
-    found: dict[Host, _Machine] = machines.run_parallel(_read_machine, machines.list_connected())
-    connected = machines.list_connected("masters")
+    found: dict[Host, _Machine] = tasks.run_parallel(_read_machine, tasks.list_connected())
+    connected = tasks.list_connected("masters")
     reader = next((each for each in connected if "python" in found[each].traits), None)
     if reader is None:
         return False
@@ -164,6 +164,6 @@ def _describe_access(setting: Mapping[str, Any]) -> str:
 
 def _read_content(master: Host, access: str = "") -> Content:
     """Without `access`, reads the store of the master's apiserver."""
-    found = machines.run_etcd_tool(master, "content", *(["-"] if access else []), stdin=access)
+    found = tasks.run_etcd_tool(master, "content", *(["-"] if access else []), stdin=access)
     is_foreign = bool(found["authority"]) and not has_common_authority(found["authority"], authority().content)
     return Content(found["cluster_id"], found["objects"], found["digest"], is_foreign)

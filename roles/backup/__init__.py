@@ -14,7 +14,6 @@ from pyinfra.api import DeployError, operation
 from pyinfra.context import host
 
 from k8sfromscratch.components.backup.config import BackupFlags
-from k8sfromscratch.roles.backup.machines import DEFAULTS, describe_cluster, read_cluster_file
 from k8sfromscratch.roles.lib.cluster import get_setting, node_of
 from k8sfromscratch.roles.lib.commands import File, Steps
 from k8sfromscratch.roles.lib.component import PYTHON
@@ -28,6 +27,7 @@ from k8sfromscratch.roles.lib.read_ahead import read_fact, reads
 from k8sfromscratch.roles.lib.role import role
 from k8sfromscratch.roles.lib.services import UNIT_DIRECTORY, unit
 from k8sfromscratch.roles.lib.services import UNIT_MODE as UNIT_MODE
+from k8sfromscratch.roles.lib.tasks import DEFAULTS, describe_cluster, read_cluster_file
 from k8sfromscratch.roles.pki.copies import COPY
 from k8sfromscratch.roles.pki.copies import read_masters_keys as read_masters_keys
 from k8sfromscratch.roles.renewal import timer

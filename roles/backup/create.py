@@ -23,13 +23,13 @@ from k8sfromscratch.provisioning.backup.opening import (
 )
 from k8sfromscratch.provisioning.keys import read_key_set
 from k8sfromscratch.provisioning.notices import notify
-from k8sfromscratch.roles.backup import machines
-from k8sfromscratch.roles.backup.machines import DEFAULTS
+from k8sfromscratch.roles.lib import tasks
 from k8sfromscratch.roles.lib.cluster import get_setting, masters, node_of
 from k8sfromscratch.roles.lib.component import PYTHON
 from k8sfromscratch.roles.lib.lock import hold_lock
 from k8sfromscratch.roles.lib.remote import StepFailed, run_on
 from k8sfromscratch.roles.lib.role import role
+from k8sfromscratch.roles.lib.tasks import DEFAULTS
 from k8sfromscratch.roles.pki.copies import read_masters_keys
 
 SNAPSHOT = "/var/lib/k8sfromscratch/snapshot.db"
@@ -47,7 +47,7 @@ def create(file: str, recipients: str | Sequence[str] = (), final: bool = False)
     hold_lock()
     listed = [recipients] if isinstance(recipients, str) else list(recipients)
     listed = listed or (get_setting("backups") or {}).get("recipients", [])
-    machines.task("Write the file", partial(_create, Path(file).expanduser().absolute(), listed, final))
+    tasks.run_task("Write the file", partial(_create, Path(file).expanduser().absolute(), listed, final))
 
 
 def _create(file: Path, recipients: Sequence[str], is_final: bool) -> None:
@@ -62,20 +62,20 @@ def _create(file: Path, recipients: Sequence[str], is_final: bool) -> None:
         master, member = _select_source()
     with explaining(), temporary_folder() as folder:
         version = run_on(master, f"{PYTHON} -c 'import k8sfromscratch as k; print(k.__version__)'").stdout
-        manifest = Manifest(created=datetime.now(UTC), version=version, **machines.describe_cluster())
+        manifest = Manifest(created=datetime.now(UTC), version=version, **tasks.describe_cluster())
         try:
             run_on(master, f"mkdir -p {Path(SNAPSHOT).parent}")
-            path = machines.run_etcd_tool(master, "snapshot", SNAPSHOT, member["endpoint"])["encryption_file"]
+            path = tasks.run_etcd_tool(master, "snapshot", SNAPSHOT, member["endpoint"])["encryption_file"]
             with archive.create_file(folder / archive.SNAPSHOT) as output:
-                machines.download(master, SNAPSHOT, output)
+                tasks.download(master, SNAPSHOT, output)
         finally:
             run_on(master, f"rm -f {SNAPSHOT}", check=False)
         revision = read_revision(folder / archive.SNAPSHOT)
-        encryption = machines.read_text(master, path) if path else ""
+        encryption = tasks.read_text(master, path) if path else ""
         texts = {
             archive.KEYS: format_key_set(_select_keys(master, encryption)),
             archive.ENCRYPTION: encryption,
-            archive.CLUSTER_FILE: machines.read_cluster_file(),
+            archive.CLUSTER_FILE: tasks.read_cluster_file(),
         }
         for name, text in texts.items():
             if text:
@@ -91,9 +91,9 @@ def _create(file: Path, recipients: Sequence[str], is_final: bool) -> None:
 def _select_source() -> tuple[Host, dict[str, Any]]:
     """Returns a master, and the best member of etcd that it reaches."""
     found, problems = [], []
-    for master in machines.list_connected("masters"):
+    for master in tasks.list_connected("masters"):
         try:
-            member = machines.run_etcd_tool(master, "status")[0]
+            member = tasks.run_etcd_tool(master, "status")[0]
         except StepFailed as error:
             problems.append(str(error))
             continue
@@ -106,12 +106,12 @@ def _select_source() -> tuple[Host, dict[str, Any]]:
 
 
 def _stop_apiservers(member: dict[str, Any]) -> None:
-    connected = machines.list_connected("masters")
+    connected = tasks.list_connected("masters")
     if missing := {node.name for node in masters()} - {node_of(each).name for each in connected}:
         raise StepFailed(f"a final backup stops all apiservers, but {', '.join(sorted(missing))} is not reached")
     if not member["has_quorum"]:
         raise StepFailed("a final backup must contain all writes, but etcd has no quorum")
-    machines.run_parallel(lambda each: run_on(each, "systemctl --quiet disable --now kube-apiserver"), connected)
+    tasks.run_parallel(lambda each: run_on(each, "systemctl --quiet disable --now kube-apiserver"), connected)
 
 
 def _select_keys(master: Host, encryption: str) -> KeySet:

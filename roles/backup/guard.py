@@ -3,10 +3,10 @@
 from pyinfra.api import DeployError
 from pyinfra.context import host
 
-from k8sfromscratch.roles.backup.machines import DATA, DEFAULTS, EXTERNAL_ETCD, UNFINISHED
 from k8sfromscratch.roles.lib.cluster import get_setting, node_of
 from k8sfromscratch.roles.lib.remote import run_on
 from k8sfromscratch.roles.lib.role import role
+from k8sfromscratch.roles.lib.tasks import DATA, DEFAULTS, EXTERNAL_ETCD, UNFINISHED
 
 
 @role("Preflight", data_defaults=DEFAULTS)

@@ -36,8 +36,14 @@ from k8sfromscratch.provisioning.backup.opening import VERSION, Backup, archive,
 from k8sfromscratch.provisioning.backup.restored_data import build_members
 from k8sfromscratch.provisioning.keys import install_key_set, read_key_set
 from k8sfromscratch.provisioning.notices import notify
-from k8sfromscratch.roles.backup import machines
-from k8sfromscratch.roles.backup.machines import (
+from k8sfromscratch.roles.lib import tasks
+from k8sfromscratch.roles.lib.cluster import API_PORT, get_setting, masters, node_of, nodes
+from k8sfromscratch.roles.lib.installed_code import RELEASES
+from k8sfromscratch.roles.lib.lock import hold_lock
+from k8sfromscratch.roles.lib.remote import StepFailed, run_on
+from k8sfromscratch.roles.lib.role import role
+from k8sfromscratch.roles.lib.services import UNIT_DIRECTORY
+from k8sfromscratch.roles.lib.tasks import (
     DATA,
     DEFAULTS,
     EXTERNAL_ETCD,
@@ -46,12 +52,6 @@ from k8sfromscratch.roles.backup.machines import (
     build_move,
     build_removal,
 )
-from k8sfromscratch.roles.lib.cluster import API_PORT, get_setting, masters, node_of, nodes
-from k8sfromscratch.roles.lib.installed_code import RELEASES
-from k8sfromscratch.roles.lib.lock import hold_lock
-from k8sfromscratch.roles.lib.remote import StepFailed, run_on
-from k8sfromscratch.roles.lib.role import role
-from k8sfromscratch.roles.lib.services import UNIT_DIRECTORY
 from k8sfromscratch.roles.pki import ENCRYPTION_CONFIGURATION, REMOTE
 from k8sfromscratch.roles.pki.copies import COPY, read_masters_keys
 from k8sfromscratch.roles.preflight.known_machines import read_known_machines
@@ -81,12 +81,12 @@ def restore(file: str, identity: str = "", replace_keys: bool = False, ignore_ad
                 backup, replace_keys, [ignore_addresses] if isinstance(ignore_addresses, str) else ignore_addresses
             )
 
-    machines.task("Replace the data and the keys", run)
+    tasks.run_task("Replace the data and the keys", run)
 
 
 def _restore(backup: Backup, may_replace_keys: bool, ignored: Sequence[str]) -> None:
     now, directory, manifest = datetime.now(UTC), Path(host.data.pki_directory), backup.manifest
-    connected, connected_masters = machines.list_connected(), machines.list_connected("masters")
+    connected, connected_masters = tasks.list_connected(), tasks.list_connected("masters")
     lost_nodes = sorted({*manifest.masters, *manifest.workers} - {node.name for node in nodes()})
     data = build_members(
         backup.folder / archive.SNAPSHOT,
@@ -95,20 +95,20 @@ def _restore(backup: Backup, may_replace_keys: bool, ignored: Sequence[str]) -> 
         bump=choose_bump(backup.revision, now),
         lost_nodes=lost_nodes,
     )
-    own_keys, copies = read_key_set(directory), machines.run_parallel(read_masters_keys, connected)
+    own_keys, copies = read_key_set(directory), tasks.run_parallel(read_masters_keys, connected)
 
     def read_target(machine: Host) -> Target:
         name, is_master = node_of(machine).name, "masters" in machine.groups
         if machine not in connected:
             return Target(name, is_master, is_reached=False)
         other = list_other_keys(copies[machine], backup.keys)
-        authority = machines.read_text(machine, f"{REMOTE}/ca.crt")
+        authority = tasks.read_text(machine, f"{REMOTE}/ca.crt")
         if not other and authority and not has_common_authority(authority, backup.keys.files["ca.crt"]):
             other = ["ca.crt"]
         free = run_on(machine, f"d={DATA}; [ -d $d ] || d=/var/lib; df -PB1 $d/ | tail -n 1").stdout.split()[-3]
         return Target(name, is_master, free_bytes=int(free), other_keys=other)
 
-    targets = [*machines.run_parallel(read_target, list(inventory)).values()]
+    targets = [*tasks.run_parallel(read_target, list(inventory)).values()]
     targets.append(Target(str(directory), False, other_keys=list_other_keys(own_keys, backup.keys)))
     found = Restore(
         targets,
@@ -116,7 +116,7 @@ def _restore(backup: Backup, may_replace_keys: bool, ignored: Sequence[str]) -> 
         manifest.version,
         VERSION,
         manifest.settings,
-        machines.describe_cluster()["settings"],
+        tasks.describe_cluster()["settings"],
         _find_serving(_list_earlier_masters(backup, connected) - set(ignored), connected),
         bool(get_setting("external_etcd")),
         may_replace_keys,
@@ -127,14 +127,14 @@ def _restore(backup: Backup, may_replace_keys: bool, ignored: Sequence[str]) -> 
     keys = select_restored_keys(backup.keys, [own_keys, *copies.values()])
 
     def on_masters(command: str) -> object:
-        return machines.run_parallel(lambda each: run_on(each, f"{command} && sync {DATA}"), connected_masters)
+        return tasks.run_parallel(lambda each: run_on(each, f"{command} && sync {DATA}"), connected_masters)
 
     steps: dict[str, Callable[[], object]] = {
-        "stage data": lambda: machines.run_parallel(partial(_stage, files=data.files), connected_masters),
+        "stage data": lambda: tasks.run_parallel(partial(_stage, files=data.files), connected_masters),
         "block deployments": lambda: on_masters(f"touch {UNFINISHED}"),
-        "stop": lambda: machines.run_parallel(_stop, connected),
+        "stop": lambda: tasks.run_parallel(_stop, connected),
         "install keys": lambda: install_key_set(directory, keys),
-        "set aside": lambda: machines.run_parallel(partial(_set_aside, aside, has_other_keys), connected),
+        "set aside": lambda: tasks.run_parallel(partial(_set_aside, aside, has_other_keys), connected),
         "use data": lambda: on_masters(f"mv -T {STAGED}/db {DATA}/db && rmdir {STAGED}"),
         "allow deployments": lambda: on_masters(f"rm {UNFINISHED}"),
     }
@@ -155,7 +155,7 @@ def _list_earlier_masters(backup: Backup, connected: list[Host]) -> set[str]:
     """Returns the addresses of masters that the backup, this host or a machine knows, and that the list lacks."""
     known = {*backup.manifest.masters.values(), *(each.address for each in read_known_machines() if each.was_master)}
     command = f"grep -hs -e --backends= {UNIT_DIRECTORY}/apiserver-balancer.service; true"
-    for result in machines.run_parallel(lambda each: run_on(each, command), connected).values():
+    for result in tasks.run_parallel(lambda each: run_on(each, command), connected).values():
         known |= set(re.findall(r"\d+(?:\.\d+){3}", result.stdout))
     return known - {address for each in connected for address in (node_of(each).address, *node_of(each).ips)}
 
@@ -169,7 +169,7 @@ def _find_serving(addresses: set[str], connected: list[Host]) -> list[str]:
         f"command -v bash timeout >/dev/null || exit; for a in {shlex.join(sorted(addresses))}; do"
         f" for p in {' '.join(map(str, PORTS))}; do ( {probe} ) & done; done; wait"
     )
-    results = machines.run_parallel(lambda each: run_on(each, command), connected)
+    results = tasks.run_parallel(lambda each: run_on(each, command), connected)
     return sorted({address for result in results.values() for address in result.stdout.split()})
 
 
@@ -180,12 +180,12 @@ def _stage(master: Host, files: Mapping[str, Path]) -> None:
     )  # otherwise `reset` would keep the data as the user's
     run_on(master, f"umask 077; rm -rf {STAGED} && mkdir -p {STAGED}/db")
     try:
-        machines.upload(master, files[node_of(master).name], f"{STAGED}/data.gz")
+        tasks.upload(master, files[node_of(master).name], f"{STAGED}/data.gz")
         run_on(
             master,
             f"umask 077; cd {STAGED} && gzip -dc data.gz > db/data.mdb && rm data.gz"
             f" && chown -R --reference={DATA} . && sync db/data.mdb db . ..",
-            timeout_s=machines.TRANSFER_S,
+            timeout_s=tasks.TRANSFER_S,
         )
     except StepFailed:
         run_on(master, f"rm -rf {STAGED}", check=False)
@@ -200,10 +200,13 @@ def _stop(machine: Host) -> None:
 
 
 def _set_aside(aside: str, has_other_keys: bool, machine: Host) -> None:
-    """The masters' copy of the keys always goes, because it names the earlier machines."""
+    """The masters' copy of the keys always goes, because it names the earlier machines. The kubelet returns to the
+    certificate of the deployment, because its node may get another name.
+    """
+    run_on(machine, "rm -f /var/lib/kubelet/pki/kubelet-*-current.pem")
     keys = [
         COPY,
         EXTERNAL_ETCD,
-        *([REMOTE, ENCRYPTION_CONFIGURATION, "/var/lib/kubelet/pki"] if has_other_keys else []),
+        *([REMOTE, ENCRYPTION_CONFIGURATION] if has_other_keys else []),
     ]
     run_on(machine, f"{build_data_move(aside)}; {build_move(keys, f'/etc/kubernetes/{aside}')}")

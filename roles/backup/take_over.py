@@ -14,13 +14,13 @@ from k8sfromscratch.provisioning.backup.authorities import has_common_authority
 from k8sfromscratch.provisioning.backup.opening import open_backup
 from k8sfromscratch.provisioning.keys import install_key_set, read_key_set
 from k8sfromscratch.provisioning.notices import notify
-from k8sfromscratch.roles.backup import machines
-from k8sfromscratch.roles.backup.machines import DEFAULTS
+from k8sfromscratch.roles.lib import tasks
 from k8sfromscratch.roles.lib.cluster import node_of
 from k8sfromscratch.roles.lib.files import write_on_control_host
 from k8sfromscratch.roles.lib.lock import hold_lock
 from k8sfromscratch.roles.lib.remote import StepFailed
 from k8sfromscratch.roles.lib.role import role
+from k8sfromscratch.roles.lib.tasks import DEFAULTS
 from k8sfromscratch.roles.pki import REMOTE, administrators_kubeconfig
 from k8sfromscratch.roles.pki.copies import read_masters_keys
 
@@ -31,12 +31,12 @@ def take_over(backup: str = "", identity: str = "") -> None:
     passphrase is in the variable KFS_BACKUP_PASSPHRASE.
     """
     hold_lock()
-    machines.task("Install the keys on this host", partial(_take_over, backup, identity))
+    tasks.run_task("Install the keys on this host", partial(_take_over, backup, identity))
 
 
 def _take_over(backup: str, identity: str) -> None:
-    directory, connected = Path(host.data.pki_directory), machines.list_connected("masters")
-    copies = [keys for keys in machines.run_parallel(read_masters_keys, connected).values() if keys]
+    directory, connected = Path(host.data.pki_directory), tasks.list_connected("masters")
+    copies = [keys for keys in tasks.run_parallel(read_masters_keys, connected).values() if keys]
     if len({keys.cluster for keys in copies}) > 1:
         raise StepFailed("the masters belong to different clusters: correct the list of masters")
     keys = _read_backup(backup, identity, copies) if backup else select_newest(copies)
@@ -46,7 +46,7 @@ def _take_over(backup: str, identity: str) -> None:
             " computer that has the keys"
         )
     for master in connected:
-        authority = machines.read_text(master, f"{REMOTE}/ca.crt")
+        authority = tasks.read_text(master, f"{REMOTE}/ca.crt")
         if authority and not has_common_authority(authority, keys.files["ca.crt"]):
             raise StepFailed(f"{node_of(master).name} has another CA: the keys are outdated, or of another cluster")
     present = read_key_set(directory)

@@ -31,7 +31,7 @@ from k8sfromscratch.provisioning.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.errors import LabError, SpecError
 from k8sfromscratch.provisioning.keys import read_key_set
 from k8sfromscratch.provisioning.notices import notify
-from k8sfromscratch.roles.backup import machines
+from k8sfromscratch.roles.lib import tasks
 from k8sfromscratch.roles.lib.cluster import node_of
 from k8sfromscratch.roles.lib.component import PYTHON
 from k8sfromscratch.roles.lib.remote import StepFailed, run_on
@@ -84,23 +84,23 @@ sed -n 's/^[ -]*secret: *//p; s/^[^#]*\\(access_key\\|token\\) *= *//Ip' /etc/ku
 @role("Support")
 def support(file: str, logs: str = "") -> None:
     """Writes the archive `file`, which must not exist. `logs` is a directory with logs of deployments."""
-    machines.task("Collect states and logs", partial(_collect, Path(file).expanduser().absolute(), logs))
+    tasks.run_task("Collect states and logs", partial(_collect, Path(file).expanduser().absolute(), logs))
 
 
 def _collect(file: Path, logs: str) -> None:
     if file.exists():
         raise StepFailed(f"{file} exists already: choose another name")
-    connected = machines.list_connected()
+    connected = tasks.list_connected()
     problems = [f"{node_of(each).name} was not reached" for each in inventory if each not in connected]
     secrets = [str(password).encode() for each in inventory if (password := each.data.get("_sudo_password"))]
     secrets += _list_keys()
     texts = {"cluster.yaml": _read_cluster_file()}
     for log in Path(logs).glob("*.log") if logs else ():
         texts[f"deployments/{log.name}"] = log.read_text(errors="replace")
-    for machine, parts in machines.run_parallel(_read_machine, connected).items():
+    for machine, parts in tasks.run_parallel(_read_machine, connected).items():
         secrets += [line.strip("\"'").encode() for line in parts.pop("secrets", "").splitlines()]
         texts |= {f"{node_of(machine).name}/{name}": text for name, text in parts.items()}
-    states = machines.run_parallel(_read_cluster, machines.list_connected("masters"))
+    states = tasks.run_parallel(_read_cluster, tasks.list_connected("masters"))
     for master, state in states.items():
         problems += [f"{node_of(master).name}: {problem}" for problem in state["problems"]]
         secrets += map(base64.b64decode, state["secrets"] or ())
@@ -111,7 +111,7 @@ def _collect(file: Path, logs: str) -> None:
         }
     if all(state["secrets"] is None for state in states.values()):
         problems.append("the values of Secrets are unknown, so only keys and tokens were removed: read the logs first")
-    summary = [f"k8sfromscratch {VERSION}", json.dumps(machines.describe_cluster(), indent=1), *problems]
+    summary = [f"k8sfromscratch {VERSION}", json.dumps(tasks.describe_cluster(), indent=1), *problems]
     spellings = list_spellings(secrets)
     with explaining(), archive.create_file(file) as output, tarfile.open(fileobj=output, mode="w:gz") as tar:
         for name, text in sorted({"summary.txt": "\n".join(summary) + "\n", **texts}.items()):
@@ -129,7 +129,7 @@ def _list_keys() -> list[bytes]:
     copies = []
     with suppress(LabError, OSError):
         copies.append(read_key_set(Path(host.data.pki_directory)))
-    for master in machines.list_connected("masters"):
+    for master in tasks.list_connected("masters"):
         with suppress(StepFailed):
             copies.append(read_masters_keys(master))
     files = [item for keys in copies if keys for item in keys.files.items()]

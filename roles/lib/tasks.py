@@ -1,4 +1,4 @@
-"""What the tasks of backups do on machines: run `etcd_tool`, copy large files, set data aside.
+"""What backups, restores and bug reports do on machines: run `etcd_tool`, copy large files, and set data aside.
 
 Files travel as base64 in the input and output of root's commands. pyinfra's own transfer would leave a copy that all
 users can read if it needs sudo.
@@ -38,7 +38,7 @@ TRANSFER_S = 1800
 _TOOL = Path(config.__file__).with_name("etcd_tool.py")
 
 
-def task(name: str, function: Callable[[], None]) -> None:
+def run_task(name: str, function: Callable[[], None]) -> None:
     """Runs the function once for all hosts. It can raise StepFailed, LabError, and OSError for this host's files."""
 
     def run() -> None:
