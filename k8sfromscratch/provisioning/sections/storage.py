@@ -29,7 +29,8 @@ class S3(Section):
     @field_validator("credentials_file")
     @classmethod
     def _check_credentials(cls, path: str | None) -> str | None:
-        from k8sfromscratch.components.backup.stores import BackupError, read_credentials  # few clusters need it
+        from k8sfromscratch.components.backup.archive import BackupError  # few clusters need these
+        from k8sfromscratch.components.backup.stores import read_credentials
 
         try:
             if path:
