@@ -8,6 +8,7 @@ the inventory (`known_machines`). `roles.members` continues from the result, and
 """
 
 import threading
+import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
@@ -39,6 +40,8 @@ from k8sfromscratch.roles.preflight.observed import Machine, find_apiserver
 from k8sfromscratch.roles.preflight.requirements import NO_SUDO, NOT_ROOT
 
 UNREACHABLE = "the host could not be reached"
+READINGS, PAUSE_S = 4, 3
+"""A member that has just started, or has lost its leader, is healthy within these readings."""
 _LOCK = threading.Lock()
 
 
@@ -85,7 +88,8 @@ class Survey:
 
         def update(machine: Machine) -> Machine:
             target, found = self.hosts[machine.node.name, machine.node.address], machine.found
-            if isinstance(found, Installation) and (machine.is_master or found.has_control_plane):
+            may_change = isinstance(found, Installation) and (machine.is_master or found.has_control_plane)
+            if may_change and not is_absent(target):
                 found = _run_reading(target, with_nodes)
             return replace(machine, found=found, is_excluded=not machine.is_former and target not in state.active_hosts)
 
@@ -141,10 +145,23 @@ def _survey() -> Survey:
         for key, each in hosts.items()
     ]
     machines += [_check_former(each, read.get(), control_host) for each, read in zip(formers, reading, strict=True)]
-    # A dry run does not start the masters, and the guards need their state.
-    is_unknown = any(each.data.get(ABSENCE) == "start" for each in inventory.get_group("masters"))
-    problems = () if is_unknown else tuple(find_problems(machines, control_host))
-    return Survey(tuple(machines), hosts | former_hosts, tuple(known), control_host, problems)
+    survey = Survey(tuple(machines), hosts | former_hosts, tuple(known), control_host)
+    if any(each.data.get(ABSENCE) == "start" for each in inventory.get_group("masters")):
+        return survey  # a dry run does not start the masters, and the guards need their state
+    return _judge(survey)
+
+
+def _judge(survey: Survey) -> Survey:
+    """Adds the problems. Reads the masters again while a member that is starting could explain them."""
+    for remaining in reversed(range(READINGS)):
+        problems, topology = tuple(find_problems(survey.machines, survey.control_host)), survey.topology
+        is_settled = topology.etcd is not None and all(member.is_healthy for member in topology.etcd.members)
+        is_started = any(machine.is_etcd_started for machine in topology.machines)
+        if not (remaining and problems and problems == survey.plan.problems and is_started) or is_settled:
+            break
+        time.sleep(PAUSE_S * _get_patience(host))
+        survey = survey.read_again(with_nodes=True)
+    return replace(survey, problems=problems)
 
 
 @contextmanager

@@ -30,6 +30,7 @@ HERE = ControlHost(
     MASTER.nodes or {},
     has_kubeconfig=True,
 )
+THREE = [parse(read_lines(f"installation-three-master-{number}")) for number in (1, 2, 3)]
 SECOND_CHECKOUT = replace(HERE, keys={}, masters=frozenset(), nodes={}, has_kubeconfig=False)
 
 
@@ -141,6 +142,23 @@ def test_an_empty_master_does_not_join_without_a_quorum() -> None:
         alone, master(OFF, "master-2", 12), empty
     )
     assert judge(alone, master(OFF, "master-2", 12), replace(empty, is_excluded=True)) == ""
+
+
+def test_the_members_of_three_masters_are_recognized() -> None:
+    first, second, third = (master(found, f"master-{number}", 10 + number) for number, found in enumerate(THREE, 1))
+    worker_1 = worker(OFF)
+    assert list_steps(first, second, third, worker_1) == []
+    assert list_steps(first, second, master(OFF, "master-3", 13), worker_1) == []
+    assert list_steps(first, former(second), former(third), worker_1) == []
+    new = master(FRESH, "master-4", 14), master(FRESH, "master-5", 15)
+    assert list_steps(first, second, third, *new)[:2] == ["JOIN master-4", "PROMOTE master-4"]
+
+    # The other members still reach master-3, so the empty machine is another one with the same address.
+    here = replace(HERE, keys={**HERE.keys, **THREE[0].keys})
+    assert "the member master-3 still uses 192.0.2.13" in judge(first, second, master(FRESH, "master-3", 13), here=here)
+
+    leaving = plan_changes(replace(here, may_prune=True).build_topology([former(first), second, former(third)]))
+    assert {step.name for step in leaving.removals if step.action.name == "REMOVE_MEMBER"} == {"master-1", "master-3"}
 
 
 def test_the_users_own_etcd_needs_no_data_on_the_masters() -> None:
