@@ -15,9 +15,9 @@ def keep_alive(connector: SSHConnector, *, unanswered_s: int) -> None:
         return
     transport.set_keepalive(KEEPALIVE_INTERVAL_S)
     connection: Any = transport.sock
-    if hasattr(
-        connection, "setsockopt"
-    ):  # a connection through another machine (ProxyJump, ProxyCommand) is not a socket
+    # A connection through another machine (ProxyJump, ProxyCommand) is not a socket.
+    if hasattr(connection, "setsockopt"):
         # paramiko sends a command as several small packets, which would wait for delayed acknowledgments.
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, unanswered_s * 1000)
+        if hasattr(socket, "TCP_USER_TIMEOUT"):  # only Linux has it
+            connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, unanswered_s * 1000)

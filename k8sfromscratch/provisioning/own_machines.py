@@ -65,10 +65,13 @@ class Ssh(BaseModel):
 
     host: str = ""
     """Address for SSH, if it differs from the machine's address."""
-    port: Annotated[int, Field(ge=1, le=65535)] = 22
-    user: str = "root"
+    port: Annotated[int, Field(ge=1, le=65535)] | None = None
+    user: str = ""
+    """If OpenSSH's configuration names no user either, root logs in."""
     key: str = ""
     known_hosts: str = ""
+    config: str = ""
+    """A file that replaces ~/.ssh/config, as with `ssh -F`."""
     sudo: bool | None = None
     """By default, sudo is used unless the user is root."""
 
@@ -208,6 +211,7 @@ class OwnMachines(ClusterSettings):
 
     def _ssh_data(self, machine: OwnMachine, environ: Mapping[str, str]) -> dict[str, Any]:
         ssh = self.ssh_of(machine)
+        # The connector leaves out sudo if OpenSSH's configuration lets root log in.
         sudo = ssh.user != "root" if ssh.sudo is None else ssh.sudo
         data: dict[str, Any] = {
             "ssh_hostname": ssh.host or str(machine.address),
@@ -215,10 +219,8 @@ class OwnMachines(ClusterSettings):
             "ssh_user": ssh.user,
             "_sudo": sudo,
         }
-        if ssh.key:
-            data |= {"ssh_key": str(Path(ssh.key).expanduser()), "ssh_look_for_keys": False, "ssh_allow_agent": False}
-        if ssh.known_hosts:
-            data["ssh_known_hosts_file"] = str(Path(ssh.known_hosts).expanduser())
+        files = {"ssh_key": ssh.key, "ssh_known_hosts_file": ssh.known_hosts, "ssh_config_file": ssh.config}
+        data |= {name: str(Path(file).expanduser()) for name, file in files.items() if file}
         if sudo and environ.get(PASSWORD_VARIABLE):
             data["_sudo_password"] = environ[PASSWORD_VARIABLE]
         return data

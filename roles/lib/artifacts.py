@@ -2,10 +2,10 @@
 
 from pyinfra.api import DeployError
 from pyinfra.context import host
-from pyinfra.facts.server import OsRelease
+from pyinfra.facts.server import Arch, OsRelease
 
 from k8sfromscratch.provisioning.artifacts import build
-from k8sfromscratch.provisioning.artifacts.wheelhouse import NODE_PYTHON
+from k8sfromscratch.provisioning.artifacts.wheelhouse import ARCHITECTURES, NODE_PYTHON
 from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.roles.lib.cluster import is_monitored
 from k8sfromscratch.roles.lib.releases import PYTHONS
@@ -19,10 +19,19 @@ def get_release() -> str:
     return str(host.data.os_release)
 
 
+def get_architecture() -> str:
+    """Returns the current host's architecture: `amd64` or `arm64`. Raises DeployError for others."""
+    if getattr(host.data, "machine_architecture", None) is None:
+        host.data.machine_architecture = host.get_fact(Arch)
+    if host.data.machine_architecture not in ARCHITECTURES:
+        raise DeployError(f"{host.name}: architecture {host.data.machine_architecture} is not supported")
+    return ARCHITECTURES[host.data.machine_architecture]
+
+
 def get_artifacts() -> build.Artifacts:
     """Returns the artifacts of the current host, and builds those that the cache lacks. Raises DeployError."""
     try:
-        return build.ensure(PYTHONS.get(get_release(), NODE_PYTHON), monitoring=is_monitored())
+        return build.ensure(PYTHONS.get(get_release(), NODE_PYTHON), get_architecture(), monitoring=is_monitored())
     except (LabError, OSError) as error:
         # pyinfra prints errors of this type without a traceback.
         raise DeployError(f"this host cannot build the files for the machines: {error}") from error

@@ -53,7 +53,8 @@ class Steps(StringCommand):
     def __init__(self, *commands: str, files: Sequence[File] = ()) -> None:
         self.commands = commands
         self.files = tuple(files)
-        words = " && ".join((*_build_move_commands(files), *commands))
+        # Hardened machines have the umask 077, with which the components' users could not enter new directories.
+        words = "umask 022; " + " && ".join((*_build_move_commands(files), *commands))
         if files:
             super().__init__(words, _stdin=archive(files))
         else:

@@ -25,6 +25,7 @@ from k8sfromscratch.roles.lib.lock import hold_lock
 from k8sfromscratch.roles.lib.plan import report_problem
 from k8sfromscratch.roles.lib.role import role, select_defaults
 from k8sfromscratch.roles.lib.settings import read_setting, uses_flannel
+from k8sfromscratch.roles.preflight.firewall import check_firewall
 from k8sfromscratch.roles.preflight.machine_facts import MachineFacts, ReadMachineFacts
 from k8sfromscratch.roles.preflight.requirements import NO_SUDO, Requirements, find_unmet_requirements
 from k8sfromscratch.roles.preflight.survey import UNREACHABLE, guard_cluster
@@ -81,7 +82,7 @@ def _check_machine() -> list[str]:
     after_s = time.time()
     if not isinstance(facts, MachineFacts):
         return [NO_SUDO]
-    host.data.os_release = facts.release
+    host.data.os_release, host.data.machine_architecture = facts.release, facts.architecture
     ranges = {
         setting: [ip_network(text) for text in getattr(host.data, setting).split(",")]
         for setting in ("pod_cidr", "service_cidr")
@@ -98,8 +99,10 @@ def _check_machine() -> list[str]:
         ranges,
         list_sysctls(),
         allows_swap=read_setting("swap") == "allow",
+        has_resolv_conf="--resolv-conf" in get_setting("kubelet_flags"),
     )
-    return find_unmet_requirements(facts, wanted, (before_s, after_s))
+    problems = find_unmet_requirements(facts, wanted, (before_s, after_s))
+    return problems if problems or facts.deployed else check_firewall()
 
 
 @operation()

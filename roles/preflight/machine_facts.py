@@ -24,12 +24,26 @@ for d in /opt /var/lib; do echo "disk=$d $(df -Pk $d | awk 'NR == 2 { print $4 }
 echo "clock=$(date +%s.%N)"
 if ! systemd-detect-virt --quiet --container; then
     [ "$(wc -l </proc/swaps)" -gt 1 ] && echo "swap=on"
-    for m in MODULES; do [ -d /sys/module/$m ] || modprobe --dry-run --quiet $m 2>/dev/null || echo "no_module=$m"; done
+    for m in MODULES; do
+        [ -d /sys/module/$m ] && continue
+        steps=$(modprobe --dry-run --verbose $m 2>/dev/null) || echo "no_module=$m"
+        echo "$steps" | grep -Eq '^install .*bin/(true|false)' && echo "disabled_module=$m"
+    done
 fi
 [ -w /proc/sys/net/ipv4/ip_forward ] || echo "read_only_sysctls=yes"
 for f in /etc/sysctl.d/9[1-9]*.conf /usr/lib/sysctl.d/9[1-9]*.conf /etc/sysctl.d/[a-z]*.conf; do
     [ -f "$f" ] && sed 's/[[:space:]]//g' "$f" | awk -v f="$f" -F= '!/^[#;]/ && NF == 2 { print "sysctl=" f " " $1 " " $2 }'
 done
+findmnt --noheadings --output OPTIONS --target /opt | tail -n 1 | grep -qw noexec && echo "opt_noexec=yes"
+nft list ruleset 2>/dev/null | awk '
+    $1 == "table" { table = $2 " " $3 }
+    $1 == "chain" { chain = $2; drops = 0 }
+    / hook forward .*policy drop/ { drops = chain != "FORWARD"; next }
+    /accept|jump|goto|vmap/ && !/established/ { drops = 0 }
+    $1 == "}" && drops { print "drops_forwarded=" table " " chain; drops = 0 }'
+if grep -qsx filter /proc/net/ip_tables_names && iptables --version 2>/dev/null | grep -q nf_tables; then
+    iptables-legacy -w -S FORWARD 2>/dev/null | grep -qx -e '-P FORWARD DROP' && echo "legacy_drops_forwarded=yes"
+fi
 for c in cpu memory pids; do
     [ -d /sys/fs/cgroup/$c ] || grep -qsw $c /sys/fs/cgroup/cgroup.controllers || echo "no_controller=$c"
 done
@@ -49,6 +63,7 @@ for i in -4 -6; do
 ip $i -o address show 2>/dev/null | awk '{ split($4, a, "/"); print "address=" a[1] " " $2 }'
 ip $i route show table main 2>/dev/null | awk '$1 != "default" && !/ proto 98 / { for (i = 2; i < NF; i++) if ($i == "dev") print "route=" $1 " " $(i + 1) }'
 done
+ip -4 route show table all 2>/dev/null | grep -q ^default || echo no_default_route=yes
 ip -6 route show default 2>/dev/null | grep -q . && echo ipv6_default=yes
 awk '$1 == "nameserver" { print "name_server=" $2 }' /etc/resolv.conf 2>/dev/null
 ss -H -l -t -n -p 2>/dev/null | while read -r _ _ _ where _ who; do
@@ -76,6 +91,8 @@ class MachineFacts:
     swap: bool = False
     apt: bool = True
     missing_modules: tuple[str, ...] = ()
+    disabled_modules: tuple[str, ...] = ()
+    """Modules that a line `install NAME /bin/false` in /etc/modprobe.d disables."""
     missing_controllers: tuple[str, ...] = ()
     """Missing cgroup controllers."""
     missing_packages: tuple[str, ...] = ()
@@ -87,6 +104,14 @@ class MachineFacts:
     """(address, device)"""
     routes: tuple[tuple[str, str], ...] = ()
     """(range, device)"""
+    is_opt_noexec: bool = False
+    dropping_chains: tuple[str, ...] = ()
+    """Chains of nftables (`inet filter forward`) that drop all new forwarded connections. Those of iptables are left
+    out, because flanneld adds its rules to them.
+    """
+    has_legacy_drop: bool = False
+    """True if iptables-legacy drops forwarded packets, while the program `iptables` uses nftables."""
+    has_default_route: bool = True
     has_ipv6_default: bool = False
     """True if the machine has a default route for IPv6."""
     name_servers: tuple[str, ...] = ()
@@ -140,6 +165,11 @@ def parse(lines: Iterable[str]) -> MachineFacts:
         sysctls=tuple((file, *rest.split(" ", 1)) for file, rest in pairs("sysctl") if " " in rest),
         addresses=tuple(pairs("address")),
         routes=tuple(pairs("route")),
+        disabled_modules=tuple(values.get("disabled_module", ())),
+        is_opt_noexec=get_value("opt_noexec") == "yes",
+        dropping_chains=tuple(values.get("drops_forwarded", ())),
+        has_legacy_drop=get_value("legacy_drops_forwarded") == "yes",
+        has_default_route=get_value("no_default_route") == "",
         has_ipv6_default=get_value("ipv6_default") == "yes",
         name_servers=tuple(values.get("name_server", ())),
         ports={

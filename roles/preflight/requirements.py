@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 
+from k8sfromscratch.provisioning.artifacts.wheelhouse import ARCHITECTURES
 from k8sfromscratch.roles.lib.releases import PYTHONS, describe_supported_releases
 from k8sfromscratch.roles.preflight.machine_facts import MachineFacts
 
@@ -45,6 +46,9 @@ NO_SUDO = (
     " KFS_SUDO_PASSWORD"
 )
 NOT_ROOT = "commands run as user {uid}, not as root: set `sudo: true` (`_sudo`), or connect as root"
+SYSCTL_ALIASES = {"net.ipv4.conf.all.forwarding": "net.ipv4.ip_forward"}
+RESOLVED_STUBS = ("127.0.0.53", "127.0.0.54")
+"""Addresses of systemd-resolved. The kubelet finds the name servers behind them."""
 OWN_DEVICES = ("cni0", "flannel.1", "flannel-v6.1", "flannel-wg", "kube-ipvs0", "veth")
 
 Network = IPv4Network | IPv6Network
@@ -62,6 +66,8 @@ class Requirements:
     ranges: Mapping[str, Sequence[Network]]
     sysctls: Mapping[str, str]
     allows_swap: bool = False
+    has_resolv_conf: bool = False
+    """True if the kubelet reads the name servers for pods from another file than /etc/resolv.conf."""
 
 
 def find_unmet_requirements(facts: MachineFacts, requirements: Requirements, asked_s: tuple[float, float]) -> list[str]:
@@ -79,17 +85,17 @@ def find_unmet_requirements(facts: MachineFacts, requirements: Requirements, ask
         *_check_clock(facts, asked_s),
         *_check_kernel(facts, requirements),
         *_check_network(facts, requirements),
+        *_check_pod_traffic(facts, requirements),
     ]
 
 
 def _check_system(facts: MachineFacts) -> Iterable[str]:
     if facts.release not in PYTHONS:
         yield f"release {facts.release or 'unknown'} is not supported: use {describe_supported_releases()}"
-    if facts.architecture != "x86_64":
-        yield (
-            f"architecture {facts.architecture or 'unknown'} is not supported: use x86_64, which the container images"
-            " are for"
-        )
+    if facts.architecture not in ARCHITECTURES:
+        yield f"architecture {facts.architecture or 'unknown'} is not supported: use {' or '.join(ARCHITECTURES)}"
+    if facts.is_opt_noexec:
+        yield "/opt is mounted with noexec, so Python cannot load its libraries there: remove this option"
     if facts.systemd != "systemd":
         yield f"process 1 is {facts.systemd or 'unknown'}: systemd is required"
     if not facts.apt:
@@ -124,6 +130,8 @@ def _check_clock(facts: MachineFacts, asked_s: tuple[float, float]) -> Iterable[
 def _check_kernel(facts: MachineFacts, requirements: Requirements) -> Iterable[str]:
     if facts.missing_modules:
         yield f"the kernel lacks the modules {', '.join(facts.missing_modules)}: use a kernel that contains them"
+    if facts.disabled_modules:
+        yield f"the modules {', '.join(facts.disabled_modules)} are disabled: remove their lines in /etc/modprobe.d"
     if facts.missing_controllers:
         yield (
             f"cgroups lack the controllers {', '.join(facts.missing_controllers)}: enable them on the kernel's command"
@@ -132,7 +140,8 @@ def _check_kernel(facts: MachineFacts, requirements: Requirements) -> Iterable[s
     if not facts.sysctls_writable:
         yield "/proc/sys cannot be written: a container needs permission to change the sysctls of its network"
     for file, key, value in facts.sysctls:
-        expected = requirements.sysctls.get(key.replace("/", "."))
+        name = key.replace("/", ".").removeprefix("-")
+        expected = requirements.sysctls.get(SYSCTL_ALIASES.get(name, name))
         if expected is not None and value != expected:
             yield f"{file} sets {key} = {value} at every boot: remove it, because {expected} is required"
 
@@ -171,6 +180,32 @@ def _check_network(facts: MachineFacts, requirements: Requirements) -> Iterable[
         for server in facts.name_servers:
             if ip_address(server.partition("%")[0]) in range_:
                 yield f"{setting} {range_} contains {server}, the machine's name server: choose another range"
+
+
+def _check_pod_traffic(facts: MachineFacts, requirements: Requirements) -> Iterable[str]:
+    if not facts.has_default_route and any(each.version == 4 for each in requirements.ranges["service_cidr"]):
+        yield (
+            "the machine has no default route, without which it cannot reach Services: add one, for example `ip route add"
+            " default dev DEVICE`, also to its network configuration; it needs no gateway"
+        )
+    for chain in facts.dropping_chains:
+        rules = " and ".join(
+            f"`{'ip' if pods.version == 4 else 'ip6'} {side} {pods} accept`"
+            for pods in requirements.ranges["pod_cidr"]
+            for side in ("saddr", "daddr")
+        )
+        yield f"nftables' chain {chain} drops the packets of pods: add the rules {rules} to it"
+    if facts.has_legacy_drop:
+        yield (
+            "iptables-legacy drops the packets of pods, but `iptables` changes other tables: run `update-alternatives"
+            " --set iptables /usr/sbin/iptables-legacy`"
+        )
+    is_local = [each.startswith(("127.", "::1")) and each not in RESOLVED_STUBS for each in facts.name_servers]
+    if is_local and all(is_local) and not (facts.deployed or requirements.has_resolv_conf):
+        yield (
+            f"pods cannot reach the name server {facts.name_servers[0]} of /etc/resolv.conf: write other servers to a file,"
+            " and add --resolv-conf=FILE to kubelet_flags"
+        )
 
 
 def _network_of(route: str) -> Network | None:

@@ -29,7 +29,7 @@ def test_errors_of_this_host_have_no_traceback(monkeypatch: pytest.MonkeyPatch, 
         raise error
 
     monkeypatch.setattr(artifacts, "ensure", fails)
-    machine = SimpleNamespace(data=SimpleNamespace(os_release="debian 12"))
+    machine = SimpleNamespace(data=SimpleNamespace(os_release="debian 12", machine_architecture="x86_64"))
     with ctx_host.use(machine), pytest.raises(PyinfraError) as raised:
         get_artifacts()
     assert str(raised.value) == f"this host cannot build the files for the machines: {error}"

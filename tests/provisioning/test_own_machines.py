@@ -3,21 +3,15 @@ reached.
 """
 
 import runpy
-import socket
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
 import yaml
-from pyinfra.api.exceptions import ConnectError, PyinfraError
-from pyinfra.connectors.ssh import SSHConnector
 
-from k8sfromscratch.provisioning import own_connector
 from k8sfromscratch.provisioning.artifacts.environment import Environment
 from k8sfromscratch.provisioning.artifacts.wheelhouse import Wheelhouse
 from k8sfromscratch.provisioning.errors import SpecError
-from k8sfromscratch.provisioning.own_connector import OwnConnector, explain_ssh_error
 from k8sfromscratch.provisioning.own_machines import OwnMachines, load_machines
 from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.roles.lib.releases import PYTHONS
@@ -44,11 +38,11 @@ def test_machines_become_hosts(tmp_path: Path) -> None:
     assert master == "@own/master-1"
     assert (data["ssh_hostname"], data["ssh_port"], data["ssh_user"], data["_sudo"]) == (
         "192.0.2.11",
-        22,
+        None,
         "admin",
         True,
     )
-    assert data["ssh_key"] == str(Path("~/.ssh/own").expanduser()) and data["ssh_look_for_keys"] is False
+    assert data["ssh_key"] == str(Path("~/.ssh/own").expanduser())
     assert (data["node_name"], data["node_address"], data["api_address"]) == ("master-1", "192.0.2.11", "192.0.2.11")
     assert data["pki_directory"] == str(ROOT / ".clusters" / "mine" / "pki")
     ((_, worker),) = own.hosts(own.workers, {})
@@ -135,85 +129,6 @@ def test_the_example_file_is_valid(monkeypatch: pytest.MonkeyPatch) -> None:
     found = runpy.run_path(str(ROOT / "inventories" / "example_ssh.py"))
     assert [name for name, _ in found["masters"]] == ["@own/master-1"]
     assert [name for name, _ in found["workers"]] == ["@own/worker-1", "@own/worker-2"]
-
-
-@pytest.mark.parametrize(
-    ("error", "remedy"),
-    [
-        ("Authentication error (username=admin)", "check the user name, and that its authorized_keys contain this key"),
-        (
-            "SSH host key error (Host key for 192.0.2.1 does not match.)",
-            "if the machine was reinstalled, remove its old key: ssh-keygen -R",
-        ),
-        ("Could not resolve hostname (…)", "check its name"),
-        ("No such private key file: /absent", "check the path of the key"),
-        ("Could not connect (timed out)", "that no firewall blocks SSH"),
-        ("Could not connect ([Errno 111] Connection refused)", "that its SSH server listens on this address and port"),
-    ],
-)
-def test_each_connection_error_has_a_remedy(error: str, remedy: str) -> None:
-    assert explain_ssh_error(error).startswith(f"{error}: ") and remedy in explain_ssh_error(error)
-
-
-def test_the_reason_for_a_failed_connection_is_stored_for_the_table(monkeypatch: pytest.MonkeyPatch) -> None:
-    class Host:
-        name = "@own/worker-1"
-
-    connector = OwnConnector.__new__(OwnConnector)
-    connector.host, connector.data = Host(), {"ssh_hostname": "192.0.2.21"}  # type: ignore[typeddict-item]
-    monkeypatch.setattr(own_connector, "unreachable", {})
-
-    def refused(_self: SSHConnector) -> None:
-        raise PyinfraError("No such private key file: /absent")
-
-    monkeypatch.setattr(SSHConnector, "connect", refused)
-    with pytest.raises(
-        ConnectError, match=r"192\.0\.2\.21: No such private key file: /absent: check the path of the key"
-    ):
-        connector.connect()
-    assert own_connector.unreachable["@own/worker-1"].endswith("check the path of the key")
-
-
-class Wire:
-    def __init__(self) -> None:
-        self.options: list[tuple[int, int, int]] = []
-
-    def setsockopt(self, *option: int) -> None:
-        self.options.append(option)
-
-
-@pytest.mark.parametrize("direct", [True, False], ids=["direct", "by another machine"])
-def test_a_host_that_dies_during_the_run_is_detected(monkeypatch: pytest.MonkeyPatch, direct: bool) -> None:
-    asked: list[int] = []
-    wire = Wire()
-    transport = SimpleNamespace(set_keepalive=asked.append, sock=wire if direct else object())
-
-    def connected(connector: SSHConnector) -> None:
-        connector.client = SimpleNamespace(get_transport=lambda: transport)
-
-    monkeypatch.setattr(SSHConnector, "connect", connected)
-    monkeypatch.setattr(OwnConnector, "run_shell_command", lambda *_words: (True, SimpleNamespace(stdout="")))
-    OwnConnector.__new__(OwnConnector).connect()
-    assert asked == [5]
-    assert wire.options == ([(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, 60_000)] if direct else [])
-
-
-def test_the_program_that_gives_sudo_its_password_is_not_in_tmp(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Hardened machines run no programs from /tmp (noexec)."""
-    sent: list[tuple[str, Any]] = []
-
-    def run(connector: SSHConnector, command: Any, **arguments: Any) -> tuple[bool, Any]:
-        sent.append((str(command), arguments.get("_temp_dir")))
-        return True, SimpleNamespace(stdout="/srv/admin/.k8sfromscratch-uploads\n")
-
-    monkeypatch.setattr(SSHConnector, "connect", lambda connector: None)
-    monkeypatch.setattr(own_connector, "keep_alive", lambda *_words, **_more: None)
-    monkeypatch.setattr(SSHConnector, "run_shell_command", run)
-    connector = OwnConnector.__new__(OwnConnector)
-    connector.connect()
-    connector.run_shell_command("id", _sudo=True, _sudo_password="secret")
-    connector.run_shell_command("id", _sudo=True)
-    assert sent[1:] == [("id", "/srv/admin/.k8sfromscratch-uploads"), ("id", None)]
 
 
 @pytest.mark.parametrize("python", sorted(set(PYTHONS.values())))

@@ -13,7 +13,10 @@ from tests.roles.shipping import shipping
 @pytest.fixture
 def in_a_role() -> Iterator[None]:
     """Lets a test call the functions that render units."""
-    with shipping(), ctx_host.use(SimpleNamespace(data=SimpleNamespace(os_release="debian 12"))):
+    with (
+        shipping(),
+        ctx_host.use(SimpleNamespace(data=SimpleNamespace(os_release="debian 12", machine_architecture="x86_64"))),
+    ):
         yield
 
 

@@ -237,6 +237,7 @@ def cluster_data(pki_directory: Path, admin_kubeconfig: Path) -> dict[str, Any]:
         "pki_directory": str(pki_directory),
         "admin_kubeconfig": str(admin_kubeconfig),
         "os_release": "debian 12",
+        "machine_architecture": "x86_64",
         "archives": {},
     }
 

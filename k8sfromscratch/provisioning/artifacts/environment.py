@@ -6,7 +6,7 @@
                   .tar.gz     ─► unpacked on other machines
 
 Installing on the machines took longer than all other steps, and minutes on a virtual machine without KVM. If this host
-has the nodes' Python version, the bytecode is also compiled here. It depends only on that version. Modification times
+can run the nodes' Python version, the bytecode is also compiled here. It depends only on that version. Modification times
 do not matter, because the directories are always replaced as a whole. There is one environment for each Python version
 and architecture of the machines.
 """
@@ -16,16 +16,17 @@ import os
 import shutil
 import sys
 import tarfile
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
 from k8sfromscratch import __version__
 from k8sfromscratch.provisioning.artifacts import layers
+from k8sfromscratch.provisioning.artifacts.bytecode import Compiler, compile_files, find_compiler
 from k8sfromscratch.provisioning.artifacts.project import Project
 from k8sfromscratch.provisioning.artifacts.wheelhouse import Wheelhouse
 from k8sfromscratch.provisioning.paths import CACHE_DIR
-from k8sfromscratch.provisioning.shell import attempt, is_installed, run
+from k8sfromscratch.provisioning.shell import run
 
 VENV = "/opt/k8sfromscratch"
 """Path of the environment on the machines."""
@@ -74,7 +75,7 @@ class Environment:
 
 def ensure(wheels: Wheelhouse, code: Project) -> Environment:
     """Builds the parts that do not exist, and removes earlier ones that no machine uses."""
-    compiler = find_interpreter(wheels.python)
+    compiler = find_compiler(wheels.python)
     directory = CACHE_DIR / "environment"
     directory.mkdir(parents=True, exist_ok=True)
     # The name states whether a part has bytecode, because the user can install the machines' Python later.
@@ -110,28 +111,6 @@ def _match_siblings(tree: Path) -> str:
     return tree.name.rpartition("-")[0] + "-*"
 
 
-def find_interpreter(version: str) -> str | None:
-    """Returns a Python of this version on this host, or None. The program is tested, because a program on PATH may
-    start another version or fail.
-    """
-    if f"{sys.version_info.major}.{sys.version_info.minor}" == version:
-        return sys.executable
-    name = f"python{version}"
-    is_usable = (
-        is_installed(name)
-        and attempt([name, "-c", "import sys; print('%d.%d' % sys.version_info[:2])"]).stdout.strip() == version
-    )
-    return name if is_usable else None
-
-
-def compile_files(compiler: str, root: Path, sources: Iterable[Path]) -> None:
-    """Writes the bytecode of the files. Tracebacks show their paths as if `root` were the root directory."""
-    if listed := "".join(f"{source}\n" for source in sources):
-        options = ("-q", "--invalidation-mode=unchecked-hash", "-s", root, "-p", "/", "-i", "-")
-        # Without -E, the user's PYTHONPYCACHEPREFIX or PYTHONOPTIMIZE would change the names of the results.
-        run([compiler, "-E", "-m", "compileall", *options], stdin=listed, timeout_s=900)
-
-
 def _begin(tree: Path, environment: Environment) -> tuple[Path, Path]:
     """Returns an empty directory next to `tree`, and site-packages in it."""
     fresh = tree.with_name(tree.name + ".new")
@@ -149,7 +128,7 @@ def _finish(fresh: Path, tree: Path) -> None:
     fresh.rename(tree)
 
 
-def _build_dependencies(wheels: Wheelhouse, environment: Environment, tree: Path, compiler: str | None) -> None:
+def _build_dependencies(wheels: Wheelhouse, environment: Environment, tree: Path, compiler: Compiler | None) -> None:
     fresh, site = _begin(tree, environment)
     gathered = fresh / "wheels"
     gathered.mkdir()
@@ -181,7 +160,7 @@ def install(files: Sequence[Path], wheels: Wheelhouse, site: Path) -> None:
     shutil.rmtree(site / "bin", ignore_errors=True)  # scripts for this host's Python
 
 
-def _build_project(code: Project, environment: Environment, tree: Path, compiler: str | None) -> None:
+def _build_project(code: Project, environment: Environment, tree: Path, compiler: Compiler | None) -> None:
     """Copies the files. Files that the newest earlier tree has with the same content get its bytecode."""
     earlier = [
         each for each in tree.parent.glob(_match_siblings(tree)) if not each.name.endswith((".new", layers.USERS))

@@ -22,8 +22,9 @@ import yaml
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 from k8sfromscratch.api.encoding import yaml_limits
+from k8sfromscratch.provisioning.artifacts.bytecode import Compiler, compile_files, find_compiler
 from k8sfromscratch.provisioning.artifacts.debian import Archive
-from k8sfromscratch.provisioning.artifacts.environment import SHIPPED, Environment, compile_files, find_interpreter
+from k8sfromscratch.provisioning.artifacts.environment import SHIPPED, Environment
 from k8sfromscratch.provisioning.artifacts.oci import (
     ImageConfig,
     config_digest,
@@ -123,7 +124,7 @@ def load_recipe(file: Path) -> Recipe:
 
 
 def _build(recipe: Recipe, reference: str, archive: Path, environment: Environment, debian: Archive) -> None:
-    compiler = find_interpreter(environment.python) if recipe.bytecode else None
+    compiler = find_compiler(environment.python) if recipe.bytecode else None
     files = recipe.model_dump_json(exclude={"reference", "entrypoint", "cmd", "env", "user", "wheels", "without"})
     base = _name_layer(files, environment.architecture, str(compiler is None))
     layers = [ensure_layer(base, lambda: build_base(recipe, debian, compiler))]
@@ -144,7 +145,7 @@ def _name_layer(*inputs: str) -> Path:
     return CACHE_DIR / "images" / f"layer-{digest}.tar.gz"
 
 
-def build_base(recipe: Recipe, debian: Archive, compiler: str | None = None) -> Tree:
+def build_base(recipe: Recipe, debian: Archive, compiler: Compiler | None = None) -> Tree:
     """Returns the files of the recipe's packages with the recipe's changes."""
     tree = debian.extract(recipe.packages)
     if recipe.keep:
@@ -167,7 +168,7 @@ def build_base(recipe: Recipe, debian: Archive, compiler: str | None = None) -> 
     return tree
 
 
-def _add_bytecode(tree: Tree, directory: str, compiler: str) -> None:
+def _add_bytecode(tree: Tree, directory: str, compiler: Compiler) -> None:
     with tempfile.TemporaryDirectory() as name:
         root = Path(name)
         for path, entry in tree.entries.items():

@@ -27,6 +27,7 @@ NODE_PYTHON = "3.11"
 """Python of Debian 12, which the container images use."""
 MACHINES = {"amd64": "x86_64", "arm64": "aarch64"}
 """The supported architectures: their names in Debian and Kubernetes → their names in wheels and in `uname -m`."""
+ARCHITECTURES = {machine: name for name, machine in MACHINES.items()}
 GLIBC_MINORS = (35, 34, 31, 28, 27, 24, 17)
 """Up to the glibc of the oldest supported release, Ubuntu 22.04."""
 

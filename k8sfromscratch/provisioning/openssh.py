@@ -1,0 +1,186 @@
+"""A connection to a machine through OpenSSH's program `ssh`, so that the user's configuration and agent apply.
+
+    ssh -N (one connection) ◄─ control socket ◄─ ssh sh -c … (one for each command) ◄─ script and its input
+
+The connection ends with this process, also if that is killed. Scripts travel on the standard input, so the login shell
+need not be a POSIX shell, and the machine needs no SFTP. `own_connector` adds sudo and pyinfra's interface.
+"""
+
+import os
+import pwd
+import shutil
+import tempfile
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import gevent
+from gevent import subprocess
+
+from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.provisioning.shell import attempt
+
+DEFAULTS = {
+    "user": "root",
+    "stricthostkeychecking": "accept-new",
+    "connecttimeout": "20",
+    # A machine that ends during a command is detected after a minute.
+    "serveraliveinterval": "20",
+}
+"""Options that apply if neither the inventory nor the user's configuration sets them."""
+FIXED = {
+    # Several machines connect at the same time, so ssh cannot ask questions.
+    "batchmode": "yes",
+    # The rest is meant for interactive sessions. scp overrides these options, too.
+    "clearallforwardings": "yes",
+    "permitlocalcommand": "no",
+    "remotecommand": "none",
+    "requesttty": "no",
+    "controlpersist": "no",
+}
+FIXED_IF_KNOWN = {"forkafterauthentication": "no", "stdinnull": "no", "sessiontype": "default"}
+"""OpenSSH has these options since release 8.7."""
+SYSTEM_CONFIGURATION = "/etc/ssh/ssh_config"
+SOCKET_DIRECTORY_CHARS_MAX = 60
+"""The path of a socket has at most 104 characters on macOS, and ssh adds a suffix."""
+POLL_S = 0.02
+SSH_FAILED = 255
+
+_RUN_SCRIPT = """sh -c 'read -r size && eval "$(head -c "$size")"'"""
+"""bash, zsh, fish and tcsh all read this line in the same way."""
+_KEEP_OPEN = """
+trap '' INT
+exec 3<&0
+"$@" </dev/null 3<&- & ssh=$!
+(read -r _ <&3; kill $ssh) >/dev/null 2>&1 & watcher=$!
+wait $ssh
+kill $watcher 2>/dev/null
+rm -rf "$0"
+"""
+"""Runs its arguments until the standard input ends. Then it removes the directory $0."""
+
+
+class SshError(LabError):
+    """ssh has failed. The message contains its own words."""
+
+
+@dataclass(frozen=True)
+class Completed:
+    code: int
+    stdout: bytes
+    stderr: bytes
+
+
+def quote_path(path: str) -> str:
+    """Returns a path as the value of an option, which may otherwise contain several paths and tokens such as %h."""
+    return '"' + path.replace("\\", "\\\\").replace('"', '\\"').replace("%", "%%") + '"'
+
+
+def build_command(destination: str, options: Mapping[str, str], configuration: str = "") -> list[str]:
+    """Returns the words of `ssh` without the destination. `options` have names in lower case, and override the user's
+    configuration. `configuration` is a file that replaces it. Raises SshError if ssh rejects one of them.
+    """
+    if shutil.which("ssh") is None:
+        raise SshError("the program ssh is not installed")
+    files = (
+        [configuration] if configuration else [f"{pwd.getpwuid(os.getuid()).pw_dir}/.ssh/config", SYSTEM_CONFIGURATION]
+    )
+    if configuration and not os.path.isfile(configuration):
+        raise SshError(f"the configuration file {configuration} does not exist")
+    # ssh uses the first value of each option. So this file shows our default only if the user's files have no value.
+    with tempfile.NamedTemporaryFile("w") as combined:
+        combined.writelines(f'Include "{file}"\n' for file in files)
+        combined.writelines(f"{name} {value}\n" for name, value in DEFAULTS.items())
+        combined.flush()
+        words = ["ssh", "-G", "-F", combined.name, *_format(options), "--", destination]
+        done = attempt(words, stdin="")
+    if done.returncode != 0:
+        raise SshError(_summarize(done.stderr))
+    effective = dict(line.partition(" ")[::2] for line in done.stdout.splitlines())
+    defaults = {name: value for name, value in DEFAULTS.items() if effective.get(name) == value}
+    known = {name: value for name, value in FIXED_IF_KNOWN.items() if name in effective}
+    return [
+        "ssh",
+        *(("-F", configuration) if configuration else ()),
+        *_format({**defaults, **options, **FIXED, **known}),
+    ]
+
+
+def _format(options: Mapping[str, str]) -> list[str]:
+    return [f"-o{name}={value}" for name, value in options.items()]
+
+
+def _summarize(stderr: str) -> str:
+    """Returns the last lines of ssh's output, which contain the reason. A banner of the server comes before them."""
+    lines = [line.strip().rstrip(".") for line in stderr.splitlines() if line.strip()]
+    return "; ".join(line for line in lines[-2:] if not line.startswith("Warning: Permanently added")) or "ssh ended"
+
+
+class Connection:
+    def __init__(self, destination: str, command: Sequence[str]) -> None:
+        """`command` is the result of `build_command`."""
+        self._destination, self._command = destination, command
+        self._master: Any = None
+        self._socket = ""
+
+    def open(self) -> None:
+        """Connects and logs in. Raises SshError."""
+        is_short = len(tempfile.gettempdir()) <= SOCKET_DIRECTORY_CHARS_MAX
+        directory = tempfile.mkdtemp(prefix="kfs-ssh-", dir=None if is_short else "/tmp")
+        self._socket = f"{directory}/s"
+        words = ["sh", "-c", _KEEP_OPEN, directory, *self._list_words("yes", "-N")]
+        # A file, because a ProxyCommand can keep a pipe open after ssh has ended.
+        with tempfile.TemporaryFile() as log:
+            self._master = subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, stderr=log)
+            while not Path(self._socket).exists():
+                if self._master.poll() is not None:
+                    self.close()
+                    log.seek(0)
+                    raise SshError(_summarize(log.read().decode(errors="replace")))
+                gevent.sleep(POLL_S)
+
+    def close(self) -> None:
+        if self._master is not None:
+            self._master.stdin.close()
+            self._master.wait()
+            self._master = None
+
+    def run(self, script: str, stdin: Iterable[bytes] = (), timeout_s: float | None = None) -> Completed:
+        """Runs a script with `sh` as the user that has logged in. The output includes that of the login shell.
+
+        Raises TimeoutError, or ConnectionError if the connection has ended. It is not opened again, because a
+        deployment's lock on the machine has ended with it.
+        """
+        if self._master is None or self._master.poll() is not None:
+            raise ConnectionError(f"the SSH connection to {self._destination} has ended")
+        pipes: dict[str, Any] = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
+        client = subprocess.Popen([*self._list_words("no"), _RUN_SCRIPT], **pipes)
+        text = script.encode()
+        sending = gevent.spawn(_send, client.stdin, [b"%d\n%s" % (len(text), text)], stdin)
+        reading = [gevent.spawn(stream.read) for stream in (client.stdout, client.stderr)]
+        try:
+            with gevent.Timeout(timeout_s or None, TimeoutError()):
+                gevent.joinall([sending, *reading], raise_error=True)
+                return Completed(client.wait(), reading[0].value, reading[1].value)
+        finally:
+            if client.poll() is None:
+                client.kill()
+                client.wait()
+            gevent.killall([sending, *reading])
+            client.stdout.close()
+            client.stderr.close()
+
+    def _list_words(self, is_master: str, *flags: str) -> list[str]:
+        control = _format({"controlmaster": is_master, "controlpath": quote_path(self._socket)})
+        return [self._command[0], *flags, *control, *self._command[1:], "--", self._destination]
+
+
+def _send(stream: Any, *sources: Iterable[bytes]) -> None:
+    try:
+        with stream:
+            for source in sources:
+                for chunk in source:
+                    stream.write(chunk)
+    except BrokenPipeError:
+        pass  # The command does not read all its input. Its exit code states whether this is an error.
