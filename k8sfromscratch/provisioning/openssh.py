@@ -77,7 +77,24 @@ def quote_path(path: str) -> str:
     return '"' + path.replace("\\", "\\\\").replace('"', '\\"').replace("%", "%%") + '"'
 
 
-def build_command(destination: str, options: Mapping[str, str], configuration: str = "") -> list[str]:
+def select_options(
+    user: str | None, port: int | None, key: str | None, known_hosts: str | None, host_key_checking: str | None = None
+) -> dict[str, str]:
+    """Returns ssh's options for the values that are set. Raises SshError if the key does not exist."""
+    options = {"user": user, "port": port, "stricthostkeychecking": host_key_checking}
+    if key:
+        if not os.path.isfile(os.path.expanduser(key)):
+            raise SshError(f"No such private key file: {key}")
+        # The agent still signs with this key if it holds it.
+        options |= {"identityfile": quote_path(key), "identitiesonly": "yes"}
+    if known_hosts:
+        options["userknownhostsfile"] = quote_path(known_hosts)
+    return {name: str(value) for name, value in options.items() if value}
+
+
+def build_command(
+    destination: str, options: Mapping[str, str], configuration: str = "", *, is_interactive: bool = False
+) -> list[str]:
     """Returns the words of `ssh` without the destination. `options` have names in lower case, and override the user's
     configuration. `configuration` is a file that replaces it. Raises SshError if ssh rejects one of them.
     """
@@ -99,12 +116,9 @@ def build_command(destination: str, options: Mapping[str, str], configuration: s
         raise SshError(_summarize(done.stderr))
     effective = dict(line.partition(" ")[::2] for line in done.stdout.splitlines())
     defaults = {name: value for name, value in DEFAULTS.items() if effective.get(name) == value}
-    known = {name: value for name, value in FIXED_IF_KNOWN.items() if name in effective}
-    return [
-        "ssh",
-        *(("-F", configuration) if configuration else ()),
-        *_format({**defaults, **options, **FIXED, **known}),
-    ]
+    fixed = FIXED | {name: value for name, value in FIXED_IF_KNOWN.items() if name in effective}
+    chosen = {**defaults, **options, **({} if is_interactive else fixed)}
+    return ["ssh", *(("-F", configuration) if configuration else ()), *_format(chosen)]
 
 
 def _format(options: Mapping[str, str]) -> list[str]:

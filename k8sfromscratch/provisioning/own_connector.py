@@ -8,7 +8,6 @@ If the connection fails, the reason is stored, so that the preflight can show th
 """
 
 import itertools
-import os
 import shlex
 import sys
 from collections.abc import Iterable, Iterator
@@ -25,7 +24,7 @@ from pyinfra.api.util import get_file_io
 from pyinfra.connectors.base import BaseConnector
 from pyinfra.connectors.util import CommandOutput, OutputLine, make_unix_command_for_host
 
-from k8sfromscratch.provisioning.openssh import Completed, Connection, SshError, build_command, quote_path
+from k8sfromscratch.provisioning.openssh import Completed, Connection, SshError, build_command, select_options
 
 unreachable: dict[str, str] = {}
 """Reasons for failed connections in this run, by host."""
@@ -107,10 +106,10 @@ class OwnConnector(BaseConnector):
 
     @staticmethod
     def make_names_data(name: str | None) -> Iterator[tuple[str, dict[str, Any], list[str]]]:
-        """Yields only the host. All its data comes from the inventory."""
+        """Yields only the host. All its data comes from the inventory. Its group lets `--limit NAME` find it."""
         if name is None:
             raise InventoryError("@own needs a machine's name: @own/NAME")
-        yield f"@own/{name}", {}, []
+        yield f"@own/{name}", {}, [name]
 
     def connect(self) -> None:
         destination = self.host.data.get("ssh_hostname") or self.host.name.removeprefix("@own/")
@@ -132,19 +131,8 @@ class OwnConnector(BaseConnector):
         data = self.host.data
         if unsupported := [name for name in UNSUPPORTED if data.get(name)]:
             raise SshError(f"@own cannot follow {', '.join(unsupported)} in the inventory's configuration")
-        options = {
-            "port": data.get("ssh_port"),
-            "user": data.get("ssh_user"),
-            "stricthostkeychecking": data.get("ssh_strict_host_key_checking"),
-        }
-        if key := data.get("ssh_key"):
-            if not os.path.isfile(os.path.expanduser(key)):
-                raise SshError(f"No such private key file: {key}")
-            # The agent still signs with this key if it holds it.
-            options |= {"identityfile": quote_path(key), "identitiesonly": "yes"}
-        if known_hosts := data.get("ssh_known_hosts_file"):
-            options["userknownhostsfile"] = quote_path(known_hosts)
-        return {name: str(value) for name, value in options.items() if value}
+        names = ("ssh_user", "ssh_port", "ssh_key", "ssh_known_hosts_file", "ssh_strict_host_key_checking")
+        return select_options(*map(data.get, names))
 
     def _log_in(self) -> str:
         """Returns the user's ID."""

@@ -120,6 +120,9 @@ class OwnMachines(ClusterSettings):
         "",
         description="directory for the kubeconfig, certificates and the CAs' private keys; by default in the state directory",
     )
+    bundle: Annotated[str, AfterValidator(lambda path: path and str(resolve_path(path)))] = Field(
+        "", description="a file of `kfs cluster bundle`, from which all packages and images come"
+    )
 
     @model_validator(mode="after")
     def _check_machines(self) -> "OwnMachines":
@@ -195,7 +198,7 @@ class OwnMachines(ClusterSettings):
             self.find_directory(),
             patience=self.patience,
             node_monitor_grace_period_s=self.node_monitor_grace_period_s,
-        )
+        ) | {"bundle": self.bundle}
 
     def _node_data(self, machine: OwnMachine) -> dict[str, Any]:
         addresses = select_versions(self.ip_families, machine.resolve(), str(machine.address_ipv6))

@@ -5,11 +5,11 @@ from typing import Any
 
 from pyinfra.api.operation import operation
 from pyinfra.context import host
-from pyinfra.facts.deb import DebPackages
 from pyinfra.facts.server import Sysctl
-from pyinfra.operations import apt, server
+from pyinfra.operations import server
 
 from k8sfromscratch.roles.base.environment import environment, read_installed
+from k8sfromscratch.roles.base.installation import packages
 from k8sfromscratch.roles.lib import http_proxy
 from k8sfromscratch.roles.lib.artifacts import get_artifacts
 from k8sfromscratch.roles.lib.cluster import get_setting, node_of
@@ -23,7 +23,6 @@ from k8sfromscratch.roles.lib.services import PROBE
 
 PACKAGES = ("libstdc++6", "ca-certificates", "iproute2", "nftables", "iptables", "conntrack", "procps")
 USERS = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
-APT_LOCK_S = 120
 MODULES = ("overlay", "br_netfilter", "vxlan", "nf_conntrack", "nf_tables")
 WIREGUARD_PACKAGE, WIREGUARD_MODULE = "wireguard-tools", "wireguard"
 """Only for clusters whose overlay uses the backend `wireguard`."""
@@ -86,20 +85,6 @@ def base() -> None:
     kernel(name="Load modules, apply settings")
     users(name="Users of the components", wanted=USERS)
     environment(name="Python environment", wanted=wanted, installed=read_installed(wanted))
-
-
-@reads(lambda wanted: {DebPackages: ()})
-@operation()
-def packages(wanted: Sequence[str]) -> Generator[Any, None, None]:
-    """Installs Debian packages. Unlike `apt.packages` alone, it updates apt's lists only if a package is missing."""
-    installed = read_fact(DebPackages)
-    missing = [package for package in wanted if package not in installed]
-    for package in missing:
-        announce("install", package, "package")
-    if missing:
-        # Waits for the lock, because another program or an interrupted deployment may still be installing packages.
-        options = f"-qq -o DPkg::Lock::Timeout={APT_LOCK_S}"
-        yield from apt.packages._inner(missing, update=True, no_recommends=True, extra_install_args=options)
 
 
 @operation()

@@ -1,14 +1,21 @@
 """The files that the control host builds for the current machine: the Python environment and the container images."""
 
+import threading
+from pathlib import Path
+
 from pyinfra.api import DeployError
 from pyinfra.context import host
 from pyinfra.facts.server import Arch, OsRelease
 
 from k8sfromscratch.provisioning.artifacts import build
+from k8sfromscratch.provisioning.artifacts.bundle import Bundle, BundledSystem, open_bundle
 from k8sfromscratch.provisioning.artifacts.wheelhouse import ARCHITECTURES, NODE_PYTHON
 from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.roles.lib.cluster import is_monitored
 from k8sfromscratch.roles.lib.releases import PYTHONS
+
+_bundles: dict[str, Bundle] = {}
+_LOCK = threading.Lock()
 
 
 def get_release() -> str:
@@ -28,8 +35,23 @@ def get_architecture() -> str:
     return ARCHITECTURES[host.data.machine_architecture]
 
 
+def find_bundled() -> BundledSystem | None:
+    """Returns the current host's part of the file in the host data `bundle`, or None without one. Raises DeployError."""
+    if not (name := getattr(host.data, "bundle", None)):
+        return None
+    try:
+        with _LOCK:
+            if name not in _bundles:
+                _bundles[name] = open_bundle(Path(name).expanduser())
+        return _bundles[name].select(get_release(), get_architecture())
+    except (LabError, OSError) as error:
+        raise DeployError(f"the bundle cannot be used: {error}") from error
+
+
 def get_artifacts() -> build.Artifacts:
     """Returns the artifacts of the current host, and builds those that the cache lacks. Raises DeployError."""
+    if bundled := find_bundled():
+        return bundled.get_artifacts(monitoring=is_monitored())
     try:
         return build.ensure(PYTHONS.get(get_release(), NODE_PYTHON), get_architecture(), monitoring=is_monitored())
     except (LabError, OSError) as error:

@@ -10,6 +10,7 @@ usable, all hosts fail. `deploy.py` prepares no further operations for a host wi
 
 import time
 from collections.abc import Generator
+from dataclasses import replace
 from ipaddress import ip_network
 
 from pyinfra.api.command import StringCommand
@@ -83,6 +84,8 @@ def _check_machine() -> list[str]:
     if not isinstance(facts, MachineFacts):
         return [NO_SUDO]
     host.data.os_release, host.data.machine_architecture = facts.release, facts.architecture
+    if getattr(host.data, "bundle", None):
+        facts = replace(facts, missing_packages=())
     ranges = {
         setting: [ip_network(text) for text in getattr(host.data, setting).split(",")]
         for setting in ("pod_cidr", "service_cidr")

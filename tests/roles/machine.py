@@ -21,6 +21,7 @@ from k8sfromscratch import DATA_FORMAT, __version__
 from k8sfromscratch.core.lifecycle.rollout import Release
 from k8sfromscratch.provisioning.artifacts.environment import VENV
 from k8sfromscratch.roles.addons import UnappliedObjects
+from k8sfromscratch.roles.base.installation import FINISH_DPKG, UPDATE
 from k8sfromscratch.roles.lib.commands import File, Steps
 from k8sfromscratch.roles.lib.facts import (
     CommandSucceeds,
@@ -199,7 +200,8 @@ _COMMANDS: list[tuple[str, Callable[..., None]]] = [
         r"systemd-sysusers",
         lambda self: self.users.update(("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")),
     ),
-    (r"apt-get update", _nothing),
+    (re.escape(FINISH_DPKG), _nothing),
+    (re.escape(UPDATE), _nothing),
     (
         r"DEBIAN_FRONTEND=noninteractive apt-get .*Lock::Timeout=\d+ (.+)",
         lambda self, names: self.packages.update(names.split()),

@@ -214,6 +214,8 @@ def _changes(entry: Any, **other: str) -> dict[str, Any]:
 
 
 _WORDS: list[tuple[str, str]] = [
+    (r".* dpkg --force-confold --configure -a .*", r"finish an interrupted dpkg"),
+    (r"for try in .* apt-get -qq update .*", r"apt-get update"),
     (r"DEBIAN_FRONTEND=noninteractive apt-get .*Lock::Timeout=\d+ (.+)", r"install \1"),
     (r"rm -rf (\S+) && (\S+) -m venv .+", r"a new venv \1 of \2"),
     (r"rm -rf \S+ \S+/k8sfromscratch \S+/k8sfromscratch-\*", r"remove our package"),

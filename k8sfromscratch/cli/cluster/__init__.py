@@ -35,6 +35,7 @@ SUBCOMMANDS = {
     "restore": ("restore", "return the cluster to a backup, on the same or on new machines"),
     "take-over": ("take_over", "get the keys of a running cluster, to manage it from this computer"),
     "support": ("support", "collect states and logs for a bug report, without secrets"),
+    "bundle": ("bundle", "write a file with all packages and images, for networks without internet access"),
     "schema": ("schema", "print the JSON schema of the cluster file"),
 }
 """For each subcommand, its module in this package and its line in `--help` and in the generated reference."""

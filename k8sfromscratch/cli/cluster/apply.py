@@ -17,6 +17,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     selection.add_cluster_arguments(parser)
     parser.add_argument("--prune", action="store_true", help="remove machines and objects that have left the file")
     selection.add_limit(parser)
+    selection.add_bundle(parser)
     selection.add_yes(parser)
     selection.add_json(parser)
 
@@ -26,6 +27,7 @@ def run(arguments: argparse.Namespace) -> int:
     if other := _find_other_file(cluster):
         print(f"Note: the cluster {cluster.name} was last applied from another file, {other}.", file=sys.stderr)
     data: dict[str, Any] = {"prune": arguments.prune or (arguments.yes and not arguments.limit)}
+    data |= selection.read_bundle(arguments, cluster)
     status = cluster.apply(limit=arguments.limit, **data)
     first = cluster.outcome
     if status == 0 and first.removals and not data["prune"] and not arguments.limit:

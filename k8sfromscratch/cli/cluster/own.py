@@ -10,6 +10,7 @@ from typing import Any
 from k8sfromscratch.cli.cluster.selection import DEPLOY, ManagedCluster
 from k8sfromscratch.lab.deployment.run import FILES, Outcome, Pyinfra
 from k8sfromscratch.provisioning.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.openssh import build_command, select_options
 from k8sfromscratch.provisioning.own_machines import VARIABLE, OwnMachines, parse_machines
 from k8sfromscratch.provisioning.shell import require_programs
 
@@ -37,9 +38,10 @@ class OwnCluster(ManagedCluster):
         self.check_host()
         (listed,) = (each for each in (*self.spec.masters, *self.spec.workers) if each.name == machine)
         ssh = self.spec.ssh_of(listed)
-        options = {"Port": ssh.port, "User": ssh.user, "IdentityFile": ssh.key, "UserKnownHostsFile": ssh.known_hosts}
-        words = [f'-o{name}="{value}"' for name, value in options.items() if value]
-        return ["ssh", *words, "--", ssh.host or str(listed.address), *([command] if command else [])]
+        destination = ssh.host or str(listed.address)
+        options = select_options(ssh.user, ssh.port, ssh.key, ssh.known_hosts)
+        words = build_command(destination, options, ssh.config, is_interactive=True)
+        return [*words, "--", destination, *([command] if command else [])]
 
     def check_host(self) -> None:
         require_programs({"ssh": "openssh-client"})

@@ -225,6 +225,23 @@ def add_yes(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("-y", "--yes", action="store_true", help="answer all questions with yes")
 
 
+def add_bundle(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "--bundle", type=Path, metavar="FILE", help="use a file of `kfs cluster bundle`, and download nothing"
+    )
+
+
+def read_bundle(arguments: argparse.Namespace, cluster: ManagedCluster) -> dict[str, str]:
+    """Returns the host data for `--bundle`. Raises SpecError."""
+    if arguments.bundle is None:
+        return {}
+    if not cluster.source.lists_own_machines:
+        raise SpecError("--bundle needs `provider: ssh`, because a lab downloads the system of its machines")
+    if not arguments.bundle.is_file():
+        raise SpecError(f"--bundle: {arguments.bundle} is not a file")
+    return {"bundle": str(arguments.bundle.absolute())}
+
+
 def add_json(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--json", action="store_true", help="print the result as JSON")
 

@@ -19,7 +19,7 @@ SAVE_TIMEOUT_S = 1800
 _GZIP = b"\x1f\x8b"
 
 
-def find_images(names: list[str], folder: Path) -> list[ArchivedImage]:
+def find_images(names: list[str], folder: Path, architecture: str = "amd64") -> list[ArchivedImage]:
     """Returns the images with these names. Writes archives to `folder`, which must exist until they are sent.
 
     Raises LabError if an image does not exist or an archive is not valid.
@@ -30,18 +30,18 @@ def find_images(names: list[str], folder: Path) -> list[ArchivedImage]:
         if name == "-":
             with archive.open("wb") as stream:
                 shutil.copyfileobj(sys.stdin.buffer, stream)
-            images += _read(_decompress(archive, folder))
+            images += _read(_decompress(archive, folder), "", architecture)
         elif Path(name).is_file():
-            images += _read(_decompress(Path(name), folder))
+            images += _read(_decompress(Path(name), folder), "", architecture)
         else:
             _save(name, archive)
-            images += _read(archive, name)
+            images += _read(archive, name, architecture)
     return images
 
 
-def _read(archive: Path, name: str = "") -> list[ArchivedImage]:
+def _read(archive: Path, name: str, architecture: str) -> list[ArchivedImage]:
     try:
-        return read_images(archive, name)
+        return read_images(archive, name, architecture)
     except InvalidArchive as error:
         raise LabError(str(error)) from error
 

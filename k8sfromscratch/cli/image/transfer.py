@@ -167,7 +167,7 @@ def _import(
         sent.add(0)
         try:
             with process.stdin as stream:
-                _write(stream, images, layers, sent.add)
+                write_images(stream, images, layers, sent.add)
         except BrokenPipeError:
             pass  # the program's error output contains the reason
         problem = process.stderr.read().decode(errors="replace").strip()
@@ -187,7 +187,7 @@ class _Sent:
         self.on_progress(self.count_bytes, self.total_bytes)
 
 
-def _write(
+def write_images(
     stream: IO[bytes], images: Sequence[ArchivedImage], layers: Sequence[Part], on_read: Callable[[int], object]
 ) -> None:
     """Writes the archive. Calls `on_read` for each portion of a layer."""

@@ -15,6 +15,9 @@ from k8sfromscratch.provisioning.artifacts.images import Image
 from k8sfromscratch.provisioning.artifacts.project import read_project
 from k8sfromscratch.provisioning.artifacts.wheelhouse import NODE_PYTHON, Wheelhouse
 
+OPTIONAL_IMAGES = ("prometheus",)
+"""The images that only clusters with `monitoring` need."""
+
 _LOCK = threading.Lock()
 
 
@@ -31,7 +34,7 @@ def ensure(python: str = NODE_PYTHON, architecture: str = "amd64", *, monitoring
     """Returns the artifacts for machines with this Python version and architecture. The images do not depend on the
     version, because they contain their own Python. With `monitoring`, they include Prometheus.
     """
-    optional = ("prometheus",) if monitoring else ()
+    optional = OPTIONAL_IMAGES if monitoring else ()
     with _LOCK:
         return Artifacts(_ensure_environment(Wheelhouse(python, architecture)), _ensure_images(architecture, optional))
 

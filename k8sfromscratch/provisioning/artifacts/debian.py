@@ -10,6 +10,7 @@ import hashlib
 import http.client
 import lzma
 import os
+import sys
 import tempfile
 import time
 import urllib.request
@@ -19,13 +20,13 @@ from email.utils import parsedate_to_datetime
 from functools import cached_property
 from pathlib import Path
 
-import pysequoia
-
 from k8sfromscratch.provisioning.artifacts.debian_formats import Fields, Index, parse_fields, unpack
 from k8sfromscratch.provisioning.artifacts.project import PACKAGE
 from k8sfromscratch.provisioning.artifacts.tree import Tree
 from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.provisioning.paths import CACHE_DIR
+from k8sfromscratch.provisioning.shell import attempt
+from k8sfromscratch.provisioning.artifacts import signatures
 
 KEYS = PACKAGE / "images" / "keys"
 """Debian's public keys, from its package debian-archive-keyring."""
@@ -92,13 +93,15 @@ def extract(suite: str, architecture: str, packages: Iterable[str]) -> Tree:
 
 def verify_release(signed: bytes, suite: str, url: str) -> Fields:
     """Returns the fields of an InRelease file. Only the signed text is read."""
-    keys = [key for file in sorted(KEYS.glob("*.asc")) for key in pysequoia.Cert.split_file(str(file))]
-    try:
-        fields = parse_fields((pysequoia.verify(signed, lambda _: keys).bytes or b"").decode())
-    except RuntimeError as error:
+    program = [sys.executable, "-m", signatures.__name__, *map(str, sorted(KEYS.glob("*.asc")))]
+    done = attempt(program, stdin=signed.decode("ascii", "ignore"))
+    if done.returncode == signatures.INVALID:
         raise LabError(
             f"{url}/InRelease has no valid signature of Debian: check {MIRROR_VARIABLE}, the proxy and this host's clock"
-        ) from error
+        )
+    if done.returncode != 0:
+        raise LabError(f"cannot check Debian's signature: {done.stderr.strip().rpartition(chr(10))[2]}")
+    fields = parse_fields(done.stdout)
     if fields.get("Codename") != suite:
         raise LabError(f"{url}/InRelease describes {fields.get('Codename')}, not {suite}: use another mirror")
     if "Valid-Until" in fields and parsedate_to_datetime(fields["Valid-Until"]).timestamp() < time.time():

@@ -6,7 +6,7 @@ import shutil
 import signal
 import subprocess
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
@@ -15,23 +15,19 @@ import pytest
 from pyinfra.api import Config, Host, Inventory, State, StringCommand
 from pyinfra.api.exceptions import ConnectError
 
-from tests.e2e.clusters.own import Own, start_machines
-
-pytestmark = pytest.mark.timeout(1200)
+from tests.e2e.clusters.conftest import Clusters, Machines
 
 
 @pytest.fixture(scope="module")
-def own(needs: Callable[..., None], tmp_path_factory: pytest.TempPathFactory) -> Iterator[Own]:
-    needs("systemd-nspawn", "mmdebstrap", "ssh", root=True)
-    with start_machines(tmp_path_factory.mktemp("ssh"), workers=0) as started:
-        yield started
+def own(clusters: Clusters) -> Machines:
+    return clusters.boot(release="trixie")
 
 
 @contextmanager
-def connect(own: Own, *lines: str, **data: Any) -> Iterator[Host]:
+def connect(own: Machines, *lines: str, **data: Any) -> Iterator[Host]:
     """Connects to the alias `machine`. The lines come first in the configuration, and override the others."""
-    file = own.directory / "ssh config"
-    address = own.machines["master-1"]["address"]
+    file = own.directory / "ssh_config"
+    address = own.addresses["master-1"]
     usual = (f"HostName {address}", "User admin", f"UserKnownHostsFile {own.known_hosts}")
     key = () if "ssh_key" in data else (f"IdentityFile {own.key}",)
     file.write_text("\n".join((*lines, "Host *", *usual, *key, "")))
@@ -51,8 +47,8 @@ def run(host: Host, command: str, **arguments: Any) -> str:
     return str(output.stdout)
 
 
-def test_user_port_and_jump_host_come_from_the_configuration(own: Own) -> None:
-    own.as_root("master-1", "/usr/sbin/sshd -p 2222 -oListenAddress=127.0.0.1 -oPidFile=none")
+def test_user_port_and_jump_host_come_from_the_configuration(own: Machines) -> None:
+    own.ssh("master-1", "/usr/sbin/sshd -p 2222 -oListenAddress=127.0.0.1 -oPidFile=none")
     lines = ("Host machine", "HostName 127.0.0.1", "Port 2222", "ProxyJump gateway", "UserKnownHostsFile /dev/null")
     with connect(own, *lines, "RemoteCommand tmux attach", "RequestTTY force", "LocalForward 1 localhost:1") as host:
         assert run(host, "id -un; echo ${SSH_CONNECTION##* }") == "admin\n2222"
@@ -60,23 +56,25 @@ def test_user_port_and_jump_host_come_from_the_configuration(own: Own) -> None:
 
 
 @pytest.mark.parametrize(("value", "remedy"), [("yes", "add it to known_hosts"), ("ask", "connect once with ssh")])
-def test_strict_host_key_checking_rejects_an_unknown_key(own: Own, tmp_path: Path, value: str, remedy: str) -> None:
+def test_strict_host_key_checking_rejects_an_unknown_key(
+    own: Machines, tmp_path: Path, value: str, remedy: str
+) -> None:
     known = f"UserKnownHostsFile {tmp_path}/known"
     with pytest.raises(ConnectError, match=remedy), connect(own, known, f"StrictHostKeyChecking {value}"):
         pass
     assert not (tmp_path / "known").exists()
 
 
-def test_by_default_a_new_host_key_is_stored_and_another_one_is_rejected(own: Own, tmp_path: Path) -> None:
+def test_by_default_a_new_host_key_is_stored_and_another_one_is_rejected(own: Machines, tmp_path: Path) -> None:
     known = tmp_path / "known 100%"
     with connect(own, ssh_known_hosts_file=str(known)):
         name = known.read_text().split()[0]
-    known.write_text(f"{name} {Path(own.key + '.pub').read_text()}")
+    known.write_text(f"{name} {own.key.with_suffix('.pub').read_text()}")
     with pytest.raises(ConnectError, match="remove its old key"), connect(own, ssh_known_hosts_file=str(known)):
         pass
 
 
-def test_an_encrypted_key_works_if_the_agent_holds_it(own: Own, tmp_path: Path) -> None:
+def test_an_encrypted_key_works_if_the_agent_holds_it(own: Machines, tmp_path: Path) -> None:
     key, agent = shutil.copy(own.key, tmp_path / "key"), str(own.directory / "agent")
     subprocess.run(["ssh-keygen", "-q", "-p", "-N", "passphrase", "-f", key], check=True)
     with subprocess.Popen(["ssh-agent", "-D", "-a", agent], stdout=subprocess.PIPE) as process:
@@ -84,7 +82,7 @@ def test_an_encrypted_key_works_if_the_agent_holds_it(own: Own, tmp_path: Path) 
             process.stdout.readline()
             with pytest.raises(ConnectError, match="ssh-add"), connect(own, f"IdentityAgent {agent}", ssh_key=str(key)):
                 pass
-            assert own.run("ssh-add", own.key, SSH_AUTH_SOCK=agent).returncode == 0
+            subprocess.run(["ssh-add", own.key], env={**os.environ, "SSH_AUTH_SOCK": agent}, check=True)
             with connect(own, f"IdentityAgent {agent}", ssh_key=str(key)) as host:
                 assert run(host, "id -un") == "admin"
         finally:
@@ -102,18 +100,18 @@ def test_an_encrypted_key_works_if_the_agent_holds_it(own: Own, tmp_path: Path) 
         (["User root"], {}, "check the user name"),
     ],
 )
-def test_each_failure_has_a_remedy(own: Own, lines: list[str], data: dict[str, str], message: str) -> None:
+def test_each_failure_has_a_remedy(own: Machines, lines: list[str], data: dict[str, str], message: str) -> None:
     with pytest.raises(ConnectError, match=message), connect(own, *lines, **data):
         pass
 
 
-def test_a_user_without_a_shell_is_reported(own: Own) -> None:
-    own.as_root("master-1", "useradd --shell /usr/sbin/nologin locked; cp /etc/ssh/keys/admin /etc/ssh/keys/locked")
+def test_a_user_without_a_shell_is_reported(own: Machines) -> None:
+    own.ssh("master-1", "useradd --shell /usr/sbin/nologin locked; cp /etc/ssh/keys/admin /etc/ssh/keys/locked")
     with pytest.raises(ConnectError, match=r"runs no commands .*not available"), connect(own, "User locked"):
         pass
 
 
-def test_files_input_exit_codes_and_time_limits(own: Own) -> None:
+def test_files_input_exit_codes_and_time_limits(own: Machines) -> None:
     content, received = os.urandom(3_000_000), io.BytesIO()
     with connect(own) as host:
         assert host.put_file(io.BytesIO(content), "/root/a file", _sudo=True)
@@ -126,13 +124,13 @@ def test_files_input_exit_codes_and_time_limits(own: Own) -> None:
         assert not host.run_shell_command(StringCommand("kill $(pgrep -u admin sshd); sleep 600"))[0]
 
 
-def test_the_connection_ends_if_the_deployment_is_killed(own: Own, tmp_path: Path) -> None:
+def test_the_connection_ends_if_the_deployment_is_killed(own: Machines, tmp_path: Path) -> None:
     """The lock on a machine lasts as long as the connection."""
-    own.as_root("master-1", "useradd killed; cp /etc/ssh/keys/admin /etc/ssh/keys/killed")
-    data = {"ssh_user": "killed", "ssh_key": own.key, "ssh_known_hosts_file": own.known_hosts}
-    (tmp_path / "inventory.py").write_text(f"all = [('@own/{own.machines['master-1']['address']}', {data})]")
+    own.ssh("master-1", "useradd killed; cp /etc/ssh/keys/admin /etc/ssh/keys/killed")
+    data = {"ssh_user": "killed", "ssh_key": str(own.key), "ssh_known_hosts_file": str(own.known_hosts)}
+    (tmp_path / "inventory.py").write_text(f"all = [('@own/{own.addresses['master-1']}', {data})]")
     words = [sys.executable, "-m", "pyinfra", tmp_path / "inventory.py", "exec", "--", "sleep 601"]
     with subprocess.Popen(words, stderr=subprocess.DEVNULL) as process:
-        own.as_root("master-1", "timeout 300 sh -c 'until pgrep -u killed -x sleep; do sleep 0.2; done'")
+        own.ssh("master-1", "timeout 120 sh -c 'until pgrep -u killed -x sleep; do sleep 0.2; done'")
         process.send_signal(signal.SIGKILL)
-    own.as_root("master-1", "timeout 300 sh -c 'while pgrep -u killed sshd; do sleep 0.2; done'")
+    own.ssh("master-1", "timeout 120 sh -c 'while pgrep -u killed sshd; do sleep 0.2; done'")

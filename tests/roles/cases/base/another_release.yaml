@@ -13,6 +13,7 @@ facts:
   InstalledRelease: {}
 operations:
   - System packages:
+      - finish an interrupted dpkg
       - apt-get update
       - install python3.13 libstdc++6 ca-certificates iproute2 nftables iptables conntrack procps
   - Kernel settings, users, the probe:

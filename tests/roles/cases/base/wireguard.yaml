@@ -14,6 +14,7 @@ facts:
   InstalledRelease: {current: d1 p1}
 operations:
   - System packages:
+      - finish an interrupted dpkg
       - apt-get update
       - install wireguard-tools
   - Load modules, apply settings:

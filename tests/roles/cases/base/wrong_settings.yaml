@@ -12,6 +12,7 @@ facts:
   InstalledRelease: {current: d1 p1}
 operations:
   - System packages:
+      - finish an interrupted dpkg
       - apt-get update
       - install conntrack
   - Kernel settings, users, the probe:

@@ -8,6 +8,7 @@ facts:
   CommandSucceeds: {all: false}
 operations:
   - The registry's package:
+      - finish an interrupted dpkg
       - apt-get update
       - install docker-registry
   - The registry's configuration:

@@ -10,6 +10,7 @@ facts:
   DockerImages: {}
 operations:
   - The runtime's packages:
+      - finish an interrupted dpkg
       - apt-get update
       - install docker.io
   - Docker's configuration:

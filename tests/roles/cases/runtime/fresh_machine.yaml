@@ -9,6 +9,7 @@ facts:
   CommandSucceeds: {ctr version: false}
 operations:
   - The runtime's packages:
+      - finish an interrupted dpkg
       - apt-get update
       - install containerd runc containernetworking-plugins
   - containerd's configuration:
