@@ -111,7 +111,7 @@ nightly: clients ## run the end-to-end tests on virtual machines, or continue an
 	@$(BIN)/python -m tests.runners.nightly
 
 soak: clients console ## run all other long tests, or continue an interrupted run; report in .soak
-	@tools/system-packages $(TEST_PACKAGES) patchelf
+	@tools/system-packages $(TEST_PACKAGES) patchelf qemu-user-static
 	@$(BIN)/python -m tests.runners.soak
 
 conformance: venv ## run upstream's conformance suite on the lab: make conformance E2E_TEST=path/of/e2e.test

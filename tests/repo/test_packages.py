@@ -40,6 +40,7 @@ PACKAGES = {
     "nginx": "nginx",
     "openssl": "openssl",
     "patch": "patch",
+    "qemu-aarch64-static": "qemu-user-static",
     "qemu-img": "qemu-utils",
     "qemu-system-x86_64": "qemu-system-x86",
     "ssh": "openssh-client",
@@ -89,6 +90,7 @@ def installed(target: str) -> set[str]:
 def test_make_installs_what_the_tests_need() -> None:
     e2e = installed("e2e") & installed("soak")
     packages = {"e2e/lab": e2e & installed("nightly"), "e2e/vm": installed("nightly")}
+    packages["e2e/clusters"] = installed("soak")
     missing = []
     for file in (ROOT / "tests").rglob("*.py"):
         if "needs(" in (source := file.read_text()):

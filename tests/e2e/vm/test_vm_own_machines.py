@@ -146,12 +146,9 @@ def test_a_second_run_changes_nothing(own: Own) -> None:
     assert (changed_, failed, unchanged) == ("-", "-", ran)
 
 
-def test_no_uploaded_file_is_readable_for_others(own: Own) -> None:
+def test_no_uploaded_file_remains(own: Own) -> None:
     assert own.ssh("master-1", "true", user="root").returncode != 0, "root has no way in"
-    seen = own.ssh(
-        "master-1", "stat -c %a .k8sfromscratch-uploads; ls -A .k8sfromscratch-uploads; ls /tmp | grep pyinfra; true"
-    ).stdout.split()
-    assert seen == ["700"]
+    assert own.ssh("master-1", "ls -A . /tmp /var/tmp | grep -E 'pyinfra|k8sfromscratch|[.]tar'").stdout == ""
 
 
 def test_an_unreachable_host_is_reported_with_the_reason_and_the_others_finish(own: Own) -> None:

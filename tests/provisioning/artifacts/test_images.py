@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.lab import node_image
+from k8sfromscratch.provisioning.artifacts.bytecode import compile_files, unpack_python
 from k8sfromscratch.provisioning.artifacts.debian import Archive
 from k8sfromscratch.provisioning.artifacts.images import RECIPES, build_base, load_recipe
 from k8sfromscratch.provisioning.errors import CommandFailed, MissingTool, SpecError
@@ -94,3 +95,10 @@ def test_a_build_that_ends_early_leaves_no_mounts(
     finally:
         if (root / "dev").is_mount():
             subprocess.run(["umount", root / "dev"], check=True)
+
+
+def test_debians_python_compiles_on_this_host(needs: Callable[..., None], tmp_path: Path) -> None:
+    needs("dpkg")
+    (tmp_path / "a.py").write_text("type Pair = tuple[int, int]\n")
+    compile_files(unpack_python("3.13"), tmp_path, [tmp_path / "a.py"])
+    assert b"/a.py" in (tmp_path / "__pycache__" / "a.cpython-313.pyc").read_bytes()
