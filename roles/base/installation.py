@@ -4,7 +4,6 @@ from collections.abc import Generator, Mapping, Sequence
 from typing import Any
 
 from pyinfra.api import FileUploadCommand, operation
-from pyinfra.context import host
 from pyinfra.facts.deb import DebPackages
 from pyinfra.operations import apt
 
@@ -12,8 +11,8 @@ from k8sfromscratch.provisioning.artifacts.bundle import BundledSystem
 from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.roles.lib.artifacts import find_bundled
 from k8sfromscratch.roles.lib.commands import PUBLIC, File, Steps
-from k8sfromscratch.roles.lib.read_ahead import read_fact, reads
 from k8sfromscratch.roles.lib.plan import announce
+from k8sfromscratch.roles.lib.read_ahead import read_fact, reads
 from k8sfromscratch.roles.lib.remote import build_failure
 
 APT_LOCK_S = 120

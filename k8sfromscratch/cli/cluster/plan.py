@@ -19,6 +19,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--diff", action="store_true", help="show the changed lines of files, without secrets")
     parser.add_argument("--prune", action="store_true", help="show what `apply --prune` would do")
     selection.add_limit(parser)
+    selection.add_bundle(parser)
     parser.add_argument("--exit-code", action="store_true", help=f"exit with {HAS_CHANGES} if there are changes")
     selection.add_json(parser)
 
@@ -44,11 +45,12 @@ def _run_dry(cluster: selection.ManagedCluster, arguments: argparse.Namespace) -
     """Raises LabError if pyinfra ends without a plan."""
     from k8sfromscratch.lab.deployment.events import build_fatal_event
 
+    bundle = selection.read_bundle(arguments, cluster)
     pyinfra = cluster.build_pyinfra(limit=arguments.limit, options=["--dry", "--yes", *["--diff"] * arguments.diff])
     with tempfile.TemporaryDirectory(prefix="kfs-plan-") as directory:
         file = Path(directory, "plan.json")
         done = subprocess.run(
-            pyinfra.build_command([selection.DEPLOY], {"plan_file": file, "prune": arguments.prune}),
+            pyinfra.build_command([selection.DEPLOY], {"plan_file": file, "prune": arguments.prune, **bundle}),
             cwd=pyinfra.cwd,
             env=pyinfra.build_environment() | {"TMPDIR": directory},
             stdin=subprocess.DEVNULL,

@@ -20,13 +20,13 @@ from email.utils import parsedate_to_datetime
 from functools import cached_property
 from pathlib import Path
 
+from k8sfromscratch.provisioning.artifacts import signatures
 from k8sfromscratch.provisioning.artifacts.debian_formats import Fields, Index, parse_fields, unpack
 from k8sfromscratch.provisioning.artifacts.project import PACKAGE
 from k8sfromscratch.provisioning.artifacts.tree import Tree
 from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.provisioning.paths import CACHE_DIR
 from k8sfromscratch.provisioning.shell import attempt
-from k8sfromscratch.provisioning.artifacts import signatures
 
 KEYS = PACKAGE / "images" / "keys"
 """Debian's public keys, from its package debian-archive-keyring."""
