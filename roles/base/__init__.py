@@ -17,7 +17,6 @@ from k8sfromscratch.roles.lib.commands import PUBLIC, File
 from k8sfromscratch.roles.lib.facts import MissingModules, MissingUsers
 from k8sfromscratch.roles.lib.files import files
 from k8sfromscratch.roles.lib.plan import announce
-from k8sfromscratch.roles.lib.read_ahead import read_fact, reads
 from k8sfromscratch.roles.lib.role import role, select_defaults
 from k8sfromscratch.roles.lib.services import PROBE
 

@@ -3,6 +3,7 @@ cases for the role.
 """
 
 import io
+import socket
 import subprocess
 from collections.abc import Callable
 from dataclasses import replace
@@ -21,6 +22,7 @@ from k8sfromscratch.roles import preflight
 from k8sfromscratch.roles.base import MODULES, PACKAGES, SYSCTLS
 from k8sfromscratch.roles.lib.component import component_unit
 from k8sfromscratch.roles.preflight import installation
+from k8sfromscratch.roles.preflight.firewall import build_command
 from k8sfromscratch.roles.preflight.installation import ReadInstallation
 from k8sfromscratch.roles.preflight.machine_facts import MachineFacts, ReadMachineFacts, parse
 from k8sfromscratch.roles.preflight.requirements import Requirements, find_unmet_requirements
@@ -260,3 +262,11 @@ def test_all_hosts_are_in_one_table() -> None:
         ["worker-1", "swap", "is", "on"],
         ["no", "apt"],
     ]
+
+
+def test_a_port_that_refuses_or_accepts_connections_is_not_blocked() -> None:
+    """tests/e2e/clusters/test_hardened_machines.py has a firewall that blocks one."""
+    with socket.create_server(("127.0.0.1", 0)) as server, socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        command = build_command("127.0.0.1", [server.getsockname()[1], closed.getsockname()[1]], 120)
+        assert subprocess.run(["sh", "-c", command], capture_output=True, text=True, check=True).stdout == ""

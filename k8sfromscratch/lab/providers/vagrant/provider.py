@@ -56,7 +56,6 @@ class VagrantProvider(Provider):
             "ssh_key": str(machine.key),
             "ssh_known_hosts_file": str(machine.known_hosts),
             "ssh_strict_host_key_checking": "accept-new",
-            "ssh_look_for_keys": False,
             "node_name": machine.name,
             "node_address": str(self.spec.machine(machine.name).address),
             "_sudo": True,
