@@ -18,7 +18,7 @@ from typing import Any
 
 from gevent.lock import Semaphore
 from pyinfra import logger
-from pyinfra.api import QuoteString, StringCommand
+from pyinfra.api.command import QuoteString, StringCommand
 from pyinfra.api.exceptions import ConnectError, InventoryError
 from pyinfra.api.util import get_file_io
 from pyinfra.connectors.base import BaseConnector

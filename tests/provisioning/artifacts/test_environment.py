@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.provisioning.artifacts import environment, wheelhouse
+from k8sfromscratch.provisioning.artifacts import bytecode, environment, wheelhouse
 from k8sfromscratch.provisioning.artifacts.project import HOST_ONLY, Project, read_project
 from k8sfromscratch.provisioning.artifacts.wheelhouse import Wheelhouse
 
@@ -65,7 +65,7 @@ def test_only_changed_files_are_compiled_again(cache: Path, monkeypatch: pytest.
     files = {"p/a.py": b"x = 1\n", "p/b.py": b"x = 2\n", "p/removed.py": b""}
     first = environment.ensure(Wheelhouse(THIS), Project(files))
     compiled: list[str] = []
-    compile_files = environment.compile_files
+    compile_files = bytecode.compile_files
 
     def record(compiler: str, root: Path, sources: list[Path]) -> None:
         compiled.extend(source.name for source in sources)
