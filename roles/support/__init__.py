@@ -121,7 +121,7 @@ def _collect(file: Path, logs: str) -> None:
                 tar.addfile(entry, io.BytesIO(content))
     for problem in problems:
         notify(redact(problem, spellings))
-    notify(f"Wrote {file}. It contains names and addresses, but no keys, tokens or values of Secrets.")
+    notify(f"Wrote {file}. It contains names and addresses: read it before you publish it.")
 
 
 def _list_keys() -> list[bytes]:

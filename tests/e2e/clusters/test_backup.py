@@ -272,6 +272,7 @@ def test_backup_takeover_report_and_restores(clusters: Clusters, tmp_path: Path,
     cluster = clusters.own(machines, masters=[machines.listed("master-1")])
     create_cluster(cluster, guide)
     process = find_process(cluster, 90000)
+    restore_on_the_same_machines(cluster, guide)
     schedule_backups(cluster, guide, machines, tmp_path)
     check_report(cluster, report, "support report", "report.tar.gz", is_healthy=True)
     take_over(cluster, tmp_path)
@@ -279,7 +280,6 @@ def test_backup_takeover_report_and_restores(clusters: Clusters, tmp_path: Path,
     cluster.ssh("master-1", "systemctl stop kube-apiserver etcd")
     check_report(cluster, report, "pyinfra", "plain-report.tar.gz", is_healthy=False)
     cluster.apply()
-    restore_on_the_same_machines(cluster, guide)
     restore_on_three_masters(cluster, machines)
     restore_without_quorum_and_state(cluster, machines, tmp_path)
     assert find_process(cluster, 90000) == process, "a pod of the backup keeps running through all restores"
