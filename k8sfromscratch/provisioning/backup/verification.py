@@ -55,23 +55,28 @@ async def read_contents(backup: Backup) -> Contents:
             raise LabError(f"{ENCRYPTION} of the backup cannot be used: {error}") from error
         try:
             await server.start()
-            return await _count(server, storage)
+            return await _count(server, storage, backup.revision)
         finally:
             await server.stop()
     finally:
         await storage.close()
 
 
-async def _count(server: ApiServer, storage: Storage) -> Contents:
-    caches = {served.stored.group_resource: served.cache for served in server.catalog if served.custom is None}
-    objects = {resource: len(cache) for resource, cache in caches.items()}
-    # Reading custom resources through the API could need the cluster's conversion webhooks.
+async def _count(server: ApiServer, storage: Storage, revision: int) -> Contents:
+    """Counts at the snapshot's revision, because the apiserver has since created the default objects that it missed.
+    Reading custom resources through the API could need the cluster's conversion webhooks.
+    """
+    built_in = {served.stored.group_resource: served for served in server.catalog if served.custom is None}
+    directories = {resource: served.directory for resource, served in built_in.items()}
     for entry in server.catalog.caches[DEFINITIONS].entries(None):
         spec = spec_of(entry.shared())
-        prefix = ROOT + f"{spec['group']}/{spec['names']['plural']}".encode()
-        found = await storage.range(RangeOp(prefix + b"/", prefix + b"0", count_only=True))
-        objects[f"{spec['names']['plural']}.{spec['group']}"] = found.count
-    return Contents(
-        {resource: count for resource, count in sorted(objects.items()) if count},
-        sorted(f"{resource} {key}" for resource, cache in caches.items() for key in cache.unreadable),
-    )
+        directories[f"{spec['names']['plural']}.{spec['group']}"] = f"{spec['group']}/{spec['names']['plural']}"
+    objects = {}
+    for resource, directory in sorted(directories.items()):
+        prefix = ROOT + directory.encode()
+        if count := (
+            await storage.range(RangeOp(prefix + b"/", prefix + b"0", revision=revision, count_only=True))
+        ).count:
+            objects[resource] = count
+    unreadable = (f"{resource} {key}" for resource, served in built_in.items() for key in served.cache.unreadable)
+    return Contents(objects, sorted(unreadable))

@@ -17,6 +17,7 @@ from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.components.backup import archive
 from k8sfromscratch.components.backup.app import back_up
 from k8sfromscratch.components.backup.config import BackupFlags
+from k8sfromscratch.core.etcd.mvcc.types import DeleteOp
 from k8sfromscratch.core.lifecycle.keys import KeySet, format_key_set
 from k8sfromscratch.core.lifecycle.restored_keys import IDENTITY
 from k8sfromscratch.storage.remote import RemoteStorage
@@ -61,6 +62,7 @@ async def fill(endpoint: str, encryption: Path) -> None:
             await create(client, f"{default}/pods", f"on-{node}", spec=spec)
     finally:
         await server.stop()
+        await storage.txn([], [DeleteOp(b"/registry/priorityclasses/", b"/registry/priorityclasses0")])
         await storage.close()
 
 

@@ -41,6 +41,7 @@ def test_verify_reports_the_objects(source: Source, capsys: pytest.CaptureFixtur
     report = json.loads(capsys.readouterr().out)
     assert (report["cluster"], report["has_cluster_file"], report["unreadable"]) == ("shop", True, [])
     assert [report["objects"][name] for name in ("pods", "nodes", "secrets")] == [2, 2, 1]
+    assert "priorityclasses.scheduling.k8s.io" not in report["objects"], "each new apiserver creates them"
     assert source.backup.stat().st_mode & 0o777 == 0o600
 
 
