@@ -1,5 +1,6 @@
 """Backups without machines: the file, its retention, `backup verify`, and the restored databases."""
 
+import asyncio
 import base64
 import gzip
 import json
@@ -14,7 +15,12 @@ import pytest
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
+from k8sfromscratch.api.errors import ApiError
+from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.cli.main import main
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.tls import pki
+from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.components.backup import archive, etcd_tool
 from k8sfromscratch.components.backup.__main__ import main as back_up_now
 from k8sfromscratch.components.backup.app import back_up
@@ -25,6 +31,7 @@ from k8sfromscratch.provisioning.backup.restored_data import build_members
 from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.roles.support import cluster_state
 from k8sfromscratch.storage.disk.lmdb_backend import read_identity
+from k8sfromscratch.storage.remote import RemoteStorage
 from tests.provisioning.backup.conftest import ENCRYPTION, PASSWORD, Source
 from tests.support.programs.etcd_process import EtcdProcess
 
@@ -134,6 +141,22 @@ def list_keys(etcd: EtcdProcess) -> list[bytes]:
     return [kv.key for kv in etcd.call("KV/Range", request, m.RangeResponse).kvs]
 
 
+async def watch_pods(etcd: EtcdProcess, revision: int) -> dict:
+    """Returns the first object that a client from before the restore receives."""
+    storage = RemoteStorage([etcd.endpoint])
+    server = embedded(storage, Env(), signing_key=pki.make_key(), advertises=False)
+    await server.start()
+    try:
+        async for event in server.loopback.watch(PODS, resource_version=str(revision)):
+            return event.object
+        return {}
+    except ApiError as error:
+        return {"code": error.code}
+    finally:
+        await server.stop()
+        await storage.close()
+
+
 def test_restored_members_have_a_raised_and_compacted_revision(source: Source, tmp_path: Path) -> None:
     with open_backup(source.backup, str(source.identity)) as backup:
         urls = {"new": "http://127.0.0.1:2380"}
@@ -145,6 +168,7 @@ def test_restored_members_have_a_raised_and_compacted_revision(source: Source, t
         assert header.revision == data.revision + 1 == backup.revision + 10**14 + 1
         code, text = etcd.refusal("KV/Range", m.RangeRequest(key=b"a", revision=backup.revision + 5), m.RangeResponse)
         assert code == grpc.StatusCode.OUT_OF_RANGE and "compacted" in text
+        assert asyncio.run(watch_pods(etcd, backup.revision + 5))["code"] == 410
         lost = {key for key in set(list_keys(source.etcd)) - set(list_keys(etcd)) if b"masterleases" not in key}
         assert lost == {b"/registry/minions/worker-1", b"/registry/pods/default/on-worker-1"}
 
