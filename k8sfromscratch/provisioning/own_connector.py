@@ -123,6 +123,10 @@ class OwnConnector(BaseConnector):
             reason = unreachable[self.host.name] = f"{destination}: {explain_ssh_error(str(error))}"
             raise ConnectError(reason) from error
 
+    def relay(self, port: int, client: Any) -> None:
+        """Connects a socket to a port of the machine (`port_forward`)."""
+        self._connection.relay(port, client)
+
     def disconnect(self) -> None:
         if hasattr(self, "_connection"):
             self._connection.close()
