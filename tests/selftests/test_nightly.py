@@ -413,4 +413,6 @@ def test_systemd_accepts_the_units(needs: Callable[..., None], tmp_path: Path) -
 def test_an_unknown_group_is_an_error_that_lists_the_known_ones(capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit):
         soak.main(["--group", "everything"])
-    assert "'masters', 'docker', 'native', 'containerd2', 'dual', 'ipv6', 'killed'" in capsys.readouterr().err
+    assert (
+        "'masters', 'docker', 'native', 'containerd2', 'dual', 'ipv6', 'trixie', 'in-docker'" in capsys.readouterr().err
+    )
