@@ -120,10 +120,27 @@ def read_identity(data: Path) -> tuple[int, int] | None:
         return None
 
 
+def is_blank(data: Path) -> bool:
+    """Returns whether the database has neither an identity nor a value, because its first start was interrupted."""
+    import lmdb
+
+    try:
+        with (
+            lmdb.open(str(data / "db/data.mdb"), subdir=False, readonly=True, lock=False, max_dbs=4) as database,
+            database.begin() as transaction,
+        ):
+            tables = (database.open_db(name, transaction, create=False) for name, _ in list(transaction.cursor()))
+            return not any(transaction.stat(table)["entries"] for table in tables)
+    except lmdb.Error:
+        return False
+
+
 def describe(client: Client, data: Path) -> Iterator[str]:
     own = client.find_status()
     if identity := own or read_identity(data):
         yield f"etcd_identity={identity[0]:x} {identity[1]:x}"
+    elif is_blank(data):
+        yield "etcd_blank=yes"
     if own is None:
         return
     try:

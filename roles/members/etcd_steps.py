@@ -52,9 +52,9 @@ def converge(masters: Masters, *, with_removals: bool) -> None:
                 f"the etcd member {step.name} does not stay healthy: check that the masters reach each other's ports"
                 " 2379 and 2380, and read `journalctl --unit etcd` on them"
             )
-        _perform(masters, topology, step)
+        _perform(masters, topology, step, is_last=len(steps) == 1)
         masters.report(step)
-        if steps == (step,) and step.action is Action.FOUND:
+        if len(steps) == 1 and step.action is Action.FOUND:
             return  # the apiserver loads while the only member starts
 
 
@@ -75,7 +75,7 @@ def _wait_for_plan(masters: Masters, with_removals: bool) -> tuple[Topology, tup
         time.sleep(POLL_S)
 
 
-def _perform(masters: Masters, topology: Topology, step: Step) -> None:
+def _perform(masters: Masters, topology: Topology, step: Step, *, is_last: bool) -> None:
     member = f"{step.member_id:x}"
     if step.action is Action.LEAD:
         assert topology.etcd is not None
@@ -89,7 +89,10 @@ def _perform(masters: Masters, topology: Topology, step: Step) -> None:
     own = f"{step.name}={build_peer_url(step.address)}"
     match step.action:
         case Action.FOUND:
-            masters.start(machine, {"ETCD_INITIAL_CLUSTER_STATE": "new", "ETCD_INITIAL_CLUSTER": own}, waits=False)
+            # A member that is still loading has no data, so the next observation would create the cluster again.
+            masters.start(
+                machine, {"ETCD_INITIAL_CLUSTER_STATE": "new", "ETCD_INITIAL_CLUSTER": own}, waits=not is_last
+            )
         case Action.JOIN:
             others = masters.ask(_select_voter(topology, step), "add", step.address).strip()
             masters.start(machine, {"ETCD_INITIAL_CLUSTER": f"{own},{others}"}, waits=True)

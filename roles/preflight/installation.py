@@ -145,7 +145,7 @@ def parse(lines: Sequence[str]) -> Installation:
         node_name=flags.get(("flanneld", "node-name")) or flags.get(("kube-proxy", "hostname-override"), ""),
         node_ips=frozenset(ip for ip in ips if ip),
         has_joined=bool(plugin) and ("overlay" if "flanneld" in units else "network") in values,
-        has_etcd_data="etcd_data" in values,
+        has_etcd_data="etcd_data" in values and "etcd_blank" not in values,
         etcd_data=etcd_data,
         is_etcd_started="etcd_started" in values,
         etcd=etcd,

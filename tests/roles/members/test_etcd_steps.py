@@ -23,6 +23,7 @@ from k8sfromscratch.roles.lib.etcd_members import parse_status
 from k8sfromscratch.roles.lib.files import render
 from k8sfromscratch.roles.lib.member_program import Client
 from k8sfromscratch.roles.members.etcd_steps import converge
+from k8sfromscratch.storage.disk.lmdb_backend import Identity, LmdbBackend
 from tests.support.programs.etcd_cluster import until
 
 NETWORK = f"127.{64 + os.getpid() // 256 % 128}.{os.getpid() % 256}"
@@ -113,8 +114,6 @@ class Processes:
         box = self.boxes[machine.name]
         if waits:
             member_program.run(self.connect(box), box.data, ["wait", str(box.process.pid)])
-        else:
-            until(lambda: member_program.read_identity(box.data), "the member's data")
         self._end("start")
 
     def discard(self, machine: Machine) -> None:
@@ -209,3 +208,24 @@ def test_masters_join_are_replaced_move_and_leave(masters: Processes) -> None:
     ]
     assert masters.deploy() == ["discard", *JOIN]
     assert 2 in masters.connect(masters.boxes[leader]).call("KV/Range", KEY), "the response contains the key"
+
+
+def test_a_new_cluster_is_created_once(masters: Processes) -> None:
+    masters.add(1, 2)
+    masters.survivors = 100
+    converge(masters, with_removals=False)
+    assert masters.effects == ["start", "add", "start", "promote"]
+
+
+def test_an_interrupted_first_start_leaves_no_data(masters: Processes) -> None:
+    masters.add(1)
+    box = masters.boxes["m1"]
+    box.data.mkdir()
+    LmdbBackend(box.data / "db", 1 << 20).close()
+    assert list(member_program.describe(masters.connect(box), box.data)) == ["etcd_blank=yes"]
+    backend = LmdbBackend(box.data / "db", 1 << 20)
+    backend.identify(Identity(10, 11))
+    backend.close()
+    assert list(member_program.describe(masters.connect(box), box.data)) == ["etcd_identity=a b"]
+    (box.data / "db/data.mdb").write_bytes(b"damaged" * 4096)
+    assert not member_program.is_blank(box.data)
