@@ -6,6 +6,7 @@ writes the control host's keys to the masters. Before that, its preflight replac
 
 from pyinfra import logger
 from pyinfra.api import Host
+from pyinfra.context import ctx_host
 
 from k8sfromscratch.core.lifecycle.keys import KeySet, format_key_set, is_outdated, parse_key_set
 from k8sfromscratch.roles.lib.commands import File
@@ -41,6 +42,7 @@ def take_newer_keys(master: Host) -> None:
     if own and other and is_outdated(own, other):
         replace_keys(directory, other)
         reason = f"{master.data.node_name} has newer keys"
-        announce("update", directory, reason, machine=THIS_HOST)
+        with ctx_host.use(master):  # the preflight reads the machines outside of any host's context
+            announce("update", directory, reason, machine=THIS_HOST)
         if not is_dry_run():
             logger.info(f"{reason}: {directory} now contains them")
