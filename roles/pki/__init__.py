@@ -6,7 +6,7 @@ Each deployment checks them, and copies them to the machines that need them.
 the directory `pki_directory` of the inventory's data. It does not change other files, so machines only see real
 changes. Only root can read the CAs' private keys on the masters (`copies`), and workers never get them. The controller
 manager reads that of `signer-ca` to sign approved certificate requests, and the apiserver accepts its certificates from
-clients and kubelets. Other roles call `certificate` and `kubeconfig`. During a rotation (`rotate`), the CA files contain
+clients and kubelets. Other roles call `certificate` and `kubeconfig`. During a rotation, the CA files contain
 the old and the new CA. The preflight has checked before that the directory belongs to these machines.
 """
 

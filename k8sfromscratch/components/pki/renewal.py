@@ -173,7 +173,7 @@ def _read_key(file: Path) -> pki.PrivateKey:
 async def _request(client: Client, held: x509.Certificate, key: pki.PrivateKey) -> x509.Certificate:
     """The masters use the request only as a proof that this machine has the key."""
     proof = pki.request_pem(pki.Spec("renewal"), key)
-    request = {
+    request: Object = {
         "apiVersion": CERTIFICATE_SIGNING_REQUESTS.api_version,
         "kind": CERTIFICATE_SIGNING_REQUESTS.kind,
         "metadata": {"generateName": "renewal-", "annotations": {renewal.HELD: pki.certificate_pem(held).decode()}},

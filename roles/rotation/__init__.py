@@ -1,4 +1,4 @@
-"""Deploy that performs one stage of a rotation: `pyinfra INVENTORY k8sfromscratch.roles.pki.rotate.rotate`.
+"""Deploy that performs one stage of a rotation: `pyinfra INVENTORY k8sfromscratch.roles.rotation.rotate`.
 
     an ordinary deployment of the stored stage ─► wait for its conditions ─► store the next stage, masters first
 
