@@ -20,7 +20,8 @@ import jwt
 from cryptography import x509
 
 from k8sfromscratch.api.errors import ApiError, Conflict, NotFound
-from k8sfromscratch.api.objects import Object, is_deleting, key_of, spec_of, status_of
+from k8sfromscratch.api.objects import Object, is_deleting, key_of, spec_of
+from k8sfromscratch.api.pods.spec import is_terminal
 from k8sfromscratch.api.registry import CONFIG_MAPS, NAMESPACES, NODES, PODS, SECRETS, SERVICE_ACCOUNTS
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.kubeconfig import client_from_kubeconfig
@@ -147,7 +148,7 @@ def find_old_volumes(pods: list[Object], root: Path, expected: Expectation) -> l
     """Names the pods whose volumes lack the new CA or a new token. A volume that does not exist yet will have both."""
     obstacles = []
     for pod in pods:
-        if is_deleting(pod) or status_of(pod).get("phase") in ("Succeeded", "Failed"):
+        if is_deleting(pod) or is_terminal(pod):
             continue
         for volume, path, is_token in _list_projections(pod):
             try:

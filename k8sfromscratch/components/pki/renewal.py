@@ -19,9 +19,9 @@ from contextlib import asynccontextmanager, suppress
 from datetime import datetime, timedelta
 from pathlib import Path
 
-import yaml
 from cryptography import x509
 
+from k8sfromscratch.api.encoding import yaml_limits
 from k8sfromscratch.api.errors import ApiError, Conflict, NotFound
 from k8sfromscratch.api.objects import Object, annotations_of, spec_of
 from k8sfromscratch.api.registry import CERTIFICATE_SIGNING_REQUESTS, NODES
@@ -166,7 +166,7 @@ def _list_due(
 def _read_key(file: Path) -> pki.PrivateKey:
     if file.suffix == ".crt":
         return pki.parse_key(file.with_suffix(".key").read_bytes(), str(file.with_suffix(".key")))
-    user = yaml.safe_load(file.read_text())["users"][0]["user"]
+    user = yaml_limits.load(file.read_text())["users"][0]["user"]
     return pki.parse_key(base64.b64decode(user["client-key-data"]), str(file))
 
 

@@ -17,6 +17,7 @@ import pytest
 
 from tests.e2e.clusters.conftest import Cluster, Clusters, run
 from tests.e2e.clusters.load import under_load
+from tests.e2e.clusters.waiting import wait_until
 
 MASTERS = [f"master-{number + 1}" for number in range(int(os.environ.get("LAB_MASTERS", "3")))]
 UNITS = "etcd kube-apiserver kube-controller-manager kube-scheduler kubelet kube-proxy flanneld"
@@ -56,9 +57,8 @@ def rotate_until(cluster: Cluster, has_happened: Callable[[], bool], log: Path) 
         ) as process,
     ):
         try:
-            while not has_happened():
-                assert process.poll() is None, log.read_text()
-                time.sleep(0.5)
+            wait_until(lambda: process.poll() is not None or has_happened(), timeout_s=1800)
+            assert has_happened(), log.read_text()
         finally:
             if process.poll() is None:
                 os.killpg(process.pid, signal.SIGKILL)
@@ -104,7 +104,7 @@ def test_all_keys_are_replaced_under_load_although_the_command_is_killed(cluster
         cluster.write(workers=[worker])
         started = "systemctl show --property=InvocationID kube-apiserver"
         before = cluster.ssh("master-1", started)
-        rotate_until(cluster, lambda: time.sleep(3) or cluster.ssh("master-1", started) != before, log)
+        rotate_until(cluster, lambda: cluster.ssh("master-1", started) != before, log)
         rotate_until(cluster, lambda: read_step(cluster) == first_step + 3, log)
         assert json.loads(cluster.kfs("rotate", "--json").stdout)["stage"] is None
         period = load.take()
@@ -132,7 +132,10 @@ def test_all_keys_are_replaced_under_load_although_the_command_is_killed(cluster
     newest = (keys / "ca.key").read_text()
     shutil.rmtree(keys)
     shutil.copytree(old, keys)
-    assert cluster.apply()["changes"] == [] and (keys / "ca.key").read_text() == newest
+    installed = f"{started} && sha256sum /etc/kubernetes/keys.json /etc/kubernetes/pki/*.*"
+    before = cluster.ssh("master-1", installed)
+    cluster.apply()
+    assert cluster.ssh("master-1", installed) == before and (keys / "ca.key").read_text() == newest
 
 
 def test_certificates_renew_themselves(cluster: Cluster) -> None:
@@ -144,7 +147,8 @@ def test_certificates_renew_themselves(cluster: Cluster) -> None:
         with under_load(cluster, "worker-1") as load:
             cluster.write(certificate_lifetime_hours=LIFETIME_S / 3600)
             cluster.apply()
-            time.sleep(LIFETIME_S + 60)
+            expired_s = time.monotonic() + LIFETIME_S + 60
+            wait_until(lambda: time.monotonic() > expired_s, timeout_s=2 * LIFETIME_S)
             assert load.take().failed_requests == []
         cluster.kubectl("get", "nodes", status=1)
         cluster.kfs("kubeconfig", "--path")
