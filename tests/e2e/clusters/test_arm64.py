@@ -68,7 +68,7 @@ def test_images_have_the_same_names_for_both_architectures() -> None:
         ("pause", ["/bin/busybox", "sh", "-nv", "/pause"], "trap"),
         ("prometheus", ["/usr/bin/prometheus", "--version"], "linux/arm64"),
         ("addons", ["/usr/sbin/nginx", "-v"], "nginx version"),
-        ("addons", ["/opt/k8sfromscratch/bin/python", "-m", "k8sfromscratch.components.dns", "--help"], "usage:"),
+        ("addons", ["/opt/k8sfromscratch/bin/python", "-m", "k8sfromscratch.components.dns", "--help"], "Corefile"),
     ],
 )
 def test_the_programs_of_the_images_run(tmp_path: Path, name: str, command: list[str], output: str) -> None:
