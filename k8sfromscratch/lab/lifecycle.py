@@ -31,7 +31,9 @@ def up(provider: Provider, pyinfra: Pyinfra, words: Sequence[str], data: Mapping
         if provider.needs_image_build():
             console.print("This run first builds the image of the machines, which takes some minutes.")
         surplus = spec.surplus(provider.names())
-        outcome = pyinfra.run(words, data, partial(_prepare, provider))
+        outcome = pyinfra.run(
+            words, {**data, "deletes_machines": True} if surplus else data, partial(_prepare, provider)
+        )
         if outcome.status != 0 or pyinfra.has_limit:
             return outcome
         if not data.get("prune"):

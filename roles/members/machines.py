@@ -173,7 +173,9 @@ class Machines:
     def _clean(self, step: Step) -> None:
         formers = self._survey.topology.select(Role.FORMER)
         machine = next(each for each in formers if (each.name, each.address) == (step.name, step.address))
-        if machine.is_read:
+        if host.data.get("deletes_machines"):
+            pass  # the lab deletes it with its disk after this deployment
+        elif machine.is_read:
             with self._connect(step) as found:
                 reset_machine(found, keeps_volumes=True)
         else:
