@@ -361,6 +361,7 @@ def test_the_nightly_run_has_only_virtual_machines() -> None:
 def test_every_group_that_creates_a_lab_removes_it() -> None:
     for group in (*plan("qemu"), *soak.plan()):
         makes = [step for step in group.steps if step.deploys or step.command[-1].endswith(".box")]
+        makes += [step for step in group.steps if step.name == "start Docker"]
         downs = [step for step in group.steps if step.cleans_up]
         assert len(makes) == len(downs)
 
