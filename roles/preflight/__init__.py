@@ -39,15 +39,18 @@ _problems_by_host: dict[str, list[str]] = {}
 @role(
     "Preflight",
     data_defaults=select_defaults(
-        "cni",
-        "swap",
-        "external_etcd",
         "admin_kubeconfig",
+        "api_address",
         "cluster_domain",
+        "cni",
         "dns_address",
+        "external_etcd",
+        "kubelet_flags",
+        "patience",
         "pki_directory",
         "pod_cidr",
         "service_cidr",
+        "swap",
     ),
 )
 def preflight() -> None:
