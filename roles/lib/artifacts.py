@@ -5,9 +5,9 @@ from pathlib import Path
 
 from pyinfra.api import DeployError
 from pyinfra.context import host
-from pyinfra.facts.server import Arch, OsRelease
+from pyinfra.facts.server import Arch, Command, OsRelease
 
-from k8sfromscratch.provisioning.artifacts import build
+from k8sfromscratch.provisioning.artifacts import build, mirror
 from k8sfromscratch.provisioning.artifacts.bundle import Bundle, BundledSystem, open_bundle
 from k8sfromscratch.provisioning.artifacts.wheelhouse import ARCHITECTURES, NODE_PYTHON
 from k8sfromscratch.provisioning.errors import LabError
@@ -52,6 +52,8 @@ def get_artifacts() -> build.Artifacts:
     """Returns the artifacts of the current host, and builds those that the cache lacks. Raises DeployError."""
     if bundled := find_bundled():
         return bundled.get_artifacts(monitoring=is_monitored())
+    if mirror.search_mirror() is None:
+        mirror.offer_sources(host.get_fact(Command, command=f"cat {' '.join(mirror.SOURCES)} 2>/dev/null; true") or "")
     try:
         return build.ensure(PYTHONS.get(get_release(), NODE_PYTHON), get_architecture(), monitoring=is_monitored())
     except (LabError, OSError) as error:

@@ -25,8 +25,9 @@ def find_internals(source: str) -> Iterator[str]:
     used = [module for module in modules if module.startswith("pyinfra")]
     yield from (module for module in used if not PUBLIC.fullmatch(module))
     for node in nodes if used else ():
-        is_private = isinstance(node, ast.Attribute) and re.match("_[a-z]", node.attr) and node.attr not in DOCUMENTED
-        if is_private and ast.unparse(node.value) not in ("self", "cls"):
+        if not isinstance(node, ast.Attribute) or node.attr in DOCUMENTED:
+            continue
+        if re.match("_[a-z]", node.attr) and ast.unparse(node.value) not in ("self", "cls"):
             yield node.attr
 
 

@@ -8,6 +8,7 @@ import pytest
 import yaml
 
 from k8sfromscratch import Cluster
+from k8sfromscratch.embedded.python_api import BlockingCluster
 from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.provisioning.sections.manifests import Source
 from k8sfromscratch.roles.addons import build_removal
@@ -42,7 +43,7 @@ DEFINITION = build("CustomResourceDefinition", "widgets.example.org", "apiextens
 class Site:
     """A cluster, and a directory for the user's files."""
 
-    def __init__(self, cluster: Cluster, directory: Path) -> None:
+    def __init__(self, cluster: BlockingCluster, directory: Path) -> None:
         self.cluster, self.directory, self.api = cluster, directory, Api(Path(cluster.kubeconfig))
         self._count = 0
 

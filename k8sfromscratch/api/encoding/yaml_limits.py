@@ -104,5 +104,7 @@ def load_all(text: str | bytes) -> list[Any]:
 
 def compose(text: str | bytes) -> yaml.Node:
     """Returns the nodes of the only document, which know their lines. It must not be empty. Raises yaml.YAMLError."""
-    node: yaml.Node = yaml.compose(text, Loader=_Loader)
+    node: yaml.Node | None = yaml.compose(text, Loader=_Loader)
+    if node is None:
+        raise yaml.YAMLError("the document is empty")
     return node

@@ -3,13 +3,12 @@
     images/keys/*.asc ─signs─► InRelease ─SHA-256─► Packages.xz ─SHA-256─► NAME.deb
 
 This is the chain of trust that apt uses, so neither the mirror nor the network must be trusted. Security updates are
-included. KFS_DEBIAN_MIRROR selects another mirror, and `http_proxy` applies.
+included. `mirror` selects the mirror, and `http_proxy` applies.
 """
 
 import hashlib
 import http.client
 import lzma
-import os
 import sys
 import tempfile
 import time
@@ -22,6 +21,8 @@ from pathlib import Path
 
 from k8sfromscratch.provisioning.artifacts import signatures
 from k8sfromscratch.provisioning.artifacts.debian_formats import Fields, Index, parse_fields, unpack
+from k8sfromscratch.provisioning.artifacts.mirror import VARIABLE as MIRROR_VARIABLE
+from k8sfromscratch.provisioning.artifacts.mirror import find_mirror
 from k8sfromscratch.provisioning.artifacts.project import PACKAGE
 from k8sfromscratch.provisioning.artifacts.tree import Tree
 from k8sfromscratch.provisioning.errors import LabError
@@ -30,9 +31,6 @@ from k8sfromscratch.provisioning.shell import attempt
 
 KEYS = PACKAGE / "images" / "keys"
 """Debian's public keys, from its package debian-archive-keyring."""
-MIRROR_VARIABLE = "KFS_DEBIAN_MIRROR"
-MIRROR = "http://deb.debian.org/debian"
-"""The security updates are at the same URL with the suffix `-security`."""
 TIMEOUT_S = 60
 ATTEMPTS = 3
 PARALLEL_DOWNLOADS = 4
@@ -45,17 +43,19 @@ class Archive:
 
     def __init__(self, suite: str, architecture: str) -> None:
         self.suite, self.architecture = suite, architecture
-        self._mirror = os.environ.get(MIRROR_VARIABLE, MIRROR).rstrip("/")
 
     @cached_property
     def index(self) -> Index:
         """In this index, the field `Filename` of each package is a complete URL."""
-        return Index(self._read_packages(self._mirror + suffix, self.suite + suffix) for suffix in ("", "-security"))
+        return Index(self._read_packages(url, suite) for url, suite in self._list_suites())
 
     @property
     def sources(self) -> str:
         """The lines of apt's sources.list for this archive."""
-        return "".join(f"deb {self._mirror}{suffix} {self.suite}{suffix} main\n" for suffix in ("", "-security"))
+        return "".join(f"deb {url} {suite} main\n" for url, suite in self._list_suites())
+
+    def _list_suites(self) -> list[tuple[str, str]]:
+        return list(zip(find_mirror(), (self.suite, f"{self.suite}-security"), strict=True))
 
     def list_essential(self) -> list[str]:
         """Returns the packages that every Debian system has, and on which packages need not declare a dependency."""

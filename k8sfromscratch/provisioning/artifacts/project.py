@@ -30,7 +30,7 @@ class Project:
 
 
 def read_project(package: Path = PACKAGE) -> Project:
-    files = {}
+    files: dict[str, bytes] = {}
     for directory, subdirectories, names in os.walk(package):
         left_out = HOST_ONLY if directory == str(package) else ()
         subdirectories[:] = [name for name in subdirectories if name not in left_out and _is_source(name)]

@@ -7,10 +7,12 @@ import urllib.request
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
+from urllib.parse import urlsplit
 
 import pytest
 
 from k8sfromscratch.linux.network_namespaces import entered
+from k8sfromscratch.provisioning.artifacts.mirror import find_mirror
 from k8sfromscratch.provisioning.paths import CACHE_DIR
 from tests.e2e.clusters import prepared
 from tests.e2e.clusters.conftest import NETWORK, Cluster, Clusters, run
@@ -70,7 +72,9 @@ def test_a_cluster_works_through_loopback_and_is_restored_three_times(clusters: 
     cluster.kubectl("rollout", "status", "deployment/web", "--timeout=300s")
     check_published_port(cluster)
     prepared.prepare_and_save(cluster)
-    assert "Address" in prepared.in_database(cluster, "nslookup -type=a deb.debian.org. | tail -n +3")
+    assert "Address" in prepared.in_database(
+        cluster, f"nslookup -type=a {urlsplit(find_mirror().main).hostname}. | tail -n +3"
+    )
     prepared.restore_in_place(cluster)
     prepared.restore_after_destroy(cluster)
     file = prepared.export_and_remove(cluster, tmp_path)

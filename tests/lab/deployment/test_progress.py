@@ -93,7 +93,7 @@ def test_events_pass_the_pipe_completely_and_a_phase_begins_once() -> None:
 
 def test_remedies_match_their_causes() -> None:
     assert "free some space" in find_remedy(["tar: write error: No space left on device"])
-    assert "name servers" in find_remedy(["W: Temporary failure resolving 'deb.debian.org'"])
+    assert "name servers" in find_remedy(["W: Temporary failure resolving 'mirror.example'"])
     assert "run the command again to continue" in find_remedy(["something unheard of"])
 
 

@@ -183,7 +183,7 @@ class DockerProvider(Provider):
             elif started:
                 container.start()
             self._wait_ready(machine)
-        return started
+        return bool(started)
 
     def create(self, machine: Machine, image_name: str, *, is_new: bool) -> None:
         """Creates the container with empty volumes. It has a temporary name until it is complete.
