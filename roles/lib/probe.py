@@ -171,7 +171,7 @@ def watch_crashes(units: list[str], limit: int) -> Callable[[], None]:
 
     before, last_s = count(), time.monotonic()
 
-    def look() -> None:
+    def raise_if_crashed() -> None:
         nonlocal last_s
         if time.monotonic() - last_s > 1:
             last_s = time.monotonic()
@@ -179,7 +179,7 @@ def watch_crashes(units: list[str], limit: int) -> Callable[[], None]:
                 if new - old >= limit:
                     raise Crashed(unit)
 
-    return look
+    return raise_if_crashed
 
 
 def wait(
@@ -187,7 +187,7 @@ def wait(
     until_s: float,
     every_s: float,
     patience: float = 1,
-    look: Callable[[], None] = lambda: None,
+    raise_if_crashed: Callable[[], None] = lambda: None,
 ) -> str | None:
     """Returns None when the check succeeds, or the last problem when the time is over. Creating the check is also
     repeated, because the files that it reads may not exist yet.
@@ -203,7 +203,7 @@ def wait(
             why = f"{type(error).__name__}: {error}"
         if time.monotonic() + every_s > until_s:
             return why
-        look()
+        raise_if_crashed()
         time.sleep(every_s)
 
 
@@ -229,10 +229,16 @@ def main(argv: list[str]) -> int:
     within_s, every_s = float(options.get("--within", 0)), float(options.get("--every", 1))
     until_s = time.monotonic() + within_s
     crashes = int(options.get("--crashes", 0))
-    look = watch_crashes([unit for unit, _ in checks], crashes) if crashes else lambda: None
+    raise_if_crashed = watch_crashes([unit for unit, _ in checks], crashes) if crashes else lambda: None
     for unit, (kind, *arguments) in checks:
         try:
-            why = wait(partial(KINDS[kind], *arguments), until_s, every_s, float(options.get("--patience", 1)), look)
+            why = wait(
+                partial(KINDS[kind], *arguments),
+                until_s,
+                every_s,
+                float(options.get("--patience", 1)),
+                raise_if_crashed,
+            )
             problem = f"is not healthy after {within_s:g} s ({why})"
         except Crashed as crashed:
             unit = why = str(crashed)

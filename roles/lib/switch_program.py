@@ -226,11 +226,15 @@ def switch(units: dict, drop_ins: list, has_code: bool, is_drained: bool, checks
 
 def remove_unit(name: str) -> None:
     if (ROOT / UNITS / name).exists():
-        run("systemctl", "--quiet", "disable", "--now", name)
-        (ROOT / UNITS / name).unlink()
+        paths = [path for path in ((ROOT / UNITS / name).with_suffix(".timer"), ROOT / UNITS / name) if path.exists()]
+        run("systemctl", "--quiet", "disable", "--now", *(path.name for path in paths))
+        for path in paths:
+            path.unlink()
 
 
 def restart(units: list) -> None:
+    """Leaves out the units that a timer starts."""
+    units = [name for name in units if not (ROOT / UNITS / name).with_suffix(".timer").exists()]
     run("sync", "--file-system", str(VENV), str(STATE))
     if units:
         run("systemctl", "--quiet", "--no-reload", "enable", *units)

@@ -13,7 +13,7 @@ from typing import Any
 from pyinfra.api import operation
 from pyinfra.context import host, inventory, state
 
-from k8sfromscratch.core.lifecycle.rollout import check_way_back, describe_effect
+from k8sfromscratch.core.lifecycle.rollout import KUBELET, check_way_back, describe_effect
 from k8sfromscratch.roles.addons import DIRECTORY, SCRIPT
 from k8sfromscratch.roles.lib.artifacts import get_artifacts
 from k8sfromscratch.roles.lib.cluster import masters
@@ -49,9 +49,12 @@ def finish_rollout() -> None:
 
 
 def is_first_installation() -> bool:
-    """Returns whether the current host had none of our services when the role `base` read it, or is restored."""
+    """Returns whether the current host was no node yet when the role `base` read it, or is restored.
+
+    The first nodes need the add-ons' permissions, also after an interrupted installation.
+    """
     installed = host.data.get("installed_code", Installed())
-    return not installed.units or installed.is_restored
+    return KUBELET not in installed.units or installed.is_restored
 
 
 def is_partial_upgrade() -> bool:

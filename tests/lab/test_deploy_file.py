@@ -25,7 +25,7 @@ FULL = OSError(28, "No space left on device", "/var/cache/wheels")
 def test_errors_of_this_host_have_no_traceback(monkeypatch: pytest.MonkeyPatch, error: Exception) -> None:
     """pyinfra prints a traceback for all other exceptions in a deploy file."""
 
-    def fails(_python: str, **_: Any) -> Any:
+    def fails(*_system: str, **_: Any) -> Any:
         raise error
 
     monkeypatch.setattr(artifacts, "ensure", fails)

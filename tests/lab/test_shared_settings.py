@@ -36,7 +36,9 @@ def test_both_kinds_of_cluster_give_the_roles_the_same_data(
     own = OwnMachines.model_validate(
         settings | {"cluster": "kfs", "masters": MASTERS, "directory": str(provider.directory)}
     )
-    assert provider.build_host_data() | {"shares_disk": False} == own.cluster_data()
+    assert provider.build_host_data() | {"shares_disk": False, "bundle": ""} == own.cluster_data() | {
+        "published_api_ports": {}
+    }
     assert expected.items() <= own.cluster_data().items()
 
 

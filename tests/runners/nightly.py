@@ -29,6 +29,7 @@ EMULATED = f"{MACHINE} and not workers"
 """Selects the lab's tests on emulated machines. Python runs 13 times slower there, so that labs have only one worker."""
 
 _OWN = "tests/e2e/vm/test_vm_own_machines.py"
+_DAY_TWO = "tests/e2e/vm/test_vm_day_two.py"
 _BOX = (sys.executable, "-m", "k8sfromscratch.lab.providers.libvirt.box")
 
 
@@ -60,14 +61,14 @@ def plan(driver: str) -> tuple[Group, ...]:
         Group(
             "machines",
             "Virtual machines",
-            (run_pytest("roles, libvirt, Vagrant", 3600, "tests/e2e/vm", f"--ignore={_OWN}"),),
+            (run_pytest("roles, libvirt, Vagrant", 3600, "tests/e2e/vm", f"--ignore={_OWN}", f"--ignore={_DAY_TWO}"),),
         ),
         Group("own-machines", "A cluster on Debian 13 over SSH", (run_pytest("the guide", 3600, _OWN),)),
         Group("libvirt", "A lab on libvirt", run_in_lab(suite, DIRECTORY / "lab", up_s=2400), libvirt),
         Group(
             "day-two",
             "Upgrade, backup and restore on libvirt",
-            (run_pytest("one master", 7200, "tests/e2e/clusters/test_day_two_on_libvirt.py"),),
+            (run_pytest("one master", 7200, _DAY_TWO),),
         ),
         Group(
             "vagrant",

@@ -116,7 +116,7 @@ _SLOW_TESTS = (
     Group(
         "clusters",
         "The commands of kfs cluster",
-        (run_pytest("clusters of their own", 14400, "tests/e2e/clusters", "-m=not vm"),),
+        (run_pytest("clusters of their own", 14400, "tests/e2e/clusters"),),
     ),
     Group(
         "newcomers",

@@ -230,9 +230,7 @@ class _Server:
                         await self._hand_over()
 
     async def _hand_over(self) -> None:
-        """Transfers the leadership before the member stops, as upstream does. Writes then need not wait for an
-        election.
-        """
+        """Transfers the leadership before the member stops, so that writes need not wait for an election."""
         status = self._engine.status()
         others = {
             voter: each.match for voter, each in status.members.items() if voter != status.id and not each.learner

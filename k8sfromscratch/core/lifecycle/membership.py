@@ -95,9 +95,16 @@ def explain_lost_address(topology: Topology) -> str:
     """Returns the problem if a voter's machine no longer has its address. A single one is healthy anyway, but would not
     be with a second voter.
     """
-    for voter in _list_voters(_get_etcd(topology)):
-        holder = find_holder(topology, voter)
-        if holder and holder.own_addresses and voter.address not in holder.own_addresses:
+    voters = _list_voters(_get_etcd(topology))
+    for voter in voters:
+        holder, names = find_holder(topology, voter), topology.holders[voter.id]
+        # A killed MOVE can leave a single voter listening on another address than that of its member.
+        is_half_moved = (
+            len(voters) == 1
+            and any(each.address != voter.address for each in names)
+            and not any(each.role is Role.MASTER and each.address == voter.address for each in names)
+        )
+        if holder and (is_half_moved or (holder.own_addresses and voter.address not in holder.own_addresses)):
             return (
                 f"no master can join etcd, because {holder.name} no longer has the address {voter.address} of its"
                 " member: deploy it as a master with its new address first"

@@ -6,7 +6,7 @@ them. `membership` and `departures` choose the steps.
     etcd, with a quorum ───────► Member ───────────────────┼─► Topology ─► Plan
     an apiserver ──────────────► Node ─────────────────────┘
 
-Nothing records a plan. Each run observes the cluster again, so it continues where a killed run has stopped.
+Nothing records a plan. Each run observes the cluster again, so it continues the work of a killed run.
 """
 
 from dataclasses import dataclass

@@ -18,6 +18,7 @@ from typing import Any
 import orjson
 import pytest
 import yaml
+from jinja2 import Template
 
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.errors import StartError
@@ -50,10 +51,9 @@ SPEC = PkiSpec.model_validate(
 
 def write_configuration(directory: Path) -> None:
     ensure(directory, SPEC, datetime.now(UTC))
-    template = (ROOT / "templates/encryption.yaml.j2").read_text()
-    (directory / "encryption.yaml").write_text(
-        template.replace("{{ key }}", (directory / "encryption.secret").read_text().strip())
-    )
+    keys = [("key1", (directory / "encryption.secret").read_text().strip())]
+    template = Template((ROOT / "templates/encryption.yaml.j2").read_text())
+    (directory / "encryption.yaml").write_text(template.render(keys=keys))
     (directory / "tokens.csv").write_text('secret-token,ann,1,"system:masters"\n')
     limits = {
         "apiVersion": "eventratelimit.admission.k8s.io/v1alpha1",

@@ -7,7 +7,7 @@ so only the planner protects the quorum.
 import itertools
 import random
 from collections import Counter
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import pytest
 
@@ -45,6 +45,7 @@ class Seat:
 
 class World:
     def __init__(self, seed: int, counts: Counter[str]) -> None:
+        self.crashed: set[int] = set()
         self.random, self.counts, self.numbers = random.Random(seed), counts, itertools.count(1)
         self.boxes: list[Box] = []
         self.seats: dict[int, Seat] = {}
@@ -107,6 +108,7 @@ class World:
                 box.data, box.listens, box.node_name = None, "", ""
 
     def repair(self) -> None:
+        self.crashed = set()
         for box in self.boxes:
             box.is_up = box.has_ssh = True
 
@@ -118,6 +120,8 @@ class World:
     def is_healthy(self, member: int) -> bool:
         box, seat = self.find_box(member), self.seats[member]
         is_alone = self.list_voters() == [member]
+        if member in self.crashed:
+            return False
         return bool(box and box.is_up and (is_alone or (box.listens == seat.address and seat.address in box.addresses)))
 
     def list_voters(self) -> list[int]:
@@ -191,7 +195,7 @@ class World:
         """Returns whether it has ended without a refusal. `trouble` is the probability of each kind of interruption."""
         excluded = [box for box in self.boxes if not may_prune and self.random.random() < trouble]
         for number in range(100):
-            plan = plan_changes(self.observe(may_prune, excluded))
+            plan = plan_changes(self.crash_learners(self.observe(may_prune, excluded), trouble))
             if plan.problems:
                 assert trouble or number == 0, f"refused after a change: {plan.problems}"
                 self.counts["refused"] += 1
@@ -213,6 +217,15 @@ class World:
             if self.random.random() < trouble:
                 self.fail()
         raise AssertionError("the deployment does not end")
+
+    def crash_learners(self, topology: Topology, trouble: float) -> Topology:
+        """The process of a learner can end while its machine runs. It then stays down until the next observation."""
+        learners = [each for each in (topology.etcd.members if topology.etcd else ()) if each.is_learner]
+        self.crashed = {each.id for each in learners if self.random.random() < trouble}
+        if not self.crashed:
+            return topology
+        members = (replace(each, is_healthy=self.is_healthy(each.id)) for each in topology.etcd.members)
+        return replace(topology, etcd=replace(topology.etcd, members=tuple(members)))
 
     def check_removal(self, step: Step, may_prune: bool) -> None:
         assert may_prune or not self.is_healthy(step.member_id), "a working voter is removed without confirmation"

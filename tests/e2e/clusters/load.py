@@ -20,6 +20,7 @@ from urllib.parse import urlsplit
 
 import yaml
 
+from tests.e2e.clusters.waiting import wait_until
 from tests.e2e.lab.workloads import service, web
 
 PAUSE_S, TIMEOUT_S = 0.1, 10
@@ -103,10 +104,7 @@ class Load:
         return [http.client.HTTPSConnection(server, timeout=TIMEOUT_S, context=tls) for server in servers]
 
     def wait_for_service(self, timeout_s: float = 300) -> None:
-        until_s = time.monotonic() + timeout_s
-        while problem := self.request():
-            assert time.monotonic() < until_s, problem
-            time.sleep(1)
+        wait_until(lambda: not self.request(), timeout_s)
 
     def list_lost_writes(self, acknowledged: list[str] | None = None) -> list[str]:
         wanted = list(self.acknowledged if acknowledged is None else acknowledged)

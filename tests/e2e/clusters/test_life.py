@@ -9,6 +9,7 @@ from pathlib import Path
 from tests.e2e.clusters.conftest import Cluster, Clusters, run
 from tests.e2e.clusters.load import Load, under_load
 from tests.e2e.clusters.versions import BROKEN_KUBELET, NEXT, create_with_earlier_release, using_version
+from tests.e2e.clusters.waiting import wait_until
 
 PLANNED_GAP_S = 2
 """With three masters, the API is never away for longer during a planned step. This needs an idle host."""
@@ -63,7 +64,8 @@ def test_one_life(clusters: Clusters, tmp_path: Path) -> None:
             cluster.kfs("rotate", "--yes", timeout_s=3000)
         with life.step("lose a master"):
             destroy_machines(cluster, "master-1")
-            time.sleep(5)
+            written = len(load.acknowledged)
+            wait_until(lambda: len(load.acknowledged) > written + 10)
         with life.step("replace it", keeps_api=True):
             cluster.apply()
         with life.step("a broken upgrade", keeps_api=True), using_version(cluster, tmp_path, NEXT, BROKEN_KUBELET):

@@ -7,7 +7,6 @@ import json
 import os
 import signal
 import subprocess
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -17,6 +16,7 @@ from k8sfromscratch import __version__
 from tests.e2e.clusters.conftest import Cluster, Clusters
 from tests.e2e.clusters.load import Load, under_load
 from tests.e2e.clusters.versions import BROKEN_DNS, BROKEN_KUBELET, NEXT, using_version
+from tests.e2e.clusters.waiting import wait_until
 
 MACHINES = ("master-1", "master-2", "master-3", "worker-1", "worker-2")
 VERSION = "/opt/k8sfromscratch/bin/python -c 'import k8sfromscratch as k; print(k.__version__)'"
@@ -61,9 +61,7 @@ def kill_after(cluster: Cluster, words: list[str], machine: str, version: str) -
     """Kills a command as soon as the machine has this version."""
     command = cluster.build_command(*words)
     with subprocess.Popen(command, cwd=cluster.file.parent, env=cluster.environment, start_new_session=True) as process:
-        while cluster.ssh(machine, VERSION, status=None).strip() != version:
-            assert process.poll() is None
-            time.sleep(0.5)
+        wait_until(lambda: cluster.ssh(machine, VERSION, status=None).strip() == version, 600)
         os.killpg(process.pid, signal.SIGKILL)
 
 

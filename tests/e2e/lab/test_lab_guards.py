@@ -150,7 +150,7 @@ def test_a_new_worker_is_accepted_while_another_is_unreachable(checkout: Checkou
     checkout.workers[0]["ssh"] = UNREACHABLE
     checkout.workers.append(spares[0].listed("new"))
     status, said = checkout.deploy("--dry", "--limit=@own/new")
-    assert status == 0 and (checkout.pki / "kubelet-new.crt").exists(), said
+    assert status == 0 and "kubelet-new.crt" in said, said
 
 
 # -- requirements of a machine
@@ -208,7 +208,7 @@ def test_each_unmet_requirement_stops_a_new_cluster(checkout: Checkout, spares: 
     good, _, spoiled = spares
     spoiled.ssh(SPOIL)
     shutil.rmtree(checkout.directory)
-    checkout.masters, checkout.settings = [spoiled.listed("spoiled")], {"backend": "wireguard"}
+    checkout.masters, checkout.settings = [spoiled.listed("spoiled")], {"backend": "wireguard", "swap": "refuse"}
     checkout.workers = [
         spoiled.listed("not-root", "192.0.2.1", user="guest", sudo=False),
         spoiled.listed("no-sudo", "192.0.2.2", user="guest"),

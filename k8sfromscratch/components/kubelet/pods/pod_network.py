@@ -1,4 +1,4 @@
-"""Delays a pod's sandbox until the runtime has a network plugin, as upstream's kubelet does.
+"""Delays a pod's sandbox until the runtime has a network plugin.
 
 Without the plugin, containerd can neither create a sandbox nor remove it, and each attempt would prolong the pod's
 back-off. Pods of DaemonSets meet this case on each new node.

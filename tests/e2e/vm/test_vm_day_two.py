@@ -1,4 +1,4 @@
-"""Upgrade, backup and restore on a virtual machine. `make nightly` runs this file, and `make soak` does not."""
+"""Upgrade, backup and restore on a virtual machine."""
 
 from collections.abc import Callable
 from pathlib import Path
@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.clusters.conftest import Clusters
+from tests.e2e.clusters.conftest import clusters as clusters
 from tests.e2e.clusters.versions import NEXT, using_version
 
 pytestmark = [pytest.mark.vm, pytest.mark.timeout(7200)]
