@@ -14,12 +14,10 @@ def show(lab: Lab, machine: str, unit: str, name: str) -> str:
 @pytest.mark.timeout(1800)
 def test_services_that_stand_still_are_restarted_and_log_their_stack(lab: Lab) -> None:
     """SIGSTOP halts the loops. All services stop at once, so that the test waits for the watchdog only once."""
-    stopped = {}
+    stopped, running = {}, lab.invocations()
     for machine in (*lab.masters[:1], *lab.workers[:1]):
-        units = lab.ssh(
-            machine,
-            "cd /etc/systemd/system && grep -l 'python -m k8sfromscratch' *.service | xargs grep -L Type=oneshot",
-        ).split()
+        ours = lab.ssh(machine, "cd /etc/systemd/system && grep -l 'python -m k8sfromscratch' *.service").split()
+        units = [unit for unit in ours if (machine, unit) in running]
         assert "kubelet.service" in units
         for unit in units:
             stopped[machine, unit] = show(lab, machine, unit, "InvocationID"), show(lab, machine, unit, "MainPID")
