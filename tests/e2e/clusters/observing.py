@@ -18,7 +18,8 @@ _SCRIPT = rf"""
 find /etc /usr/local -xdev -type f ! -path '/etc/cni/*' ! -path '{UNITS}*' -printf 'file %p %m-%u-%g-%i-%T@\n'
 # A restart writes the unit again, also with the same content.
 for file in $(find {UNITS} -type f); do echo file $file $(stat --format %a-%U-%G $file)-$(sha256sum <$file | head -c 64); done
-for unit in $(grep -ls KFS_INPUTS {UNITS}*.service | xargs grep -L Type=oneshot | xargs -n 1 basename); do
+for unit in $(grep -ls KFS_INPUTS {UNITS}*.service | xargs -n 1 basename); do
+    [ ! -e {UNITS}${{unit%.*}}.timer ] || continue
     process=$(systemctl show --value --property=MainPID $unit)
     echo unit $unit $process-$(systemctl is-enabled $unit)
 done
