@@ -114,7 +114,9 @@ def _go_back_on_failure(work: Callable[[], None]) -> None:
     try:
         work()
     except MachineBroken as error:
-        raise StepFailed(f"{error}\n{_go_back(error.machine)}") from error
+        # The progress shows only the last lines, so the first one follows the service's log again.
+        headline = str(error).partition("\n")[0].removesuffix("; end of its log:")
+        raise StepFailed(f"{error}\n{headline}\n{_go_back(error.machine)}") from error
 
 
 def _go_back(broken: str) -> str:

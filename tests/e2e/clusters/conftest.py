@@ -14,6 +14,7 @@ KFS_KEEP_CLUSTERS=1, clusters and machines remain after the tests, and the next 
 
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -128,7 +129,8 @@ class Cluster:
     def kfs(self, *words: str, **options: Any) -> subprocess.CompletedProcess[str]:
         """Runs `kfs cluster WORDS…` with the options of `run`. The standard error contains progress and failures."""
         done = run(self.build_command(*words), cwd=self.file.parent, env=self.environment, **options)
-        assert "Traceback" not in done.stderr, done.stderr
+        # The log of a failed service may contain one, after the journal's prefix.
+        assert not re.search(r"^\s*Traceback", done.stderr, re.MULTILINE), done.stderr
         return done
 
     def apply(self, *words: str, **options: Any) -> dict[str, Any]:
