@@ -107,6 +107,7 @@ def up(release: str, directory: Path) -> None:
     spec = load_spec()
     provider = OwnMachines(spec, release)
     provider.prepare()
+    provider.image()  # before the threads, which would all build it
     with ThreadPoolExecutor() as pool:
         list(pool.map(provider.ensure, spec.machines))
     directory.mkdir(parents=True, exist_ok=True)
