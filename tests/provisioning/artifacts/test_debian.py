@@ -65,7 +65,7 @@ def mirror(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Mirror:
     (tmp_path / "key.asc").write_text(str(made.key.extract_certificate()))
     monkeypatch.setattr(debian, "KEYS", tmp_path)
     monkeypatch.setattr(debian, "CACHE_DIR", tmp_path / "cache")
-    monkeypatch.setenv(debian.MIRROR_VARIABLE, (tmp_path / "debian").as_uri())
+    monkeypatch.setenv("KFS_DEBIAN_MIRROR", (tmp_path / "debian").as_uri())
     made.publish(
         "",
         {
