@@ -32,3 +32,8 @@ def parse_status(lines: Iterable[str]) -> tuple[EtcdData, Etcd | None]:
             case "members", [cluster_id]:
                 etcd = Etcd(int(cluster_id, 16), tuple(members))
     return data, etcd
+
+
+def build_peer_url(address: str) -> str:
+    """The program has its own copy. This host cannot import it, because only the machines have grpc."""
+    return f"https://{address}:2380"

@@ -9,7 +9,7 @@ from typing import Protocol
 
 from k8sfromscratch.core.lifecycle.membership import find_holder, plan_members
 from k8sfromscratch.core.lifecycle.topology import Action, Machine, Refused, Role, Step, Topology
-from k8sfromscratch.roles.lib.member_program import build_peer_url
+from k8sfromscratch.roles.lib.etcd_members import build_peer_url
 from k8sfromscratch.roles.lib.remote import StepFailed
 
 SETTLE_S, POLL_S = 60.0, 1.0
