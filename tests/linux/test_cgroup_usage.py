@@ -3,6 +3,7 @@
 import os
 import subprocess
 import sys
+import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -18,13 +19,15 @@ import os, time
 directory = os.environ["GROUP_PROCS"].split(":")
 for file in directory:
     open(file, "w").write(str(os.getpid()))
+start = time.process_time()
 block = bytearray(32 << 20)
 for position in range(0, len(block), 4096):
     block[position] = 1
-while time.process_time() < 0.2:
+while time.process_time() < start + 0.2:
     pass
 print("done", flush=True)
-input()
+while True:
+    pass
 """
 
 
@@ -38,7 +41,7 @@ def group(needs: Any) -> Iterator[str]:
 
 
 def test_the_usage_of_a_process_is_read(group: str) -> None:
-    cgroups.create_group(group, cgroups.GroupLimits(512, cpu_quota_us=50_000))
+    cgroups.create_group(group, cgroups.GroupLimits(512))
     directories = {hierarchy for hierarchy, _ in cgroups.list_controllers().values()}
     for directory in directories:
         (directory / group[1:]).mkdir(parents=True, exist_ok=True)
@@ -46,20 +49,25 @@ def test_the_usage_of_a_process_is_read(group: str) -> None:
     with subprocess.Popen(
         [sys.executable, "-c", WORK],
         env={**os.environ, "GROUP_PROCS": files},
-        stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         text=True,
     ) as process:
-        assert process.stdout is not None
-        assert process.stdout.readline() == "done\n"
-        reader = GroupReader()
-        usage = reader.read(group, with_disks=True)
-        assert usage is not None
-        assert 100e6 < usage.cpu_ns < 5e9
-        assert 32 << 20 <= usage.rss_bytes <= usage.memory_bytes < 256 << 20
-        assert usage.periods >= usage.throttled_periods > 0 and usage.throttled_ns > 0
-        assert reader.pids(group) == [process.pid]
-        process.communicate("\n")
+        try:
+            assert process.stdout is not None
+            assert process.stdout.readline() == "done\n"
+            # The smallest quota, because a busy machine may never let the process use up a larger one.
+            cgroups.create_group(group, cgroups.GroupLimits(512, cpu_quota_us=1000))
+            reader = GroupReader()
+            while (usage := reader.read(group, with_disks=True)) and 0 in (usage.throttled_periods, usage.throttled_ns):
+                time.sleep(0.05)
+            assert reader.pids(group) == [process.pid]
+        finally:
+            process.kill()
+            cgroups.create_group(group, cgroups.GroupLimits(512))
+    assert usage is not None
+    assert 100e6 < usage.cpu_ns < 60e9
+    assert 32 << 20 <= usage.rss_bytes <= usage.memory_bytes < 256 << 20
+    assert usage.periods >= usage.throttled_periods > 0
 
 
 def test_a_missing_group_has_no_usage(needs: Any) -> None:
