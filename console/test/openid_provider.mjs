@@ -7,7 +7,7 @@
  * ann@example.com and the group `team`. The clock is SECONDS behind.
  *
  * The client `console` accepts redirects to each port of 127.0.0.1. The client `brief` has a secret, and its ID tokens
- * expire after 4 seconds.
+ * expire after 8 seconds.
  */
 
 import { readFileSync } from "node:fs";
@@ -40,7 +40,7 @@ server.listen(0, "127.0.0.1", () => {
       claims: () => ({ sub: name, email: `${name}@example.com`, email_verified: true, groups: ["team"] }),
     }),
     features: { revocation: { enabled: true } },
-    ttl: { IdToken: (_, token, { clientId }) => (clientId === "brief" ? 4 : 3600) },
+    ttl: { IdToken: (_, token, { clientId }) => (clientId === "brief" ? 8 : 3600) },
   });
   const answer = provider.callback();
   server.on("request", (request, response) => {

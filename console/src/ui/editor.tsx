@@ -11,10 +11,13 @@ const LINES_ABOVE = 6;
 interface Props {
   text: string;
   problems: Problem[];
+  /** True while the answer to a request can replace the text. */
+  isReadOnly?: boolean;
   onChange(text: string): void;
+  onFocus?(): void;
 }
 
-export function Editor({ text, problems, onChange }: Props) {
+export function Editor({ text, problems, isReadOnly, onChange, onFocus }: Props) {
   const field = useRef<HTMLTextAreaElement>(null);
   const numbers = useRef<HTMLDivElement>(null);
   const lines = text.split("\n");
@@ -63,6 +66,8 @@ export function Editor({ text, problems, onChange }: Props) {
           autocapitalize="off"
           wrap="off"
           value={text}
+          readOnly={isReadOnly}
+          onFocus={onFocus}
           onInput={(event) => onChange(event.currentTarget.value)}
           onScroll={(event) => {
             if (numbers.current) numbers.current.scrollTop = event.currentTarget.scrollTop;

@@ -81,8 +81,9 @@ export function Actions({ type, object }: { type: ResourceType; object: KubeObje
           isDangerous
           onClose={() => setOpen("")}
           onConfirm={async () => {
+            const page = location.hash;
             await request(`${path}?propagationPolicy=Background`, { method: "DELETE" });
-            location.hash = linkToType(type);
+            if (location.hash === page) location.hash = linkToType(type);
           }}
         >
           <p>

@@ -1,4 +1,9 @@
-/** The YAML of an object. The API server checks a change, and the editor shows its errors at the fields. */
+/**
+ * The YAML of an object. The API server checks a change, and the editor shows its errors at the fields.
+ *
+ * The text follows the object until the user enters the editor. From then on, only the user's own actions change it: a new
+ * text would move the cursor and end the selection, so that the next key would change another place.
+ */
 
 import { useState } from "preact/hooks";
 import { stringify } from "yaml";
@@ -32,9 +37,11 @@ export function EditObject({ type, object: watched }: { type: ResourceType; obje
   const [text, setText] = useState(() => formatObject(object));
   const [problems, setProblems] = useState<Problem[]>([]);
   const [message, setMessage] = useState("");
+  const [isEntered, setIsEntered] = useState(false);
+  const [isSaving, setIsSaving] = useState(false);
   const isEdited = text !== formatObject(base);
   const isOutdated = object.metadata.resourceVersion !== base.metadata.resourceVersion;
-  if (isOutdated && !isEdited) load(object);
+  if (isOutdated && !isEntered && !isEdited) load(object);
   const editable = (content: object) => withoutServerFields(content as Content, type.subresources.includes("status"));
   const theirChanges = isOutdated ? findChanges(editable(base), editable(object)) : {};
 
@@ -57,11 +64,14 @@ export function EditObject({ type, object: watched }: { type: ResourceType; obje
     const [document] = documents;
     if (found.length || !document) return;
     const changes = findChanges(editable(base), editable(document.toJS()));
+    setIsSaving(true);
     try {
       await send(changes, object, ATTEMPTS_MAX);
     } catch (error) {
       if (!(error instanceof ApiError)) throw error;
       setProblems(locateError(error, document, lines));
+    } finally {
+      setIsSaving(false);
     }
   }
 
@@ -94,13 +104,13 @@ export function EditObject({ type, object: watched }: { type: ResourceType; obje
 
   return (
     <form onSubmit={save}>
-      <Editor text={text} problems={problems} onChange={change} />
+      <Editor text={text} problems={problems} isReadOnly={isSaving} onChange={change} onFocus={() => setIsEntered(true)} />
       <div class="actions">
-        <button type="submit" class="primary" disabled={!isEdited}>
+        <button type="submit" class="primary" disabled={!isEdited || isSaving}>
           Save
         </button>
-        <button type="button" disabled={!isEdited} onClick={() => load(object)}>
-          Discard
+        <button type="button" disabled={isSaving || !(isEdited || isOutdated)} onClick={() => load(object)}>
+          {isOutdated && !isEdited ? "Show the latest version" : "Discard"}
         </button>
         <span role="status">
           {message || (Object.keys(theirChanges).length > 0 && "Another client has changed this object since you began.")}

@@ -131,11 +131,13 @@ function Page({ route, types }: { route: Route; types: ResourceType[] }) {
 
 function NamespaceChoice({ cluster: { namespace, namespaces, selectNamespace } }: { cluster: Cluster }) {
   if (!namespaces) {
+    // With `value`, each rendering of the page would remove what the user has typed before Enter.
     return (
       <input
+        key={namespace}
         class="namespace"
         aria-label="Namespace"
-        value={namespace}
+        defaultValue={namespace}
         onChange={(event) => selectNamespace(event.currentTarget.value.trim())}
       />
     );

@@ -28,6 +28,8 @@ from tests.support.programs.openid_provider import (
 )
 
 REVIEW = '{"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"}'
+BRIEF_LIFETIME_S = 8
+"""The lifetime of the ID tokens of the client `brief`."""
 
 
 @pytest.fixture(scope="module")
@@ -189,12 +191,10 @@ def secret(tmp_path: Path) -> str:
 
 
 def test_an_expired_token_is_replaced(up: Up, provider: OpenIdProvider, secret: str) -> None:
-    pause = threading.Event()
     with open_gateway(up, provider, "brief", secret, "--oidc-scopes=email,offline_access") as gateway:
         token = gateway.sign_in()[1]["token"]
-        for _ in range(10):  # ID tokens of this client expire after 4 s
-            assert gateway.fetch_user(token) == (201, "ann@example.com")
-            pause.wait(0.5)
+        threading.Event().wait(BRIEF_LIFETIME_S + 1)  # the provider and the apiserver use the real clock
+        assert gateway.fetch_user(token) == (201, "ann@example.com")
 
 
 def test_a_token_that_the_cluster_rejects_is_explained(up: Up, provider: OpenIdProvider) -> None:

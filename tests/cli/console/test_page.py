@@ -16,8 +16,9 @@ from playwright.sync_api import Page, expect
 
 from k8sfromscratch.core.kubelet.simulation.behavior import PREFIX
 from k8sfromscratch.embedded.python_api import BlockingCluster, Faults
-from tests.support.programs.console_page import Console
+from tests.support.programs.console_page import LOADING_MS, Console
 
+POLL_MS = 50
 NO_OTHER_FAULTS = dict.fromkeys(
     ("conflicts", "rejected_requests", "lost_answers", "delay_max_s", "broken_watches", "expired_watches"), 0.0
 )
@@ -43,8 +44,20 @@ def go(page: Page, place: str) -> None:
 
 def wait_until(page: Page, expression: str) -> None:
     """Waits for a state that no element shows. The page's policy forbids Playwright's `wait_for_function`."""
-    while not page.evaluate(expression):
-        page.wait_for_timeout(50)
+    for _ in range(LOADING_MS // POLL_MS):
+        if page.evaluate(expression):
+            return
+        page.wait_for_timeout(POLL_MS)
+    raise AssertionError(f"the page does not reach the state {expression}")
+
+
+def edit(page: Page, old: str, new: str) -> None:
+    """Replaces the first `old` in the editor. The text can change until the editor has the focus."""
+    editor = page.get_by_role("textbox", name="YAML")
+    editor.focus()
+    text = editor.input_value()
+    assert old in text
+    editor.fill(text.replace(old, new, 1))
 
 
 def take_screenshot(page: Page, folder: Path | None, name: str) -> None:
@@ -105,16 +118,15 @@ def test_the_editor_shows_the_servers_error_at_its_line(
     cluster.apply(deployment("edited"))
     cluster.wait_for("deployment/edited", "Available")
     go(page, "/types/apps/deployments/default/edited/yaml")
-    editor = page.get_by_role("textbox", name="YAML")
-    text = editor.input_value()
-    editor.fill(text.replace("replicas: 2", "replicas: -2", 1))
+    edit(page, "replicas: 2", "replicas: -2")
+    text = page.get_by_role("textbox", name="YAML").input_value()
     page.get_by_role("button", name="Save").click()
-    line = next(i for i, content in enumerate(text.splitlines(), 1) if "replicas: 2" in content)
+    line = next(i for i, content in enumerate(text.splitlines(), 1) if "replicas: -2" in content)
     problem = page.get_by_role("alert").get_by_role("listitem")
     expect(problem).to_contain_text("must be greater than or equal to 0")
     expect(problem.get_by_role("button")).to_have_text(f"Line {line}")
     take_screenshot(page, screenshots, "editor")
-    editor.fill(text.replace("replicas: 2", "replicas: 1", 1))
+    edit(page, "replicas: -2", "replicas: 1")
     page.get_by_role("button", name="Save").click()
     expect(page.get_by_text("Saved.")).to_be_visible()
     assert cluster.get("deployment/edited")["spec"]["replicas"] == 1
@@ -124,15 +136,15 @@ def test_edits_of_two_users_are_combined(page: Page, cluster: BlockingCluster) -
     cluster.apply(deployment("shared"))
     cluster.wait_for("deployment/shared", "Available")
     go(page, "/types/apps/deployments/default/shared/yaml")
-    editor, save = page.get_by_role("textbox", name="YAML"), page.get_by_role("button", name="Save")
-    editor.fill(editor.input_value().replace("image: nginx", "image: nginx:2"))
+    save = page.get_by_role("button", name="Save")
+    edit(page, "image: nginx", "image: nginx:2")
     scale(cluster, "shared", 3)
     save.click()
     expect(page.get_by_text("Saved.")).to_be_visible()
     spec = cluster.get("deployment/shared")["spec"]
     assert (spec["replicas"], spec["template"]["spec"]["containers"][0]["image"]) == (3, "nginx:2")
 
-    editor.fill(editor.input_value().replace("replicas: 3", "replicas: 4", 1))
+    edit(page, "replicas: 3", "replicas: 4")
     scale(cluster, "shared", 5)
     expect(page.get_by_text("Another client has changed this object since you began.")).to_be_visible()
     save.click()
@@ -266,6 +278,7 @@ def test_a_new_address_signs_in_an_open_page(page: Page, console: Console) -> No
 
 def test_create_starts_with_a_valid_example_of_the_type(page: Page, cluster: BlockingCluster) -> None:
     cluster.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "examples"}})
+    cluster.wait_for("serviceaccount/default", namespace="examples")
     page.get_by_label("Namespace").select_option("examples")
     types = ("core/pods", "apps/statefulsets", "apps/daemonsets", "batch/jobs", "batch/cronjobs", "core/services")
     others = ("networking.k8s.io/ingresses", "core/persistentvolumeclaims", "core/configmaps", "core/secrets")
@@ -318,9 +331,9 @@ def test_back_restores_the_list_as_the_user_left_it(page: Page) -> None:
     page.get_by_label("Filter").fill("system:")
     page.get_by_role("button", name="Name").click()
     page.get_by_role("link", name="system:node", exact=True).scroll_into_view_if_needed()
-    wait_until(page, "history.state?.scrolledPx > 0")
+    wait_until(page, "scrollY > 0 && history.state?.scrolledPx === scrollY")
     left_at = page.evaluate("scrollY")
-    page.get_by_role("link", name="system:node", exact=True).click()
+    page.get_by_role("link", name="system:node", exact=True).dispatch_event("click")  # `click` can scroll
     expect(page.get_by_role("heading", name="system:node")).to_be_visible()
     page.go_back()
     expect(page.get_by_label("Filter")).to_have_value("system:")

@@ -5,7 +5,7 @@ import re
 from playwright.sync_api import Page, Route, expect
 
 from k8sfromscratch.embedded.python_api import BlockingCluster
-from tests.cli.console.test_page import DEFINITION, go
+from tests.cli.console.test_page import DEFINITION, POLL_MS, edit, go
 
 WHEN_SHOWN = """
 new MutationObserver((_, observer) => {
@@ -48,7 +48,7 @@ def test_the_editor_keeps_the_saved_text_while_the_watch_is_late(page: Page, clu
     silence_watches(page)
     go(page, "/types/core/configmaps/default/saved/yaml")
     editor = page.get_by_role("textbox", name="YAML")
-    editor.fill(editor.input_value().replace("color: red", "color: green"))
+    edit(page, "color: red", "color: green")
     page.get_by_role("button", name="Save").click()
     expect(page.get_by_text("Saved.")).to_be_visible()
     assert "color: green" in editor.input_value()
@@ -58,8 +58,8 @@ def test_the_editor_reports_a_conflict_while_the_watch_is_late(page: Page, clust
     cluster.apply(config_map("contested", "red"))
     silence_watches(page)
     go(page, "/types/core/configmaps/default/contested/yaml")
-    editor, save = page.get_by_role("textbox", name="YAML"), page.get_by_role("button", name="Save")
-    editor.fill(editor.input_value().replace("color: red", "color: green"))
+    save = page.get_by_role("button", name="Save")
+    edit(page, "color: red", "color: green")
     cluster.apply(config_map("contested", "blue"))
     save.click()
     expect(page.get_by_role("status")).not_to_be_empty()
@@ -68,6 +68,51 @@ def test_the_editor_reports_a_conflict_while_the_watch_is_late(page: Page, clust
     save.click()
     expect(page.get_by_text("Saved.")).to_be_visible()
     assert cluster.get("configmap/contested")["data"] == {"color": "green"}
+
+
+def test_a_change_of_another_client_keeps_the_selection(page: Page, cluster: BlockingCluster) -> None:
+    cluster.apply(config_map("selected", "red"))
+    go(page, "/types/core/configmaps/default/selected/yaml")
+    editor = page.get_by_role("textbox", name="YAML")
+    expect(editor).to_have_value(re.compile("color: red"))
+    cluster.apply(config_map("selected", "blue"))
+    expect(editor).to_have_value(re.compile("color: blue"))
+
+    editor.focus()
+    editor.select_text()
+    cluster.apply(config_map("selected", "green"))
+    expect(page.get_by_text("Another client has changed this object since you began.")).to_be_visible()
+    page.keyboard.insert_text("typed")
+    expect(editor).to_have_value("typed")
+    page.get_by_role("button", name="Discard").click()
+    expect(editor).to_have_value(re.compile("color: green"))
+    cluster.apply(config_map("selected", "white"))
+    page.get_by_role("button", name="Show the latest version").click()
+    expect(editor).to_have_value(re.compile("color: white"))
+
+
+def test_the_editor_accepts_no_keys_that_the_answer_would_remove(page: Page, cluster: BlockingCluster) -> None:
+    cluster.apply(config_map("slow", "red"))
+    go(page, "/types/core/configmaps/default/slow/yaml")
+    edit(page, "color: red", "color: green")
+    held: list[Route] = []
+    page.route("**/configmaps/slow?*", lambda route: held.append(route))
+    page.get_by_role("button", name="Save").click()
+    expect(page.get_by_role("textbox", name="YAML")).not_to_be_editable()
+    while not held:
+        page.wait_for_timeout(POLL_MS)
+    held[0].continue_()
+    expect(page.get_by_role("textbox", name="YAML")).to_be_editable()
+
+
+def test_a_typed_namespace_stays_while_the_page_changes(page: Page) -> None:
+    page.route("**/api/v1/namespaces", lambda route: route.fulfill(status=403, body="forbidden"))
+    page.reload()
+    field = page.get_by_label("Namespace", exact=True)
+    field.fill("half")
+    go(page, "/types")
+    expect(page.get_by_role("link", name="All types")).to_have_attribute("aria-current", "page")
+    assert field.input_value() == "half"
 
 
 def test_a_new_type_gets_its_link_although_the_cluster_serves_it_late(page: Page) -> None:

@@ -23,7 +23,7 @@ def test_the_console_follows_a_log_and_opens_a_shell(newest: Containers, needs: 
     ):
         page.evaluate("place => { location.hash = place }", f"/types/core/pods/{kubectl.namespace}/web/logs")
         expect(page.get_by_label("Log", exact=True)).to_contain_text("line 1\nline 2\n")
-        number = int(page.get_by_label("Log", exact=True).inner_text().split()[-1])
+        number = page.get_by_label("Log", exact=True).inner_text().count("line")
         expect(page.get_by_label("Log", exact=True)).to_contain_text(f"line {number + 5}\n")
 
         page.get_by_role("link", name="Terminal").click()
