@@ -59,6 +59,7 @@ def _create(file: Path, recipients: Sequence[str], is_final: bool) -> None:
     master, member = _select_source()
     if is_final:
         _stop_apiservers(member)
+        notify("The apiservers are stopped. `kfs cluster apply` or `kfs cluster restore` starts them again.")
         master, member = _select_source()
     with explaining(), temporary_folder() as folder:
         version = run_on(master, f"{PYTHON} -c 'import k8sfromscratch as k; print(k.__version__)'").stdout
@@ -84,8 +85,6 @@ def _create(file: Path, recipients: Sequence[str], is_final: bool) -> None:
     notify(f"Wrote {file} at revision {revision}. It does not contain the contents of volumes.")
     if not member["has_quorum"]:
         notify(f"etcd has no quorum. The snapshot is from {member['endpoint']}, and may lack the last writes.")
-    if is_final:
-        notify("The apiservers are stopped. `kfs cluster apply` or `kfs cluster restore` starts them again.")
 
 
 def _select_source() -> tuple[Host, dict[str, Any]]:

@@ -2,6 +2,7 @@
 
     list                          prints a line `node=NAME ADDRESS…` for each node, its traits, and `nodes=listed`
     drain SECONDS NAME…           cordons the nodes and evicts their pods; uncordons them if that fails
+    unmanaged NAME                prints the pods that a drain would evict, and that no controller would replace
     uncordon NAME…                reverts the cordon of `drain`, but not that of a user
     revoke NAME TIME              the apiservers reject the node's certificates from before now, or the Unix time if later
     admit NAME FINGERPRINT        the apiservers accept this certificate of a revoked name
@@ -137,6 +138,12 @@ def must_leave(pod: Object) -> bool:
     )
 
 
+def list_unmanaged_pods(api: Api, name: str) -> Iterator[str]:
+    for pod in api.list(f"/api/v1/pods?fieldSelector=spec.nodeName%3D{name}"):
+        if must_leave(pod) and not find_owner(pod) and "deletionTimestamp" not in pod["metadata"]:
+            yield f"{pod['metadata']['namespace']}/{pod['metadata']['name']}"
+
+
 @dataclass(frozen=True)
 class Replacement:
     """A controller of which a ready pod was evicted. It had `ready` ready pods before."""
@@ -251,6 +258,8 @@ def run(api: Api, argv: Sequence[str]) -> None:
             print(*list_nodes(api), sep="\n")
         case ["drain", timeout_s, *names]:
             drain(api, float(timeout_s), names)
+        case ["unmanaged", name]:
+            print(*list_unmanaged_pods(api, name))
         case ["uncordon", *names]:
             for name in names:
                 uncordon(api, name)

@@ -15,9 +15,18 @@ DRAIN_TIMEOUT_S = 300
 """Time limit for all nodes together. It is ten times the default grace period of a pod."""
 
 
-def change_node(master: Host, *words: str, timeout_s: float = 90) -> None:
-    """Runs a command of `node_program`."""
-    run_on(master, shlex.join((PYTHON, "-I", "-", *words)), stdin=PROGRAM, timeout_s=timeout_s)
+def change_node(master: Host, *words: str, timeout_s: float = 90) -> str:
+    """Runs a command of `node_program`, and returns its output."""
+    return run_on(master, shlex.join((PYTHON, "-I", "-", *words)), stdin=PROGRAM, timeout_s=timeout_s).stdout
+
+
+def refuse_unmanaged_pods(master: Host, name: str) -> None:
+    """Fails if a drain would end pods for ever, as `kubectl drain` does without `--force`."""
+    if pods := change_node(master, "unmanaged", name).split():
+        raise StepFailed(
+            f"{name} must be drained, and no controller would replace its pods {', '.join(pods)}: delete them when"
+            " they may end, and deploy again"
+        )
 
 
 def drain(master: Host, *names: str) -> None:

@@ -14,7 +14,7 @@ from pyinfra.context import inventory, state
 from k8sfromscratch.core.lifecycle.rollout import ETCD, History, check_quorum, order_machines
 from k8sfromscratch.roles.lib.cluster import is_absent, masters, node_of
 from k8sfromscratch.roles.lib.installed_code import Installed, change_release, read_release
-from k8sfromscratch.roles.lib.nodes import drain, uncordon
+from k8sfromscratch.roles.lib.nodes import drain, refuse_unmanaged_pods, uncordon
 from k8sfromscratch.roles.lib.pending import Check, get_pending
 from k8sfromscratch.roles.lib.remote import StepFailed, run_on
 from k8sfromscratch.roles.lib.services import POLL_S, probe
@@ -126,6 +126,8 @@ def roll_forward() -> None:
         restarted = {*pending.units, *(pending.unfinished or ())}
         checks = [check for check in pending.checks if check.unit in restarted]
         _require_quorum(machine, pending.units)
+        if pending.needs_drain:
+            refuse_unmanaged_pods(_find_master(machine), name)
         with _drained(machine, pending.needs_drain):
             logger.info(f"{machine.print_prefix}restarting {', '.join(pending.units) or 'nothing'}")
             try:

@@ -17,6 +17,7 @@ from tests.e2e.clusters.conftest import Cluster, Clusters
 from tests.e2e.clusters.load import Load, under_load
 from tests.e2e.clusters.versions import BROKEN_DNS, BROKEN_KUBELET, NEXT, using_version
 from tests.e2e.clusters.waiting import wait_until
+from tests.e2e.lab.workloads import IMAGE
 
 MACHINES = ("master-1", "master-2", "master-3", "worker-1", "worker-2")
 VERSION = "/opt/k8sfromscratch/bin/python -c 'import k8sfromscratch as k; print(k.__version__)'"
@@ -125,6 +126,10 @@ def test_nodes_are_drained_only_if_containers_must_restart(cluster: Cluster, loa
     assert list_pods(cluster) == pods
     cluster.write(kubelet_flags="--cpu-manager-policy=static --kube-reserved=cpu=100m")
     assert "needs a master" in cluster.kfs("apply", "--limit=workers", status=1).stderr
+    on_first = json.dumps({"spec": {"nodeName": "worker-1", "terminationGracePeriodSeconds": 1}})
+    cluster.kubectl("run", "alone", f"--image={IMAGE}", f"--overrides={on_first}", "--command", "sleep", "9999")
+    assert "its pods default/alone" in cluster.kfs("apply", "--limit=master-1,workers", status=1).stderr
+    cluster.kubectl("delete", "pod", "alone")
     cluster.apply("--limit=master-1,workers")
     assert not list_pods(cluster) & pods
     assert not any(node["spec"].get("unschedulable") for node in cluster.get("nodes")["items"])

@@ -95,6 +95,14 @@ def test_a_disruption_budget_stops_the_drain_and_a_users_cordon_remains(running:
     assert (running.is_cordoned(running.first), running.is_cordoned(running.second)) == (False, True)
 
 
+def test_pods_that_nothing_would_replace_are_listed(running: Running) -> None:
+    running.start_web()
+    spec = {"nodeName": running.first, "containers": [{"name": "main", "image": "nginx"}]}
+    running.api.request("POST", PODS, {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "alone"}, "spec": spec})
+    assert list(node_program.list_unmanaged_pods(running.api, running.first)) == ["default/alone"]
+    assert list(node_program.list_unmanaged_pods(running.api, running.second)) == []
+
+
 def is_accepted(api: Api) -> bool:
     try:
         api.request("POST", "/apis/authentication.k8s.io/v1/selfsubjectreviews", {"kind": "SelfSubjectReview"})
