@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from functools import partial
 from typing import Any
 
-from k8sfromscratch.lab import fixed_fields
+from k8sfromscratch.lab import fixed_fields, node_image
 from k8sfromscratch.lab.deployment.run import Outcome, Pyinfra
 from k8sfromscratch.lab.providers.base import Provider
 from k8sfromscratch.lab.record import LAB_DIR, LabRecord
@@ -46,7 +46,7 @@ def up(provider: Provider, pyinfra: Pyinfra, words: Sequence[str], data: Mapping
 
 
 def _prepare(provider: Provider) -> None:
-    build = partial(artifacts.ensure, monitoring=provider.spec.monitoring)
+    build = partial(artifacts.ensure, node_image.PYTHONS[provider.spec.debian], monitoring=provider.spec.monitoring)
     steps: tuple[Callable[[], object], ...] = (provider.prepare_deployment, build, kubectl.ensure)
     with ThreadPoolExecutor() as pool:
         for step in [pool.submit(work) for work in steps]:

@@ -53,7 +53,8 @@ def get_artifacts() -> build.Artifacts:
     if bundled := find_bundled():
         return bundled.get_artifacts(monitoring=is_monitored())
     if mirror.search_mirror() is None:
-        mirror.offer_sources(host.get_fact(Command, command=f"cat {' '.join(mirror.SOURCES)} 2>/dev/null; true") or "")
+        sources = host.get_fact(Command, command=mirror.PRINT_SOURCES) or ""
+        mirror.offer_sources(lambda: sources)
     try:
         return build.ensure(PYTHONS.get(get_release(), NODE_PYTHON), get_architecture(), monitoring=is_monitored())
     except (LabError, OSError) as error:

@@ -1,7 +1,11 @@
-"""Finds the mirror for Debian's packages: KFS_DEBIAN_MIRROR, that of this host's apt, or that of a machine."""
+"""Finds the mirror for Debian's packages: KFS_DEBIAN_MIRROR, that of this host's apt, or that of a machine
+or container.
+"""
 
 import os
 import re
+from collections.abc import Callable
+from functools import cache
 from glob import glob
 from pathlib import Path
 from typing import NamedTuple
@@ -15,7 +19,9 @@ SOURCES = (
     "/etc/apt/sources.list.d/*.sources",
     "/etc/apt/mirrors/*.list",
 )
-_offered: list["Mirror"] = []
+PRINT_SOURCES = f"cat {' '.join(SOURCES)} 2>/dev/null; true"
+"""A shell command whose output `offer_sources` accepts."""
+_offered: list[Callable[[], str]] = []
 
 
 class Mirror(NamedTuple):
@@ -41,13 +47,13 @@ def search_mirror() -> Mirror | None:
     if url := os.environ.get(VARIABLE, "").rstrip("/"):
         return Mirror(url, f"{url}-security")
     files = [Path(name) for pattern in SOURCES for name in sorted(glob(pattern)) if os.access(name, os.R_OK)]
-    return parse_sources("\n".join(file.read_text(errors="replace") for file in files)) or next(iter(_offered), None)
+    own = parse_sources("\n".join(file.read_text(errors="replace") for file in files))
+    return own or next(filter(None, (parse_sources(read()) for read in _offered)), None)
 
 
-def offer_sources(text: str) -> None:
-    """Lets this process use the mirror in a machine's files, if this host has none."""
-    if found := parse_sources(text):
-        _offered.append(found)
+def offer_sources(read: Callable[[], str]) -> None:
+    """Lets this process use the mirror in another system's files. Calls `read` only if no other mirror is known."""
+    _offered.append(cache(read))
 
 
 def find_mirror() -> Mirror:

@@ -11,8 +11,11 @@ from urllib.parse import urlsplit
 
 import pytest
 
+from k8sfromscratch.lab.providers.docker import daemon, image
+from k8sfromscratch.lab.providers.docker.provider import DockerProvider
+from k8sfromscratch.lab.spec import ClusterSpec
 from k8sfromscratch.linux.network_namespaces import entered
-from k8sfromscratch.provisioning.artifacts.mirror import find_mirror
+from k8sfromscratch.provisioning.artifacts import mirror
 from k8sfromscratch.provisioning.paths import CACHE_DIR
 from tests.e2e.clusters import prepared
 from tests.e2e.clusters.conftest import NETWORK, Cluster, Clusters, run
@@ -73,7 +76,7 @@ def test_a_cluster_works_through_loopback_and_is_restored_three_times(clusters: 
     check_published_port(cluster)
     prepared.prepare_and_save(cluster)
     assert "Address" in prepared.in_database(
-        cluster, f"nslookup -type=a {urlsplit(find_mirror().main).hostname}. | tail -n +3"
+        cluster, f"nslookup -type=a {urlsplit(mirror.find_mirror().main).hostname}. | tail -n +3"
     )
     prepared.restore_in_place(cluster)
     prepared.restore_after_destroy(cluster)
@@ -106,3 +109,18 @@ def test_machines_stop_and_start_and_are_destroyed_without_their_state(clusters:
     assert "directory with their keys is lost" in cluster.kfs("apply", status=1).stderr
     cluster.kfs("destroy", "--yes")
     assert list_objects(cluster) == []
+
+
+def test_a_host_without_apt_takes_the_mirror_from_debians_image(monkeypatch: pytest.MonkeyPatch) -> None:
+    """No registry is needed: the image of the machines gets that name."""
+    client, expected = daemon.connect(), mirror.find_mirror()
+    image.ensure(client, "bookworm", "containerd")
+    client.api.tag(image.get_name("bookworm", "containerd"), *image.OFFICIAL.split(":"))
+    monkeypatch.delenv(mirror.VARIABLE, raising=False)
+    monkeypatch.setattr(mirror, "SOURCES", ())
+    monkeypatch.setattr(mirror, "_offered", [])
+    try:
+        DockerProvider(ClusterSpec(provider="docker"))
+        assert mirror.find_mirror() == expected
+    finally:
+        client.api.remove_image(image.OFFICIAL)

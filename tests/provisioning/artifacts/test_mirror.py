@@ -26,5 +26,7 @@ def test_a_host_without_apt_uses_the_mirror_of_a_machine(monkeypatch: pytest.Mon
     monkeypatch.setattr(mirror, "_offered", [])
     with pytest.raises(LabError, match="set KFS_DEBIAN_MIRROR"):
         mirror.find_mirror()
-    mirror.offer_sources(f"deb {A} trixie main")
+    mirror.offer_sources(lambda: "")
+    mirror.offer_sources(lambda: f"deb {A} trixie main")
+    mirror.offer_sources(lambda: pytest.fail("a mirror is known already"))
     assert mirror.find_mirror().main == A

@@ -15,10 +15,13 @@ from docker.errors import NotFound
 
 from k8sfromscratch.lab import node_image
 from k8sfromscratch.lab.providers.docker import daemon
+from k8sfromscratch.provisioning.artifacts import mirror
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 from k8sfromscratch.provisioning.errors import MissingTool
 
 REPOSITORY = "k8sfromscratch/machine"
+OFFICIAL = "debian:stable-slim"
+"""Only a host that knows no mirror needs this image."""
 ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 """Docker's name of a processor → Debian's."""
 CHOICES = {"bookworm": ("mawk", "usr-is-merged"), "trixie": ("mawk",)}
@@ -52,6 +55,13 @@ def ensure(client: DockerClient, debian: str, runtime: str) -> None:
     with cache_lock("docker-image"), daemon.explained("build the image of the machines"):
         if not daemon.has_image(client, get_name(debian, runtime)):
             _build(client, debian, runtime)
+
+
+def read_sources(client: DockerClient) -> str:
+    """Returns the files of apt in Debian's official image, which Docker pulls. Raises CommandFailed."""
+    with daemon.explained(f"find Debian's mirror in the image {OFFICIAL}, and {mirror.VARIABLE} is not set"):
+        command = ["sh", "-c", mirror.PRINT_SOURCES]
+        return str(client.containers.run(OFFICIAL, command, remove=True, network_mode="none").decode())
 
 
 def _build(client: DockerClient, debian: str, runtime: str) -> None:

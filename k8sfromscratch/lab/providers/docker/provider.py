@@ -33,6 +33,7 @@ from k8sfromscratch.lab.providers.docker.daemon import CLUSTER_LABEL, IMAGE_LABE
 from k8sfromscratch.lab.providers.docker.store import DockerStore
 from k8sfromscratch.lab.record import LAB_DIR, LabRecord
 from k8sfromscratch.lab.spec import ClusterSpec, Machine
+from k8sfromscratch.provisioning.artifacts import mirror
 from k8sfromscratch.provisioning.errors import LabError, NotReady, SpecError
 from k8sfromscratch.provisioning.settings import NODE_MONITOR_GRACE_PERIOD_S
 
@@ -78,6 +79,7 @@ class DockerProvider(Provider):
         self._preparing = threading.RLock()
         self._prepared = False
         self._filter = {"label": f"{CLUSTER_LABEL}={spec.name}"}
+        mirror.offer_sources(lambda: image.read_sources(self.client))
 
     @cached_property
     def client(self) -> DockerClient:
