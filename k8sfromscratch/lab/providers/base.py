@@ -6,6 +6,7 @@ A machine is *ready* when it responds to SSH at its address with the host key fr
 
 import shlex
 import socket
+import threading
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
@@ -129,6 +130,8 @@ class Provider(ABC):
 
     def __init__(self, spec: ClusterSpec) -> None:
         self.spec = spec
+        self._preparing = threading.RLock()
+        self._is_prepared = False
 
     @property
     def directory(self) -> Path:
@@ -206,11 +209,18 @@ class Provider(ABC):
     def check_host(self) -> None:  # noqa: B027
         """Raises LabError if the machines conflict with something on this host. Changes nothing."""
 
-    @abstractmethod
     def prepare(self) -> None:
         """Creates what all machines share: keys, node image and network. Raises LabError before any change if this host
-        does not support the configuration.
+        does not support the configuration. The first thread does the work, and the others wait for it.
         """
+        with self._preparing:
+            if not self._is_prepared:
+                self._prepare()
+                self._is_prepared = True
+
+    @abstractmethod
+    def _prepare(self) -> None:
+        """Does the work of `prepare`."""
 
     @abstractmethod
     def ensure(self, machine: Machine) -> bool:

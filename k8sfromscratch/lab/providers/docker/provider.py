@@ -11,7 +11,6 @@ therefore be listed and removed without the lab's directory.
 import hashlib
 import os
 import socket
-import threading
 import time
 import uuid
 from concurrent.futures import ThreadPoolExecutor
@@ -76,8 +75,6 @@ class DockerProvider(Provider):
 
     def __init__(self, spec: ClusterSpec) -> None:
         super().__init__(spec)
-        self._preparing = threading.RLock()
-        self._prepared = False
         self._filter = {"label": f"{CLUSTER_LABEL}={spec.name}"}
         mirror.offer_sources(lambda: image.read_sources(self.client))
 
@@ -157,20 +154,16 @@ class DockerProvider(Provider):
                     f" {network['Name']}: choose another range, or remove that network"
                 )
 
-    def prepare(self) -> None:
-        with self._preparing:
-            if self._prepared:
-                return
-            fixed_fields.check(self.spec)
-            self.check_host()
-            protect_lab()
-            keys.ensure(self.spec)
-            with LabRecord.locked() as record:
-                fixed_fields.save(self.spec, record)
-            self._ensure_network()
-            if self.needs_image_build():
-                image.ensure(self.client, self.spec.debian, self.spec.runtime)
-            self._prepared = True
+    def _prepare(self) -> None:
+        fixed_fields.check(self.spec)
+        self.check_host()
+        protect_lab()
+        keys.ensure(self.spec)
+        with LabRecord.locked() as record:
+            fixed_fields.save(self.spec, record)
+        self._ensure_network()
+        if self.needs_image_build():
+            image.ensure(self.client, self.spec.debian, self.spec.runtime)
 
     def ensure(self, machine: Machine) -> bool:
         self.prepare()
@@ -257,7 +250,7 @@ class DockerProvider(Provider):
                 network.remove()
             # Images of deleted snapshots remain as long as machines use them.
             self.client.images.prune(filters={"dangling": True, "label": IMAGE_LABEL})
-        self._prepared = False
+        self._is_prepared = False
 
     def get_store(self) -> MachineStore:
         return DockerStore(self)

@@ -13,7 +13,6 @@ did not create are never changed: the provider reports an error.
 
 import hashlib
 import subprocess
-import threading
 import time
 from collections.abc import Sequence
 from contextlib import suppress
@@ -57,42 +56,37 @@ class LibvirtProvider(Provider):
     fixed_fields = ("libvirt_uri", "libvirt_bridge", "image", "memory_mb", "cpus")
     programs = {"ip": "iproute2", "ssh-keygen": "openssh-client"}
 
+    _image_and_driver: tuple[VmImage, str]
+    """The machines' image and the domain type. `prepare` sets them."""
+
     def __init__(self, spec: ClusterSpec) -> None:
         super().__init__(spec)
-        self._preparing = threading.Lock()
-        self._prepared: tuple[VmImage, str] | None = None
         self._host = Host(spec.libvirt_uri)
 
-    def prepare(self) -> None:
-        self._prepare()
-
-    def _prepare(self) -> tuple[VmImage, str]:
-        """Prepares this host once. Returns the machines' image and the domain type."""
-        with self._preparing:
-            if self._prepared is None:
-                fixed_fields.check(self.spec)
-                session = urlsplit(self.spec.libvirt_uri).path == "/session"
-                if session and not self.spec.libvirt_bridge:
-                    raise SpecError(
-                        f"libvirt_uri {self.spec.libvirt_uri} cannot create networks: set LAB_LIBVIRT_BRIDGE"
-                        " to an existing bridge"
-                    )
-                self._host.capabilities()
-                network.check_ranges(self.spec)
-                image = vm_image.ensure(self.spec.image, self.spec.debian)
-                protect_lab()
-                keys.ensure(self.spec)
-                driver = self._select_driver(image)
-                self._ensure_shared(image)
-                self._prepared = (image, driver)
-            return self._prepared
+    def _prepare(self) -> None:
+        fixed_fields.check(self.spec)
+        session = urlsplit(self.spec.libvirt_uri).path == "/session"
+        if session and not self.spec.libvirt_bridge:
+            raise SpecError(
+                f"libvirt_uri {self.spec.libvirt_uri} cannot create networks: set LAB_LIBVIRT_BRIDGE"
+                " to an existing bridge"
+            )
+        self._host.capabilities()
+        network.check_ranges(self.spec)
+        image = vm_image.ensure(self.spec.image, self.spec.debian)
+        protect_lab()
+        keys.ensure(self.spec)
+        driver = self._select_driver(image)
+        self._ensure_shared(image)
+        self._image_and_driver = image, driver
 
     def leads_to_machines(self, device: str | None) -> bool:
         """With an existing bridge or a remote host, this host already has a route to the machines."""
         return urlsplit(self.spec.libvirt_uri).hostname is not None or device == self.spec.libvirt_bridge
 
     def ensure(self, machine: Machine) -> bool:
-        image, driver = self._prepare()
+        self.prepare()
+        image, driver = self._image_and_driver
         with LabRecord.locked() as record:
             record.machines.setdefault(machine.name, MachineRecord(root=self._domain_name(machine.name)))
         xml = render(

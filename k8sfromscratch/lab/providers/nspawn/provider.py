@@ -22,7 +22,6 @@ configured in the root before the machine boots.
 import os
 import shutil
 import signal
-import threading
 import time
 import uuid
 from pathlib import Path
@@ -33,7 +32,7 @@ from k8sfromscratch.lab.providers.base import CONTROL_PLANE_WEIGHT, MachineStore
 from k8sfromscratch.lab.providers.nspawn import cgroups, disk, image_store
 from k8sfromscratch.lab.providers.nspawn.store import NEW_NAME_SERVERS, NspawnStore
 from k8sfromscratch.lab.record import LAB_DIR, LabRecord, MachineRecord
-from k8sfromscratch.lab.spec import ClusterSpec, Machine
+from k8sfromscratch.lab.spec import Machine
 from k8sfromscratch.provisioning.artifacts import build as artifacts
 from k8sfromscratch.provisioning.artifacts import layers
 from k8sfromscratch.provisioning.artifacts.environment import SHIPPED
@@ -78,11 +77,6 @@ class NspawnProvider(Provider):
     patience = 1
     node_monitor_grace_period_s = NODE_MONITOR_GRACE_PERIOD_S
 
-    def __init__(self, spec: ClusterSpec) -> None:
-        super().__init__(spec)
-        self._preparing = threading.Lock()
-        self._prepared = False
-
     def shares_disk(self) -> bool:
         return disk.is_shared(self.spec)
 
@@ -103,20 +97,16 @@ class NspawnProvider(Provider):
         network.check_ranges(self.spec)
         network.check_bridge(self.spec)
 
-    def prepare(self) -> None:
-        with self._preparing:
-            if self._prepared:
-                return
-            fixed_fields.check(self.spec)
-            self.check_host()
-            protect_lab()
-            if self.needs_image_build():
-                self.image()
-            keys.ensure(self.spec)
-            with LabRecord.locked() as record:
-                fixed_fields.save(self.spec, record)
-            network.ensure(self.spec)
-            self._prepared = True
+    def _prepare(self) -> None:
+        fixed_fields.check(self.spec)
+        self.check_host()
+        protect_lab()
+        if self.needs_image_build():
+            self.image()
+        keys.ensure(self.spec)
+        with LabRecord.locked() as record:
+            fixed_fields.save(self.spec, record)
+        network.ensure(self.spec)
 
     def image(self) -> Path:
         """Returns the root file system of the machines. Builds it if it does not exist."""
@@ -155,7 +145,7 @@ class NspawnProvider(Provider):
             self.remove(name)
         network.remove()
         shutil.rmtree(LAB_DIR / "shared", ignore_errors=True)
-        self._prepared = False
+        self._is_prepared = False
 
     def recover(self) -> None:
         if os.geteuid() != 0:
@@ -249,6 +239,30 @@ class NspawnProvider(Provider):
         attempt(["ip", "link", "delete", f"vb-{full_name}"])
         joins = cgroups.create(full_name)
         cgroups.set_memory_limit(full_name, self.spec.memory_mb << 20)
+        command = self._build_boot_command(machine, known)
+        console = LAB_DIR / "machines" / f"{machine.name}.console"
+        console.touch(mode=0o600)
+        launcher: list[str | Path] = [
+            "setsid",
+            "sh",
+            "-c",
+            LAUNCH,
+            "launch",
+            console,
+            "sh",
+            "-c",
+            JOIN,
+            "join",
+            str(len(joins)),
+            *joins,
+        ]
+        pid = int(run([*launcher, *command], env={"PATH": os.environ["PATH"], "LANG": "C.UTF-8"}))
+        with LabRecord.locked() as record:
+            record.machines[machine.name].pid = pid
+            record.machines[machine.name].start_time = _read_start_time(pid)
+
+    def _build_boot_command(self, machine: Machine, known: MachineRecord) -> list[str]:
+        """Returns the command that mounts the root and runs systemd-nspawn. Creates missing mount points."""
         machine_directory = Path(known.root)
         data_directory = machine_directory / disk.MOUNT_POINT if disk.has_disk(machine_directory) else machine_directory
         for tree in known.layers:
@@ -274,7 +288,7 @@ class NspawnProvider(Provider):
             str(machine_directory / "root"),
             str(machine_directory / NEW_NAME_SERVERS),
         ]
-        command = [
+        return [
             *mounted,
             "systemd-nspawn",
             "--quiet",
@@ -288,7 +302,7 @@ class NspawnProvider(Provider):
             ),
             f"--bind-ro={SHIPPED}:{SHIPPED_INSIDE}",
             f"--bind={self._shared_directory()}:{SHARED_INSIDE}",
-            f"--machine={full_name}",
+            f"--machine={self._full_name(machine)}",
             f"--hostname={machine.name}",
             f"--network-bridge={network.bridge_name(self.spec)}",
             "--register=no",
@@ -300,26 +314,6 @@ class NspawnProvider(Provider):
             "--link-journal=no",
             "--console=passive",
         ]
-        console = LAB_DIR / "machines" / f"{machine.name}.console"
-        console.touch(mode=0o600)
-        launcher: list[str | Path] = [
-            "setsid",
-            "sh",
-            "-c",
-            LAUNCH,
-            "launch",
-            console,
-            "sh",
-            "-c",
-            JOIN,
-            "join",
-            str(len(joins)),
-            *joins,
-        ]
-        pid = int(run([*launcher, *command], env={"PATH": os.environ["PATH"], "LANG": "C.UTF-8"}))
-        with LabRecord.locked() as record:
-            record.machines[machine.name].pid = pid
-            record.machines[machine.name].start_time = _read_start_time(pid)
 
     def _wait_ready(self, machine: Machine) -> None:
         deadline = time.monotonic() + BOOT_TIMEOUT_S
@@ -354,7 +348,7 @@ class NspawnProvider(Provider):
             # After SIGTERM, nspawn requests a shutdown from the machine's systemd. Removing the cgroup kills remaining
             # processes.
             os.kill(known.pid, signal.SIGKILL if power_off else signal.SIGTERM)
-            deadline = time.monotonic() + STOP_TIMEOUT_S
+            deadline = time.monotonic() + STOP_TIMEOUT_S + self.spec.shutdown_grace_s
             while self._is_running(name):
                 if time.monotonic() > deadline:
                     os.kill(known.pid, signal.SIGKILL)

@@ -74,7 +74,7 @@ class VagrantProvider(Provider):
                 return Access(found.address, found.key, found.known_hosts, found.user, found.port)
         raise NotReady(f"machine {machine.name} does not run: `vagrant up {machine.name}`")
 
-    def prepare(self) -> None:
+    def _prepare(self) -> None:
         raise SpecError(
             "use `vagrant up` to create and deploy the cluster, and `pyinfra inventories/vagrant.py deploy.py`"
             " to deploy it again"
