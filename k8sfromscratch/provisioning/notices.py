@@ -6,6 +6,9 @@ recognizes these records by their attribute `notice`, and prints each text once 
 
 from pyinfra import logger
 
+FAILED_ELSEWHERE = "the step has failed: see the other hosts"
+"""The output of the other hosts if a step for all hosts fails. `kfs cluster` reports only the host with the cause."""
+
 
 def notify(text: str) -> None:
     """Shows advice or a result."""

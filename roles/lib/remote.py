@@ -13,6 +13,8 @@ from paramiko import SSHException
 from pyinfra.api import FunctionCommand, Host, StringCommand, operation
 from pyinfra.context import ctx_host, host, state
 
+from k8sfromscratch.provisioning.notices import FAILED_ELSEWHERE
+
 ELEVATION = ("_sudo", "_sudo_password", "_use_sudo_login", "_doas", "_su_user", "_temp_dir")
 """pyinfra's arguments that make a command run as root."""
 
@@ -82,7 +84,7 @@ def _mark_changed(state: Any, host: Any) -> None:
 def run_once(function: Callable[[], object]) -> Iterator[str]:
     """The same as `once` inside an operation that is executed, but does not count as a change."""
     run = _runs.setdefault(host.current_op_hash, _Run())
-    problem = "the step has failed: see the other hosts"
+    problem = FAILED_ELSEWHERE
     with run.lock:
         if not run.has_begun:
             run.has_begun = run.has_failed = True

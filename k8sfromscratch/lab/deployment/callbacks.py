@@ -27,6 +27,7 @@ from k8sfromscratch.lab.deployment.events import (
     EventWriter,
     find_remedy,
 )
+from k8sfromscratch.provisioning.notices import FAILED_ELSEWHERE
 
 PREFLIGHT = "Preflight"
 CAUSE_LINES = 25
@@ -147,7 +148,9 @@ class Reporter(BaseStateCallback):
         self._reported.add(host)
         printed = [*result.stdout_lines, *result.stderr_lines] if result.is_complete() else []
         cause = [line for line in printed or self.logged[host] if line.strip()][-CAUSE_LINES:]
-        if printed or (cause and not any(map(_LOST.search, cause))):
+        if cause == [FAILED_ELSEWHERE]:
+            event = Event("wait", name, phase)
+        elif printed or (cause and not any(map(_LOST.search, cause))):
             event = Event("failed", name, phase, operation, cause="\n".join(cause), remedy=find_remedy(cause))
         else:
             text = "\n".join((*cause, f"a command failed without output, or {CONNECTION_BROKE}"))

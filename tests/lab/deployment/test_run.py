@@ -84,6 +84,19 @@ def test_a_failed_preflight_or_an_unreachable_host_prevents_all_changes(tmp_path
     assert [(event.host, event.cause) for event in outcome.failures] == [(other, cause)]
 
 
+def test_a_failed_step_for_all_hosts_is_reported_once_and_ends_the_run(tmp_path: Path) -> None:
+    text = """
+    from k8sfromscratch.roles.lib.remote import StepFailed, once
+    def fail():
+        raise StepFailed("no quorum")
+    deploy("Members")(lambda: once(name="step", function=fail))()
+    role("Node", "touch changed")
+    """
+    outcome, _ = deploy(tmp_path, text, ("a", "b", "c"))
+    assert outcome.status == 1 and not (tmp_path / "changed").exists()
+    assert [(event.phase, event.cause) for event in outcome.failures] == [("Members", "no quorum")]
+
+
 def test_the_failure_of_the_last_host_has_its_cause(tmp_path: Path) -> None:
     outcome, _ = deploy(tmp_path, 'role("Base", "echo broken; exit 1")', ("a",))
     assert [(event.host, event.cause) for event in outcome.failures] == [("a", "broken")]
