@@ -6,7 +6,6 @@ deploy ─► the roles report removals ─► ask ─► deploy again with `pru
 import argparse
 import shlex
 import shutil
-import sys
 from pathlib import Path
 from typing import Any
 
@@ -24,8 +23,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(arguments: argparse.Namespace) -> int:
     cluster = selection.select(arguments)
-    if other := _find_other_file(cluster):
-        print(f"Note: the cluster {cluster.name} was last applied from another file, {other}.", file=sys.stderr)
+    if (other := _find_other_file(cluster)) and not selection.confirm(
+        f"The cluster {cluster.name} was last applied from another file, {other}. A second cluster needs another"
+        f" `name`.\nChange the existing cluster so that it matches {cluster.source.path}?",
+        arguments,
+    ):
+        if arguments.json:
+            selection.print_json({"name": cluster.name, "succeeded": False})
+        return selection.NOT_CONFIRMED
     data: dict[str, Any] = {"prune": arguments.prune or (arguments.yes and not arguments.limit)}
     data |= selection.read_bundle(arguments, cluster)
     status = cluster.apply(limit=arguments.limit, **data)
@@ -54,11 +59,10 @@ def run(arguments: argparse.Namespace) -> int:
 
 
 def _find_other_file(cluster: selection.ManagedCluster) -> Path | None:
-    """Two projects can choose the same name by accident."""
+    """Two projects can have the same name by accident. The machines of the second would then join the first cluster."""
     from k8sfromscratch.cli.cluster import sources
 
-    copy = sources.read_copy(cluster.name)
-    is_other = (
-        copy is not None and copy.original.exists() and copy.original.resolve() != cluster.source.original.resolve()
-    )
-    return copy.original if copy is not None and is_other else None
+    if cluster.name not in sources.list_names():
+        return None
+    other = sources.find_by_name(cluster.name).path.resolve()
+    return None if other in (cluster.applied_file.resolve(), cluster.source.original.resolve()) else other

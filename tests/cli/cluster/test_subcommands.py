@@ -80,6 +80,14 @@ def test_another_provider_cannot_take_the_name_of_a_cluster(user: User) -> None:
     assert "the cluster mine exists with ssh" in user.kfs("apply", status=2).stderr
 
 
+def test_a_second_file_with_the_name_of_a_cluster_needs_a_confirmation(user: User) -> None:
+    pretend_applied(user)
+    (user.home / "second.yaml").write_text(OWN.replace("192.0.2.1", "192.0.2.2"))
+    said = user.kfs("apply", "--file=second.yaml", status=3).stderr
+    assert f"was last applied from another file, {user.home / 'cluster.yaml'}" in said
+    assert (user.clusters / "mine" / "cluster.yaml").read_text() == OWN
+
+
 def test_list_shows_each_cluster_also_if_a_file_is_damaged(user: User) -> None:
     pretend_applied(user, "name: bad\n", "bad")
     (user.clusters / "bad" / "cluster.yaml").write_text("{")
