@@ -38,6 +38,7 @@ from k8sfromscratch.provisioning.keys import install_key_set, read_key_set
 from k8sfromscratch.provisioning.notices import notify
 from k8sfromscratch.roles.lib import tasks
 from k8sfromscratch.roles.lib.cluster import API_PORT, get_setting, masters, node_of, nodes
+from k8sfromscratch.roles.lib.etcd_members import build_peer_url
 from k8sfromscratch.roles.lib.installed_code import RELEASES
 from k8sfromscratch.roles.lib.lock import hold_lock
 from k8sfromscratch.roles.lib.remote import StepFailed, run_on
@@ -91,7 +92,7 @@ def _restore(backup: Backup, may_replace_keys: bool, ignored: Sequence[str]) -> 
     data = build_members(
         backup.folder / archive.SNAPSHOT,
         backup.folder,
-        {node.name: f"https://{node.address}:2380" for node in masters()},
+        {node.name: build_peer_url(node.address) for node in masters()},
         bump=choose_bump(backup.revision, now),
         lost_nodes=lost_nodes,
     )

@@ -13,7 +13,7 @@ from k8sfromscratch.components.etcd.config import EtcdFlags
 from k8sfromscratch.roles.lib.cluster import is_monitored, node_of
 from k8sfromscratch.roles.lib.commands import File
 from k8sfromscratch.roles.lib.component import component_unit
-from k8sfromscratch.roles.lib.etcd_members import DATA
+from k8sfromscratch.roles.lib.etcd_members import DATA, build_peer_url
 from k8sfromscratch.roles.lib.files import files
 from k8sfromscratch.roles.lib.role import role, select_defaults
 from k8sfromscratch.roles.lib.services import UNIT_DIRECTORY, UNIT_MODE, services
@@ -36,8 +36,8 @@ def etcd() -> None:
         data_dir=DATA,
         listen_client_urls=["https://127.0.0.1:2379", f"https://{node.address}:2379"],
         advertise_client_urls=[f"https://{node.address}:2379"],
-        listen_peer_urls=[f"https://{node.address}:2380"],
-        initial_advertise_peer_urls=[f"https://{node.address}:2380"],
+        listen_peer_urls=[build_peer_url(node.address)],
+        initial_advertise_peer_urls=[build_peer_url(node.address)],
         cert_file=f"{REMOTE}/etcd/server.crt",
         key_file=f"{REMOTE}/etcd/server.key",
         trusted_ca_file=f"{REMOTE}/etcd/ca.crt",

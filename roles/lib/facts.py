@@ -58,19 +58,6 @@ class Texts(FactBase[dict[str, str]]):
         return {path: base64.b64decode(text).decode(errors="replace") for text, _, path in pairs}
 
 
-class FirstLines(FactBase[dict[str, str]]):
-    """First line of each existing file, for stamps and values below /proc/sys."""
-
-    default = dict
-
-    def command(self, paths: Sequence[str]) -> str:
-        quoted = " ".join(map(shlex.quote, paths))
-        return f'for f in {quoted}; do [ -f "$f" ] && echo "$f $(head -n 1 "$f" | tr "\\t" " ")"; done; true'
-
-    def process(self, output: list[str]) -> dict[str, str]:
-        return {path: text for path, _, text in (line.partition(" ") for line in output)}
-
-
 class ReadableFiles(FactBase[list[str]]):
     """Regular files that match the shell patterns and that the group or others have permissions for."""
 

@@ -26,6 +26,7 @@ from k8sfromscratch.roles.lib.cluster import (
     node_of,
     uses_balancer,
 )
+from k8sfromscratch.roles.lib.commands import File
 from k8sfromscratch.roles.lib.component import component_unit
 from k8sfromscratch.roles.lib.files import files
 from k8sfromscratch.roles.lib.role import role, select_defaults
@@ -68,8 +69,6 @@ CRITICAL_PART = 1 / 3
 def node() -> None:
     """Runs the kubelet, kube-proxy and flanneld. Call it on all machines, after `runtime` and `control_plane`."""
     own_node = node_of(host)
-    # Docker has no CRI socket, but cri-dockerd has one.
-    runtime = {"container_runtime_endpoint": DockerFlags().container_runtime_endpoint} if uses_docker() else {}
     serving = certificate(f"kubelet-server-{own_node.name}", at="kubelet", owner="root")
     configs = {
         name: kubeconfig(certificate_name, user=user, at=f"/etc/kubernetes/{name}.kubeconfig")
@@ -88,6 +87,26 @@ def node() -> None:
         # Must be between operations of all hosts. Otherwise pyinfra may run operations for workers only before the
         # masters start their apiservers.
         _balancer()
+    services(name="kubelet, kube-proxy and flannel", units=_omit_flannel(_build_units(serving, configs)))
+    healthy(
+        name="kubelet, kube-proxy and flannel are healthy",
+        units=_omit_flannel(
+            {
+                "kubelet.service": build_http_check("http://127.0.0.1:10248/healthz"),
+                "flanneld.service": build_http_check("http://127.0.0.1:10247/healthz"),
+                "kube-proxy.service": build_http_check("http://127.0.0.1:10256/healthz"),
+            }
+        ),
+        # flannel needs the control plane, and a worker may reach this point long before it is ready.
+        timeout_s=180,
+    )
+
+
+def _build_units(serving: list[File], configs: Mapping[str, File]) -> dict[str, str]:
+    """`serving` is the kubelet's certificate and key, and `configs` has the kubeconfigs by component."""
+    own_node = node_of(host)
+    # Docker has no CRI socket, but cri-dockerd has one.
+    runtime = {"container_runtime_endpoint": DockerFlags().container_runtime_endpoint} if uses_docker() else {}
     proxy = ProxyFlags(
         kubeconfig=configs["kube-proxy"].path,
         hostname_override=own_node.name,
@@ -106,47 +125,30 @@ def node() -> None:
         direct_routing=bool(get_setting("direct_routing")),
         **runtime,
     )
-    services(
-        name="kubelet, kube-proxy and flannel",
-        units=_omit_flannel(
-            {
-                "kubelet.service": component_unit(
-                    "kubelet",
-                    "kubelet",
-                    argv=_kubelet_flags(configs["kubelet"].path, runtime).argv(),
-                    reads=[authority(), *serving, configs["kubelet"]],
-                    description="Kubernetes node agent",
-                    stop_s=STOP_S + math.ceil(host.data.shutdown_grace_s),
-                ),
-                "kube-proxy.service": component_unit(
-                    "kube-proxy",
-                    "proxy",
-                    argv=proxy.argv(),
-                    reads=[authority(), configs["kube-proxy"]],
-                    description="Kubernetes service proxy",
-                ),
-                "flanneld.service": component_unit(
-                    "flanneld",
-                    "flannel",
-                    argv=flannel.argv(),
-                    reads=[authority(), configs["kube-proxy"], configs["kubelet"]],
-                    description="Overlay network of the pods",
-                ),
-            }
+    return {
+        "kubelet.service": component_unit(
+            "kubelet",
+            "kubelet",
+            argv=_kubelet_flags(configs["kubelet"].path, runtime).argv(),
+            reads=[authority(), *serving, configs["kubelet"]],
+            description="Kubernetes node agent",
+            stop_s=STOP_S + math.ceil(host.data.shutdown_grace_s),
         ),
-    )
-    healthy(
-        name="kubelet, kube-proxy and flannel are healthy",
-        units=_omit_flannel(
-            {
-                "kubelet.service": build_http_check("http://127.0.0.1:10248/healthz"),
-                "flanneld.service": build_http_check("http://127.0.0.1:10247/healthz"),
-                "kube-proxy.service": build_http_check("http://127.0.0.1:10256/healthz"),
-            }
+        "kube-proxy.service": component_unit(
+            "kube-proxy",
+            "proxy",
+            argv=proxy.argv(),
+            reads=[authority(), configs["kube-proxy"]],
+            description="Kubernetes service proxy",
         ),
-        # flannel needs the control plane, and a worker may reach this point long before it is ready.
-        timeout_s=180,
-    )
+        "flanneld.service": component_unit(
+            "flanneld",
+            "flannel",
+            argv=flannel.argv(),
+            reads=[authority(), configs["kube-proxy"], configs["kubelet"]],
+            description="Overlay network of the pods",
+        ),
+    }
 
 
 def _omit_flannel(units: dict[str, str]) -> dict[str, str]:

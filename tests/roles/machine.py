@@ -28,7 +28,6 @@ from k8sfromscratch.roles.lib.facts import (
     ContainerdImages,
     Files,
     FileState,
-    FirstLines,
     MissingModules,
     MissingUsers,
     ReadableFiles,
@@ -108,7 +107,6 @@ class Machine:
     _FACTS: Any = field(
         default_factory=lambda: {
             Files: Machine._files,
-            FirstLines: Machine._texts,
             Units: Machine._units,
             DebPackages: lambda self: {package: {"1"} for package in self.packages},
             Sysctl: lambda self, keys: {key: int(self.sysctls[key]) for key in keys if key in self.sysctls},

@@ -136,8 +136,6 @@ class Facts:
                 for path in arguments["paths"]
                 if (state := self._file(path, self._entry(name, path))) is not None
             }
-        if name == "FirstLines":
-            return {path: str(text) for path in arguments["paths"] if (text := self._entry(name, path)) != "absent"}
         if name == "Sysctl":
             return {key: value for key in arguments["keys"] if (value := self._entry(name, key)) != "absent"}
         if name == "Units":
@@ -160,7 +158,7 @@ class Facts:
         for name, given in self._given.items():
             if (name, "") not in self._asked:
                 found.append(name)
-            elif name in ("Files", "FirstLines", "Units", "CommandSucceeds"):
+            elif name in ("Files", "Units", "CommandSucceeds"):
                 found += [f"{name}: {key}" for key in given if (name, key) not in self._asked]
         return found
 
