@@ -282,7 +282,7 @@ def read_last_deployment(directory: Path) -> tuple[frozenset[str], dict[str, fro
     """
     try:
         certificates = json.loads((directory / SPEC).read_text())["certificates"]
-    except (FileNotFoundError, ValueError):  # an interrupted run can leave an incomplete file
+    except (FileNotFoundError, ValueError):  # an interrupted run of an earlier release can leave half a file
         return frozenset(), {}
 
     def list_addresses(prefix: str) -> dict[str, frozenset[str]]:

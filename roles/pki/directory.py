@@ -14,7 +14,7 @@ from pyinfra.api.exceptions import PyinfraError
 from k8sfromscratch.core.lifecycle.keys import SPEC, KeySet
 from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.provisioning.keys import ensure_certificates, install_key_set, read_key_set, record_changes
-from k8sfromscratch.provisioning.permissions import make_private
+from k8sfromscratch.provisioning.permissions import make_private, write_private
 from k8sfromscratch.roles.lib.plan import THIS_HOST, announce, is_dry_run
 
 _LOCK = threading.Lock()
@@ -64,7 +64,7 @@ def _ensure(directory: str, spec: str) -> KeySet:
     for path, reason in reasons.items() if is_dry_run() else ():
         file = Path(directory, path)
         announce("update" if file.exists() else "create", str(file), reason, machine=THIS_HOST)
-    (place / SPEC).write_text(spec)
+    write_private(place / SPEC, spec)
     for name in _UNWANTED:
         (place / name).unlink(missing_ok=True)
     keys = record_changes(place)
