@@ -33,9 +33,11 @@ SETTINGS = (
     "etc/docker/registry/config.yml",
     "etc/kubernetes/audit-policy.yaml",
     "etc/kubernetes/authentication.yaml",
+    "etc/kubernetes/proxy.env",
     "etc/kubernetes/scheduler.yaml",
     "etc/kubernetes/manifests.d/*.yaml",
 )
+"""The files of the roles that go back with the units. A test compares them with what the roles write."""
 INPUTS = re.compile(rb"^Environment=KFS_INPUTS=.*\n", re.MULTILINE)
 STOP_CONTAINERS = (
     "systemctl stop kubelet; for task in $(ctr -n k8s.io tasks ls -q); do ctr -n k8s.io tasks kill -a -s KILL $task;"
@@ -286,7 +288,8 @@ def reopen() -> None:
 def commit() -> None:
     """Records that the machine is healthy as it is."""
     replaced = read_code(UNDO_CODE)
-    if replaced and replaced != read_code(VENV) and GOOD.exists():
+    # A power failure during `reopen` can leave the code without a journal.
+    if replaced and replaced != read_code(VENV) and GOOD.exists() and (UNDO / "journal.json").exists():
         move(GOOD, PREVIOUS)
         copy(UNDO / "journal.json", PREVIOUS / "journal.json")
         move(UNDO_CODE, PREVIOUS_CODE)

@@ -5,6 +5,7 @@ Other tests check that changes restart only the affected services, and that the 
 
 import base64
 from dataclasses import replace
+from fnmatch import fnmatch
 from pathlib import Path
 from types import ModuleType, SimpleNamespace
 from typing import Any
@@ -15,11 +16,14 @@ from cryptography import x509
 
 from k8sfromscratch.provisioning.artifacts.environment import Environment
 from k8sfromscratch.provisioning.artifacts.images import Image
-from k8sfromscratch.roles import addons, base, checks, control_plane, etcd, node, pki, runtime
-from k8sfromscratch.roles.lib import services
+from k8sfromscratch.roles import addons, base, checks, control_plane, etcd, node, pki, registry, runtime
+from k8sfromscratch.roles.lib import services, switch_program
+from k8sfromscratch.roles.runtime.docker import docker_config
 from tests.roles.machine import Machine, cluster_data, run_role
 
 WHEEL = "wheel-1"
+SCHEDULER = "{apiVersion: kubescheduler.config.k8s.io/v1, kind: KubeSchedulerConfiguration}"
+AUTHENTICATION = "{apiVersion: apiserver.config.k8s.io/v1, kind: AuthenticationConfiguration}"
 
 
 @pytest.fixture(scope="session")
@@ -163,6 +167,27 @@ def test_addons(master: Machine, worker: Machine) -> None:
         "a node may not label itself control-plane"
     )
     assert b"image: docker.io/k8sfromscratch/addons:1" in master.contents["/etc/kubernetes/manifests.d/dns.yaml"]
+
+
+def test_each_file_of_the_roles_goes_back_in_a_rollback_or_has_a_reason_to_stay(
+    master: Machine, data: dict[str, Any], tmp_path: Path
+) -> None:
+    """`switch_program` runs on the machines, and cannot import the names of the roles' files."""
+    keys = ("etc/kubernetes/pki/*", "*.kubeconfig", "*admin.conf", "*/keys.json", "*/encryption.yaml")
+    programs, units = "usr/local/lib/k8sfromscratch/*", f"{switch_program.UNITS}/*.service"
+    staying = (*keys, programs, units)
+    (tmp_path / "scheduler.yaml").write_text(SCHEDULER)
+    (tmp_path / "authentication.yaml").write_text(AUTHENTICATION)
+    data |= {"http_proxy": "http://192.0.2.9:3128", "registry": True}
+    data |= {f"{name}_config": str(tmp_path / f"{name}.yaml") for name in ("scheduler", "authentication")}
+    for module in (pki, etcd, control_plane, addons, registry, node):
+        run_role(module, getattr(module, module.__name__.rpartition(".")[2]), master, wheel=WHEEL)
+    run_role(runtime, runtime.runtime, master, images=[])
+    written = [path[1:] for path in (*master.contents, docker_config().path) if path.startswith(("/etc", "/usr"))]
+    # The name of a directory of registries is a hash of its content, so the earlier one remains.
+    known = (*switch_program.SETTINGS, *staying, "etc/containerd/registries-*")
+    assert [path for path in written if not any(fnmatch(path, pattern) for pattern in known)] == []
+    assert [pattern for pattern in switch_program.SETTINGS if not any(fnmatch(path, pattern) for path in written)] == []
 
 
 def test_checks(worker: Machine, master: Machine) -> None:

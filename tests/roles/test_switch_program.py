@@ -102,6 +102,14 @@ def test_a_finished_upgrade_goes_back_once(tree: Tree) -> None:
     assert_old(tree)
 
 
+def test_a_deployment_follows_a_power_failure_at_the_start_of_a_rollback(tree: Tree) -> None:
+    tree.switch("p2", a="new")
+    tree.run("commit")
+    (tree.root / "opt/k8sfromscratch.previous").rename(tree.root / "opt/k8sfromscratch.undo")
+    tree.run("commit")
+    assert tree.status().current.identity == "d p2" and tree.status().earlier is None
+
+
 def test_later_settings_are_noticed_but_not_new_certificates(tree: Tree) -> None:
     tree.switch("p2", a="new")
     tree.run("commit")
