@@ -39,9 +39,12 @@ class LabCluster(ManagedCluster):
         return [machine.name for machine in self.spec.machines]
 
     def build_ssh_command(self, machine: str, command: str) -> list[str]:
-        require_programs({"ssh": "openssh-client"})
-        program, *words = self.provider.access(self.spec.machine(machine)).argv(command or "exec bash --login")
+        program, *words = self.build_root_command(machine, command or "exec bash --login")
         return [program, *([] if command else ["-t"]), *words]
+
+    def build_root_command(self, machine: str, command: str) -> list[str]:
+        require_programs({"ssh": "openssh-client"})
+        return self.provider.access(self.spec.machine(machine)).argv(command)
 
     def check_host(self) -> None:
         if self.provider.needs_root and os.geteuid() != 0:

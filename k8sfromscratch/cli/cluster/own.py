@@ -1,6 +1,7 @@
 """A cluster of `kfs cluster` on the user's own machines, which it reaches by SSH."""
 
 import os
+import shlex
 import shutil
 from collections.abc import Mapping
 from contextlib import suppress
@@ -35,13 +36,20 @@ class OwnCluster(ManagedCluster):
         return [machine.name for machine in (*self.spec.masters, *self.spec.workers)]
 
     def build_ssh_command(self, machine: str, command: str) -> list[str]:
+        return [*self._build_login(machine, is_interactive=True), *([command] if command else [])]
+
+    def build_root_command(self, machine: str, command: str) -> list[str]:
+        as_root = '[ "$(id -u)" = 0 ] && exec sh -c "$0"; exec sudo -n sh -c "$0"'
+        return [*self._build_login(machine, is_interactive=False), shlex.join(("sh", "-c", as_root, command))]
+
+    def _build_login(self, machine: str, *, is_interactive: bool) -> list[str]:
         self.check_host()
         (listed,) = (each for each in (*self.spec.masters, *self.spec.workers) if each.name == machine)
         ssh = self.spec.ssh_of(listed)
         destination = ssh.host or str(listed.address)
         options = select_options(ssh.user, ssh.port, ssh.key, ssh.known_hosts)
-        words = build_command(destination, options, ssh.config, is_interactive=True)
-        return [*words, "--", destination, *([command] if command else [])]
+        words = build_command(destination, options, ssh.config, is_interactive=is_interactive)
+        return [*words, "--", destination]
 
     def check_host(self) -> None:
         require_programs({"ssh": "openssh-client"})

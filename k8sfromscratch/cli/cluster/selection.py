@@ -104,6 +104,10 @@ class ManagedCluster(ABC):
         """Returns the command line that runs a shell command on a machine, or a login shell if it is empty."""
 
     @abstractmethod
+    def build_root_command(self, machine: str, command: str) -> list[str]:
+        """Returns the command line that runs a shell command as root. It never asks a question."""
+
+    @abstractmethod
     def destroy(self, *, skips_unreachable: bool = False) -> int:
         """Removes the cluster from the machines, and its keys from this host. Returns the exit code."""
 

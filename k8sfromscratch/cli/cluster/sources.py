@@ -52,6 +52,12 @@ def find_by_name(name: str) -> ClusterFile:
         return copy
 
 
+def is_applied(file: Path) -> bool:
+    """Returns whether a cluster was applied from this file. It does not read the file."""
+    copies = (ClusterFile(CLUSTERS_DIR / name / FILE_NAME) for name in list_names())
+    return file.exists() and any(copy.original.resolve() == file.resolve() for copy in copies)
+
+
 def read_provider(file: ClusterFile) -> str:
     provider = file.values.get("provider", OWN_PROVIDER if file.lists_own_machines else DEFAULT_PROVIDER)
     if provider not in (known := [*PROVIDERS, OWN_PROVIDER]):

@@ -2,8 +2,10 @@
 
 import argparse
 import sys
+from pathlib import Path
 
 from k8sfromscratch.cli import options
+from k8sfromscratch.cli.cluster import selection
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -16,20 +18,27 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="NAME",
         help="an image of Docker or Podman, an archive (`docker save`, OCI layout), or - for the standard input",
     )
-    actions.add_parser("list", help="list the images of all nodes")
+    for action in (load, actions.add_parser("list", help="list the images of all nodes")):
+        selection.add_cluster_arguments(action)
 
 
 def run(arguments: argparse.Namespace) -> int:
     try:
         from rich.console import Console
 
-        from k8sfromscratch.cli.image import commands, targets
+        from k8sfromscratch.cli.cluster import sources
         from k8sfromscratch.provisioning.errors import LabError
     except ImportError:
         print("kfs: the command `image` needs more packages: install k8sfromscratch[lab]", file=sys.stderr)
         return 2
     try:
-        nodes = targets.find_targets(arguments.root)
+        # Other tools also have files with this name, so one that was never applied selects nothing.
+        is_selected = arguments.file or arguments.name or sources.is_applied(Path(selection.FILE_NAME))
+        cluster = selection.select(arguments, as_applied=True) if is_selected else None
+
+        from k8sfromscratch.cli.image import commands, targets  # after `select`, which sets the lab's directory
+
+        nodes = targets.list_machines(cluster) if cluster else targets.find_targets(arguments.root)
         if arguments.action == "list":
             return commands.show_list(nodes, Console())
         return commands.load(arguments.names, nodes, Console())

@@ -1,4 +1,4 @@
-"""`kfs image load` and `kfs image list`: the container images of the lab's machines, and of `kfs up --runtime native`."""
+"""`kfs image load` and `kfs image list`: the container images of a cluster's machines, and of `kfs up --runtime native`."""
 
 import tempfile
 import time
@@ -20,7 +20,7 @@ from k8sfromscratch.provisioning.errors import LabError
 def load(names: list[str], nodes: Targets, console: Console) -> int:
     """Copies images to all nodes. Returns the exit code. Raises LabError before anything is sent if one is not valid."""
     with tempfile.TemporaryDirectory(prefix="kfs-images-") as folder:
-        images = find_images(names, Path(folder))
+        images = find_images(names, Path(folder), _select_architecture(nodes))
         with _show_progress(list(nodes), console) as report, ThreadPoolExecutor(len(nodes)) as pool:
             results = {node: pool.submit(_send, target, images, report(node)) for node, target in nodes.items()}
     failed = False
@@ -34,6 +34,19 @@ def load(names: list[str], nodes: Targets, console: Console) -> int:
         hint = "; set imagePullPolicy: IfNotPresent, because the default for this tag is Always"
         console.print(f"{reference}{hint if reference.endswith(':latest') else ''}", highlight=False, soft_wrap=True)
     return 1 if failed else 0
+
+
+def _select_architecture(nodes: Targets) -> str:
+    """Returns the processor of the nodes that respond. Raises LabError if they differ, or if no node responds."""
+    with ThreadPoolExecutor(len(nodes)) as pool:
+        results = {node: pool.submit(target.read_architecture) for node, target in nodes.items()}
+    found = {result.result(): node for node, result in results.items() if not isinstance(result.exception(), LabError)}
+    if not found:
+        raise LabError("\n".join(f"{node}: {result.exception()}" for node, result in results.items()))
+    if len(found) > 1:
+        listed = ", ".join(f"{node} has {architecture}" for architecture, node in found.items())
+        raise LabError(f"the nodes have different processors ({listed}): push the images to a registry instead")
+    return next(iter(found))
 
 
 def _send(target: Target, images: list[ArchivedImage], on_progress: Callable[[int, int], None]) -> str:

@@ -1,21 +1,31 @@
-"""Where `kfs image load` copies images to: the machines of the lab, and a cluster of `kfs up --runtime native`.
+"""Where `kfs image load` copies images to: the machines of a cluster of `kfs cluster`, if the user selects one.
 
-Both can run at the same time. The images then go to both.
+Otherwise these are the machines of the checkout's lab, and a cluster of `kfs up --runtime native`. Both can run at the
+same time. The images then go to both.
 """
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Protocol
 
 from rich.filesize import decimal
 
-from k8sfromscratch.cli.image.transfer import Command, PresentImage, Transfer, list_images, send_images
+from k8sfromscratch.cli.cluster.selection import ManagedCluster
+from k8sfromscratch.cli.image.transfer import (
+    Command,
+    PresentImage,
+    Transfer,
+    list_images,
+    read_architecture,
+    send_images,
+)
 from k8sfromscratch.lab.fixed_fields import load_existing_spec
 from k8sfromscratch.lab.providers.table import provider_for
 from k8sfromscratch.native_runtime.cluster_lock import has_cluster
 from k8sfromscratch.native_runtime.image_archive import ArchivedImage
-from k8sfromscratch.native_runtime.images import ImageError, ImageStore
+from k8sfromscratch.native_runtime.images import ARCHITECTURE, ImageError, ImageStore
 from k8sfromscratch.provisioning.errors import LabError
 
 NATIVE = "kfs up"
@@ -24,6 +34,10 @@ NATIVE = "kfs up"
 
 class Target(Protocol):
     """A container runtime. Methods raise LabError."""
+
+    def read_architecture(self) -> str:
+        """Returns the processor, as images name it: `amd64` or `arm64`."""
+        ...
 
     def list_images(self) -> list[PresentImage]: ...
 
@@ -40,9 +54,12 @@ Targets = Mapping[str, Target]
 
 @dataclass(frozen=True)
 class Machine:
-    """A machine of the lab. `command` returns the command line that runs a shell command there."""
+    """A machine of a cluster. `command` returns the command line that runs a shell command there."""
 
     command: Command
+
+    def read_architecture(self) -> str:
+        return read_architecture(self.command)
 
     def list_images(self) -> list[PresentImage]:
         return list_images(self.command)
@@ -56,6 +73,9 @@ class NativeRuntime:
     """The images of cri-native on this host. `root` is its directory."""
 
     root: Path
+
+    def read_architecture(self) -> str:
+        return ARCHITECTURE
 
     def list_images(self) -> list[PresentImage]:
         images = ImageStore(self.root).list_images()
@@ -75,6 +95,12 @@ class NativeRuntime:
         return Transfer(sum(len(image.layers) for image in missing), sum(sizes)) if missing else None
 
 
+def list_machines(cluster: ManagedCluster) -> Targets:
+    """Raises LabError if the cluster has no machines."""
+    cluster.require_machines()
+    return {name: Machine(partial(cluster.build_root_command, name)) for name in cluster.machine_names}
+
+
 def find_targets(root: Path) -> Targets:
     """Returns all targets. `root` is the directory in which `kfs up --runtime native` has its containers.
 
@@ -87,7 +113,10 @@ def find_targets(root: Path) -> Targets:
     provider = provider_for(load_existing_spec())
     running = provider.names()
     if not running and not native:
-        raise LabError("no cluster with containers runs: start one with `make lab` or `sudo kfs up --runtime native`")
+        raise LabError(
+            "no cluster with containers runs: start one with `make lab` or `sudo kfs up --runtime native`, or select one of"
+            " `kfs cluster list` with --name"
+        )
     if stopped := [name for name, is_running in running.items() if not is_running]:
         raise LabError(f"{', '.join(stopped)} must run: `make lab` starts all machines")
     machines = {name: Machine(provider.access(provider.spec.machine(name)).argv) for name in running}

@@ -21,6 +21,7 @@ from k8sfromscratch.provisioning.errors import CommandFailed
 from k8sfromscratch.provisioning.shell import run
 
 CTR = "ctr --namespace k8s.io"
+MARK = "the output begins"
 
 Command = Callable[[str], list[str]]
 """Returns the command line that runs a shell command on a machine."""
@@ -65,7 +66,7 @@ class ContainerdImages:
 
     def list_images(self, command: Command) -> list[PresentImage]:
         images = []
-        for line in run(command(f"{CTR} images list")).splitlines()[1:]:
+        for line in _read(command, f"{CTR} images list").splitlines()[1:]:
             reference, _, digest, *rest = line.split()
             if not reference.startswith("sha256:"):
                 images.append(PresentImage(reference, digest, " ".join(rest[:2])))
@@ -75,7 +76,7 @@ class ContainerdImages:
         return image.manifest.digest
 
     def find_missing(self, command: Command, images: Sequence[ArchivedImage]) -> list[Part]:
-        known = set(run(command(f"{CTR} content list --quiet")).split())
+        known = set(_read(command, f"{CTR} content list --quiet").split())
         return [layer for layer in _layers(images) if layer.digest not in known]
 
 
@@ -85,7 +86,7 @@ class DockerImages:
     load = "docker load --quiet"
 
     def list_images(self, command: Command) -> list[PresentImage]:
-        lines = run(command("docker images --no-trunc --format '{{.Repository}}:{{.Tag}} {{.ID}} {{.Size}}'"))
+        lines = _read(command, "docker images --no-trunc --format '{{.Repository}}:{{.Tag}} {{.ID}} {{.Size}}'")
         listed = [line.split() for line in lines.splitlines() if "<none>" not in line]
         return [PresentImage(str(parse_image_name(name)), digest, size) for name, digest, size in listed]
 
@@ -94,7 +95,7 @@ class DockerImages:
 
     def find_missing(self, command: Command, images: Sequence[ArchivedImage]) -> list[Part]:
         inspect = "docker image inspect --format '{{json .RootFS.Layers}}'"
-        lines = run(command(f"docker images --quiet --no-trunc | xargs --no-run-if-empty {inspect}")).splitlines()
+        lines = _read(command, f"docker images --quiet --no-trunc | xargs --no-run-if-empty {inspect}").splitlines()
         known = {tuple(layers[: count + 1]) for layers in map(json.loads, lines) for count in range(len(layers))}
         missing = {
             layer.digest
@@ -105,9 +106,19 @@ class DockerImages:
         return [layer for layer in _layers(images) if layer.digest in missing]
 
 
+def _read(command: Command, script: str) -> str:
+    """Returns the output of a shell command, without that of the login shell's start files. Raises CommandFailed."""
+    return run(command(f"echo {MARK}; {script}")).partition(f"{MARK}\n")[2]
+
+
+def read_architecture(command: Command) -> str:
+    """Returns `amd64` or `arm64`. All machines run Debian, which has the same names as images. Raises CommandFailed."""
+    return _read(command, "dpkg --print-architecture").strip()
+
+
 def find_store(command: Command) -> ImageStore:
     """Returns the images of the runtime that the machine's kubelet uses."""
-    is_docker = run(command("test -S /run/cri-dockerd.sock && echo yes || echo no")).strip() == "yes"
+    is_docker = _read(command, "test -S /run/cri-dockerd.sock && echo yes || echo no").strip() == "yes"
     return DockerImages() if is_docker else ContainerdImages()
 
 

@@ -23,6 +23,7 @@ from k8sfromscratch.native_runtime.image_archive import InvalidArchive, read_ima
 from k8sfromscratch.native_runtime.images import ImageStore
 from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
 from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, make_layer, write_archive
+from k8sfromscratch.provisioning.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.errors import LabError
 from tests.support.runtimes.private_containerd import PROGRAMS, PrivateContainerd
 
@@ -191,6 +192,37 @@ def test_the_commands_print_what_each_node_has(containerd, make_archive):
     assert [line[-1] for line in lines if line[0] == "docker.io/library/late:latest"] == ["all"]
 
 
+def test_a_cluster_of_kfs_cluster_gets_images(containerd, make_archive, tmp_path):
+    """The program `ssh` runs the command on this host, after the greeting of a shell's start file."""
+    (tmp_path / "ssh").write_text(
+        '#!/bin/sh\n[ "$1" = -G ] && exit\nfor last; do :; done; echo Hello; exec sh -c "$last"\n'
+    )
+    (tmp_path / "ssh").chmod(0o755)
+    (tmp_path / "cluster.yaml").write_text("name: mine\nmasters: [{name: m, address: 192.0.2.1}]\n")
+    ClusterFile.read(tmp_path / "cluster.yaml").save(tmp_path / "clusters" / "mine" / "cluster.yaml")
+    variables = {"KFS_STATE_DIR": str(tmp_path), "PATH": f"{tmp_path}:{os.environ['PATH']}"}
+    variables["CONTAINERD_ADDRESS"] = f"{containerd.base}/containerd.sock"
+
+    def kfs_image(*words, cwd):
+        command = [sys.executable, "-m", "k8sfromscratch.cli", "image", *words]
+        return subprocess.check_output(command, env=os.environ | variables, cwd=cwd, text=True)
+
+    archive = make_archive("e", name="docker.io/library/own:1")
+    assert "m  received 1 layer" in kfs_image("load", str(archive), cwd=tmp_path)
+    assert "docker.io/library/own:1" in kfs_image("list", "--name=mine", cwd=tmp_path / "clusters")
+
+
+def test_the_processor_of_the_nodes_selects_the_images(make_archive):
+    def machine(architecture):
+        return Machine(lambda line: ["sh", "-c", f"dpkg() {{ echo {architecture}; }}; {line}"])
+
+    names = [str(make_archive("a"))]
+    with pytest.raises(LabError, match="linux/arm64"):
+        image_commands.load(names, {"n1": machine("arm64")}, Console())
+    with pytest.raises(LabError, match=r"different processors \(n1 has arm64, n2 has amd64\)"):
+        image_commands.load(names, {"n1": machine("arm64"), "n2": machine("amd64")}, Console())
+
+
 def test_a_native_cluster_gets_images_while_it_runs(needs, make_archive, tmp_path):
     needs(root=True)
     root = tmp_path / "containers"
@@ -215,5 +247,6 @@ def test_without_a_lab_the_command_explains_how_to_create_one(tmp_path):
     )
     assert (done.returncode, done.stderr) == (
         1,
-        "kfs: no cluster with containers runs: start one with `make lab` or `sudo kfs up --runtime native`\n",
+        "kfs: no cluster with containers runs: start one with `make lab` or `sudo kfs up --runtime native`, or select"
+        " one of `kfs cluster list` with --name\n",
     )
