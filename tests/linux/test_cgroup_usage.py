@@ -3,7 +3,7 @@
 import os
 import subprocess
 import sys
-import time
+import threading
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -59,7 +59,7 @@ def test_the_usage_of_a_process_is_read(group: str) -> None:
             cgroups.create_group(group, cgroups.GroupLimits(512, cpu_quota_us=1000))
             reader = GroupReader()
             while (usage := reader.read(group, with_disks=True)) and 0 in (usage.throttled_periods, usage.throttled_ns):
-                time.sleep(0.05)
+                threading.Event().wait(0.05)
             assert reader.pids(group) == [process.pid]
         finally:
             process.kill()
