@@ -25,12 +25,12 @@ from tests.support.recorded.corpus import HttpRequest, Step
 _GATES = "ContainerRestartRules=true,EnvFiles=true,HostnameOverride=true,ImageVolume=true,SELinuxMount=true"
 """Features that are off by default in the recorded release, and on in the one that we serve."""
 
-_START_S = 60.0
+_START_S = 300.0
 ANSWER_S = 15.0
 
 
 def send(port: int, request: HttpRequest) -> tuple[int, str, bytes]:
-    context = ssl.create_default_context()
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     connection = http.client.HTTPSConnection("127.0.0.1", port, context=context, timeout=ANSWER_S)
     try:
@@ -45,7 +45,8 @@ def send(port: int, request: HttpRequest) -> tuple[int, str, bytes]:
 
 
 @contextmanager
-def run_upstream(directory: Path) -> Iterator[int]:
+def run_upstream(directory: Path, *flags: str, program: str = "") -> Iterator[int]:
+    """Yields the apiserver's port. `flags` override the default ones, and `program` is the path of its binary."""
     etcd_port, peer_port, port = _free_ports(3)
     key = directory / "sa.key"
     # SEC 1 format, because upstream does not read elliptic curve keys in PKCS #8.
@@ -63,12 +64,12 @@ def run_upstream(directory: Path) -> Iterator[int]:
         f"--initial-advertise-peer-urls=http://127.0.0.1:{peer_port}", f"--initial-cluster=default=http://127.0.0.1:{peer_port}",
     ]  # fmt: skip
     apiserver = [
-        os.environ.get("KFS_UPSTREAM_APISERVER") or shutil.which("kube-apiserver") or "kube-apiserver",
+        program or os.environ.get("KFS_UPSTREAM_APISERVER") or shutil.which("kube-apiserver") or "kube-apiserver",
         f"--etcd-servers=http://127.0.0.1:{etcd_port}", "--bind-address=127.0.0.1", f"--secure-port={port}",
         f"--cert-dir={directory}/certs", f"--token-auth-file={tokens}", "--authorization-mode=Node,RBAC",
         "--service-account-issuer=https://kubernetes.default.svc.cluster.local", f"--service-account-signing-key-file={key}",
         f"--service-account-key-file={key}", "--service-cluster-ip-range=10.96.0.0/12", "--allow-privileged=true",
-        f"--feature-gates={_GATES}",
+        f"--feature-gates={_GATES}", *flags,
     ]  # fmt: skip
     log = Path(os.environ.get("KFS_UPSTREAM_LOG") or directory / "log")
     with log.open("wb") as output:
