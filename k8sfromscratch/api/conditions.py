@@ -6,9 +6,11 @@ The API requires neither `type` nor `status`, so clients can store conditions wi
 """
 
 from collections.abc import Iterable, Mapping, Sequence
+from datetime import datetime
 from typing import Any
 
 from k8sfromscratch.api.objects import status_of
+from k8sfromscratch.api.times import format_time
 
 Condition = dict[str, Any]
 
@@ -35,6 +37,13 @@ def condition_of(obj: Mapping[str, Any], kind: str) -> Condition | None:
 def is_condition_true(obj: Mapping[str, Any], kind: str) -> bool:
     """Returns whether the object has the condition with status "True"."""
     return any(c.get("type") == kind and c.get("status") == "True" for c in conditions_of(obj))
+
+
+def build_pod_condition(pod: Mapping[str, Any], kind: str, status: str, now: datetime, **texts: str) -> Condition:
+    """Returns a pod's condition with the generation that it describes (KEP-5067). `texts` are reason and message."""
+    generation = pod["metadata"].get("generation")
+    observed = {"observedGeneration": generation} if generation else {}
+    return {"type": kind, "status": status, **texts, "lastTransitionTime": format_time(now), **observed}
 
 
 def with_condition(conditions: Sequence[Condition], wanted: Condition) -> list[Condition]:

@@ -82,9 +82,6 @@ def set_job_defaults(obj: Object) -> None:
         podReplacementPolicy="Failed" if "podFailurePolicy" in spec else "TerminatingOrFailed",
     )
     _set_failure_policy_defaults(spec)
-    labels = metadata_of(spec["template"]).get("labels")
-    if labels:
-        set_if_empty(get_or_create(obj, "metadata"), labels=dict(labels))
 
 
 def _set_failure_policy_defaults(spec: Object) -> None:

@@ -12,6 +12,7 @@ from functools import cache
 
 from k8sfromscratch.api.identity import subtract
 from k8sfromscratch.api.objects import Object, labels_of, metadata_of, spec_of, status_of
+from k8sfromscratch.api.pods.label_keys import apply_label_keys
 from k8sfromscratch.api.pods.resources import compute_qos_class
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.schema.decode import find_schema
@@ -51,6 +52,9 @@ COUNTS_GENERATION = frozenset(
     }
 )
 """Kinds whose metadata.generation counts the changes of the desired state."""
+
+_COUNTED_METADATA = {"deployments.apps": "annotations", "endpointslices.discovery.k8s.io": "labels"}
+"""Metadata whose change also raises the generation, unless the request is for a subresource."""
 
 _INITIAL_STATUS: dict[str, Object] = {
     "namespaces": {"phase": "Active"},
@@ -141,11 +145,10 @@ def prepare_for_update(resource: Resource, obj: Object, old: Object, subresource
     if name in COUNTS_GENERATION or resource.custom:
         generation = old["metadata"].get("generation", 1)
         status_field = () if "status" in resource.subresources else ("status",)
-        obj["metadata"]["generation"] = (
-            generation + 1
-            if _select_desired_state(obj, *status_field) != _select_desired_state(old, *status_field)
-            else generation
-        )
+        is_changed = _select_desired_state(obj, *status_field) != _select_desired_state(old, *status_field)
+        if not subresource and (field := _COUNTED_METADATA.get(name)):
+            is_changed |= (obj["metadata"].get(field) or {}) != (old["metadata"].get(field) or {})
+        obj["metadata"]["generation"] = generation + is_changed
 
 
 def keep_system_metadata(obj: Object, old: Object) -> None:
@@ -216,6 +219,7 @@ def _list_storage_versions(definition: Object) -> list[str]:
 
 
 def _create_pod(pod: Object) -> None:
+    apply_label_keys(pod)
     pod["status"] = {"phase": "Pending", "qosClass": compute_qos_class(pod)}
     if pod["spec"].get("schedulingGates"):
         condition = {"type": "PodScheduled", "status": "False", "reason": "SchedulingGated"}
@@ -254,11 +258,11 @@ def _date_conditions(request: Object, old: Object, now: str) -> None:
         condition.setdefault("lastTransitionTime", previous["lastTransitionTime"] if is_same else now)
 
 
-def _default_labels(owner: Object, old: Object, now: str) -> None:
-    """Copies the labels of the pod template to a Job that has no labels."""
-    labels = metadata_of(owner["spec"]["template"]).get("labels")
-    if labels and not owner["metadata"].get("labels"):
-        owner["metadata"]["labels"] = dict(labels)
+def _default_labels(job: Object, *_: object) -> None:
+    """Copies the labels of the pod template, including the generated ones, to a Job that has no labels."""
+    labels = labels_of(job["spec"].get("template") or {})
+    if labels and not job["metadata"].get("labels"):
+        job["metadata"]["labels"] = dict(labels)
 
 
 def _date_taints_of_devices(resource_slice: Object, old: Object | None, now: str) -> None:
@@ -277,10 +281,14 @@ def _date_taint_of_rule(rule: Object, old: Object | None, now: str) -> None:
 
 
 def _create_job(job: Object) -> None:
-    """Sets the selector of a Job to its UID, unless manualSelector is set."""
+    if not job["spec"].get("manualSelector"):
+        _generate_selector(job)
+    _default_labels(job)
+
+
+def _generate_selector(job: Object) -> None:
+    """Sets the selector of a Job to its UID, and adds the labels that identify its pods to the template."""
     spec, metadata = job["spec"], job["metadata"]
-    if spec.get("manualSelector"):
-        return
     labels = {
         "controller-uid": metadata["uid"],
         "batch.kubernetes.io/controller-uid": metadata["uid"],
@@ -292,9 +300,6 @@ def _create_job(job: Object) -> None:
         **metadata_of(template),
         "labels": {**labels_of(template), **labels},
     }
-    if not metadata.get("labels"):
-        # This default applies again at each update.
-        metadata["labels"] = dict(template["metadata"]["labels"])
     selector = spec.get("selector") or {}
     matched = {**(selector.get("matchLabels") or {}), "batch.kubernetes.io/controller-uid": metadata["uid"]}
     spec["selector"] = {**selector, "matchLabels": matched}
@@ -383,6 +388,7 @@ _ON_STATUS: dict[str, Callable[[Object, Object, str], None]] = {
 _ON_UPDATE: dict[str, Callable[[Object, Object], None]] = {
     "namespaces": _update_namespace,
     "services": keep_allocated,
+    "jobs.batch": _default_labels,
     "customresourcedefinitions.apiextensions.k8s.io": _update_definition,
 }
 _DATED: dict[str, Callable[[Object, Object | None, str], None]] = {

@@ -237,6 +237,8 @@ def test_only_the_subresource_changes_the_status(with_api: RunWithApi) -> None:
         assert changed["status"]["replicas"] == 3
         assert changed["spec"]["replicas"] == 7
         assert changed["metadata"]["generation"] == 2
+        changed["metadata"]["annotations"] = {"a": "b"}  # the controller copies them to the ReplicaSet
+        assert (await api.json("PUT", f"{path}/d", changed, status=200))["metadata"]["generation"] == 3
 
     with_api(main)
 
