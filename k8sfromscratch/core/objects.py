@@ -12,11 +12,10 @@ from k8sfromscratch.api.objects import (
     is_deleting,
     metadata_of,
     spec_of,
-    status_of,
 )
 from k8sfromscratch.api.pods.spec import is_terminal
 from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.api.times import parse_optional_time, parse_time, seconds_until
+from k8sfromscratch.api.times import parse_time, seconds_until
 from k8sfromscratch.core.patch.values import copy_object
 
 
@@ -107,21 +106,14 @@ def pod_from_template(template: Mapping[str, Any], resource: Resource, owner: Ma
 # Pods.
 
 
-def ended_at(pod: Object, now: datetime) -> datetime:
-    """Returns when the last container ended. For a pod that never ran, returns when it was deleted or created."""
-    statuses = status_of(pod).get("containerStatuses") or ()
-    ends = [s["state"]["terminated"].get("finishedAt") for s in statuses if (s.get("state") or {}).get("terminated")]
-    known = [parse_time(end) for end in ends if end]
-    return (
-        max(known)
-        if known
-        else (parse_optional_time(pod["metadata"].get("deletionTimestamp") or created_at(pod)) or now)
-    )
-
-
 def is_pod_active(pod: Mapping[str, Any]) -> bool:
     """Returns whether the pod counts as a replica: it has not finished and is not being deleted."""
     return not is_terminal(pod) and not is_deleting(pod)
+
+
+def is_pod_terminating(pod: Mapping[str, Any]) -> bool:
+    """Returns whether the pod is being deleted and has not finished yet."""
+    return is_deleting(pod) and not is_terminal(pod)
 
 
 def is_pod_ready(pod: Mapping[str, Any]) -> bool:

@@ -19,6 +19,7 @@ from k8sfromscratch.components.controller_manager.controller import (
 )
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.jobs import cronjob, job, job_pods, ttl_after_finished
+from k8sfromscratch.core.controllers.jobs.job_backoff import Streak, update_streak
 from k8sfromscratch.core.controllers.plan import Plan
 
 
@@ -33,6 +34,7 @@ def ttl_after_finished_controller(context: Context) -> Controller:
 
 def job_controller(context: Context) -> Controller:
     jobs, pods = context.informer(JOBS), context.informer(PODS)
+    streaks: dict[str, Streak] = {}
 
     def stray_keys(old: Object | None, new: Object | None) -> Iterable[str]:
         name = job_pods.job_name(new) if new is not None else None
@@ -45,7 +47,13 @@ def job_controller(context: Context) -> Controller:
             for pod in pods.store.by_index(BY_JOB, key)
             if current_job is None or not objects.is_controlled_by(pod, current_job)
         ]
-        return job.plan(current_job, candidates(pods, current_job) if current_job is not None else (), strays, now)
+        streak = streaks.pop(key, Streak())
+        if current_job is None:
+            return job.plan(None, (), strays, streak, now)
+        if ttl_after_finished.finished_at(current_job) is None:
+            owned = pods.store.by_index(BY_CONTROLLER, objects.uid(current_job))
+            streak = streaks[key] = update_streak(streak, current_job, owned)
+        return job.plan(current_job, candidates(pods, current_job), strays, streak, now)
 
     triggers = (Trigger(jobs, own_key), Trigger(pods, dependent_keys(JOBS, jobs)), Trigger(pods, stray_keys))
     return Controller("job-controller", plan, triggers, count_inputs=count_dependents(jobs, pods))

@@ -33,7 +33,7 @@ def plan(cron_job: Object | None, jobs: Sequence[Object], zone: tzinfo | None, n
     `jobs` are the Jobs that it controls. `zone` is the time zone that `spec.timeZone` names, or None if that zone is
     unknown.
     """
-    if cron_job is None or is_deleting(cron_job):
+    if cron_job is None:
         return NOTHING
     spec = spec_of(cron_job)
     ended = [job for job in jobs if _end_condition(job)]
@@ -41,16 +41,17 @@ def plan(cron_job: Object | None, jobs: Sequence[Object], zone: tzinfo | None, n
     steps: list[Step] = [
         *_unexpected_job_events(cron_job, jobs),
         *_completed_job_events(cron_job, ended),
+        *_missing_job_events(cron_job, jobs),
         *_history_deletions(cron_job, ended),
     ]
     due_minute: datetime | None = None
     next_in_s: float | None = None
-    problem = "" if zone is not None else f"unknown time zone {spec.get('timeZone')!r}"
-    if zone is not None and not spec.get("suspend"):
+    problem = "" if zone is not None else f'invalid timeZone: "{spec.get("timeZone")}": unknown time zone'
+    if zone is not None and not spec.get("suspend") and not is_deleting(cron_job):
         try:
             schedule = cron.parse_schedule(spec["schedule"])
         except cron.InvalidSchedule as error:
-            problem = f"unparseable schedule: {error}"
+            problem = f'unparseable schedule: "{spec["schedule"]}" : {error}'
         else:
             last = parse_time(status_of(cron_job).get("lastScheduleTime") or objects.created_at(cron_job))
             latest = schedule.latest(last, now, zone)
@@ -61,6 +62,7 @@ def plan(cron_job: Object | None, jobs: Sequence[Object], zone: tzinfo | None, n
     if problem:
         steps.append(Emit(cron_job, "Warning", "UnknownTimeZone" if zone is None else "UnparseableSchedule", problem))
     started_minute: datetime | None = None
+    remaining = running
     if due_minute is not None:
         name = job_name(cron_job, due_minute)
         if any(objects.name(job) == name for job in jobs):
@@ -77,9 +79,10 @@ def plan(cron_job: Object | None, jobs: Sequence[Object], zone: tzinfo | None, n
         else:
             if spec.get("concurrencyPolicy") == "Replace":
                 steps += [_delete_job(cron_job, job) for job in running]
-            steps.append(_create_job(cron_job, due_minute))
+                remaining = []
+            steps.append(_create_job(cron_job, due_minute.astimezone(zone)))
             started_minute = due_minute
-    status = _build_status(cron_job, running, ended, started_minute)
+    status = _build_status(cron_job, remaining, ended, started_minute)
 
     def conclude(failures: tuple[str, ...]) -> tuple[Step, ...]:
         final = status if not failures else _build_status(cron_job, running, ended, None)
@@ -104,10 +107,7 @@ def _find_due_minute(
         since = now - timedelta(seconds=deadline_s)
     due_minute = latest if latest is not None and latest > since else None
     if due_minute is not None and schedule.count(since, now, zone, limit=MISSED_MAX + 1) > MISSED_MAX:
-        text = (
-            "too many missed start times. Set or decrease .spec.startingDeadlineSeconds or check clock skew; starting"
-            f" the one of {format_time(due_minute)}"
-        )
+        text = "too many missed start times. Set or decrease .spec.startingDeadlineSeconds or check clock skew"
         return due_minute, [Emit(cron_job, "Warning", "TooManyMissedTimes", text)]
     return due_minute, []
 
@@ -131,7 +131,8 @@ def _is_scheduled(cron_job: Object, job: Object) -> bool:
     `kubectl create job --from=cronjob/…` creates a Job that the CronJob owns but that lacks the annotation. The
     concurrency policy does not apply to such a Job.
     """
-    return objects.uid(job) in _active_uids(cron_job) or SCHEDULED_TIMESTAMP in annotations_of(job)
+    is_listed = objects.uid(job) in _active_uids(cron_job)
+    return is_listed or (SCHEDULED_TIMESTAMP in annotations_of(job) and not is_deleting(job))
 
 
 def _unexpected_job_events(cron_job: Object, jobs: Sequence[Object]) -> list[Step]:
@@ -162,17 +163,30 @@ def _completed_job_events(cron_job: Object, ended: Sequence[Object]) -> list[Ste
     ]
 
 
+def _missing_job_events(cron_job: Object, jobs: Sequence[Object]) -> list[Step]:
+    """Emits an event for each Job in `status.active` that a user has deleted."""
+    present = set(map(objects.uid, jobs))
+    return [
+        Emit(cron_job, "Normal", "MissingJob", f"Active job went missing: {reference.get('name')}")
+        for reference in status_of(cron_job).get("active") or ()
+        if reference.get("uid") not in present
+    ]
+
+
 def _history_deletions(cron_job: Object, ended: Sequence[Object]) -> list[Step]:
-    """Deletes the oldest ended Jobs beyond the history limits."""
+    """Deletes the ended Jobs beyond the history limits, those that started first."""
+    ordered = sorted(
+        ended, key=lambda job: (status_of(job).get("startTime") or objects.created_at(job), objects.name(job))
+    )
     surplus_jobs: list[Object] = []
     for kind, field, default in (
         ("Complete", "successfulJobsHistoryLimit", 3),
         ("Failed", "failedJobsHistoryLimit", 1),
     ):
         limit = spec_of(cron_job).get(field, default)
-        kept = [job for job in objects.sort_by_age(ended) if _end_condition(job) == kind and not is_deleting(job)]
+        kept = [job for job in ordered if _end_condition(job) == kind]
         surplus_jobs += kept[: max(len(kept) - limit, 0)]
-    return [_delete_job(cron_job, job) for job in surplus_jobs]
+    return [_delete_job(cron_job, job) for job in surplus_jobs if not is_deleting(job)]
 
 
 def _delete_job(cron_job: Object, job: Object) -> Delete:
@@ -190,13 +204,15 @@ def _delete_job(cron_job: Object, job: Object) -> Delete:
 
 
 def _create_job(cron_job: Object, scheduled: datetime) -> Create:
+    """Creates the Job of a minute. `scheduled` is in the CronJob's time zone, and so is the Job's annotation."""
     template = spec_of(cron_job)["jobTemplate"]
+    timestamp = scheduled.isoformat(timespec="seconds").replace("+00:00", "Z")
     wanted = metadata_of(template)
     metadata: dict[str, Any] = {
         "name": job_name(cron_job, scheduled),
         "namespace": objects.namespace(cron_job),
         "labels": dict(wanted.get("labels") or {}),
-        "annotations": {**(wanted.get("annotations") or {}), SCHEDULED_TIMESTAMP: format_time(scheduled)},
+        "annotations": {**(wanted.get("annotations") or {}), SCHEDULED_TIMESTAMP: timestamp},
         "ownerReferences": [objects.controller_reference(CRON_JOBS, cron_job)],
     }
     job = {

@@ -7,22 +7,25 @@ counted. Three plans add a pod to the Job's counters. Each can be repeated safel
     2  its uid is in that list                       remove the pod's finalizer
     3  the pod without the finalizer was observed    remove its uid and increase the counter, in one write
 
-Indexed Jobs store the completed indexes instead (`status.completedIndexes`, "0-2,5"). A set cannot count an index
-twice.
+For their succeeded pods, indexed Jobs store the indexes instead (`status.completedIndexes`, "0-2,5"). A set cannot count
+an index twice.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from typing import Any
 
 from k8sfromscratch.api.objects import Object, controller_of, is_deleting, labels_of, spec_of, status_of
 from k8sfromscratch.api.records import record
-from k8sfromscratch.api.registry import PODS
+from k8sfromscratch.api.registry import JOBS, PODS
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.plan import Patch, Write
 from k8sfromscratch.core.objects import annotated_number
 
 FINALIZER = "batch.kubernetes.io/job-tracking"
 COMPLETION_INDEX = "batch.kubernetes.io/job-completion-index"
+NO_JOB = "-"
+"""Stands for the Job of a pod without an owner. It is not a valid name."""
+GENERATE_NAME_MAX = 58
+"""The apiserver shortens a longer `generateName`, so that the name has at most 63 characters."""
 
 
 @record
@@ -32,7 +35,9 @@ class Tally:
     uncounted: dict[str, list[str]]
     """Uids of pods that are not in the counters yet, under the keys `succeeded` and `failed`."""
     releases: tuple[Write, ...]
-    """Patches that remove the finalizer from pods whose uids are recorded."""
+    """Patches that remove the finalizer from pods that are recorded, or that do not count."""
+    held_failures: int
+    """The number of failed pods that are recorded only after their successor exists."""
 
     @property
     def all_succeeded(self) -> int:
@@ -41,49 +46,71 @@ class Tally:
 
     @property
     def all_failed(self) -> int:
-        return self.failed + len(self.uncounted.get("failed", ()))
+        return self.failed + len(self.uncounted.get("failed", ())) + self.held_failures
 
 
-def finished_as(pod: Object) -> str | None:
+def is_tracked(pod: Object) -> bool:
+    return FINALIZER in objects.finalizers(pod)
+
+
+def replaces_only_failed(job: Object) -> bool:
+    """Returns whether a terminating pod gets its successor only after it has ended (KEP-3939)."""
+    return spec_of(job).get("podReplacementPolicy") == "Failed" or "podFailurePolicy" in spec_of(job)
+
+
+def finished_as(job: Object, pod: Object) -> str | None:
     """Returns `succeeded`, `failed`, or None if the pod has not finished.
 
-    A deleted pod that never started has failed.
+    A terminating pod has failed, unless the Job waits for its end.
     """
     phase = status_of(pod).get("phase")
     if phase == "Succeeded":
         return "succeeded"
-    if phase == "Failed" or (is_deleting(pod) and phase == "Pending"):
+    if phase == "Failed" or (is_deleting(pod) and not replaces_only_failed(job)):
         return "failed"
     return None
 
 
-def count_pods(job: Object, pods: Sequence[Object], ignored: Collection[str] = (), held: Collection[str] = ()) -> Tally:
-    """Counts the finished pods. Pods whose uid is in `ignored` do not count. Those in `held` keep their finalizer."""
+def count_pods(
+    job: Object, pods: Sequence[Object], ignored: Collection[str], held: Collection[str], *, has_failed: bool = False
+) -> Tally:
+    """Counts the finished pods. If the Job `has_failed`, all other pods count as failed.
+
+    Failures of pods whose uid is in `ignored` do not count. Pods in `held` keep their finalizer.
+    """
     status = status_of(job)
     recorded: dict[str, list[str]] = status.get("uncountedTerminatedPods") or {}
-    tracked = {objects.uid(pod): pod for pod in pods if FINALIZER in objects.finalizers(pod)}
+    tracked = {objects.uid(pod): pod for pod in pods if is_tracked(pod)}
     counts = {"succeeded": status.get("succeeded", 0), "failed": status.get("failed", 0)}
     uncounted: dict[str, list[str]] = {"succeeded": [], "failed": []}
-    releases: list[Write] = []
-    known: set[str] = set()
+    released: list[Object] = []
     for kind, uids in recorded.items():
         for uid in uids:
-            known.add(uid)
-            if uid in tracked:
-                uncounted[kind].append(uid)
-                releases += [remove_finalizer(tracked[uid])] if uid not in held else []
-            else:
+            if (pod := tracked.pop(uid, None)) is None:
                 counts[kind] += 1
+            else:
+                uncounted[kind].append(uid)
+                released += [pod] if uid not in held else []
+    completed = parse_indexes(status.get("completedIndexes", ""))
+    held_failures = 0
     for uid, pod in tracked.items():
-        ended = finished_as(pod)
-        if ended is None or uid in known:
+        ended = finished_as(job, pod) or ("failed" if has_failed else None)
+        if ended is None:
             continue
-        if uid not in ignored:
+        if uid in held:
+            held_failures += uid not in ignored
+        elif not has_valid_index(job, pod) or (ended == "failed" and uid in ignored):
+            released.append(pod)
+        elif ended == "succeeded" and is_indexed(job):
+            released += [pod] if completion_index(pod) in completed else []
+        else:
             uncounted[ended].append(uid)
-        elif uid not in held:
-            releases.append(remove_finalizer(pod))
     return Tally(
-        counts["succeeded"], counts["failed"], {kind: uids for kind, uids in uncounted.items() if uids}, tuple(releases)
+        counts["succeeded"],
+        counts["failed"],
+        {kind: uids for kind, uids in uncounted.items() if uids},
+        tuple(map(remove_finalizer, released)),
+        held_failures,
     )
 
 
@@ -96,6 +123,15 @@ def remove_finalizer(pod: Object) -> Patch:
 
 
 # Indexes.
+
+
+def is_indexed(job: Object) -> bool:
+    return spec_of(job).get("completionMode") == "Indexed"
+
+
+def has_valid_index(job: Object, pod: Object) -> bool:
+    """Returns false for a pod of an indexed Job that has no index, or one beyond `completions`. It never counts."""
+    return not is_indexed(job) or ((index := completion_index(pod)) is not None and index < spec_of(job)["completions"])
 
 
 def completion_index(pod: Object) -> int | None:
@@ -114,57 +150,47 @@ def parse_indexes(text: str) -> set[int]:
 
 
 def format_indexes(indexes: Iterable[int]) -> str:
+    """Formats indexes: {0, 1, 2, 4, 5} -> `0-2,4,5`. A range has at least three indexes."""
     runs: list[list[int]] = []
     for index in sorted(indexes):
         if runs and index == runs[-1][-1] + 1:
             runs[-1] = [runs[-1][0], index]
         else:
             runs.append([index])
-    return ",".join(f"{run[0]}-{run[-1]}" if len(run) > 1 else str(run[0]) for run in runs)
+    return ",".join(("-" if run[-1] - run[0] > 1 else ",").join(map(str, run)) for run in runs)
 
 
-def succeeded_indexes(job: Object, pods: Sequence[Object], completions: int) -> set[int]:
-    done = parse_indexes(status_of(job).get("completedIndexes", ""))
-    done |= {index for pod in pods if finished_as(pod) == "succeeded" and (index := completion_index(pod)) is not None}
-    return {index for index in done if index < completions}
+def succeeded_indexes(job: Object, pods: Sequence[Object]) -> set[int]:
+    """Returns the recorded indexes and those of newly succeeded pods. It is empty for Jobs without indexes."""
+    if not is_indexed(job):
+        return set()
+    new = (completion_index(pod) for pod in pods if is_tracked(pod) and finished_as(job, pod) == "succeeded")
+    done = {*parse_indexes(status_of(job).get("completedIndexes", "")), *new}
+    return {index for index in done if index is not None and index < spec_of(job)["completions"]}
 
 
 def job_name(pod: Object) -> str | None:
-    """Returns the name of the Job whose controller must remove the pod's finalizer, or None.
-
-    This is the pod's owner. For a pod without an owner, it is the Job that created the pod.
-    """
-    if FINALIZER not in objects.finalizers(pod):
+    """Returns the name of the Job whose plan must remove the pod's finalizer, NO_JOB, or None if no plan must."""
+    if not is_tracked(pod):
         return None
     owner = controller_of(pod)
     if owner is None:
-        return labels_of(pod).get("batch.kubernetes.io/job-name")
+        return NO_JOB
     return str(owner["name"]) if owner["kind"] == "Job" else None
 
 
-def job_labels(job: Object) -> dict[str, str]:
-    """Returns the labels that identify a Job's pods, with and without prefix. Users still select by the older ones."""
-    name, uid = objects.name(job), objects.uid(job)
-    return {
-        "batch.kubernetes.io/controller-uid": uid,
-        "controller-uid": uid,
-        "batch.kubernetes.io/job-name": name,
-        "job-name": name,
-    }
-
-
-def build_pod(job: Object, resource: Any, index: int | None, annotations: Mapping[str, str]) -> Object:
+def build_pod(job: Object, index: int | None, annotations: Mapping[str, str]) -> Object:
     """Returns a new pod. `index` is None if the Job is not indexed."""
-    pod = objects.pod_from_template(spec_of(job)["template"], resource, job)
+    pod = objects.pod_from_template(spec_of(job)["template"], JOBS, job)
     metadata = pod["metadata"]
-    metadata["labels"] = {**metadata.get("labels", {}), **job_labels(job)}
-    metadata["finalizers"] = [*metadata.get("finalizers", ()), FINALIZER]
+    metadata["finalizers"] = list(dict.fromkeys([*metadata.get("finalizers", ()), FINALIZER]))
     if index is None:
         return pod
-    metadata["generateName"] = f"{objects.name(job)}-{index}-"
+    suffix = f"-{index}-"
+    metadata["generateName"] = objects.name(job)[: GENERATE_NAME_MAX - len(suffix)] + suffix
     metadata["annotations"] = {**metadata.get("annotations", {}), COMPLETION_INDEX: str(index), **annotations}
-    metadata["labels"][COMPLETION_INDEX] = str(index)
-    pod["spec"].setdefault("hostname", f"{objects.name(job)}-{index}")
+    metadata["labels"] = {**labels_of(pod), COMPLETION_INDEX: str(index)}
+    pod["spec"]["hostname"] = f"{objects.name(job)}-{index}"
     source = {"fieldRef": {"fieldPath": f"metadata.labels['{COMPLETION_INDEX}']"}}
     for container in [*pod["spec"].get("containers", ()), *pod["spec"].get("initContainers", ())]:
         environment = container.setdefault("env", [])

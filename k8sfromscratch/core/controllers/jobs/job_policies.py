@@ -7,22 +7,28 @@ The first rule of `podFailurePolicy` that matches a failed pod decides what the 
     Ignore       the pod is replaced, and its failure does not count
     Count        the failure counts, as it does without a rule
 
-With `backoffLimitPerIndex`, each pod of an index has an annotation with the number of failures before it. The failed
-pods of an index therefore keep their finalizer until their successor exists, because they contain the number.
+With `backoffLimitPerIndex`, each pod of an index has an annotation with the number of failures before it. The last
+failed pod of an index therefore keeps its finalizer until its successor exists.
 
 Source: KEP-3329, KEP-3850, KEP-3998.
 """
 
 from bisect import bisect_left
 from collections.abc import Sequence
-from datetime import datetime, timedelta
+from datetime import datetime
 from typing import Any, NamedTuple
 
-from k8sfromscratch.api.objects import Object, is_deleting, spec_of, status_of
-from k8sfromscratch.api.times import seconds_until
+from k8sfromscratch.api.objects import Object, spec_of, status_of
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.backoff import backoff_s
-from k8sfromscratch.core.controllers.jobs.job_pods import completion_index, finished_as, parse_indexes, parse_ranges
+from k8sfromscratch.core.controllers.jobs.job_backoff import compute_wait_s, find_end
+from k8sfromscratch.core.controllers.jobs.job_pods import (
+    completion_index,
+    finished_as,
+    has_valid_index,
+    is_tracked,
+    parse_indexes,
+    parse_ranges,
+)
 from k8sfromscratch.core.objects import annotated_number
 
 FAILURES = "batch.kubernetes.io/job-index-failure-count"
@@ -73,15 +79,15 @@ def _full_name(pod: Object) -> str:
 
 def why_job_fails(job: Object, pods: Sequence[Object]) -> str | None:
     """Returns the reason if a failed pod matches a rule with the action FailJob."""
-    matches = (match_failure(job, pod) for pod in pods if finished_as(pod) == "failed")
+    matches = (match_failure(job, pod) for pod in pods if finished_as(job, pod) == "failed")
     return next((match.why for match in matches if match is not None and match.action == "FailJob"), None)
 
 
 def ignored_pods(job: Object, pods: Sequence[Object]) -> frozenset[str]:
-    """Returns the uids of the failed pods that do not count."""
+    """Returns the uids of the pods whose failure does not count."""
     if not spec_of(job).get("podFailurePolicy"):
         return frozenset()
-    return frozenset(objects.uid(pod) for pod in pods if finished_as(pod) == "failed" and _is_ignored(job, pod))
+    return frozenset(objects.uid(pod) for pod in pods if is_tracked(pod) and _is_ignored(job, pod))
 
 
 def _is_ignored(job: Object, pod: Object) -> bool:
@@ -99,58 +105,55 @@ def failed_indexes(job: Object, pods: Sequence[Object]) -> set[int]:
     if limit is None:
         return set()
     failed = parse_indexes(status_of(job).get("failedIndexes") or "")
-    for pod in pods:
-        index = completion_index(pod)
-        if index is None or index >= spec["completions"] or finished_as(pod) != "failed":
-            continue
+    for index, pod in _find_new_failures(job, pods):
         match = match_failure(job, pod)
         action = "Count" if match is None else match.action
         if action == "FailIndex" or (action != "Ignore" and _count(pod, FAILURES) >= limit):
             failed.add(index)
-    return failed
+    return {index for index in failed if index < spec["completions"]}
 
 
-def held_pods(job: Object, pods: Sequence[Object], ended: set[int]) -> frozenset[str]:
-    """Returns the uids of failed pods that must remain until the next pod of their index exists.
+def find_predecessors(job: Object, pods: Sequence[Object], ended: set[int]) -> dict[int, Object]:
+    """Returns the last failed pod of each index that waits for its next pod, if the Job has `backoffLimitPerIndex`.
 
     `ended` contains the indexes that need no further pod.
     """
     if spec_of(job).get("backoffLimitPerIndex") is None:
-        return frozenset()
-    done = ended | {completion_index(pod) for pod in pods if finished_as(pod) is None and not is_deleting(pod)}
-    return frozenset(
-        objects.uid(pod) for pod in pods if finished_as(pod) == "failed" and completion_index(pod) not in done
-    )
+        return {}
+    served = {*ended, *(completion_index(pod) for pod in pods if objects.is_pod_active(pod))}
+    waiting = [(index, pod) for index, pod in _find_new_failures(job, pods) if index not in served]
+    return dict(sorted(waiting, key=lambda pair: (_count_attempts(pair[1]), find_end(pair[1]))))
 
 
-def count_failures(job: Object, pods: Sequence[Object], index: int) -> dict[str, str]:
+def count_failures(job: Object, predecessor: Object | None) -> dict[str, str]:
     """Returns the annotations with the numbers of earlier failures for the next pod of an index."""
     if spec_of(job).get("backoffLimitPerIndex") is None:
         return {}
-    last = _last_failure(pods, index)
-    if last is None:
+    if predecessor is None:
         return {FAILURES: "0"}
-    is_ignored = _is_ignored(job, last)
-    ignored = _count(last, IGNORED_FAILURES) + is_ignored
+    is_ignored = _is_ignored(job, predecessor)
+    ignored = _count(predecessor, IGNORED_FAILURES) + is_ignored
     return {
-        FAILURES: str(_count(last, FAILURES) + (not is_ignored)),
+        FAILURES: str(_count(predecessor, FAILURES) + (not is_ignored)),
         **({IGNORED_FAILURES: str(ignored)} if ignored else {}),
     }
 
 
-def index_delay_s(pods: Sequence[Object], index: int, now: datetime, first_s: float, longest_s: float) -> float:
-    """Returns the remaining delay before the next pod of an index. It doubles with each failure of the index."""
-    last = _last_failure(pods, index)
-    if last is None:
-        return 0.0
-    failures = _count(last, FAILURES) + _count(last, IGNORED_FAILURES)
-    delay_s = backoff_s(first_s, longest_s, doublings=failures)
-    return max(seconds_until(objects.ended_at(last, now) + timedelta(seconds=delay_s), now), 0.0)
+def index_wait_s(predecessor: Object, now: datetime) -> float:
+    """Returns the remaining delay before the next pod of an index, or 0."""
+    return compute_wait_s(_count_attempts(predecessor), find_end(predecessor), now)
 
 
-def _last_failure(pods: Sequence[Object], index: int) -> Object | None:
-    failed = [pod for pod in pods if completion_index(pod) == index and finished_as(pod) == "failed"]
-    return max(failed, key=lambda pod: _count(pod, FAILURES) + _count(pod, IGNORED_FAILURES), default=None)
+def _find_new_failures(job: Object, pods: Sequence[Object]) -> list[tuple[int, Object]]:
+    """Returns the failed pods that still have their finalizer, with their indexes."""
+    failed = (pod for pod in pods if is_tracked(pod) and finished_as(job, pod) == "failed")
+    return [
+        (index, pod) for pod in failed if (index := completion_index(pod)) is not None and has_valid_index(job, pod)
+    ]
+
+
+def _count_attempts(pod: Object) -> int:
+    return _count(pod, FAILURES) + _count(pod, IGNORED_FAILURES) + 1
 
 
 def _count(pod: Object, annotation: str) -> int:
@@ -172,8 +175,3 @@ def match_success(job: Object, succeeded: set[int]) -> int | None:
         if (len(succeeded) if text is None else reached) >= needed:
             return number
     return None
-
-
-def is_successful(job: Object, succeeded: set[int]) -> bool:
-    """Returns whether the succeeded indexes fulfill the success policy."""
-    return match_success(job, succeeded) is not None

@@ -13,6 +13,8 @@ The first criterion in which two pods differ decides. A pod is deleted before th
 
 Ages are compared by their power of two, so that a scale-down does not always select the pods of the last rollout. The
 uid, which is random, decides between equal pods. Source: upstream's ActivePodsWithRanks (KEP-2185, KEP-2255).
+
+Jobs ignore the cost and the other pods of the node, and compare exact ages.
 """
 
 import math
@@ -24,6 +26,7 @@ from typing import Any
 from k8sfromscratch.api.annotations import POD_DELETION_COST
 from k8sfromscratch.api.conditions import condition_of
 from k8sfromscratch.api.objects import Object, annotations_of, spec_of, status_of
+from k8sfromscratch.api.pods.spec import sidecars
 from k8sfromscratch.api.times import parse_time, seconds_until
 from k8sfromscratch.core import objects
 
@@ -38,6 +41,17 @@ def select_pods_to_delete(pods: Sequence[Object], related: Sequence[Object], cou
     return sorted(pods, key=lambda pod: _rank(pod, siblings, now))[:count]
 
 
+def sort_by_progress(pods: Sequence[Object]) -> list[Object]:
+    """Sorts the pods of a Job. The first one loses the least work if it is deleted."""
+
+    def rank(pod: Object) -> tuple[Any, ...]:
+        times = (_ready_since(pod), objects.created_at(pod))
+        ready_age, age = (-parse_time(time).timestamp() if time else -math.inf for time in times)
+        return *_rank_state(pod), ready_age, *_rank_restarts(pod), age, objects.name(pod)
+
+    return sorted(pods, key=rank)
+
+
 def deletion_cost(pod: Object) -> int:
     """Returns the value of the annotation, or 0 if it is missing or not an integer."""
     text = annotations_of(pod).get(POD_DELETION_COST, "0")
@@ -46,24 +60,36 @@ def deletion_cost(pod: Object) -> int:
 
 
 def _rank(pod: Object, siblings: Counter[str], now: datetime) -> tuple[Any, ...]:
-    node = spec_of(pod).get("nodeName", "")
-    ready = condition_of(pod, "Ready")
-    is_ready = ready is not None and ready["status"] == "True"
-    restarts = max((s.get("restartCount", 0) for s in status_of(pod).get("containerStatuses") or ()), default=0)
     return (
-        bool(node),
-        _PHASE_ORDER.get(status_of(pod).get("phase", "Pending"), 2),
-        is_ready,
+        *_rank_state(pod),
         deletion_cost(pod),
-        -siblings[node],
-        _age_magnitude(ready.get("lastTransitionTime") if is_ready and ready else None, now),
-        -restarts,
+        -siblings[spec_of(pod).get("nodeName", "")],
+        _age_magnitude(_ready_since(pod), now),
+        *_rank_restarts(pod),
         _age_magnitude(objects.created_at(pod), now),
         objects.uid(pod),
     )
 
 
-def _age_magnitude(since: str | None, now: datetime) -> float:
-    """Returns the age as a power of two, or -1 if it is less than a second or unknown."""
+def _rank_state(pod: Object) -> tuple[bool, int, bool]:
+    phase = _PHASE_ORDER.get(status_of(pod).get("phase", "Pending"), 2)
+    return bool(spec_of(pod).get("nodeName")), phase, objects.is_pod_ready(pod)
+
+
+def _rank_restarts(pod: Object) -> list[int]:
+    """Returns the negated highest restart count of the containers, then that of the sidecars."""
+    status, names = status_of(pod), {sidecar["name"] for sidecar in sidecars(pod)}
+    of_sidecars = [each for each in status.get("initContainerStatuses") or () if each.get("name") in names]
+    groups = (status.get("containerStatuses") or (), of_sidecars)
+    return [-max((each.get("restartCount", 0) for each in group), default=0) for group in groups]
+
+
+def _ready_since(pod: Object) -> str | None:
+    ready = condition_of(pod, "Ready")
+    return ready.get("lastTransitionTime") if ready is not None and ready["status"] == "True" else None
+
+
+def _age_magnitude(since: str | None, now: datetime) -> int:
+    """Returns the age in nanoseconds as a power of two, or -1 if it is less than a second or unknown."""
     age_s = -seconds_until(parse_time(since), now) if since else 0.0
-    return math.floor(math.log2(age_s)) if age_s >= 1 else -1.0
+    return math.floor(math.log2(age_s * 1e9)) if age_s >= 1 else -1

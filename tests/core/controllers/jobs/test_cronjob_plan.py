@@ -1,6 +1,6 @@
 """The plans of a CronJob."""
 
-from datetime import UTC
+from datetime import UTC, timedelta, timezone
 
 import pytest
 
@@ -140,3 +140,17 @@ def test_history_limits_apply_per_result_and_each_end_causes_one_event(make):
     assert [s.message for s in plan.steps if isinstance(s, Emit)] == ["Saw completed job: done-1, condition: Complete"]
     (update,) = plan.conclude(())
     assert update.object["status"] == {"lastScheduleTime": make.at(0), "lastSuccessfulTime": make.at(-1)}
+
+
+def test_a_deleted_job_is_reported_but_a_replaced_one_is_not(make):
+    last = job_of(make, "tick-1")
+    status = {"active": [{"uid": last["metadata"]["uid"], "name": "tick-1"}]}
+    obj = cron_job(make, concurrencyPolicy="Replace", status=status)
+    assert run(make, obj, after_s=1).steps[0].message == "Active job went missing: tick-1"
+    (update,) = run(make, obj, [last], after_s=1).conclude(())
+    assert run(make, update.object, after_s=2).steps == ()
+
+
+def test_the_scheduled_time_of_a_job_is_in_the_time_zone(make):
+    (create,) = cronjob.plan(cron_job(make), [], timezone(timedelta(hours=2)), make.later(1)).steps
+    assert create.object["metadata"]["annotations"][cronjob.SCHEDULED_TIMESTAMP] == "2026-03-01T14:00:00+02:00"

@@ -10,6 +10,7 @@ from hypothesis import given, settings
 from k8sfromscratch.api.objects import is_deleting
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.jobs import job, job_pods
+from k8sfromscratch.core.controllers.jobs.job_backoff import Streak, update_streak
 from k8sfromscratch.core.controllers.plan import Confirm, Create, Delete, Emit, Patch, Together, Update
 
 
@@ -23,6 +24,7 @@ def a_job(make, *, parallelism=1, completions=1, status=None, **spec):
         body["completions"] = completions
     metadata = make.meta("work")
     body["selector"] = {"matchLabels": {"batch.kubernetes.io/controller-uid": metadata["uid"]}}
+    template["metadata"]["labels"] |= body["selector"]["matchLabels"]
     return {"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": body, "status": status or {}}
 
 
@@ -30,9 +32,11 @@ class World:
     def __init__(self, make, the_job):
         self.make, self.job, self.pods = make, the_job, {}
         self.numbers, self.seconds, self.events = itertools.count(), 0, []
+        self.streak, self.is_slow = Streak(), False
 
     def step(self):
-        plan = job.plan(self.job, list(self.pods.values()), (), self.make.later(self.seconds))
+        self.streak = update_streak(self.streak, self.job, list(self.pods.values()))
+        plan = job.plan(self.job, list(self.pods.values()), (), self.streak, self.make.later(self.seconds))
         for step in (*plan.steps, *(plan.conclude(()) if plan.conclude else ())):
             for write in step.steps if isinstance(step, Together) else (step,):
                 self.write(write)
@@ -53,6 +57,8 @@ class World:
                 }
             case Delete():
                 self.pods[write.name]["metadata"]["deletionTimestamp"] = self.make.at(self.seconds)
+                if self.is_slow:
+                    return
                 self.end(write.name, "Failed")  # the kubelet stops it
                 if not objects.finalizers(self.pods[write.name]):
                     del self.pods[write.name]
@@ -65,7 +71,7 @@ class World:
                         if key in ("finalizers", "ownerReferences")
                     }
                 )
-                if is_deleting(pod):
+                if is_deleting(pod) and not self.is_slow:
                     del self.pods[write.name]
             case Update():
                 self.job = write.object
@@ -101,11 +107,7 @@ def test_a_job_completes_after_its_pod_was_counted(make):
     world.step()
     (name,) = world.running
     pod = world.pods[name]
-    uid = world.job["metadata"]["uid"]
-    assert (
-        pod["metadata"]["labels"]["batch.kubernetes.io/controller-uid"] == uid
-        and pod["metadata"]["labels"]["job-name"] == "work"
-    )
+    assert pod["metadata"]["labels"] == world.job["spec"]["template"]["metadata"]["labels"]
     assert pod["metadata"]["finalizers"] == ["batch.kubernetes.io/job-tracking"]
     assert world.job["status"]["startTime"] == make.at(0)
     world.step()
@@ -244,15 +246,15 @@ def test_each_index_gets_one_pod_with_its_number(make):
     assert {job_pods.completion_index(world.pods[name]) for name in world.running} == {0, 2}
 
 
-@pytest.mark.parametrize("text", ["", "0", "0-2", "0-1,3,5-9"])
+@pytest.mark.parametrize("text", ["", "0", "0-2", "0,1,3,5-9", "0,2,3"])
 def test_lists_of_indexes_round_trip(text):
     assert job_pods.format_indexes(job_pods.parse_indexes(text)) == text
 
 
 def test_finished_jobs_and_jobs_of_other_controllers_are_ignored(make):
     done = a_job(make, status={"conditions": [{"type": "Complete", "status": "True"}]})
-    assert job.plan(done, [], [], make.now).steps == ()
-    assert job.plan(a_job(make, managedBy="example.com/x"), [], [], make.now).steps == ()
+    assert job.plan(done, [], [], Streak(), make.now).steps == ()
+    assert job.plan(a_job(make, managedBy="example.com/x"), [], [], Streak(), make.now).steps == ()
 
 
 def test_pods_of_a_deleted_job_lose_their_finalizer(make):
@@ -294,10 +296,10 @@ def test_pods_of_a_missing_job_lose_their_finalizer(make):
     world.step()
     (pod,) = world.pods.values()
     assert job_pods.job_name(pod) == "work"
-    (together,) = job.plan(None, [], [pod], make.now).steps
+    (together,) = job.plan(None, [], [pod], Streak(), make.now).steps
     assert [patch.patch["metadata"]["finalizers"] for patch in together.steps] == [[]]
     orphan = {**pod, "metadata": {**pod["metadata"], "ownerReferences": []}}
-    assert job_pods.job_name(orphan) == "work" and job_pods.job_name(make.pod("other")) is None
+    assert job_pods.job_name(orphan) == job_pods.NO_JOB and job_pods.job_name(make.pod("other")) is None
 
 
 @settings(max_examples=120, deadline=None)

@@ -143,6 +143,7 @@ def test_a_success_policy_ends_the_job_early(make, rule, succeeded):
     assert last_condition(world)["reason"] == "SuccessPolicy"
     assert last_condition(world)["message"] == "Matched rules at index 0"
     assert world.job["status"]["completedIndexes"] == job_pods.format_indexes(succeeded)
+    assert "failed" not in world.job["status"], "the other pods were stopped"
 
 
 def test_a_pod_is_replaced_after_its_end_if_the_policy_says_so(make):
@@ -150,7 +151,7 @@ def test_a_pod_is_replaced_after_its_end_if_the_policy_says_so(make):
         world = World(make, a_job(make, podReplacementPolicy=policy))
         world.step()
         (name,) = world.running
-        world.pods[name]["metadata"]["deletionTimestamp"] = make.at(0)  # the kubelet has not stopped it yet
+        world.pods[name]["metadata"]["deletionTimestamp"] = make.at(-60)  # the kubelet has not stopped it yet
         world.settle()
         assert len(world.running) == replaced
 
@@ -160,3 +161,22 @@ def test_the_work_does_not_grow_with_the_number_of_indexes(make):
     world = indexed(make, completions=2**31 - 1, parallelism=1, successPolicy={"rules": rules})
     run(world, lambda index: 0, minutes=5)
     assert (world.job["status"]["completedIndexes"], last_condition(world)["type"]) == ("0-2", "Complete")
+
+
+def test_failed_indexes_have_priority_over_the_success_policy(make):
+    rules = [{"succeededCount": 1}]
+    world = indexed(make, parallelism=2, completions=2, backoffLimitPerIndex=0, successPolicy={"rules": rules})
+    run(world, lambda index: 1 - index, minutes=1)
+    assert (last_condition(world)["type"], last_condition(world)["reason"]) == ("Failed", "FailedIndexes")
+
+
+def test_an_index_that_waits_keeps_its_place_and_its_failure_counts_later(make):
+    world = indexed(make, parallelism=1, completions=3, backoffLimitPerIndex=2)
+    world.step()
+    fail(world, world.running[0])
+    world.settle()
+    assert (world.running, world.step().requeue_after_s, world.job["status"].get("failed")) == ([], 10, None)
+    world.seconds = 10
+    world.settle()
+    assert [job_pods.completion_index(world.pods[name]) for name in world.running] == [0]
+    assert world.job["status"]["failed"] == 1
