@@ -140,7 +140,8 @@ class Executor:
                 return
             if isinstance(step, Create) and _is_namespace_terminating(error):
                 raise _Stop(str(error)) from error
-            self._note(step.failed, error=str(error))
+            # An object that still has the name, such as the predecessor of a StatefulSet's pod, needs only a retry.
+            self._note(step.failed if error.status_reason != "AlreadyExists" else None, error=str(error))
             causes.append(error)
             return
         except TransportError as error:

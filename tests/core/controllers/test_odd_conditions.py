@@ -2,6 +2,7 @@
 
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.jobs import job
+from k8sfromscratch.core.controllers.jobs.job_backoff import Streak
 from k8sfromscratch.core.controllers.nodes import node_lifecycle, taints
 from k8sfromscratch.core.controllers.nodes.node_lifecycle import Health, Monitoring
 from k8sfromscratch.core.kubelet.lifecycle.status_patch import build_status_patch
@@ -23,7 +24,7 @@ def test_the_job_controller_completes_a_job(make):
     spec = {"parallelism": 1, "completions": 1, "template": {"spec": {"containers": []}}}
     status = {"conditions": [*ODD, {"type": "FailureTarget", "status": "True"}]}
     made = {"apiVersion": "batch/v1", "kind": "Job", "metadata": make.meta("work"), "spec": spec, "status": status}
-    result = job.plan(made, [], (), make.now)
+    result = job.plan(made, [], (), Streak(), make.now)
     assert result.conclude is not None
     (update,) = result.conclude(())
     assert update.object["status"]["conditions"][-1]["type"] == "Failed"

@@ -34,19 +34,23 @@ from k8sfromscratch.core.controllers.workloads.disruption import Scales
 # Kinds with `spec.replicas`.
 _OWNERS = (REPLICATION_CONTROLLERS, REPLICA_SETS, STATEFUL_SETS, DEPLOYMENTS)
 
+POD = "pod:"
+"""Precedes the key of a pod. All other keys are those of budgets."""
+
 
 def disruption_controller(context: Context) -> Controller:
     budgets, pods = context.informer(POD_DISRUPTION_BUDGETS), context.informer(PODS)
     owners = {(resource.api_version, resource.kind): context.informer(resource) for resource in _OWNERS}
 
-    def budgets_of_pod(old: Object | None, new: Object | None) -> Iterable[str]:
-        return dict.fromkeys(
-            key_of(budget)
-            for pod in (old, new)
-            if pod is not None
-            for budget in find_possible_selectors(budgets, pod)
-            if _selects(budget, pod)
-        )
+    def find_budgets(pod: Object | None) -> list[Object]:
+        return [budget for budget in find_possible_selectors(budgets, pod) if _selects(budget, pod)] if pod else []
+
+    def keys_of_pod(old: Object | None, new: Object | None) -> Iterable[str]:
+        selecting = find_budgets(new)
+        keys = dict.fromkeys(map(key_of, [*find_budgets(old), *selecting]))
+        if new is not None and (len(selecting) > 1 or disruption.find_pending_disruption(new)):
+            return [*keys, POD + key_of(new)]
+        return keys
 
     def locate_pods(key: str) -> tuple[str, str]:
         """Returns an index and a value under which all pods of a budget are, with as few others as possible."""
@@ -54,6 +58,9 @@ def disruption_controller(context: Context) -> Controller:
         return (BY_LABEL, label) if label else (BY_NAMESPACE, key.partition("/")[0])
 
     async def plan(key: str, now: datetime) -> Plan:
+        if key.startswith(POD):
+            pod = pods.store.get(key.removeprefix(POD))
+            return disruption.plan_pod(pod, find_budgets(pod), now)
         budget = budgets.store.get(key)
         if budget is None:
             return Plan()
@@ -61,7 +68,7 @@ def disruption_controller(context: Context) -> Controller:
         scales = await _read_scales(context, owners, mine) if disruption.needs_scales(budget) else Scales({})
         return disruption.plan(budget, mine, scales, now)
 
-    triggers = (Trigger(budgets, own_key), Trigger(pods, budgets_of_pod))
+    triggers = (Trigger(budgets, own_key), Trigger(pods, keys_of_pod))
     return Controller(
         "disruption-controller",
         plan,

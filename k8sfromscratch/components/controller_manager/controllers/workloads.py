@@ -46,6 +46,7 @@ from k8sfromscratch.core.controllers.workloads import (
     replicaset,
     statefulset,
 )
+from k8sfromscratch.core.controllers.workloads.daemon_backoff import Failure, update_failures
 
 
 def deployment_controller(context: Context) -> Controller:
@@ -98,7 +99,7 @@ def _replicas_controller(context: Context, name: str, resource: Resource) -> Con
     def related(replica_set: Object) -> list[Object]:
         """Returns the active pods of all ReplicaSets of the same Deployment."""
         owner = controller_of(replica_set)
-        siblings = sets.store.by_index(BY_CONTROLLER, owner["uid"]) if owner is not None else [replica_set]
+        siblings = sets.store.by_index(BY_CONTROLLER, owner["uid"]) if owner is not None else []
         return [
             pod
             for sibling in siblings
@@ -126,6 +127,7 @@ def daemonset_controller(context: Context) -> Controller:
     sets, pods, nodes, revisions = (
         context.informer(resource) for resource in (DAEMON_SETS, PODS, NODES, CONTROLLER_REVISIONS)
     )
+    failures: dict[str, dict[str, Failure]] = {}
 
     def keys_of_node(old: Object | None, new: Object | None) -> Iterable[str]:
         """Returns all DaemonSets if a node was added or removed, or if a field has changed that decides where
@@ -136,11 +138,14 @@ def daemonset_controller(context: Context) -> Controller:
         return [key_of(daemon_set) for daemon_set in sets.store.list()]
 
     async def plan(key: str, now: datetime) -> Plan:
-        daemon_set = sets.store.get(key)
+        daemon_set, known = sets.store.get(key), failures.pop(key, {})
         if daemon_set is None:
             return Plan()
         own, namesakes = _find_revisions(revisions, daemon_set)
-        return daemonset.plan(daemon_set, candidates(pods, daemon_set), own, namesakes, nodes.store.list(), now)
+        near = candidates(pods, daemon_set)
+        owned = pods.store.by_index(BY_CONTROLLER, objects.uid(daemon_set))
+        failures[key] = update_failures(known, daemon_set, owned, now)
+        return daemonset.plan(daemon_set, near, own, namesakes, nodes.store.list(), failures[key], now)
 
     triggers = (
         Trigger(sets, own_key),

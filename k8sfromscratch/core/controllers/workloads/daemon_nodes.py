@@ -26,12 +26,18 @@ _TOLERATED_ON_HOST_NETWORK = (("node.kubernetes.io/network-unavailable", "NoSche
 
 
 def tolerations(daemon_set: Object) -> list[dict[str, Any]]:
-    """Returns the tolerations of the template and those of every daemon pod."""
+    """Returns the tolerations of the template and those of every daemon pod.
+
+    If the template limits one of the latter with `tolerationSeconds`, the limit is dropped.
+    """
     spec = spec_of(spec_of(daemon_set)["template"])
-    from_template = list(spec.get("tolerations") or ())
-    defaults = _TOLERATED + (_TOLERATED_ON_HOST_NETWORK if spec.get("hostNetwork") else ())
-    added = [{"key": key, "operator": "Exists", "effect": effect} for key, effect in defaults]
-    return from_template + [toleration for toleration in added if toleration not in from_template]
+    found = list(spec.get("tolerations") or ())
+    for key, effect in _TOLERATED + (_TOLERATED_ON_HOST_NETWORK if spec.get("hostNetwork") else ()):
+        default = {"key": key, "operator": "Exists", "effect": effect}
+        if default not in found:
+            found = [default if default.items() <= toleration.items() else toleration for toleration in found]
+            found += [] if default in found else [default]
+    return found
 
 
 def should_run(daemon_set: Object, node: Object) -> tuple[bool, bool]:

@@ -2,25 +2,22 @@
 
 state of a node                          step
 should have a pod but has none           create a pod; the scheduler binds it
-its pod has finished (Failed)            delete the pod, but at most once in 10 s
-has several pods                         keep the oldest pod of the current template
+its pod has ended                        delete the pod; after repeated failures with a delay (`daemon_backoff`)
+has several pods                         keep the oldest; with maxSurge, an old and a new one until the new one is available
 must not run the pod                     delete the pod
-its pod has an old template              RollingUpdate: replace it while at most maxUnavailable nodes lack a ready pod.
-                                         With maxSurge: create the new pod first, delete the old one when it is ready.
-                                         OnDelete: keep it.
+its pod has an old template              RollingUpdate: see `daemon_rollout`. OnDelete: keep it.
 """
 
-from collections.abc import Mapping, Sequence
-from datetime import datetime, timedelta
+from collections.abc import Callable, Mapping, Sequence
+from datetime import datetime
 from functools import partial
 from typing import Any
 
 from k8sfromscratch.api.objects import Object, is_deleting, key_of, labels_of, spec_of, status_of
 from k8sfromscratch.api.pods.spec import is_terminal
-from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import DAEMON_SETS, PODS
 from k8sfromscratch.api.selectors.labels import is_empty
-from k8sfromscratch.api.times import parse_optional_time, seconds_until
+from k8sfromscratch.api.times import seconds_until
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.adoption import claim
 from k8sfromscratch.core.controllers.plan import (
@@ -37,24 +34,11 @@ from k8sfromscratch.core.controllers.plan import (
     earliest,
 )
 from k8sfromscratch.core.controllers.workloads import history as histories
+from k8sfromscratch.core.controllers.workloads.daemon_backoff import Failure
 from k8sfromscratch.core.controllers.workloads.daemon_nodes import build_daemon_pod, node_name_of, should_run
+from k8sfromscratch.core.controllers.workloads.daemon_rollout import Placement, allows_surge, plan_rollout
 
 BURST_REPLICAS = 250
-FAILED_POD_PAUSE_S = 10.0
-"""Minimum age of a failed pod before it is replaced, so that a pod that always fails is not replaced in a fast loop."""
-
-
-@record
-class Placement:
-    """The DaemonSet's pods on one node."""
-
-    node: str
-    wanted: bool
-    pods: list[Object]
-    """At most one pod of an old template, then at most one of the current template. Terminating pods are not included.
-    """
-    occupied: bool
-    """True if the node has any pod of the DaemonSet, even a terminating one. Such a pod still uses its host ports."""
 
 
 def plan(
@@ -63,12 +47,13 @@ def plan(
     revisions: Sequence[Object],
     namesakes: Mapping[str, Object],
     nodes: Sequence[Object],
+    failures: Mapping[str, Failure],
     now: datetime,
 ) -> Plan:
     """Returns the next steps for a DaemonSet.
 
     `candidates` are pods that it controls or that have no controller. For `revisions` and `namesakes`, see
-    `history.build_history`.
+    `history.build_history`. `failures` must include the failed pods, see `daemon_backoff.update_failures`.
     """
     if daemon_set is None:
         return NOTHING
@@ -92,121 +77,83 @@ def plan(
         collisions = status_of(daemon_set).get("collisionCount", 0) + 1
         return Plan((_update_status(daemon_set, {**status_of(daemon_set), "collisionCount": collisions}),))
     digest = histories.revision_hash(history.update)
-    placements, to_delete, retry_in_s = _assign_pods_to_nodes(daemon_set, claims.mine, nodes, digest, now)
-    missing = [placement.node for placement in placements if placement.wanted and not placement.occupied]
+    min_ready_s = spec_of(daemon_set).get("minReadySeconds", 0)
+    is_available = partial(objects.is_pod_available, min_ready_s=min_ready_s, now=now)
+    placements = _assign_pods_to_nodes(daemon_set, claims.mine, nodes, digest)
+    delays_s = {node: left_s for node, last in failures.items() if (left_s := seconds_until(last.delete_at, now)) > 0}
+    is_surging = allows_surge(daemon_set)
+    # A terminating pod still uses its host ports. With maxSurge, the user has accepted two pods on a node.
+    missing = [
+        placement.node
+        for placement in placements
+        if placement.is_wanted
+        and not (any(map(objects.is_pod_active, placement.pods)) if is_surging else placement.pods)
+    ]
+    to_delete = [
+        pod
+        for placement in placements
+        for pod in _select_surplus(placement, is_surging, placement.node in delays_s, is_available)
+    ]
+    ended = [pod for pod in to_delete if is_terminal(pod)]
     if not to_delete and not missing:
-        missing, to_delete = _plan_rollout(daemon_set, placements, digest, now)
-    steps: list[Step] = [*claims.steps, *history.steps]
+        missing, to_delete = plan_rollout(daemon_set, placements, is_available)
+    steps: list[Step] = [*claims.steps, *history.steps, *(_report_end(daemon_set, pod) for pod in ended)]
     if missing:
         steps.append(
             Together(tuple(_create_pod(daemon_set, node, digest) for node in missing[:BURST_REPLICAS]), slow_start=True)
         )
     if to_delete:
         steps.append(Together(tuple(_delete_pod(daemon_set, pod) for pod in to_delete[:BURST_REPLICAS])))
-    steps += histories.delete_surplus(
-        daemon_set, history.others, {labels_of(pod).get(histories.REVISION_HASH, "") for pod in claims.mine}
-    )
-    status = _build_status(daemon_set, placements, digest, now)
+    in_use = set(map(_template_hash, claims.mine))
+    unused = [revision for revision in history.others if histories.revision_hash(revision) not in in_use]
+    steps += histories.delete_surplus(daemon_set, unused, counted=len(history.others))
+    status = _build_status(daemon_set, placements, digest, is_available)
 
-    def conclude(failures: tuple[str, ...]) -> tuple[Step, ...]:
+    def conclude(errors: tuple[str, ...]) -> tuple[Step, ...]:
         return () if status == status_of(daemon_set) else (_update_status(daemon_set, status),)
 
-    min_ready_s = spec_of(daemon_set).get("minReadySeconds", 0)
     waits = [
         left_s
         for pod in claims.mine
         if (left_s := objects.available_in_s(pod, min_ready_s, now)) is not None and left_s > 0
     ]
-    return Plan(tuple(steps), conclude, requeue_after_s=earliest(retry_in_s, *waits))
+    return Plan(tuple(steps), conclude, requeue_after_s=earliest(*delays_s.values(), *waits))
 
 
 def _assign_pods_to_nodes(
-    daemon_set: Object, pods: Sequence[Object], nodes: Sequence[Object], digest: str, now: datetime
-) -> tuple[list[Placement], list[Object], float | None]:
-    """Returns each node's pods, the pods to delete independently of a rollout, and the seconds until the next failed
-    pod may be replaced.
-    """
+    daemon_set: Object, pods: Sequence[Object], nodes: Sequence[Object], digest: str
+) -> list[Placement]:
+    """Returns the pods of each node, sorted by its name. Includes missing nodes that still have pods."""
     by_node: dict[str, list[Object]] = {}
-    for pod in objects.sort_by_age(pods):
-        by_node.setdefault(node_name_of(pod), []).append(pod)
+    for pod in sorted(objects.sort_by_age(pods), key=lambda pod: not spec_of(pod).get("nodeName")):
+        if not (is_terminal(pod) and is_deleting(pod)):
+            by_node.setdefault(node_name_of(pod), []).append(pod)
+    # The pod garbage collector deletes the pods that are bound to a missing node. Nothing can bind the others.
+    verdicts = {name: (False, bool(spec_of(present[0]).get("nodeName"))) for name, present in by_node.items()}
+    existing = {objects.name(node): should_run(daemon_set, node) for node in nodes}
     placements: list[Placement] = []
-    to_delete: list[Object] = []
-    retry_in_s: float | None = None
-    for node in sorted(nodes, key=objects.name):
-        wanted, may_stay = should_run(daemon_set, node)
-        node_pods = by_node.pop(objects.name(node), [])
-        present = [pod for pod in node_pods if not is_deleting(pod)]
-        if not may_stay:
-            to_delete += present
-            placements.append(Placement(objects.name(node), False, [], bool(node_pods)))
-            continue
-        alive = []
-        for pod in present:
-            if not is_terminal(pod):
-                alive.append(pod)
-                continue
-            left_s = seconds_until(
-                (parse_optional_time(objects.created_at(pod)) or now) + timedelta(seconds=FAILED_POD_PAUSE_S), now
-            )
-            if left_s <= 0:
-                to_delete.append(pod)
-            else:
-                retry_in_s = earliest(retry_in_s, left_s)
-                alive.append(pod)  # keeps its node occupied until then
-        current = [pod for pod in alive if _template_hash(pod) == digest]
-        old = [pod for pod in alive if _template_hash(pod) != digest]
-        to_delete += current[1:] + old[1:]
-        placements.append(Placement(objects.name(node), wanted, [*old[:1], *current[:1]], bool(node_pods)))
-    # The node of these pods no longer exists, so nothing can bind them. The pod garbage collector deletes those that
-    # are already bound.
-    to_delete += [
-        pod
-        for orphans in by_node.values()
-        for pod in orphans
-        if not spec_of(pod).get("nodeName") and not is_deleting(pod)
-    ]
-    return placements, to_delete, retry_in_s
+    for name, (is_wanted, may_stay) in sorted((verdicts | existing).items()):
+        present = by_node.get(name, [])
+        old = [pod for pod in present if not is_deleting(pod) and _template_hash(pod) != digest]
+        new = [pod for pod in present if not is_deleting(pod) and _template_hash(pod) == digest]
+        placements.append(Placement(name, name in existing, is_wanted, may_stay, present, old, new))
+    return placements
 
 
-def _plan_rollout(
-    daemon_set: Object, placements: Sequence[Placement], digest: str, now: datetime
-) -> tuple[list[str], list[Object]]:
-    """Returns the next step of a rollout: names of nodes that get an additional pod, and pods to delete."""
-    strategy = spec_of(daemon_set).get("updateStrategy") or {}
-    if strategy.get("type") == "OnDelete":
-        return [], []
-    rolling = strategy.get("rollingUpdate") or {}
-    wanted = sum(placement.wanted for placement in placements)
-    surge = objects.resolve_percentage(rolling.get("maxSurge", 0), wanted, round_up=True)
-    unavailable = objects.resolve_percentage(rolling.get("maxUnavailable", 1), wanted, round_up=True)
-    if not surge and not unavailable:
-        unavailable = 1
-
-    def ready(pod: Object) -> bool:
-        return objects.is_pod_available(pod, spec_of(daemon_set).get("minReadySeconds", 0), now)
-
-    broken_old: list[Object] = []
-    good_old: list[Object] = []
-    replaced: list[Object] = []
-    surging = unavailable_nodes = 0
-    for placement in placements:
-        old = [pod for pod in placement.pods if _template_hash(pod) != digest]
-        new = [pod for pod in placement.pods if _template_hash(pod) == digest]
-        unavailable_nodes += placement.wanted and not any(ready(pod) for pod in placement.pods)
-        if not old:
-            continue
-        if new:
-            surging += 1
-            replaced += old if ready(new[0]) or not ready(old[0]) else []
-        else:
-            (good_old if ready(old[0]) else broken_old).append(old[0])
-    if surge:
-        # A pod that is not ready can be replaced at once: its replacement does not reduce availability.
-        surge_left = max(surge - surging, 0)
-        return [node_name_of(pod) for pod in broken_old] + [node_name_of(pod) for pod in good_old][
-            :surge_left
-        ], replaced
-    return [], replaced + broken_old + good_old[: max(unavailable - unavailable_nodes, 0)]
+def _select_surplus(
+    placement: Placement, is_surging: bool, is_delayed: bool, is_available: Callable[[Object], bool]
+) -> list[Object]:
+    """Returns the pods of a node to delete regardless of a rollout's limits. If `is_delayed`, failed pods stay."""
+    present = [pod for pod in placement.pods if not is_deleting(pod)]
+    if not placement.may_stay:
+        return present
+    phases = ("Succeeded",) if is_delayed else ("Succeeded", "Failed")
+    ended = [pod for pod in present if status_of(pod).get("phase") in phases]
+    if not is_surging:
+        return ended + [pod for pod in present if not is_terminal(pod)][1:]
+    old, new = ([pod for pod in group if not is_terminal(pod)] for group in (placement.old, placement.new))
+    is_replaced = bool(old and new) and (is_available(new[0]) or not objects.is_pod_ready(old[0]))
+    return ended + new[1:] + (old if is_replaced else old[1:])
 
 
 def _template_hash(pod: Object) -> str:
@@ -219,35 +166,39 @@ def _create_pod(daemon_set: Object, node: str, digest: str) -> Create:
     return Create(PODS, partial(build_daemon_pod, daemon_set, node, digest), done, failed)
 
 
-def _delete_pod(daemon_set: Object, pod: Object) -> Delete:
+def _report_end(daemon_set: Object, pod: Object) -> Emit:
+    subject = f"daemon pod {key_of(pod)} on node {node_name_of(pod)}"
     if status_of(pod).get("phase") == "Failed":
-        text = f"Found failed daemon pod {key_of(pod)} on node {node_name_of(pod)}, will try to kill it"
-        done = Emit(daemon_set, "Warning", "FailedDaemonPod", text)
-    else:
-        done = Emit(daemon_set, "Normal", "SuccessfulDelete", f"Deleted pod: {CREATED_NAME}")
+        return Emit(daemon_set, "Warning", "FailedDaemonPod", f"Found failed {subject}, will try to kill it")
+    return Emit(daemon_set, "Normal", "SucceededDaemonPod", f"Found succeeded {subject}, will try to delete it")
+
+
+def _delete_pod(daemon_set: Object, pod: Object) -> Delete:
+    done = Emit(daemon_set, "Normal", "SuccessfulDelete", f"Deleted pod: {CREATED_NAME}")
     failed = Emit(daemon_set, "Warning", "FailedDelete", f"Error deleting: {ERROR_TEXT}")
     return Delete(PODS, objects.namespace(pod), objects.name(pod), objects.uid(pod), done=done, failed=failed)
 
 
-def _build_status(daemon_set: Object, placements: Sequence[Placement], digest: str, now: datetime) -> dict[str, Any]:
-    min_ready_s = spec_of(daemon_set).get("minReadySeconds", 0)
-    desired = [placement for placement in placements if placement.wanted]
-    newest = [placement.pods[-1] for placement in desired if placement.pods]
-    available = sum(
-        any(objects.is_pod_available(pod, min_ready_s, now) for pod in placement.pods) for placement in desired
-    )
+def _build_status(
+    daemon_set: Object, placements: Sequence[Placement], digest: str, is_available: Callable[[Object], bool]
+) -> dict[str, Any]:
+    """Builds the status. The oldest pod stands for its node, so a node is updated only after its old pod is gone."""
+    desired = [placement for placement in placements if placement.is_wanted]
+    oldest = [placement.pods[0] for placement in desired if placement.pods]
+    available = sum(map(is_available, oldest))
     status: dict[str, Any] = {
-        "currentNumberScheduled": len(newest),
-        "numberMisscheduled": sum(not placement.wanted and bool(placement.pods) for placement in placements),
+        "currentNumberScheduled": len(oldest),
+        "numberMisscheduled": sum(each.exists and not each.is_wanted and bool(each.pods) for each in placements),
         "desiredNumberScheduled": len(desired),
-        "numberReady": sum(any(objects.is_pod_ready(pod) for pod in placement.pods) for placement in desired),
+        "numberReady": sum(map(objects.is_pod_ready, oldest)),
         "observedGeneration": daemon_set["metadata"].get("generation", 0),
     }
     optional = {
-        "updatedNumberScheduled": sum(_template_hash(pod) == digest for pod in newest),
+        "updatedNumberScheduled": sum(_template_hash(pod) == digest for pod in oldest),
         "numberAvailable": available,
         "numberUnavailable": len(desired) - available,
         "collisionCount": status_of(daemon_set).get("collisionCount"),
+        "conditions": status_of(daemon_set).get("conditions"),
     }
     return status | {field: value for field, value in optional.items() if value}
 

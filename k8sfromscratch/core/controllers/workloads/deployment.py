@@ -29,7 +29,6 @@ from k8sfromscratch.core.controllers.plan import (
     Create,
     Delete,
     Emit,
-    Patch,
     Plan,
     Step,
     Together,
@@ -242,17 +241,12 @@ def _build_plan(
 
 
 def _final_steps(deployment: Object, status: Mapping[str, Any], revision: str | None) -> tuple[Step, ...]:
-    """Updates the status, then the revision annotation.
-
-    The order matters: the status update needs the resourceVersion that was observed, and the patch changes it.
-    """
-    steps: list[Step] = []
-    if status != status_of(deployment):
-        steps.append(_update_status(deployment, status))
-    if revision is not None and annotations_of(deployment).get(revisions.REVISION) != revision:
-        patch = {"metadata": {"uid": objects.uid(deployment), "annotations": {revisions.REVISION: revision}}}
-        steps.append(Patch(DEPLOYMENTS, objects.namespace(deployment), objects.name(deployment), patch))
-    return tuple(steps)
+    """Updates the status and the revision annotation. Through the subresource, the annotation keeps the generation."""
+    update = _update_status(deployment, status)
+    if revision is not None:
+        update.object["metadata"]["annotations"] = {**annotations_of(deployment), revisions.REVISION: revision}
+    is_changed = status != status_of(deployment) or annotations_of(update.object) != annotations_of(deployment)
+    return (update,) if is_changed else ()
 
 
 def _update_status(deployment: Object, status: Mapping[str, Any]) -> Update:

@@ -22,6 +22,7 @@ REVISION_HISTORY = "deployment.kubernetes.io/revision-history"
 TEMPLATE_HASH = "pod-template-hash"
 SLA_ACTION = "k8sfromscratch.io/service-sla"
 """The last action of a ServiceSLA on a Deployment, as JSON."""
+NAME_CHARS_MAX = 253
 REVISION_HISTORY_CHARS_MAX = 2000
 """Maximum length of the annotation with earlier revisions. The oldest ones are dropped. Upstream uses the same value.
 """
@@ -74,7 +75,8 @@ def next_revision(olds: Sequence[Object]) -> int:
 
 
 def new_set_name(deployment: Object) -> str:
-    return f"{objects.name(deployment)}-{_template_hash(deployment)}"
+    suffix = f"-{_template_hash(deployment)}"
+    return objects.name(deployment)[: NAME_CHARS_MAX - len(suffix)] + suffix
 
 
 def _template_hash(deployment: Object) -> str:

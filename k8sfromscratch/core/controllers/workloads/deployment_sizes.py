@@ -138,7 +138,8 @@ def scaled_sizes(deployment: Object, limit: Bounds, new: Object | None, olds: Se
     """Returns the sizes after a change of `spec.replicas`, or during a pause. Does not advance the rollout."""
     sole = _active_or_latest(new, olds)
     if sole is not None:
-        return {objects.uid(sole): limit.replicas}
+        is_settled = size(sole) == limit.replicas and not is_scaling_event(deployment, [sole])
+        return {} if is_settled else {objects.uid(sole): limit.replicas}
     if new is not None and _is_saturated(new, limit):
         return {objects.uid(old): 0 for old in active_sets(olds)}
     active = active_sets([*olds, new] if new is not None else olds)
@@ -176,7 +177,7 @@ def _proportional_sizes(deployment: Object, limit: Bounds, sets: Sequence[Object
     for replica_set in ordered:
         share = _share(deployment, limit, replica_set)
         left = to_add - added
-        step = 0 if to_add == 0 else (min(share, left) if to_add > 0 else max(share, left))
+        step = 0 if left == 0 else (min(share, left) if to_add > 0 else max(share, left))
         sizes[objects.uid(replica_set)] = size(replica_set) + step
         added += step
     if ordered and to_add:

@@ -91,10 +91,14 @@ def build_status(
         status_of(new).get("replicas", 0) if new is not None else 0,
         sum(status_of(replica_set).get("readyReplicas", 0) for replica_set in sets),
         available,
-        max(replicas - available, 0),
+        max(sizing.total_size(sets) - available, 0),
     )
     status: dict[str, Any] = {"observedGeneration": deployment["metadata"].get("generation", 0)}
     status |= {field: value for field, value in zip(_COUNTS, values, strict=True) if value}
+    # The sum is unknown while a set has a status without this number, such as one of an earlier release.
+    reported = [each for each in map(status_of, sets) if each.get("observedGeneration")]
+    if all("terminatingReplicas" in each for each in reported):
+        status["terminatingReplicas"] = sum(each["terminatingReplicas"] for each in reported)
     if collisions := status_of(deployment).get("collisionCount"):
         status["collisionCount"] = collisions
     if available >= sizing.read_bounds(deployment).min_available:

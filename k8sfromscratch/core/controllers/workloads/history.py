@@ -8,12 +8,12 @@ Revisions are adopted like pods. So an owner that is deleted with `--cascade=orp
 of its pods, and replaces none of them.
 """
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from k8sfromscratch.api.objects import Object, annotations_of, labels_of, spec_of, status_of
 from k8sfromscratch.api.records import record
-from k8sfromscratch.api.registry import CONTROLLER_REVISIONS
+from k8sfromscratch.api.registry import CONTROLLER_REVISIONS, STATEFUL_SETS
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.adoption import claim
@@ -22,6 +22,9 @@ from k8sfromscratch.core.controllers.workloads.hashing import compute_hash
 from k8sfromscratch.core.patch.values import copy_object
 
 REVISION_HASH = "controller-revision-hash"
+"""The label of pods, and of a DaemonSet's revisions."""
+STATEFUL_HASH = "controller.kubernetes.io/hash"
+"""The label of a StatefulSet's revisions."""
 
 
 @record
@@ -38,7 +41,7 @@ class History:
 
 
 def revision_hash(revision: Object) -> str:
-    return labels_of(revision).get(REVISION_HASH, "")
+    return labels_of(revision).get(REVISION_HASH) or labels_of(revision).get(STATEFUL_HASH, "")
 
 
 def template_patch(owner: Object) -> dict[str, Any]:
@@ -87,11 +90,9 @@ def build_history(
         "namespace": objects.namespace(owner),
         "labels": {
             **labels_of(spec_of(owner)["template"]),
-            REVISION_HASH: digest,
+            (STATEFUL_HASH if resource == STATEFUL_SETS else REVISION_HASH): digest,
         },
-        "annotations": {
-            k: v for k, v in annotations_of(owner).items() if k != "kubectl.kubernetes.io/last-applied-configuration"
-        },
+        "annotations": dict(annotations_of(owner)),
         "ownerReferences": [objects.controller_reference(resource, owner)],
     }
     new_revision = {
@@ -120,11 +121,13 @@ def _select_in_use(equal: Sequence[Object], owner: Object, pods: Sequence[Object
     return max(reversed(equal), key=rank, default=None)
 
 
-def delete_surplus(owner: Object, others: Sequence[Object], in_use: Collection[str]) -> tuple[Step, ...]:
-    """Deletes the lowest revisions beyond `revisionHistoryLimit` that no pod uses. A negative limit keeps all."""
+def delete_surplus(owner: Object, unused: Sequence[Object], *, counted: int) -> tuple[Step, ...]:
+    """Deletes the first `unused` revisions until `counted` is within `revisionHistoryLimit`. A negative limit keeps all.
+
+    A DaemonSet counts all its old revisions, a StatefulSet only the unused ones.
+    """
     limit = spec_of(owner).get("revisionHistoryLimit", 10)
-    unused = [revision for revision in others if revision_hash(revision) not in in_use]
-    doomed = unused[: max(len(unused) - limit, 0)] if limit >= 0 else []
+    doomed = unused[: max(counted - limit, 0)] if limit >= 0 else []
     return tuple(
         Delete(CONTROLLER_REVISIONS, objects.namespace(revision), objects.name(revision), objects.uid(revision))
         for revision in doomed

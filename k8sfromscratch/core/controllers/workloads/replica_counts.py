@@ -5,9 +5,10 @@ the square of its size. The index of the pod cache returns the number of pods un
 
     UID/active          pods that neither ended nor are being deleted
     UID/ready           active pods that are ready
-    UID/labels/JSON     active pods with exactly these labels
+    UID/terminating     pods that are being deleted and have not ended
+    UID/labels/JSON     active and terminating pods with exactly these labels
 
-UID is the controller's. If all active pods have exactly the template's labels, then all of them match the selector.
+UID is the controller's. If all these pods have exactly the template's labels, then all of them match the selector.
 """
 
 from collections.abc import Callable, Iterable
@@ -15,7 +16,8 @@ from typing import NamedTuple
 
 import orjson
 
-from k8sfromscratch.api.objects import Object, controller_of, labels_of, spec_of
+from k8sfromscratch.api.objects import Object, controller_of, is_deleting, labels_of, spec_of
+from k8sfromscratch.api.pods.spec import is_terminal
 from k8sfromscratch.core import objects
 
 CONTROLLERS = ("ReplicaSet", "ReplicationController")
@@ -26,14 +28,17 @@ class ReplicaCounts(NamedTuple):
     fully_labeled: int
     ready: int
     available: int
+    terminating: int
 
 
 def index_values(obj: Object) -> Iterable[str]:
     """Returns the index values of a pod that a ReplicaSet controls, and nothing for any other object."""
     controller = controller_of(obj) if obj.get("kind") == "Pod" else None
-    if controller is None or controller["kind"] not in CONTROLLERS or not objects.is_pod_active(obj):
+    if controller is None or controller["kind"] not in CONTROLLERS or is_terminal(obj):
         return ()
     uid = controller["uid"]
+    if is_deleting(obj):
+        return [f"{uid}/terminating", _labels_value(uid, labels_of(obj))]
     values = [f"{uid}/active", _labels_value(uid, labels_of(obj))]
     return [*values, f"{uid}/ready"] if objects.is_pod_ready(obj) else values
 
@@ -45,11 +50,11 @@ def read_counts(replica_set: Object, count: Callable[[str], int]) -> ReplicaCoun
     readiness.
     """
     uid, spec = objects.uid(replica_set), spec_of(replica_set)
-    active, ready = count(f"{uid}/active"), count(f"{uid}/ready")
+    active, ready, terminating = (count(f"{uid}/{state}") for state in ("active", "ready", "terminating"))
     template_labels = labels_of(spec.get("template") or {})
-    if count(_labels_value(uid, template_labels)) != active or (ready and spec.get("minReadySeconds")):
+    if count(_labels_value(uid, template_labels)) != active + terminating or (ready and spec.get("minReadySeconds")):
         return None
-    return ReplicaCounts(active, active, ready, ready)
+    return ReplicaCounts(active, active, ready, ready, terminating)
 
 
 def _labels_value(uid: str, labels: dict[str, str]) -> str:

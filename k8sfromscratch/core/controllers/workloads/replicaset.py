@@ -48,7 +48,7 @@ def plan(
     """Returns the next steps for a ReplicaSet.
 
     `candidates` are pods that it controls or that have no controller. `related` are the active pods of all ReplicaSets
-    with the same controller, including this one.
+    with the same controller, including this one. A ReplicaSet without a controller has none.
     """
     if replica_set is None:
         return NOTHING
@@ -62,10 +62,9 @@ def plan(
     waits = [
         left_s for pod in active if (left_s := objects.available_in_s(pod, min_ready_s, now)) is not None and left_s > 0
     ]
-    steps = (*claims.steps, *changes)
-    return _build_plan(
-        replica_set, _count_pods(replica_set, active, now), steps, now, resource, requeue_after_s=earliest(*waits)
-    )
+    terminating = claim(resource, replica_set, PODS, filter(objects.is_pod_terminating, candidates)).mine
+    counts = _count_pods(replica_set, active, len(terminating), now)
+    return _build_plan(replica_set, counts, (*claims.steps, *changes), now, resource, requeue_after_s=earliest(*waits))
 
 
 def plan_by_counts(
@@ -107,7 +106,7 @@ def _build_plan(
     return Plan(steps, conclude, requeue_after_s)
 
 
-def _count_pods(replica_set: Object, active: Sequence[Object], now: datetime) -> ReplicaCounts:
+def _count_pods(replica_set: Object, active: Sequence[Object], terminating: int, now: datetime) -> ReplicaCounts:
     spec = spec_of(replica_set)
     selector = {"matchLabels": labels_of(spec.get("template") or {})}
     return ReplicaCounts(
@@ -115,6 +114,7 @@ def _count_pods(replica_set: Object, active: Sequence[Object], now: datetime) ->
         fully_labeled=sum(matches(selector, labels_of(pod)) for pod in active),
         ready=sum(objects.is_pod_ready(pod) for pod in active),
         available=sum(objects.is_pod_available(pod, spec.get("minReadySeconds", 0), now) for pod in active),
+        terminating=terminating,
     )
 
 
@@ -139,7 +139,7 @@ def _delete_pods(
 def build_status(
     replica_set: Object, counts: ReplicaCounts, missing: int, failures: Sequence[str], now: datetime
 ) -> dict[str, Any]:
-    """Builds the ReplicaSetStatus. Counters that are zero are omitted, like in upstream's API."""
+    """Builds the ReplicaSetStatus. Optional counters that are zero are omitted, except for `terminatingReplicas`."""
     counters = {
         "fullyLabeledReplicas": counts.fully_labeled,
         "readyReplicas": counts.ready,
@@ -147,6 +147,8 @@ def build_status(
     }
     status: dict[str, Any] = {"replicas": counts.active, **{field: count for field, count in counters.items() if count}}
     status["observedGeneration"] = replica_set["metadata"].get("generation", 0)
+    if replica_set["kind"] == REPLICA_SETS.kind:
+        status["terminatingReplicas"] = counts.terminating
     conditions = status_of(replica_set).get("conditions") or ()
     reason = "FailedCreate" if missing > 0 else "FailedDelete"
     present = find_condition(conditions, "ReplicaFailure")

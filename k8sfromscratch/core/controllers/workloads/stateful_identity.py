@@ -7,6 +7,8 @@ its last owner:
 
     whenDeleted: Delete    the StatefulSet owns the claims
     whenScaled: Delete     a pod that is removed by scaling down owns its claims; the StatefulSet no longer does
+
+The policy does not apply to a claim that has another controller.
 """
 
 import re
@@ -14,11 +16,10 @@ from collections.abc import Mapping
 from functools import partial
 from typing import Any
 
-from k8sfromscratch.api.objects import Object, is_deleting, labels_of, spec_of
+from k8sfromscratch.api.objects import Object, is_deleting, labels_of, spec_of, status_of
 from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PODS, STATEFUL_SETS
-from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.controllers.plan import Create, Emit, Patch, Step
+from k8sfromscratch.core.controllers.plan import ERROR_TEXT, Create, Emit, Patch, Step, Update
 from k8sfromscratch.core.controllers.workloads.history import REVISION_HASH, template_of
 from k8sfromscratch.core.patch.values import copy_object
 
@@ -40,14 +41,8 @@ def first_ordinal(stateful_set: Object) -> int:
 def _build_pod(stateful_set: Object, index: int, revision: Object) -> Object:
     name = f"{objects.name(stateful_set)}-{index}"
     pod = objects.pod_from_template(template_of(revision), STATEFUL_SETS, stateful_set)
-    del pod["metadata"]["generateName"]
     pod["metadata"]["name"] = name
-    pod["metadata"]["labels"] = {
-        **labels_of(pod),
-        POD_NAME: name,
-        POD_INDEX: str(index),
-        REVISION_HASH: objects.name(revision),
-    }
+    pod["metadata"]["labels"] = {**labels_of(pod), **_identify(name, index), REVISION_HASH: objects.name(revision)}
     spec = pod["spec"]
     spec["hostname"] = name
     if spec_of(stateful_set).get("serviceName"):
@@ -56,10 +51,32 @@ def _build_pod(stateful_set: Object, index: int, revision: Object) -> Object:
     claims = {volume: claim_name(stateful_set, index, volume) for volume in names}
     if claims:
         others = [volume for volume in spec.get("volumes") or () if volume["name"] not in claims]
-        spec["volumes"] = others + [
-            {"name": volume, "persistentVolumeClaim": {"claimName": claim}} for volume, claim in claims.items()
-        ]
+        mounted = [{"name": volume, "persistentVolumeClaim": {"claimName": claim}} for volume, claim in claims.items()]
+        spec["volumes"] = mounted + others
     return pod
+
+
+def _identify(name: str, index: int) -> dict[str, str]:
+    return {POD_NAME: name, POD_INDEX: str(index)}
+
+
+def restore_labels(stateful_set: Object, index: int, pod: Object) -> list[Step]:
+    """Returns a patch if the pod has lost the label with its name, by which a Service selects this one pod."""
+    name = objects.name(pod)
+    if labels_of(pod).get(POD_NAME) == name:
+        return []
+    patch = {"metadata": {"uid": objects.uid(pod), "labels": _identify(name, index)}}
+    done, failed = build_pod_events(stateful_set, "Update", name)
+    return [Patch(PODS, objects.namespace(pod), name, patch, done=done, failed=failed)]
+
+
+def build_pod_events(stateful_set: Object, verb: str, pod_name: str) -> tuple[Emit, Emit]:
+    """Returns the events for the success and for the failure of `Create`, `Update` or `Delete`."""
+    text = f"{verb} Pod {pod_name} in StatefulSet {objects.name(stateful_set)}"
+    return (
+        Emit(stateful_set, "Normal", f"Successful{verb}", f"{text} successful"),
+        Emit(stateful_set, "Warning", f"Failed{verb}", f"{text} failed error: {ERROR_TEXT}"),
+    )
 
 
 def claim_name(stateful_set: Object, index: int, template_name: str) -> str:
@@ -71,19 +88,26 @@ def _build_claim(stateful_set: Object, name: str, template: Object) -> Object:
     wanted = template["metadata"]
     labels = {**(wanted.get("labels") or {}), **(objects.selector(stateful_set).get("matchLabels") or {})}
     metadata: dict[str, Any] = {"name": name, "namespace": objects.namespace(stateful_set), "labels": labels}
-    if wanted.get("annotations"):
-        metadata["annotations"] = dict(wanted["annotations"])
+    metadata |= copy_object({part: wanted[part] for part in ("annotations", "finalizers") if wanted.get(part)})
     if _deletes_claims(stateful_set, "whenDeleted"):
-        metadata["ownerReferences"] = [_reference(STATEFUL_SETS, stateful_set)]
+        metadata["ownerReferences"] = [objects.controller_reference(STATEFUL_SETS, stateful_set)]
     spec = copy_object(spec_of(template))
     return {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": spec}
 
 
 def create_pod(stateful_set: Object, index: int, revision: Object, claims: Mapping[str, Object]) -> list[Step]:
-    """Returns the steps that create the missing claims and then the pod. `claims` are the existing ones, by name."""
-    text = f"Pod {objects.name(stateful_set)}-{index} in StatefulSet {objects.name(stateful_set)}"
-    done = Emit(stateful_set, "Normal", "SuccessfulCreate", f"create {text} successful")
-    failed = Emit(stateful_set, "Warning", "FailedCreate", f"create {text} failed error: {{error}}")
+    """Returns the steps that create the missing claims and then the pod. `claims` are the existing ones, by name.
+
+    If a claim is deleted soon, the pod needs a new one and must wait. The garbage collector deletes a claim whose owner,
+    an earlier pod of the same name, is gone.
+    """
+    name = f"{objects.name(stateful_set)}-{index}"
+    done, failed = build_pod_events(stateful_set, "Create", name)
+    for claim in _existing_claims(stateful_set, index, claims):
+        if any((owner["kind"], owner["name"]) == (PODS.kind, name) for owner in objects.owner_references(claim)):
+            return []
+        if is_deleting(claim):
+            return [failed.filled(error=f"pvc {objects.name(claim)} is being deleted")]
     build = partial(_build_pod, stateful_set, index, revision)
     return [*create_claims(stateful_set, index, claims), Create(PODS, build, done, failed)]
 
@@ -95,50 +119,47 @@ def create_claims(stateful_set: Object, index: int, claims: Mapping[str, Object]
         name = claim_name(stateful_set, index, objects.name(template))
         if name in claims:
             continue
-        text = f"Claim {name} Pod {objects.name(stateful_set)}-{index} in StatefulSet {objects.name(stateful_set)}"
-        done = Emit(stateful_set, "Normal", "SuccessfulCreate", f"create {text} success")
-        failed = Emit(stateful_set, "Warning", "FailedCreate", f"create {text} failed error: {{error}}")
+        pod = f"Pod {objects.name(stateful_set)}-{index} in StatefulSet {objects.name(stateful_set)}"
+        done = Emit(stateful_set, "Normal", "SuccessfulCreate", f"Create Claim {name} {pod} success")
+        failed = Emit(
+            stateful_set, "Warning", "FailedCreate", f"Create Claim {name} for {pod} failed error: {ERROR_TEXT}"
+        )
         build = partial(_build_claim, stateful_set, name, template)
         steps.append(Create(PERSISTENT_VOLUME_CLAIMS, build, done, failed, ignore=frozenset({"AlreadyExists"})))
     return steps
 
 
-def has_ending_claim(stateful_set: Object, index: int, claims: Mapping[str, Object]) -> bool:
-    """Returns whether a claim of a missing pod is deleted soon. The new pod needs a new claim, so it must wait.
-
-    The garbage collector deletes a claim whose owner, an earlier pod of the same name, is gone.
-    """
-    return any(
-        is_deleting(claim) or any(reference["kind"] == "Pod" for reference in objects.owner_references(claim))
-        for claim in _existing_claims(stateful_set, index, claims)
-    )
-
-
 def assign_claims(
     stateful_set: Object, index: int, pod: Object, claims: Mapping[str, Object], *, is_surplus: bool
 ) -> list[Step]:
-    """Returns the patches that give a pod's claims the owners of the retention policy.
+    """Returns the updates that give a pod's claims the owners of the retention policy.
 
     `is_surplus` is true if the StatefulSet has fewer replicas now and does not need the pod.
     """
-    is_pod_owner = is_surplus and _deletes_claims(stateful_set, "whenScaled")
-    wanted = [_reference(PODS, pod)] if is_pod_owner else []
-    if _deletes_claims(stateful_set, "whenDeleted") and not is_pod_owner:
-        wanted.append(_reference(STATEFUL_SETS, stateful_set))
-    uids = {reference["uid"] for reference in wanted}
+    references = objects.controller_reference(STATEFUL_SETS, stateful_set), objects.controller_reference(PODS, pod)
+    uids = {(reference["kind"], reference["name"]): reference["uid"] for reference in references}
+    wanted: list[Object] = []
+    if is_surplus and _deletes_claims(stateful_set, "whenScaled"):
+        wanted = [references[1]]
+    elif _deletes_claims(stateful_set, "whenDeleted"):
+        wanted = [references[0]]
     steps: list[Step] = []
     for claim in _existing_claims(stateful_set, index, claims):
         present = objects.owner_references(claim)
-        ours = {reference["uid"] for reference in present} & {objects.uid(stateful_set), objects.uid(pod)}
-        if ours == uids:
-            continue
-        metadata = {
-            "uid": objects.uid(claim),
-            "resourceVersion": claim["metadata"]["resourceVersion"],
-            "ownerReferences": [reference for reference in present if reference["uid"] not in ours] + wanted,
-        }
-        name = objects.name(claim)
-        steps.append(Patch(PERSISTENT_VOLUME_CLAIMS, objects.namespace(claim), name, {"metadata": metadata}))
+        others = [owner for owner in present if owner["uid"] not in uids.values()]
+        if any((owner["kind"], owner["name"]) in uids for owner in others):
+            continue  # it belongs to an earlier StatefulSet or pod of that name
+        is_contested = any(owner.get("controller") for owner in others)
+        ours = [] if is_contested else wanted
+        if is_contested and wanted and status_of(pod).get("phase") == "Pending":
+            text = (
+                f"PersistentVolumeClaim {objects.name(claim)} has another controller, the retention policy is ignored"
+            )
+            steps.append(Emit(stateful_set, "Warning", "ConflictingController", text))
+        if [owner for owner in present if owner not in others] != ours:
+            changed = objects.copy_with(claim)
+            changed["metadata"]["ownerReferences"] = others + ours
+            steps.append(Update(PERSISTENT_VOLUME_CLAIMS, changed))
     return steps
 
 
@@ -150,12 +171,3 @@ def _existing_claims(stateful_set: Object, index: int, claims: Mapping[str, Obje
 
 def _deletes_claims(stateful_set: Object, event: str) -> bool:
     return (spec_of(stateful_set).get("persistentVolumeClaimRetentionPolicy") or {}).get(event) == "Delete"
-
-
-def _reference(resource: Resource, owner: Object) -> dict[str, Any]:
-    return {
-        "apiVersion": resource.api_version,
-        "kind": resource.kind,
-        "name": objects.name(owner),
-        "uid": objects.uid(owner),
-    }

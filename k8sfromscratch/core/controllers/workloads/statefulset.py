@@ -8,27 +8,32 @@
 
 Each pod has one of two revisions: `status.currentRevision` before its update, `status.updateRevision` after it. If a
 pod below the partition disappears, it is created again with the current revision.
+
+Two rules are new in 1.37. A Parallel set replaces all unavailable pods of an old revision at once (KEP-961, pull request
+137666 of Kubernetes). With OnDelete, too, an update completes when all pods have the new revision (pull request 136833).
 """
 
-from collections.abc import Mapping, Sequence
+from collections import Counter
+from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
 from typing import Any
 
-from k8sfromscratch.api.objects import Object, is_deleting, key_of, labels_of, spec_of, status_of
+from k8sfromscratch.api.objects import Object, is_deleting, labels_of, spec_of, status_of
 from k8sfromscratch.api.pods.spec import is_terminal
 from k8sfromscratch.api.registry import PODS, STATEFUL_SETS
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.adoption import claim
-from k8sfromscratch.core.controllers.plan import ERROR_TEXT, NOTHING, Delete, Emit, Plan, Step, Update, earliest
+from k8sfromscratch.core.controllers.plan import NOTHING, Delete, Emit, Plan, Step, Update, earliest
 from k8sfromscratch.core.controllers.workloads import history as histories
 from k8sfromscratch.core.controllers.workloads.history import REVISION_HASH, History
 from k8sfromscratch.core.controllers.workloads.stateful_identity import (
     assign_claims,
+    build_pod_events,
     create_claims,
     create_pod,
     first_ordinal,
-    has_ending_claim,
     ordinal,
+    restore_labels,
 )
 
 STEPS_MAX = 500
@@ -48,7 +53,7 @@ def plan(
     `candidates` are pods that it controls or that have no controller. `claims` are the PersistentVolumeClaims of its
     namespace, by name. For `revisions` and `namesakes`, see `history.build_history`.
     """
-    if stateful_set is None or is_deleting(stateful_set):
+    if stateful_set is None:
         return NOTHING
     claimed = claim(
         STATEFUL_SETS, stateful_set, PODS, candidates, adoptable=lambda pod: ordinal(stateful_set, pod) is not None
@@ -67,17 +72,18 @@ def plan(
         ),
         history.update,
     )
-    steps = (
-        *claimed.steps,
-        *history.steps,
-        *_assign_all_claims(stateful_set, pods, claims),
-        *_next_steps(stateful_set, pods, claims, history, current, now),
-    )
-    in_use = {labels_of(pod).get(REVISION_HASH, "") for pod in pods.values()} | {objects.name(current)}
-    unused = [revision for revision in history.others if objects.name(revision) not in in_use]
-    cleanup = (
-        () if any(not isinstance(step, Emit) for step in steps) else histories.delete_surplus(stateful_set, unused, ())
-    )
+    steps: tuple[Step, ...] = ()
+    if not is_deleting(stateful_set):
+        steps = (
+            *claimed.steps,
+            *history.steps,
+            *_repair_pods(stateful_set, pods, claims),
+            *_next_steps(stateful_set, pods, claims, history, current, now),
+        )
+        in_use = {*map(_revision_name, pods.values()), objects.name(current)}
+        unused = [revision for revision in history.others if objects.name(revision) not in in_use]
+        if all(isinstance(step, Emit) for step in steps):
+            steps += histories.delete_surplus(stateful_set, unused, counted=len(unused))
     status = _build_status(stateful_set, pods, objects.name(current), update_name, now)
 
     def conclude(failures: tuple[str, ...]) -> tuple[Step, ...]:
@@ -89,20 +95,23 @@ def plan(
         for pod in pods.values()
         if (left_s := objects.available_in_s(pod, min_ready_s, now)) is not None and left_s > 0
     ]
-    return Plan((*steps, *cleanup), conclude, requeue_after_s=earliest(*waits))
+    return Plan(steps, conclude, requeue_after_s=earliest(*waits))
 
 
-def _assign_all_claims(stateful_set: Object, pods: Mapping[int, Object], claims: Mapping[str, Object]) -> list[Step]:
-    spec = spec_of(stateful_set)
-    if not spec.get("volumeClaimTemplates"):
-        return []
+def _list_ordinals(stateful_set: Object) -> range:
     start = first_ordinal(stateful_set)
-    wanted = range(start, start + spec.get("replicas", 1))
-    return [
-        step
-        for index, pod in pods.items()
-        for step in assign_claims(stateful_set, index, pod, claims, is_surplus=index not in wanted)
-    ]
+    return range(start, start + spec_of(stateful_set).get("replicas", 1))
+
+
+def _repair_pods(stateful_set: Object, pods: Mapping[int, Object], claims: Mapping[str, Object]) -> list[Step]:
+    """Restores the labels of the wanted pods, and the owners of their claims."""
+    wanted, has_claims = _list_ordinals(stateful_set), bool(spec_of(stateful_set).get("volumeClaimTemplates"))
+    steps: list[Step] = []
+    for index, pod in pods.items():
+        if index in wanted:
+            steps += restore_labels(stateful_set, index, pod) if objects.is_pod_active(pod) else []
+            steps += assign_claims(stateful_set, index, pod, claims, is_surplus=False) if has_claims else []
+    return steps
 
 
 def _next_steps(
@@ -116,108 +125,110 @@ def _next_steps(
     """Returns the changes that are allowed now: for one pod with OrderedReady, for all pods with Parallel."""
     spec = spec_of(stateful_set)
     is_ordered = spec.get("podManagementPolicy", "OrderedReady") == "OrderedReady"
-    start = first_ordinal(stateful_set)
-    wanted = range(start, start + spec.get("replicas", 1))
-    min_ready_s = spec.get("minReadySeconds", 0)
+    wanted = _list_ordinals(stateful_set)
+
+    def is_available(pod: Object) -> bool:
+        return not is_deleting(pod) and objects.is_pod_available(pod, spec.get("minReadySeconds", 0), now)
+
     steps: list[Step] = []
+    first_updated = wanted.start + _count_outdated(stateful_set, pods, objects.name(current))
     for index in wanted:
         pod = pods.get(index)
         if pod is None:
-            if not has_ending_claim(stateful_set, index, claims):
-                steps += create_pod(
-                    stateful_set, index, _select_revision(stateful_set, index, history, current), claims
-                )
+            steps += create_pod(stateful_set, index, current if index < first_updated else history.update, claims)
         elif is_terminal(pod):
-            steps += [] if is_deleting(pod) else [_recreate_pod(stateful_set, pod)]
-        elif not is_deleting(pod) and objects.is_pod_available(pod, min_ready_s, now):
+            steps += [] if is_deleting(pod) else [_delete_pod(stateful_set, pod)]
+        elif is_available(pod):
             continue
         elif status_of(pod).get("phase") == "Pending" and not is_deleting(pod):
             steps += create_claims(stateful_set, index, claims)
         if is_ordered or len(steps) >= STEPS_MAX:
             return steps
     surplus = sorted((index for index in pods if index not in wanted), reverse=True)
-    unhealthy = [index for index in surplus if not _is_healthy(pods[index])]
     for index in surplus:
-        pod = pods[index]
-        if is_ordered and not _is_healthy(pod) and index != unhealthy[-1]:
-            return steps
-        if not is_deleting(pod):
-            steps.append(_delete_pod(stateful_set, pod))
-        if is_ordered:
-            return steps
-    if steps or (spec.get("updateStrategy") or {}).get("type") == "OnDelete":
+        steps += assign_claims(stateful_set, index, pods[index], claims, is_surplus=True)
+    if surplus and is_ordered:
+        # An unavailable pod is deleted only if all pods before it are available.
+        last = pods[surplus[0]]
+        is_due = is_available(last) or all(is_available(pods[index]) for index in surplus[1:])
+        return steps + ([_delete_pod(stateful_set, last)] if is_due and not is_deleting(last) else [])
+    steps += [_delete_pod(stateful_set, pods[index]) for index in surplus if not is_deleting(pods[index])]
+    has_writes = not all(isinstance(step, Emit) for step in steps)
+    if has_writes or (spec.get("updateStrategy") or {}).get("type") == "OnDelete":
         return steps
-    return _update_pods(stateful_set, pods, wanted, objects.name(history.update), now)
+    return steps + _update_pods(stateful_set, pods, objects.name(history.update), is_available)
 
 
 def _update_pods(
-    stateful_set: Object, pods: Mapping[int, Object], wanted: range, update_name: str, now: datetime
+    stateful_set: Object, pods: Mapping[int, Object], update_name: str, is_available: Callable[[Object], bool]
 ) -> list[Step]:
-    """Deletes pods of the old revision, from the last ordinal down to the partition, up to maxUnavailable at once."""
-    spec = spec_of(stateful_set)
-    rolling = (spec.get("updateStrategy") or {}).get("rollingUpdate") or {}
-    budget = max(objects.resolve_percentage(rolling.get("maxUnavailable", 1), len(wanted), round_up=False), 1)
-    steps: list[Step] = []
-    for index in reversed(wanted[rolling.get("partition", 0) :]):
-        if budget == 0:
-            break
-        pod = pods.get(index)
-        updated = pod is not None and labels_of(pod).get(REVISION_HASH) == update_name
-        if pod is not None and updated and objects.is_pod_available(pod, spec.get("minReadySeconds", 0), now):
-            continue
-        budget -= 1
-        if pod is not None and not updated and not is_deleting(pod):
-            steps.append(_delete_pod(stateful_set, pod))
-    return steps
+    """Deletes pods of an old revision, from the last ordinal down to the partition.
 
-
-def _select_revision(stateful_set: Object, index: int, history: History, current: Object) -> Object:
-    """Returns the revision for a new pod: the current one below the partition, otherwise the update revision."""
+    Deletes those that are unavailable, and available ones until maxUnavailable pods of the whole set are unavailable.
+    """
+    wanted = _list_ordinals(stateful_set)
     rolling = (spec_of(stateful_set).get("updateStrategy") or {}).get("rollingUpdate") or {}
-    return current if index < first_ordinal(stateful_set) + rolling.get("partition", 0) else history.update
+    limit = max(objects.resolve_percentage(rolling.get("maxUnavailable", 1), len(wanted), round_up=False), 1)
+    available = {index for index, pod in pods.items() if index in wanted and is_available(pod)}
+    outdated = [
+        index
+        for index in reversed(wanted[rolling.get("partition", 0) :])
+        if index in pods and not is_deleting(pods[index]) and _revision_name(pods[index]) != update_name
+    ]
+    room = max(limit - (len(wanted) - len(available)), 0)
+    broken = [index for index in outdated if index not in available]
+    healthy = [index for index in outdated if index in available]
+    return [_delete_pod(stateful_set, pods[index]) for index in broken + healthy[:room]]
 
 
-def _is_healthy(pod: Object) -> bool:
-    return objects.is_pod_ready(pod) and not is_deleting(pod)
+def _count_outdated(stateful_set: Object, pods: Mapping[int, Object], current_name: str) -> int:
+    """Returns how many of the first ordinals get the current revision if their pod is missing.
+
+    This is the partition. If an ordered set has no `rollingUpdate`, it is the part that the update has not reached yet.
+    """
+    spec = spec_of(stateful_set)
+    strategy = spec.get("updateStrategy") or {}
+    if (
+        "rollingUpdate" in strategy
+        or strategy.get("type") == "OnDelete"
+        or spec.get("podManagementPolicy") == "Parallel"
+    ):
+        return (strategy.get("rollingUpdate") or {}).get("partition", 0)
+    wanted = _list_ordinals(stateful_set)
+    return sum(index in wanted and _revision_name(pod) == current_name for index, pod in pods.items())
+
+
+def _revision_name(pod: Object) -> str:
+    return labels_of(pod).get(REVISION_HASH, "")
 
 
 def _delete_pod(stateful_set: Object, pod: Object) -> Delete:
-    text = f"Pod {objects.name(pod)} in StatefulSet {objects.name(stateful_set)}"
-    done = Emit(stateful_set, "Normal", "SuccessfulDelete", f"delete {text} successful")
-    failed = Emit(stateful_set, "Warning", "FailedDelete", f"delete {text} failed error: {ERROR_TEXT}")
+    done, failed = build_pod_events(stateful_set, "Delete", objects.name(pod))
     return Delete(PODS, objects.namespace(pod), objects.name(pod), objects.uid(pod), done=done, failed=failed)
-
-
-def _recreate_pod(stateful_set: Object, pod: Object) -> Delete:
-    text = f"StatefulSet {key_of(stateful_set)} is recreating failed Pod {objects.name(pod)}"
-    done = Emit(stateful_set, "Warning", "RecreatingFailedPod", text)
-    return Delete(PODS, objects.namespace(pod), objects.name(pod), objects.uid(pod), done=done)
 
 
 def _build_status(
     stateful_set: Object, pods: Mapping[int, Object], current_name: str, update_name: str, now: datetime
 ) -> dict[str, Any]:
-    spec = spec_of(stateful_set)
-    alive = [pod for pod in pods.values() if not is_terminal(pod)]
-    settled = [pod for pod in alive if not is_deleting(pod)]
-    ready = sum(objects.is_pod_ready(pod) for pod in alive)
-    updated = sum(labels_of(pod).get(REVISION_HASH) == update_name for pod in settled)
-    on_delete = (spec.get("updateStrategy") or {}).get("type") == "OnDelete"
-    if updated == ready == len(alive) == spec.get("replicas", 1) and not on_delete:
+    spec, before = spec_of(stateful_set), status_of(stateful_set)
+    ready = [pod for pod in pods.values() if objects.is_pod_ready(pod) and status_of(pod).get("phase") == "Running"]
+    revisions = Counter(_revision_name(pod) for pod in pods.values() if not is_deleting(pod))
+    if revisions[update_name] == len(ready) == len(pods) == spec.get("replicas", 1):
         current_name = update_name
-    counts = {
-        "readyReplicas": ready,
-        "currentReplicas": sum(labels_of(pod).get(REVISION_HASH) == current_name for pod in settled),
-        "updatedReplicas": updated,
-        "collisionCount": status_of(stateful_set).get("collisionCount", 0),
+    optional = {
+        "readyReplicas": len(ready),
+        "currentReplicas": revisions[current_name],
+        "updatedReplicas": revisions[update_name],
+        "conditions": before.get("conditions"),
     }
     return {
         "observedGeneration": stateful_set["metadata"].get("generation", 0),
-        "replicas": len(alive),
-        "availableReplicas": sum(objects.is_pod_available(pod, spec.get("minReadySeconds", 0), now) for pod in alive),
-        **{field: value for field, value in counts.items() if value},
+        "replicas": len(pods),
+        "availableReplicas": sum(objects.is_pod_available(pod, spec.get("minReadySeconds", 0), now) for pod in ready),
+        **{field: value for field, value in optional.items() if value},
         "currentRevision": current_name,
         "updateRevision": update_name,
+        "collisionCount": before.get("collisionCount", 0),
     }
 
 

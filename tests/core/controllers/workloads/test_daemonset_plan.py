@@ -5,6 +5,7 @@ import pytest
 from k8sfromscratch.api.registry import DAEMON_SETS
 from k8sfromscratch.core.controllers.plan import Create, Delete, Patch, Together, Update
 from k8sfromscratch.core.controllers.workloads import daemonset, history
+from k8sfromscratch.core.controllers.workloads.daemon_backoff import update_failures
 from k8sfromscratch.core.controllers.workloads.daemon_nodes import build_daemon_pod, node_name_of, should_run
 
 
@@ -33,9 +34,9 @@ def pod_on(make, ds, node, revision, *, ready=True, phase="Running", bound=True,
     return pod
 
 
-def run(make, ds, pods, revisions, nodes, after_s=0):
+def run(make, ds, pods, revisions, nodes, after_s=0, failures=None):
     plan = daemonset.plan(
-        ds, pods, revisions, {r["metadata"]["name"]: r for r in revisions}, nodes, make.later(after_s)
+        ds, pods, revisions, {r["metadata"]["name"]: r for r in revisions}, nodes, failures or {}, make.later(after_s)
     )
     writes = [w for s in plan.steps for w in (s.steps if isinstance(s, Together) else (s,))]
     created = sorted(node_name_of(w.object) for w in writes if isinstance(w, Create) and w.resource.kind == "Pod")
@@ -146,7 +147,10 @@ def test_a_new_pod_waits_for_the_end_of_a_terminating_pod(make):
     ds = daemon_set(make)
     revision = revision_of(make, ds)
     going = pod_on(make, ds, "n1", revision, deletionTimestamp=make.at(0))
-    assert run(make, ds, [going], [revision], nodes_of(make, "n1"))[:2] == ([], [])
+    created, deleted, plan = run(make, ds, [going], [revision], nodes_of(make, "n1"))
+    assert (created, deleted, status(plan)["currentNumberScheduled"]) == ([], [], 1)
+    ended = make.changed(going, phase="Failed")
+    assert run(make, ds, [ended], [revision], nodes_of(make, "n1"))[:2] == (["n1"], [])
 
 
 def test_pods_on_excluded_nodes_are_deleted(make):
@@ -157,13 +161,33 @@ def test_pods_on_excluded_nodes_are_deleted(make):
     assert run(make, ds, [pod], [revision], [tainted])[:2] == ([], [pod["metadata"]["name"]])
 
 
-def test_a_failed_pod_is_replaced_after_a_delay(make):
+def test_failed_pods_of_a_node_are_deleted_with_growing_delays(make):
+    ds = daemon_set(make)
+    revision, nodes, failures, at_s = revision_of(make, ds), nodes_of(make, "n1"), {}, 0
+    for delay_s in (None, 1, 2, 4):
+        pods = [pod_on(make, ds, "n1", revision, phase="Failed")]
+        for _ in range(2):
+            failures = update_failures(failures, ds, pods, make.later(at_s))
+        _, deleted, plan = run(make, ds, pods, [revision], nodes, at_s, failures)
+        assert (bool(deleted), plan.requeue_after_s) == (delay_s is None, delay_s)
+        at_s += delay_s or 0
+        _, deleted, plan = run(make, ds, pods, [revision], nodes, at_s, failures)
+        assert (deleted, plan.steps[0].reason) == (["agent-n1-1"], "FailedDaemonPod")
+
+
+def test_a_succeeded_pod_is_reported_and_deleted(make):
     ds = daemon_set(make)
     revision = revision_of(make, ds)
-    young = pod_on(make, ds, "n1", revision, phase="Failed", age_s=4)
-    created, deleted, plan = run(make, ds, [young], [revision], nodes_of(make, "n1"))
-    assert (created, deleted, plan.requeue_after_s) == ([], [], 6)
-    assert run(make, ds, [young], [revision], nodes_of(make, "n1"), after_s=6)[1] == [young["metadata"]["name"]]
+    pod = pod_on(make, ds, "n1", revision, phase="Succeeded", age_s=0)
+    _, deleted, plan = run(make, ds, [pod], [revision], nodes_of(make, "n1"))
+    assert (deleted, plan.steps[0].reason) == (["agent-n1-1"], "SucceededDaemonPod")
+
+
+def test_a_limit_on_a_default_toleration_is_dropped(make):
+    default = {"key": "node.kubernetes.io/unreachable", "operator": "Exists", "effect": "NoExecute"}
+    ds = daemon_set(make, template_spec={"tolerations": [{**default, "tolerationSeconds": 30}]})
+    found = build_daemon_pod(ds, "n1", "abc")["spec"]["tolerations"]
+    assert [toleration for toleration in found if toleration["key"] == default["key"]] == [default]
 
 
 def test_a_rollout_replaces_one_pod_at_a_time_and_unready_pods_first(make):
@@ -191,8 +215,12 @@ def test_with_surge_the_new_pod_starts_before_the_old_one_is_deleted(make):
     assert run(make, ds, pods, [old, new], nodes)[:2] == (["n1"], [])
     starting = pod_on(make, ds, "n1", new, ready=False)
     assert run(make, ds, [*pods, starting], [old, new], nodes)[:2] == ([], [])
+    assert "updatedNumberScheduled" not in status(run(make, ds, [*pods, starting], [old, new], nodes)[2])
     started = pod_on(make, ds, "n1", new)
     assert run(make, ds, [*pods, started], [old, new], nodes)[:2] == ([], ["agent-n1-1"])
+    nodes[0]["spec"]["taints"] = [{"key": "k", "effect": "NoSchedule"}]
+    assert run(make, ds, pods, [old, new], nodes)[:2] == (["n2"], ["agent-n1-1"])
+    assert run(make, ds, pods[:1], [old, new], nodes)[:2] == (["n2"], []), "the last available pod stays"
 
 
 def test_on_delete_keeps_old_pods(make):
@@ -219,11 +247,11 @@ def test_unused_old_revisions_are_deleted(make):
     olds = [revision_of(make, {**daemon_set(make, image=f"i:{n}"), "metadata": ds["metadata"]}, n) for n in (1, 2, 3)]
     used = pod_on(make, ds, "n1", olds[0])
     _, _, plan = run(make, ds, [used], [*olds, present], [make.node("n1"), make.node("n2")])
-    assert [s.name for s in plan.steps if isinstance(s, Delete)] == [olds[1]["metadata"]["name"]]
+    assert [s.name for s in plan.steps if isinstance(s, Delete)] == [old["metadata"]["name"] for old in olds[1:]]
 
 
 def test_a_negative_limit_keeps_all_revisions(make):
     """Only StatefulSets can have it, but both kinds share the function."""
     revisions = [revision_of(make, daemon_set(make, image=f"i:{n}"), n) for n in (1, 2)]
-    assert history.delete_surplus(daemon_set(make, revisionHistoryLimit=-1), revisions, ()) == ()
-    assert len(history.delete_surplus(daemon_set(make, revisionHistoryLimit=0), revisions, ())) == 2
+    assert history.delete_surplus(daemon_set(make, revisionHistoryLimit=-1), revisions, counted=2) == ()
+    assert len(history.delete_surplus(daemon_set(make, revisionHistoryLimit=0), revisions, counted=2)) == 2

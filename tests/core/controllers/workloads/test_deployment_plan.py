@@ -4,7 +4,8 @@ import copy
 
 import pytest
 
-from k8sfromscratch.core.controllers.plan import Create, Delete, Patch, Plan, Together, Update
+from k8sfromscratch.api.objects import annotations_of
+from k8sfromscratch.core.controllers.plan import Create, Delete, Plan, Together, Update
 from k8sfromscratch.core.controllers.workloads import deployment, deployment_revisions, deployment_sizes
 
 SURGE_1 = {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}}
@@ -23,13 +24,10 @@ def run(make, d, sets, *, namesake=None, pods_of=no_pods, after_s=0.0) -> Plan:
 
 def conclusion(plan: Plan, *failures: str) -> tuple[dict | None, str | None]:
     """Returns the final status, and the revision that the Deployment gets."""
-    status = revision = None
     for step in plan.conclude(failures) if plan.conclude else ():
-        if isinstance(step, Update):
-            status = step.object["status"]
-        elif isinstance(step, Patch):
-            revision = step.patch["metadata"]["annotations"]["deployment.kubernetes.io/revision"]
-    return status, revision
+        assert step.subresource == "status", "other writes of an annotation raise the generation"
+        return step.object["status"], annotations_of(step.object).get("deployment.kubernetes.io/revision")
+    return None, None
 
 
 def condition(status, kind):
@@ -305,3 +303,17 @@ def test_pods_beyond_the_replicas_do_not_count_as_available(make):
     old = owned(make, d, "web-old", 6, available=8)  # scaled to 6, but its pods are not deleted yet
     new = owned(make, d, "web-new", 2, image="i:2", revision="2")
     assert sizes(run(make, d, [old, new])) == {"web-old": 4}
+
+
+def test_pods_that_could_not_be_created_are_unavailable(make):
+    d = make.deployment(5)
+    new = make.changed(owned(make, d, "web-new", 5, available=2), replicas=2, terminatingReplicas=1)
+    status, _ = conclusion(run(make, d, [new]))
+    assert (status["unavailableReplicas"], status["terminatingReplicas"]) == (3, 1)
+
+
+def test_the_name_of_a_set_keeps_its_hash_within_the_limit(make):
+    d = make.deployment()
+    suffix = deployment_revisions.new_set_name(d).removeprefix("web")
+    d["metadata"]["name"] = "d" * 253
+    assert deployment_revisions.new_set_name(d) == suffix.rjust(253, "d")

@@ -40,6 +40,7 @@ def status_of(plan):
         ({"maxUnavailable": 1}, 2, 1, 3, 3, 2, 0),
         ({"maxUnavailable": "30%"}, 4, 0, 4, 4, 2, 2),
         ({"maxUnavailable": 5}, 2, 0, 2, 2, 0, 2),
+        ({}, 3, 0, 0, 0, 0, 0),
         # A workload that is scaled to zero has no expected pods.
         ({"maxUnavailable": 1}, 1, 0, 0, 0, 0, 0),
     ],
@@ -99,3 +100,17 @@ def test_a_budget_without_pods_causes_an_event(make):
     plan = disruption.plan(budget(make, minAvailable=1), [], Scales({}), make.now)
     assert [step.reason for step in plan.steps if isinstance(step, Emit)] == ["NoPods"]
     assert status_of(plan)["disruptionsAllowed"] == 0
+
+
+def test_a_disruption_target_is_withdrawn_if_no_deletion_follows(make):
+    target = {"type": "DisruptionTarget", "status": "True", "lastTransitionTime": make.at(-20)}
+    pod = make.changed(make.pod("p"), conditions=[target])
+    assert disruption.plan_pod(pod, [], make.now).requeue_after_s == 100
+    assert status_of(disruption.plan_pod(pod, [], make.later(100)))["conditions"][0]["status"] == "False"
+    target["reason"] = "TerminationByKubelet"
+    assert disruption.plan_pod(pod, [], make.later(100)).steps == ()
+
+
+def test_a_pod_of_several_budgets_causes_a_warning(make):
+    (event,) = disruption.plan_pod(make.pod("p"), [budget(make), budget(make)], make.now).steps
+    assert event.reason == "MultiplePodDisruptionBudgets"

@@ -8,6 +8,7 @@ import tracemalloc
 import pytest
 
 from k8sfromscratch.core.controllers.jobs import job
+from k8sfromscratch.core.controllers.jobs.job_backoff import Streak
 from k8sfromscratch.core.controllers.plan import Create, Together
 from k8sfromscratch.core.controllers.workloads import daemonset, replicaset, statefulset
 
@@ -30,7 +31,7 @@ def plan_stateful_set(make, count):
 
 def plan_daemon_set(make, count):
     nodes = [make.node(f"n{number}") for number in range(count)]
-    return daemonset.plan(workload(make, "DaemonSet"), [], [], {}, nodes, make.now)
+    return daemonset.plan(workload(make, "DaemonSet"), [], [], {}, nodes, {}, make.now)
 
 
 def plan_replica_set(make, count):
@@ -38,7 +39,9 @@ def plan_replica_set(make, count):
 
 
 def plan_job(make, count, mode="NonIndexed"):
-    return job.plan(workload(make, "Job", parallelism=count, completions=count, completionMode=mode), [], [], make.now)
+    return job.plan(
+        workload(make, "Job", parallelism=count, completions=count, completionMode=mode), [], [], Streak(), make.now
+    )
 
 
 def plan_indexed_job(make, count):

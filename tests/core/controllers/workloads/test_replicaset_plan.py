@@ -130,6 +130,7 @@ def test_the_status_is_written_only_if_it_has_changed(make):
         "fullyLabeledReplicas": 3,
         "readyReplicas": 2,
         "availableReplicas": 1,
+        "terminatingReplicas": 0,
         "observedGeneration": 1,
     }
     assert plan.requeue_after_s == 40, "when b becomes available"

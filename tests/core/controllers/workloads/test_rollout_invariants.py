@@ -13,7 +13,7 @@ from hypothesis import given, settings
 
 from k8sfromscratch.api.objects import spec_of
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.controllers.plan import Create, Delete, Patch, Plan, Together, Update
+from k8sfromscratch.core.controllers.plan import Create, Delete, Plan, Together, Update
 from k8sfromscratch.core.controllers.workloads import deployment, deployment_sizes, replicaset
 
 
@@ -90,9 +90,6 @@ class World:
                 del self.sets[write.name]
             case Delete():
                 del self.pods[write.name]
-            case Patch():
-                self.deployment = copy.deepcopy(self.deployment)
-                self.deployment["metadata"].setdefault("annotations", {}).update(write.patch["metadata"]["annotations"])
 
     @property
     def available(self):

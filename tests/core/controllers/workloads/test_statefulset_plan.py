@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given, settings
 
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.controllers.plan import Create, Delete, Patch, Together, Update
+from k8sfromscratch.core.controllers.plan import Create, Delete, Emit, Patch, Together, Update
 from k8sfromscratch.core.controllers.workloads import statefulset
 
 
@@ -54,6 +54,8 @@ class World:
         return log
 
     def write(self, write):
+        if isinstance(write, Emit):
+            return [write.reason]
         kinds = {"Pod": self.pods, "PersistentVolumeClaim": self.claims, "ControllerRevision": self.revisions}
         store = kinds.get(write.resource.kind)
         match write:
@@ -73,7 +75,9 @@ class World:
                 store[write.name] = {**store[write.name], "revision": write.patch["revision"]}
             case Patch():
                 store[write.name] = copy.deepcopy(store[write.name])
-                store[write.name]["metadata"]["ownerReferences"] = write.patch["metadata"]["ownerReferences"]
+                store[write.name]["metadata"]["labels"] |= write.patch["metadata"]["labels"]
+            case Update() if store is self.claims:
+                store[objects.name(write.object)] = write.object
             case Update():
                 self.set = write.object
         return []
@@ -122,6 +126,7 @@ def test_pods_are_created_in_order_after_the_previous_one_is_ready(make):
         "updatedReplicas": 3,
         "currentRevision": next(iter(world.revisions)),
         "updateRevision": next(iter(world.revisions)),
+        "collisionCount": 0,
     }
 
 
@@ -152,6 +157,8 @@ def test_name_labels_and_claims_of_a_pod(make):
         "apps.kubernetes.io/pod-index": "0",
         "controller-revision-hash": next(iter(world.revisions)),
     }
+    assert pod["metadata"]["generateName"] == "db-"
+    assert set(next(iter(world.revisions.values()))["metadata"]["labels"]) == {"app", "controller.kubernetes.io/hash"}
     assert (pod["spec"]["hostname"], pod["spec"]["subdomain"]) == ("db-0", "db")
     assert pod["spec"]["volumes"] == [{"name": "data", "persistentVolumeClaim": {"claimName": "data-db-0"}}]
     assert world.claims["data-db-0"]["metadata"]["labels"] == {"app": "db"}
@@ -179,7 +186,9 @@ def with_claims(make, replicas, scaled, deleted):
 
 
 def owners(world, claim="data-db-0"):
-    return [o["kind"] for o in world.claims[claim]["metadata"].get("ownerReferences", ())]
+    references = objects.owner_references(world.claims[claim])
+    assert all(reference["controller"] and reference["blockOwnerDeletion"] for reference in references)
+    return [reference["kind"] for reference in references]
 
 
 @pytest.mark.parametrize(
@@ -263,6 +272,9 @@ def test_on_delete_replaces_only_pods_that_a_user_deletes(make):
     del world.pods["db-1"]
     world.settle()
     assert world.images == {"db-0": "i:1", "db-1": "i:2", "db-2": "i:1"}
+    del world.pods["db-0"], world.pods["db-2"]
+    world.settle()
+    assert world.set["status"]["currentRevision"] == world.set["status"]["updateRevision"]
 
 
 def test_a_failed_pod_is_replaced_with_the_same_name(make):
