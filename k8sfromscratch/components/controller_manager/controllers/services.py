@@ -11,6 +11,7 @@ from k8sfromscratch.client import Informer
 from k8sfromscratch.component_base.configuration_file import decode_yaml
 from k8sfromscratch.components.controller_manager.controller import (
     BY_LABEL,
+    BY_NODE,
     BY_SERVICE,
     Context,
     Controller,
@@ -39,12 +40,15 @@ if TYPE_CHECKING:
 
 POOLS = ("kube-system", "load-balancer-pools", "config")
 """Namespace, name and key of the ConfigMap with the address pools."""
+DELETED = ":deleted"
+"""Follows the key of a Service whose deletion was observed."""
 
 
 def endpointslice_controller(context: Context) -> Controller:
     services, pods, slices, nodes = (
         context.informer(resource) for resource in (SERVICES, PODS, ENDPOINT_SLICES, NODES)
     )
+    keys_of_pod = _backend_keys(services)
 
     async def plan(key: str, now: datetime) -> Plan:
         service = services.store.get(key)
@@ -62,19 +66,20 @@ def endpointslice_controller(context: Context) -> Controller:
         return endpointslice.plan(service, labeled, managed, known, now)
 
     def keys_of_node(old: Object | None, new: Object | None) -> Iterable[str]:
-        """Returns the Services whose hints can depend on the change of the node."""
-        before, after = (
-            node and (labels_of(node).get(zone_hints.ZONE), zone_hints.read_capacity(node)) for node in (old, new)
-        )
-        return [
-            key_of(service)
-            for service in (services.store.list() if before != after else ())
-            if zone_hints.is_requested(service) or spec_of(service).get("trafficDistribution")
-        ]
+        """Returns the Services whose endpoints or hints can depend on the change of the node."""
+        zones = [node and [labels_of(node).get(zone_hints.ZONE)] for node in (old, new)]
+        capacities = [node and zone_hints.read_capacity(node) for node in (old, new)]
+        keys: list[str] = []
+        if zones[0] != zones[1]:
+            on_node = pods.store.by_index(BY_NODE, objects.name(new or old or {}))
+            keys += [key for pod in on_node for key in keys_of_pod(None, pod)]
+        if capacities[0] != capacities[1]:
+            keys += [key_of(service) for service in services.store.list() if zone_hints.is_requested(service)]
+        return dict.fromkeys(keys)
 
     triggers = (
         Trigger(services, own_key),
-        Trigger(pods, _backend_keys(services)),
+        Trigger(pods, keys_of_pod),
         Trigger(slices, _slice_keys),
         Trigger(nodes, keys_of_node),
     )
@@ -102,12 +107,18 @@ def endpointslice_mirroring_controller(context: Context) -> Controller:
 def endpoints_controller(context: Context) -> Controller:
     services, pods, present = (context.informer(resource) for resource in (SERVICES, PODS, ENDPOINTS))
 
+    def keys_of_service(old: Object | None, new: Object | None) -> Iterable[str]:
+        return [key + DELETED * (new is None) for key in own_key(old, new)]
+
     async def plan(key: str, now: datetime) -> Plan:
+        if key.endswith(DELETED):
+            key = key.removesuffix(DELETED)
+            return Plan() if services.store.get(key) else endpoints.plan_deletion(present.store.get(key))
         service = services.store.get(key)
         labeled = pods.store.by_index(BY_LABEL, find_rarest_label(service, pods))
         return endpoints.plan(service, labeled, present.store.get(key), now)
 
-    triggers = (Trigger(services, own_key), Trigger(pods, _backend_keys(services)), Trigger(present, own_key))
+    triggers = (Trigger(services, keys_of_service), Trigger(pods, _backend_keys(services)), Trigger(present, own_key))
     return Controller("endpoints-controller", plan, triggers, count_inputs=_count_labeled(services, pods))
 
 

@@ -1,6 +1,6 @@
 """Endpoints controller: maintains the Endpoints object of each Service for clients that do not read EndpointSlices.
 
-Addresses with equal ports form a subset, which lists ready and unready addresses separately. Terminating pods are
+A subset lists ready and unready addresses separately (`subsets`). Terminating pods are
 excluded. An object contains at most 1,000 addresses; an annotation marks an object from which addresses were dropped.
 """
 
@@ -14,6 +14,7 @@ from k8sfromscratch.api.registry import ENDPOINTS
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.plan import NOTHING, Create, Delete, Plan, Update
 from k8sfromscratch.core.controllers.services import service_backends
+from k8sfromscratch.core.controllers.services.subsets import pack_subsets
 
 MANAGED_BY = "endpoints.kubernetes.io/managed-by"
 CONTROLLER = "endpoint-controller"
@@ -27,12 +28,9 @@ def plan(service: Object | None, pods: Sequence[Object], current: Object | None,
     `current` is the existing Endpoints object with the Service's name, or None.
     """
     if service is None:
+        # Users may write Endpoints before their Service.
         is_managed = current is not None and labels_of(current).get(MANAGED_BY) == CONTROLLER
-        return (
-            Plan((Delete(ENDPOINTS, objects.namespace(current), objects.name(current), objects.uid(current)),))
-            if is_managed and current
-            else NOTHING
-        )
+        return plan_deletion(current) if is_managed else NOTHING
     if spec_of(service).get("type") == "ExternalName" or not spec_of(service).get("selector"):
         return NOTHING
     publish = bool(spec_of(service).get("publishNotReadyAddresses"))
@@ -64,32 +62,24 @@ def plan(service: Object | None, pods: Sequence[Object], current: Object | None,
     return Plan((Update(ENDPOINTS, changed),))
 
 
-def _build_subsets(service: Object, backends: Sequence[Object], publish: bool) -> tuple[list[dict[str, Any]], bool]:
-    """Returns the subsets of the Endpoints object, and true if there were more than MAX_ADDRESSES pods.
+def plan_deletion(current: Object | None) -> Plan:
+    """Deletes the Endpoints of a deleted Service, even if a user has written them."""
+    if current is None:
+        return NOTHING
+    return Plan((Delete(ENDPOINTS, objects.namespace(current), objects.name(current), objects.uid(current)),))
 
-    The subsets are sorted, so that equal pods give equal subsets.
-    """
+
+def _build_subsets(service: Object, backends: Sequence[Object], publish: bool) -> tuple[list[dict[str, Any]], bool]:
+    """Returns the subsets of the Endpoints object, and true if there were more than MAX_ADDRESSES pods."""
     family = service_backends.families(service)[0]
-    groups: dict[str, dict[str, Any]] = {}
+    needs_no_port = service_backends.is_headless(service) and not spec_of(service).get("ports")
+    entries = []
     for pod in sorted(backends, key=lambda pod: not objects.is_pod_ready(pod))[:MAX_ADDRESSES]:
         addresses = service_backends.addresses(pod, family)
-        if not addresses:
-            continue
-        ports = sorted(service_backends.ports(service, pod), key=lambda p: (p["name"], p["protocol"], p["port"]))
-        if not ports and not service_backends.is_headless(service):
-            continue
-        for entry in ports:
-            if not entry["name"]:
-                del entry["name"]
-        subset = groups.setdefault(repr(ports), {"addresses": [], "notReadyAddresses": [], "ports": ports})
-        ready = publish or objects.is_pod_ready(pod)
-        subset["addresses" if ready else "notReadyAddresses"].append(_build_address(service, pod, addresses[0]))
-    subsets = []
-    for _, subset in sorted(groups.items()):
-        for part in ("addresses", "notReadyAddresses"):
-            subset[part].sort(key=lambda address: address["ip"])
-        subsets.append({part: value for part, value in subset.items() if value})
-    return subsets, len(backends) > MAX_ADDRESSES
+        ports = [{key: value for key, value in port.items() if value} for port in service_backends.ports(service, pod)]
+        if addresses and (ports or needs_no_port):
+            entries.append((_build_address(service, pod, addresses[0]), publish or objects.is_pod_ready(pod), ports))
+    return pack_subsets(entries), len(backends) > MAX_ADDRESSES
 
 
 def _build_address(service: Object, pod: Object, address: str) -> dict[str, Any]:

@@ -6,6 +6,8 @@ into new slices. In this example, one pod of the first slice ends and five pods 
 
     100 | 100 | 40      ->      100 (one removed, one added) | 100 | 44
 
+A pod whose node does not exist is not listed, unless the Service publishes addresses that are not ready.
+
 If the Service has a `trafficDistribution`, each ready endpoint gets hints: the zone, and for PreferSameNode also the node
 from which kube-proxy should use it. The annotation for Topology Aware Routing has priority (`zone_hints`).
 """
@@ -15,7 +17,7 @@ from datetime import datetime
 from typing import Any
 
 from k8sfromscratch.api.annotations import LAST_CHANGE_TRIGGER
-from k8sfromscratch.api.objects import Object, is_deleting, labels_of, spec_of
+from k8sfromscratch.api.objects import Object, is_deleting, key_of, labels_of, spec_of
 from k8sfromscratch.api.registry import ENDPOINT_SLICES, SERVICES
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.plan import NOTHING, Create, Delete, Emit, Plan, Step, Update
@@ -51,21 +53,35 @@ def plan(
         # stay: another controller or a user may manage them now.
         return NOTHING
     backends = service_backends.backends(service, pods)
-    families = service_backends.families(service)
     steps: list[Step] = []
-    for family in families:
-        present = [
-            endpoint_slice
-            for endpoint_slice in slices
-            if endpoint_slice.get("addressType") == family and not is_deleting(endpoint_slice)
-        ]
+    if not spec_of(service).get("publishNotReadyAddresses"):
+        lost = [pod for pod in backends if _has_missing_node(pod, nodes)]
+        steps += [_report_missing_node(service, lost[0])] if lost else []
+        backends = [pod for pod in backends if not _has_missing_node(pod, nodes)]
+    by_family: dict[str, list[Object]] = {family: [] for family in service_backends.families(service)}
+    obsolete: list[Object] = []
+    for endpoint_slice in slices:
+        # The garbage collector would delete the slice of an earlier Service of that name, with its new endpoints.
+        if not is_deleting(endpoint_slice):
+            is_own = objects.is_controlled_by(endpoint_slice, service)
+            (by_family.get(endpoint_slice.get("addressType", ""), obsolete) if is_own else obsolete).append(
+                endpoint_slice
+            )
+    for family, present in by_family.items():
         steps += _plan_family(service, family, backends, present, nodes, max_endpoints)
-    steps += [
-        delete_slice(endpoint_slice)
-        for endpoint_slice in slices
-        if endpoint_slice.get("addressType") not in families and not is_deleting(endpoint_slice)
-    ]
-    return Plan(tuple(steps))
+    steps += map(delete_slice, obsolete)
+    return Plan(tuple(step for step in steps if not (is_deleting(service) and isinstance(step, Create))))
+
+
+def _has_missing_node(pod: Object, nodes: Mapping[str, Object]) -> bool:
+    return "nodeName" in spec_of(pod) and spec_of(pod)["nodeName"] not in nodes
+
+
+def _report_missing_node(service: Object, pod: Object) -> Emit:
+    key, node = key_of(service), spec_of(pod)["nodeName"]
+    cause = f"skipping Pod {objects.name(pod)} for Service {key}: Node {node} Not Found"
+    text = f"Error updating Endpoint Slices for Service {key}: {cause}"
+    return Emit(service, "Warning", "FailedToUpdateEndpointSlices", text)
 
 
 def _plan_family(

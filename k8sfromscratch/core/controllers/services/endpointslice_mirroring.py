@@ -17,6 +17,7 @@ from k8sfromscratch.api.registry import ENDPOINT_SLICES, ENDPOINTS
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.plan import Create, Plan, Step, Update
 from k8sfromscratch.core.controllers.services.endpointslice import MANAGED_BY, build_ports_key, delete_slice
+from k8sfromscratch.core.controllers.services.subsets import pack_subsets
 from k8sfromscratch.core.network.families import name_family
 from k8sfromscratch.core.network.service_endpoints import SERVICE_NAME_LABEL
 
@@ -26,6 +27,7 @@ LEADER = "control-plane.alpha.kubernetes.io/leader"
 ADDRESSES_MAX = 1000
 """Maximum number of addresses in a slice. Upstream uses the same value."""
 
+_READINESS = (("addresses", True), ("notReadyAddresses", False))
 _NOT_COPIED = (LAST_CHANGE_TRIGGER, "kubectl.kubernetes.io/last-applied-configuration")
 
 Key = tuple[str, tuple[tuple[str, str, int, str], ...]]
@@ -39,12 +41,7 @@ def plan(service: Object | None, custom_endpoints: Object | None, slices: Sequen
     controller manages.
     """
     present = [endpoint_slice for endpoint_slice in slices if not is_deleting(endpoint_slice)]
-    if (
-        service is None
-        or custom_endpoints is None
-        or is_deleting(custom_endpoints)
-        or not _is_mirrored(service, custom_endpoints)
-    ):
+    if service is None or custom_endpoints is None or not _is_mirrored(service, custom_endpoints):
         return Plan(tuple(delete_slice(endpoint_slice) for endpoint_slice in present))
     wanted = _build_endpoints_by_key(custom_endpoints)
     template = {
@@ -53,7 +50,8 @@ def plan(service: Object | None, custom_endpoints: Object | None, slices: Sequen
     }
     steps: list[Step] = []
     for endpoint_slice in present:
-        endpoints = wanted.pop(_key(endpoint_slice), None)
+        is_own = objects.is_controlled_by(endpoint_slice, custom_endpoints)
+        endpoints = wanted.pop(_key(endpoint_slice), None) if is_own else None
         if endpoints is None:
             steps.append(delete_slice(endpoint_slice))
         elif (
@@ -64,22 +62,28 @@ def plan(service: Object | None, custom_endpoints: Object | None, slices: Sequen
             changed = objects.copy_with(endpoint_slice, endpoints=endpoints)
             changed["metadata"] |= template
             steps.append(Update(ENDPOINT_SLICES, changed))
-    return Plan(
-        (*steps, *(_create_slice(custom_endpoints, key, endpoints, template) for key, endpoints in wanted.items()))
-    )
+    if not is_deleting(custom_endpoints):
+        steps[:0] = [_create_slice(custom_endpoints, key, endpoints, template) for key, endpoints in wanted.items()]
+    return Plan(tuple(steps))
 
 
 def _is_mirrored(service: Object, custom_endpoints: Object) -> bool:
-    if spec_of(service).get("selector") or spec_of(service).get("type") == "ExternalName":
+    if spec_of(service).get("selector"):
         return False
     return labels_of(custom_endpoints).get(SKIP_MIRROR) != "true" and LEADER not in annotations_of(custom_endpoints)
 
 
 def _build_endpoints_by_key(custom_endpoints: Object) -> dict[Key, list[dict[str, Any]]]:
     found: dict[Key, list[dict[str, Any]]] = {}
-    for subset in custom_endpoints.get("subsets") or ():
+    entries = (
+        (address, ready, subset.get("ports") or ())
+        for subset in custom_endpoints.get("subsets") or ()
+        for field, ready in _READINESS
+        for address in subset.get(field) or ()
+    )
+    for subset in pack_subsets(entries):
         ports = build_ports_key(subset.get("ports") or ())
-        for field, ready in (("addresses", True), ("notReadyAddresses", False)):
+        for field, ready in _READINESS:
             for address in subset.get(field) or ():
                 endpoints = found.setdefault((name_family(address["ip"]), ports), [])
                 if len(endpoints) < ADDRESSES_MAX:

@@ -32,7 +32,8 @@ def slices_after(make, slices, plan):
     return list(kept.values())
 
 
-def plan(make, service, pods, slices=(), nodes=(), **options):
+def plan(make, service, pods, slices=(), nodes=None, **options):
+    nodes = [make.node("n1")] if nodes is None else nodes
     return endpointslice.plan(
         service, pods, list(slices), {objects.name(node): node for node in nodes}, make.now, **options
     )
@@ -215,3 +216,24 @@ def test_endpoints_are_limited_to_a_thousand_addresses(make):
     (create,) = endpoints.plan(make.service(), pods, None, make.now).steps
     assert len(create.object["subsets"][0]["addresses"]) == 1000
     assert create.object["metadata"]["annotations"]["endpoints.kubernetes.io/over-capacity"] == "truncated"
+
+
+@pytest.mark.parametrize(("publish", "listed"), [(False, 0), (True, 1)])
+def test_a_pod_of_a_deleted_node_is_listed_only_with_unready_addresses(make, publish, listed):
+    service = make.service(publishNotReadyAddresses=publish)
+    *events, create = plan(make, service, [backend(make, "a", "10.1.0.1")], nodes=[]).steps
+    assert (len(create.object["endpoints"]), len(events)) == (listed, 1 - listed)
+
+
+def test_the_slices_of_an_earlier_service_are_replaced(make):
+    slices = slices_after(make, [], plan(make, make.service(), []))
+    assert [type(step) for step in plan(make, make.service(), [], slices).steps] == [Create, Delete]
+
+
+def test_ports_with_the_same_addresses_form_a_subset(make):
+    service = make.service(ports=[{"name": "a", "port": 80}, {"name": "b", "port": 90, "targetPort": "admin"}])
+    admin = [{"name": "c", "ports": [{"name": "admin", "containerPort": 9000}]}]
+    pods = [backend(make, "a", "10.1.0.1", containers=admin), backend(make, "b", "10.1.0.2")]
+    (create,) = endpoints.plan(service, pods, None, make.now).steps
+    found = [([port["port"] for port in each["ports"]], len(each["addresses"])) for each in create.object["subsets"]]
+    assert found == [([80], 2), ([9000], 1)]
