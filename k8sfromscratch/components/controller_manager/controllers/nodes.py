@@ -22,13 +22,16 @@ def node_lifecycle_controller(context: Context) -> Controller:
     nodes, pods = context.informer(NODES), context.informer(PODS)
     leases = context.informers.get(LEASES, namespace=LEASE_NAMESPACE)
     health: dict[str, node_lifecycle.Health] = {}
+    references: dict[str, Object] = {}
+    """The known nodes, for the event about their removal."""
 
     async def plan(key: str, now: datetime) -> Plan:
         node = nodes.store.get(key)
         if node is None:
             health.pop(key, None)
-            return Plan()
-        is_new = key not in health
+            removed, text = references.pop(key, None), f"Node {key} event: Removing Node {key} from Controller"
+            return Plan((Emit(removed, "Normal", "RemovingNode", text),) if removed is not None else ())
+        is_new, references[key] = key not in health, node
         health[key] = node_lifecycle.observe(health.get(key), node, leases.store.get(f"{LEASE_NAMESPACE}/{key}"), now)
         result = node_lifecycle.plan(
             node, health[key], pods.store.by_index(BY_NODE, key), nodes.store.list(), now, context.options.monitoring
@@ -54,14 +57,23 @@ def taint_eviction_controller(context: Context) -> Controller:
     nodes, pods = context.informer(NODES), context.informer(PODS)
     noticed: dict[str, datetime] = {}
     """Pod's key -> when a taint without `timeAdded` was first seen."""
+    waiting: dict[str, tuple[Object, datetime]] = {}
+    """The pods whose toleration ends later and this time, by key."""
 
     async def plan(key: str, now: datetime) -> Plan:
         pod = pods.store.get(key)
         node = nodes.store.get(spec_of(pod).get("nodeName", "")) if pod is not None else None
         if pod is None or node is None or not taints.no_execute_taints(node):
             noticed.pop(key, None)
-            return Plan()
-        return taint_eviction.plan(pod, node, noticed.setdefault(key, now), now)
+            result = Plan()
+        else:
+            result = taint_eviction.plan(pod, node, noticed.setdefault(key, now), now)
+        before, due = waiting.pop(key, (None, now))
+        if pod is not None and result.requeue_after_s is not None:
+            waiting[key] = pod, now + timedelta(seconds=result.requeue_after_s)
+        elif before is not None and (now < due or not result.steps):
+            return Plan((taint_eviction.report_cancellation(before), *result.steps))
+        return result
 
     def keys_of_node(old: Object | None, new: Object | None) -> Iterable[str]:
         if new is None or (old is not None and taints.no_execute_taints(old) == taints.no_execute_taints(new)):

@@ -10,10 +10,10 @@ from collections.abc import Mapping
 from datetime import datetime
 from typing import Any
 
-from k8sfromscratch.api.conditions import with_condition
-from k8sfromscratch.api.objects import Object, is_deleting, spec_of, status_of
+from k8sfromscratch.api.conditions import build_pod_condition, with_condition
+from k8sfromscratch.api.objects import Object, is_deleting, key_of, spec_of, status_of
 from k8sfromscratch.api.registry import PODS
-from k8sfromscratch.api.times import format_time, parse_optional_time, seconds_until
+from k8sfromscratch.api.times import parse_optional_time, seconds_until
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.nodes import taints
 from k8sfromscratch.core.controllers.plan import NOTHING, Delete, Emit, Patch, Plan, earliest
@@ -36,6 +36,11 @@ def plan(pod: Object | None, node: Object | None, noticed_at: datetime, now: dat
     return Plan((note, reason, Delete(PODS, space, name, objects.uid(pod))))
 
 
+def report_cancellation(pod: Object) -> Emit:
+    """Reports that a pod's eviction is no longer planned for a later time."""
+    return Emit(pod, "Normal", "TaintManagerEviction", f"Cancelling deletion of Pod {key_of(pod)}")
+
+
 def _eviction_in_s(pod: Object, taint: Mapping[str, Any], noticed_at: datetime, now: datetime) -> float | None:
     """Returns the seconds until this taint evicts the pod, or None if the pod tolerates it without a limit."""
     since = max(
@@ -51,15 +56,13 @@ def _eviction_in_s(pod: Object, taint: Mapping[str, Any], noticed_at: datetime, 
 
 def add_disruption_condition(pod: Object, reason: str, message: str, now: datetime, **status: Any) -> Patch:
     """Adds the condition DisruptionTarget to the pod, with the reason for its deletion."""
-    target = {
-        "type": "DisruptionTarget",
-        "status": "True",
-        "reason": reason,
-        "message": message,
-        "lastTransitionTime": format_time(now),
-    }
+    target = build_pod_condition(pod, "DisruptionTarget", "True", now, reason=reason, message=message)
     conditions = with_condition(status_of(pod).get("conditions") or (), target)
-    patch = {"metadata": {"uid": objects.uid(pod)}, "status": {**status, "conditions": conditions}}
+    return patch_status(pod, {**status, "conditions": conditions})
+
+
+def patch_status(pod: Object, status: Object) -> Patch:
+    patch = {"metadata": {"uid": objects.uid(pod)}, "status": status}
     return Patch(
         PODS, objects.namespace(pod), objects.name(pod), patch, subresource="status", ignore=frozenset({"NotFound"})
     )

@@ -237,6 +237,14 @@ def test_pods_that_the_garbage_collector_deletes(make):
     assert deleted == {"orphan": 0, "unscheduled-going": 0, "stuck": 0, "old-done": None}
     patched = {s.name: s.patch["status"]["phase"] for s in patches.steps if isinstance(s, Patch)}
     assert patched == {"orphan": "Failed", "unscheduled-going": "Failed", "stuck": "Failed"}
+    assert [s.name for s in patches.steps if "conditions" in s.patch["status"]] == ["orphan"], "a disruption"
+
+
+def test_evicted_pods_are_collected_first(make):
+    old, evicted = make.pod("old", phase="Succeeded", age_s=900), make.pod("evicted", phase="Failed", age_s=100)
+    evicted["status"]["reason"] = "Evicted"
+    (deletions,) = pod_gc.plan([old, evicted], {}, (), make.now, terminated_threshold=1).conclude(())
+    assert [step.name for step in deletions.steps] == ["evicted"]
 
 
 def cidrs(result):
