@@ -17,6 +17,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from k8sfromscratch.api.conditions import build_pod_condition, condition_of, with_condition
 from k8sfromscratch.api.errors import ApiError, NotFound
 from k8sfromscratch.api.objects import Object, is_deleting, key_of, labels_of, status_of
 from k8sfromscratch.api.pods.resources import build_reserved_spec
@@ -31,7 +32,6 @@ from k8sfromscratch.api.registry import (
     STATEFUL_SETS,
 )
 from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.api.times import format_time
 from k8sfromscratch.client import Client, EventRecorder, Informer, Informers
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
@@ -156,6 +156,7 @@ class Scheduler:
                     self._pods_on_unknown_nodes.setdefault(name, {}).update(bound)
                 self.cluster.remove_node(name)
                 self._volumes.check_again()
+                self._move("pod-assigned")  # a topology domain may be gone
             return
         has_changed = self.cluster.set_node(new)
         name = new["metadata"]["name"]
@@ -426,7 +427,7 @@ class Scheduler:
         self._metrics.attempt(pod.profile.name, "error", self._now() - started)
 
     async def _refuse(self, pod: PodInfo, refused: Refused, started: float) -> None:
-        message = refused.failure.message()
+        message = refused.message()
         self._queue_again(pod, refused.failure.plugins)
         self._recorders[pod.profile.name].event(_reference(pod), "Warning", "FailedScheduling", message)
         self._metrics.attempt(pod.profile.name, "unschedulable", self._now() - started)
@@ -442,16 +443,13 @@ class Scheduler:
 
     async def _report_unscheduled(self, pod: PodInfo, problem: Mapping[str, str]) -> None:
         """Updates the pod's condition and its nominated node."""
-        condition = {
-            "type": "PodScheduled",
-            "status": "False",
-            **problem,
-            "lastTransitionTime": format_time(self._env.clock.now()),
-        }
-        status: Object = {"conditions": [condition]}
         shown = self._pods.store.get(pod.key)
+        if shown is None:
+            return
+        condition = build_pod_condition(shown, "PodScheduled", "False", self._env.clock.now(), **problem)
+        status: Object = {"conditions": with_condition([condition_of(shown, "PodScheduled") or condition], condition)}
         node = self.nominations.node_of(pod.key)
-        if node or (shown is not None and status_of(shown).get("nominatedNodeName")):
+        if node or status_of(shown).get("nominatedNodeName"):
             status["nominatedNodeName"] = node or None
         try:
             await self._client.patch(
@@ -464,13 +462,11 @@ class Scheduler:
 
     async def _evict(self, victim: PodInfo, pod: PodInfo, node: str) -> None:
         log.info("preempting %s on %s for %s", victim.key, node, pod.key)
-        condition = {
-            "type": "DisruptionTarget",
-            "status": "True",
-            "reason": "PreemptionByScheduler",
-            "message": f"{pod.profile.name}: preempting to accommodate a higher priority pod",
-            "lastTransitionTime": format_time(self._env.clock.now()),
-        }
+        shown = self._pods.store.get(victim.key) or {"metadata": {}}
+        message = f"{pod.profile.name}: preempting to accommodate a higher priority pod"
+        condition = build_pod_condition(
+            shown, "DisruptionTarget", "True", self._env.clock.now(), reason="PreemptionByScheduler", message=message
+        )
         patch = {"metadata": {"uid": victim.uid}, "status": {"conditions": [condition]}}
         try:
             await self._client.patch(

@@ -39,7 +39,7 @@ from k8sfromscratch.core.scheduler import scores
 from k8sfromscratch.core.scheduler.algorithm import Refusal, diagnose, feasible_rows
 from k8sfromscratch.core.scheduler.cluster import ClusterState
 from k8sfromscratch.core.scheduler.device_filters import PLUGIN
-from k8sfromscratch.core.scheduler.filters import node_affinity
+from k8sfromscratch.core.scheduler.filters import find_taint, node_affinity
 from k8sfromscratch.core.scheduler.pod import PodInfo, read_pod
 from k8sfromscratch.core.scheduler.topology_spread import find_default_constraints
 from k8sfromscratch.core.scheduler.volume_filters import explain_missing_claims
@@ -132,6 +132,8 @@ def compare_nodes(pod: PodInfo, cluster: ClusterState, snapshot: Snapshot) -> Pl
             continue
         reasons = [refusal for refusal in refusals if refusal.rows[row]]
         text = ", ".join(refusal.reason.removeprefix("node(s) ") for refusal in reasons)
+        if reasons[0].plugin == "TaintToleration":
+            text = "had untolerated taint {{{}: {}}}".format(*find_taint(pod, cluster, row))
         results.append(NodeResult(name, plugin=reasons[0].plugin, reason=text))
     results.sort(key=lambda result: (bool(result.plugin), -result.score, result.node))
     if feasible.any():
@@ -160,7 +162,9 @@ def _describe_refusal(pod: PodInfo, cluster: ClusterState, refusal: Refusal) -> 
         case "NodeUnschedulable":
             return f"{subject} {be} cordoned"
         case "TaintToleration":
-            return f"{subject} {have} the taint {_taint_of(refusal)}, which the pod does not tolerate"
+            return f"{subject} {have} the taint {_taint_of(pod, cluster, refusal)}, which the pod does not tolerate"
+        case "NodeAffinity" if refusal.reason.endswith("[NodeAffinity]"):
+            return f"{subject} {be} not among the nodes that the pod names"
         case "NodeAffinity":
             return f"{subject} {lack} the labels that the pod requires"
         case "NodePorts":
@@ -175,9 +179,9 @@ def _describe_refusal(pod: PodInfo, cluster: ClusterState, refusal: Refusal) -> 
     return f"{subject} {refusal.reason.removeprefix('node(s) ')}"
 
 
-def _taint_of(refusal: Refusal) -> str:
-    """Returns the taint in the reason of TaintToleration, `KEY` or `KEY=VALUE`."""
-    key, _, value = refusal.reason.partition("{")[2].rstrip("}").partition(": ")
+def _taint_of(pod: PodInfo, cluster: ClusterState, refusal: Refusal) -> str:
+    """Returns the taint for which TaintToleration rejected the nodes, `KEY` or `KEY=VALUE`."""
+    key, value = find_taint(pod, cluster, int(refusal.rows.argmax()))
     return f"{key}={value}" if value else key
 
 
@@ -203,7 +207,7 @@ def _suggest_remedy(pod: PodInfo, cluster: ClusterState, refusal: Refusal) -> st
         case "NodeUnschedulable":
             return f"Run `kubectl uncordon {node}`."
         case "TaintToleration":
-            key = _taint_of(refusal).partition("=")[0]
+            key = _taint_of(pod, cluster, refusal).partition("=")[0]
             if key in LOST_TAINTS:
                 return f"Start the kubelet of the node {node} again; `kfs why node/{node}` shows its state."
             return f"Add a toleration for {key} to the pod, or remove the taint: `kubectl taint nodes {node} {key}-`."

@@ -46,6 +46,12 @@ def _fits(pod: PodInfo, cluster: ClusterState) -> Mask:
 
 
 NODE_FILTERS: tuple[Filter, ...] = (
+    Filter(
+        "NodeAffinity",
+        filters.named_nodes,
+        _fixed("node(s) didn't satisfy plugin(s) [NodeAffinity]"),
+        applies=filters.names_nodes,
+    ),
     Filter("NodeUnschedulable", filters.unschedulable, _fixed("node(s) were unschedulable")),
     Filter(
         "NodeName",

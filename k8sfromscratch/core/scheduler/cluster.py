@@ -4,7 +4,8 @@ A node keeps its row until it is removed. Then another node can get the row. Arr
 at `rows`, the number of rows that were ever used.
 
     invariant: requested[r] is the sum of the requests of the pods in pods_on[r].
-               pods_by_group, port_users, the terms and requested_by_priority count exactly the same pods, once each.
+               port_users, the terms and requested_by_priority count exactly the same pods, once each.
+               So do pods_by_group and terminating_by_group together.
 
 Each label key has a column: an array of small integers, -1 if the node does not have the key. So a selector needs only
 one comparison per value. `cache` and the counts are notified of each change, and update or drop their results.
@@ -12,6 +13,7 @@ one comparison per value. `cache` and the counts are notified of each change, an
 
 import dataclasses
 from collections.abc import Iterable, Mapping, Sequence
+from functools import partial
 from typing import Any
 
 import numpy as np
@@ -71,6 +73,8 @@ class ClusterState:
         self.pod_row: dict[str, int] = {}
         self.cache = TemplateCache()
         self.pods_by_group = GroupCounts()
+        self.terminating_by_group = GroupCounts()
+        """Pods that are being deleted. They count for affinity, but not for topology spread."""
         self.anti_terms = TermCounts()
         """Required anti-affinity terms of running pods."""
         self.soft_terms = TermCounts()
@@ -167,7 +171,7 @@ class ClusterState:
         """Records that a counted pod is being deleted, or that its deletion failed."""
         row = self.pod_row.get(key)
         if row is not None:
-            self.pods_on[row][key] = dataclasses.replace(self.pods_on[row][key], is_deleting=is_deleting)
+            self.add_pod(dataclasses.replace(self.pods_on[row][key], is_deleting=is_deleting), self.names[row])
 
     # Queries of filters and scores
 
@@ -190,7 +194,10 @@ class ClusterState:
         domains = self.domains(term.topology_key)
         if domains is None:
             return np.zeros(self.rows, dtype=np.int64)
-        sums = self.pods_by_group.sums(term.identity, lambda group: self.term_selects(term, group), domains)
+        accepts = partial(self.term_selects, term)
+        sums = self.pods_by_group.sums(term.identity, accepts, domains)
+        if self.terminating_by_group.rows:
+            sums = sums + self.terminating_by_group.sums(term.identity, accepts, domains)
         return sums[domains.ids[: self.rows]]
 
     def term_selects(self, term: AffinityTerm, group: Group) -> bool:
@@ -225,7 +232,7 @@ class ClusterState:
     # Internal
 
     def _forget_sums(self) -> None:
-        for counts in (self.pods_by_group, self.anti_terms, self.soft_terms):
+        for counts in (self.pods_by_group, self.terminating_by_group, self.anti_terms, self.soft_terms):
             counts.forget_sums()
 
     def _count(self, pod: PodInfo, row: int, difference: int) -> None:
@@ -238,7 +245,7 @@ class ClusterState:
         if pod.priority not in self._pods_by_priority:
             del self.requested_by_priority[pod.priority]
         self.nonzero[row] += (difference * pod.nonzero_cpu_m, difference * pod.nonzero_memory)
-        self.pods_by_group.change(pod.group, row, difference)
+        (self.terminating_by_group if pod.is_deleting else self.pods_by_group).change(pod.group, row, difference)
         for term in pod.required_anti_affinity:
             self.anti_terms.change(term, row, difference)
         for term in (*pod.required_affinity, *pod.preferred_affinity):

@@ -46,12 +46,35 @@ def taint_toleration(pod: PodInfo, cluster: ClusterState) -> Mask:
 
 
 def taint_reasons(pod: PodInfo, cluster: ClusterState, refused: Mask) -> Iterable[tuple[str, Mask]]:
-    """Groups the nodes by the first taint that the pod does not tolerate."""
+    """Groups the nodes by the first taint that the pod does not tolerate. The pod's owner may not be allowed to read
+    nodes, so the text does not name it.
+    """
     left = refused
-    for (key, value, _), column in untolerated(pod, cluster, HARD_EFFECTS):
+    for _, column in untolerated(pod, cluster, HARD_EFFECTS):
         rows = left & cluster.taints[: cluster.rows, column]
         left = left & ~rows
-        yield f"node(s) had untolerated taint {{{key}: {value}}}", rows
+        yield "node(s) had untolerated taint(s)", rows
+
+
+def find_taint(pod: PodInfo, cluster: ClusterState, row: int) -> tuple[str, str]:
+    """Returns key and value of the first taint that keeps the pod away from a node that `taint_toleration` rejects."""
+    return next(taint[:2] for taint, column in untolerated(pod, cluster, HARD_EFFECTS) if cluster.taints[row, column])
+
+
+def names_nodes(pod: PodInfo) -> bool:
+    """Returns whether each term of the pod's required node affinity lists nodes by name, like that of a daemon pod."""
+    return bool(pod.required_node_terms) and all(map(_list_name_fields, pod.required_node_terms or ()))
+
+
+def named_nodes(pod: PodInfo, cluster: ClusterState) -> Mask:
+    """Returns the rows whose names a term lists. Only for pods for which `names_nodes` is true."""
+    return any_term(cluster, [{"matchFields": _list_name_fields(term)} for term in pod.required_node_terms or ()])
+
+
+def _list_name_fields(term: Mapping[str, Any]) -> list[Mapping[str, Any]]:
+    return [
+        each for each in term.get("matchFields") or () if (each["key"], each["operator"]) == ("metadata.name", "In")
+    ]
 
 
 def node_affinity(pod: PodInfo, cluster: ClusterState) -> Mask:
@@ -143,7 +166,11 @@ def fits(pod: PodInfo, cluster: ClusterState, rows: Rows) -> Mask:
 
 def fit_reasons(pod: PodInfo, cluster: ClusterState, refused: Mask) -> Iterable[tuple[str, Mask]]:
     """Groups the nodes by the resources that they lack. A node can be in several groups."""
-    lacking = _lacking_resources(pod, cluster, slice(0, cluster.rows))
+    return group_by_resource(cluster, _lacking_resources(pod, cluster, slice(0, cluster.rows)), refused)
+
+
+def group_by_resource(cluster: ClusterState, lacking: Mask, refused: Mask) -> Iterable[tuple[str, Mask]]:
+    """Groups the `refused` rows by the columns in which `lacking` is true."""
     for resource, column in cluster.resources.items():
         yield "Too many pods" if resource == "pods" else f"Insufficient {resource}", refused & lacking[:, column]
 

@@ -20,7 +20,7 @@ from dataclasses import dataclass, replace
 from k8sfromscratch.core.scheduler.algorithm import Placed, Refusal, Unschedulable, diagnose, schedule
 from k8sfromscratch.core.scheduler.cluster import ClusterState
 from k8sfromscratch.core.scheduler.pod import PodInfo, SpreadConstraint
-from k8sfromscratch.core.scheduler.preemption import NOT_STARTED, Eviction, preempt
+from k8sfromscratch.core.scheduler.preemption import NOT_STARTED, Eviction, explain_preemption, preempt
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,6 +30,12 @@ class Refused:
     failure: Unschedulable
     eviction: Eviction | None
     """The pods to evict now. The pod is nominated to their node."""
+    obstacle: str = ""
+    """Why no pods are evicted."""
+
+    def message(self) -> str:
+        """Returns the text for the pod's condition and event."""
+        return self.failure.message() + (f" preemption: {self.obstacle}" if self.obstacle else "")
 
 
 class Nominations:
@@ -72,19 +78,22 @@ class Nominations:
             result = schedule(
                 pod, self._cluster, tie=tie, soft_spread=soft_spread, preferred=node, refused=self._refused_without(pod)
             )
-            eviction = None
+            eviction, obstacle = None, ""
             is_waiting = False
             if isinstance(result, Unschedulable):
                 is_waiting = self._is_waiting_for_victims(pod, node, result)
-                if not is_waiting:
+                if is_waiting:
+                    obstacle = "not eligible due to a terminating pod on the nominated node."
+                elif pod.profile.can_preempt and result.nodes:
                     eviction = preempt(pod, self._cluster, result, tie=tie, started_at=self._started_at)
+                    obstacle = explain_preemption(pod, self._cluster, result) if eviction is None else ""
         if not is_waiting:
             self.remove(pod.key)
         if isinstance(result, Placed):
             return result
         if eviction is not None:
             eviction = self._nominate(pod, eviction)
-        return Refused(result, eviction)
+        return Refused(result, eviction, obstacle)
 
     def _nominate(self, pod: PodInfo, eviction: Eviction) -> Eviction:
         """Nominates the pod. Returns the eviction without victims that are already being deleted."""

@@ -12,6 +12,7 @@ from typing import Any, TypeAlias
 import orjson
 
 from k8sfromscratch.api.objects import Object, status_of
+from k8sfromscratch.api.pods.label_keys import read_selector
 from k8sfromscratch.api.pods.resources import build_reserved_spec
 from k8sfromscratch.api.pods.spec import long_running_containers
 from k8sfromscratch.api.volume_fields import claim_names
@@ -128,7 +129,7 @@ def read_pod(obj: Object, profile: Profile = DEFAULT_PROFILE) -> PodInfo:
         *profile.preferred_node_terms,
     )
     tolerations, node_selector = spec.get("tolerations") or (), spec.get("nodeSelector") or {}
-    images = tuple(c.get("image", "") for c in spec.get("containers") or ())
+    images = tuple(c.get("image", "") for field in ("initContainers", "containers") for c in spec.get(field) or ())
     selection = (tolerations, node_selector, required, preferred, spec.get("nodeName"), images)
     template = (profile.name, requests, nonzero, *selection)
     resource_claims = find_claim_names(obj)
@@ -194,9 +195,7 @@ def _read_weighted_terms(
 
 
 def _read_term(term: Mapping[str, Any], labels: Mapping[str, str], namespace: str, weight: int) -> AffinityTerm:
-    selector = _with_label_keys(
-        term.get("labelSelector"), term.get("matchLabelKeys"), term.get("mismatchLabelKeys"), labels
-    )
+    selector = read_selector(term, labels)
     namespace_selector = term.get("namespaceSelector")
     namespaces = frozenset(term.get("namespaces") or ())
     if not namespaces and namespace_selector is None:
@@ -213,7 +212,7 @@ def _read_term(term: Mapping[str, Any], labels: Mapping[str, str], namespace: st
 
 
 def read_spread_constraint(constraint: Mapping[str, Any], labels: Mapping[str, str]) -> SpreadConstraint:
-    selector = _with_label_keys(constraint.get("labelSelector"), constraint.get("matchLabelKeys"), None, labels)
+    selector = read_selector(constraint, labels)
     topology_key = constraint.get("topologyKey") or ""
     return SpreadConstraint(
         topology_key=topology_key,
@@ -225,17 +224,3 @@ def read_spread_constraint(constraint: Mapping[str, Any], labels: Mapping[str, s
         honor_taints=constraint.get("nodeTaintsPolicy", "Ignore") == "Honor",
         identity=repr((topology_key, selector)),
     )
-
-
-def _with_label_keys(
-    selector: Mapping[str, Any] | None,
-    match: Sequence[str] | None,
-    mismatch: Sequence[str] | None,
-    labels: Mapping[str, str],
-) -> Mapping[str, Any] | None:
-    """Converts matchLabelKeys and mismatchLabelKeys to expressions with the pod's own values (KEP-3243, KEP-3633)."""
-    if selector is None or not (match or mismatch):
-        return selector
-    extra = [{"key": key, "operator": "In", "values": [labels[key]]} for key in match or () if key in labels]
-    extra += [{"key": key, "operator": "NotIn", "values": [labels[key]]} for key in mismatch or () if key in labels]
-    return {**selector, "matchExpressions": [*(selector.get("matchExpressions") or ()), *extra]}

@@ -3,19 +3,20 @@
 For each node on which an eviction can help, the search removes all pods of lower priority. If the pod then fits, the
 search adds them again, as long as the pod still fits: first those that a disruption budget protects, then the others,
 the most important ones first. The pods that it cannot add again are the victims. The node with the fewest violated budgets
-and the least important victims is selected.
+and the least important victims is selected. If there is no such node, `explain_preemption` reports why.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 
 import numpy as np
 
-from k8sfromscratch.core.scheduler.algorithm import Unschedulable, is_feasible, node_rows
+from k8sfromscratch.core.scheduler.algorithm import Refusal, Unschedulable, diagnose, is_feasible, node_rows
 from k8sfromscratch.core.scheduler.cluster import ClusterState, Mask
 from k8sfromscratch.core.scheduler.device_filters import needs_devices
 from k8sfromscratch.core.scheduler.disruption_budgets import find_protected
-from k8sfromscratch.core.scheduler.filters import device_columns, needed_resources
+from k8sfromscratch.core.scheduler.filters import device_columns, group_by_resource, needed_resources
 from k8sfromscratch.core.scheduler.pod import PodInfo
 
 NOT_STARTED = "~"
@@ -47,7 +48,10 @@ def preempt(
     if pod.preemption_policy == "Never" or not pod.profile.can_preempt:
         return None
     rows = np.flatnonzero(
-        failure.resolvable(cluster) & node_rows(pod, cluster) & _fits_without_lower_priorities(pod, cluster)
+        failure.resolvable(cluster)
+        & node_rows(pod, cluster)
+        & _has_lower_priorities(pod, cluster)
+        & ~_find_lacking(pod, cluster, pod.priority).any(axis=1)
     )
     # Preemption stays fast in large clusters, because one attempt checks only some of the nodes.
     checked = max(pod.profile.candidates_min, len(cluster.row_of) * pod.profile.candidates_percent // 100)
@@ -68,19 +72,68 @@ def preempt(
     return max(evictions, key=lambda eviction: _value(eviction, started_at), default=None)
 
 
-def _fits_without_lower_priorities(pod: PodInfo, cluster: ClusterState) -> Mask:
-    """Returns the rows with enough resources for the pod if all pods of lower priority were evicted."""
-    wanted, devices = needed_resources(pod, cluster), device_columns(pod, cluster)  # these can add columns
-    free = (cluster.allocatable - cluster.requested)[: cluster.rows]
-    lower = np.zeros_like(free)
+def explain_preemption(pod: PodInfo, cluster: ClusterState, failure: Unschedulable) -> str:
+    """Returns why `preempt` has found no eviction, in the form of the message about the filters."""
+    if pod.preemption_policy == "Never":
+        return "not eligible due to preemptionPolicy=Never."
+    reasons: list[tuple[str, Mask]] = []
+    left = failure.resolvable(cluster)
+    too_small = _find_lacking(pod, cluster, None)
+    too_small[:, cluster.resources["pods"]] = False
+    for refusal in failure.refusals:
+        if refusal.plugin == "NodeResourcesFit":
+            left &= ~(refusal.rows & too_small.any(axis=1))
+    reasons.append(("Preemption is not helpful for scheduling", cluster.valid[: cluster.rows] & ~left))
+    has_victims = _has_lower_priorities(pod, cluster)
+    reasons.append(("No preemption victims found for incoming pod", left & ~has_victims))
+    left &= has_victims
+    if not pod.ports:  # only this filter precedes the one for resources
+        lacking = _find_lacking(pod, cluster, pod.priority)
+        reasons += group_by_resource(cluster, lacking, left)
+        left = left & ~lacking.any(axis=1)
+    for row in np.flatnonzero(left)[: pod.profile.candidates_min].tolist():
+        only = np.arange(cluster.rows) == row
+        with _without(
+            cluster, row, [other for other in cluster.pods_on[row].values() if other.priority < pod.priority]
+        ):
+            reasons += [(each.reason, only) for each in diagnose(pod, cluster).refusals if each.rows[row]]
+        left = left & ~only
+    reasons += [(refusal.reason, refusal.rows & left) for refusal in failure.refusals]
+    refusals = [Refusal("DefaultPreemption", text, rows, False) for text, rows in reasons if rows.any()]
+    return Unschedulable(failure.nodes, refusals).message()
+
+
+def _has_lower_priorities(pod: PodInfo, cluster: ClusterState) -> Mask:
+    found = np.zeros(cluster.rows, dtype=np.bool_)
     for priority, requested in cluster.requested_by_priority.items():
         if priority < pod.priority:
-            lower += requested[: cluster.rows]
-    enough: Mask = (free + lower >= wanted) | (wanted == 0)
+            found |= requested[: cluster.rows, cluster.resources["pods"]] > 0
+    return found
+
+
+def _find_lacking(pod: PodInfo, cluster: ClusterState, lowest: int | None) -> Mask:
+    """Returns the resources that each row lacks if only pods of at least the `lowest` priority stay, or no pods."""
+    wanted, devices = needed_resources(pod, cluster), device_columns(pod, cluster)  # these can add columns
+    free = cluster.allocatable[: cluster.rows].copy()
+    for priority, requested in cluster.requested_by_priority.items():
+        if lowest is not None and priority >= lowest:
+            free -= requested[: cluster.rows]
+    lacking: Mask = (free < wanted) & (wanted > 0)
     for column in devices:
-        enough[:, column] |= cluster.allocatable[: cluster.rows, column] == 0
-    fitting: Mask = enough.all(axis=1) & (lower[:, cluster.resources["pods"]] > 0)
-    return fitting
+        lacking[:, column] &= cluster.allocatable[: cluster.rows, column] > 0
+    return lacking
+
+
+@contextmanager
+def _without(cluster: ClusterState, row: int, removed: Sequence[PodInfo]) -> Iterator[None]:
+    """Removes pods from their node. At the end, adds those again that `removed` then contains."""
+    for other in removed:
+        cluster.remove_pod(other.key)
+    try:
+        yield
+    finally:
+        for other in removed:
+            cluster.add_pod(other, cluster.names[row])
 
 
 def _needs_only_resources(pod: PodInfo, cluster: ClusterState) -> bool:
@@ -121,9 +174,7 @@ def _find_victims_by_resources(
 def _find_victims(pod: PodInfo, cluster: ClusterState, row: int, lower: Sequence[PodInfo]) -> list[PodInfo]:
     """Returns the pods of `lower` that must be evicted, or an empty list if evicting all of them does not help."""
     node, removed = cluster.names[row], list(lower)
-    for other in lower:
-        cluster.remove_pod(other.key)
-    try:
+    with _without(cluster, row, removed):
         if not is_feasible(pod, cluster, row):
             return []
         for other in lower:
@@ -133,9 +184,6 @@ def _find_victims(pod: PodInfo, cluster: ClusterState, row: int, lower: Sequence
             else:
                 cluster.remove_pod(other.key)
         return list(removed)
-    finally:
-        for other in removed:
-            cluster.add_pod(other, node)
 
 
 def _value(eviction: Eviction, started_at: Callable[[PodInfo], str]) -> tuple[int, int, int, str]:

@@ -1,6 +1,8 @@
 """PodTopologySpread: distributes the pods that a selector matches evenly over the domains of a topology key (KEP-895).
 
 skew of a domain = its number of matching pods, including the new one - the lowest number in any eligible domain
+
+Pods that are being deleted do not count, and an empty selector counts no pods.
 """
 
 from collections.abc import Hashable, Iterable, Mapping, Sequence
@@ -10,7 +12,7 @@ import numpy as np
 import numpy.typing as npt
 
 from k8sfromscratch.api.objects import Object, spec_of
-from k8sfromscratch.api.selectors.labels import matches
+from k8sfromscratch.api.selectors.labels import is_empty, matches
 from k8sfromscratch.core.scheduler.cluster import ClusterState, Mask
 from k8sfromscratch.core.scheduler.domain_counts import Domains, Ints, selects
 from k8sfromscratch.core.scheduler.filters import node_affinity, taint_toleration
@@ -29,19 +31,23 @@ def default_constraints(selector: Mapping[str, Any]) -> tuple[SpreadConstraint, 
 
 
 def find_default_constraints(pod: PodInfo, owners: Iterable[Object]) -> tuple[SpreadConstraint, ...]:
-    """Returns the constraints by the first of `owners` that selects the pod.
+    """Returns constraints for the pods that belong to all `owners` that select this pod.
 
     `owners` are the Services, ReplicaSets and StatefulSets of its namespace. A pod with own constraints gets none.
     """
     labels = dict(pod.labels)
-    for owner in owners if not pod.spread else ():
-        selector = selector_of(owner)
-        if selector is not None and matches(selector, labels):
-            listed = pod.profile.default_spread
-            if listed is None:
-                return default_constraints(selector)
-            return tuple(read_spread_constraint({**each, "labelSelector": selector}, labels) for each in listed)
-    return ()
+    selectors = [each for each in map(selector_of, owners if not pod.spread else ()) if each and matches(each, labels)]
+    if not selectors:
+        return ()
+    selector: Object = {
+        "matchLabels": {key: labels[key] for each in selectors for key in each.get("matchLabels") or ()}
+    }
+    if expressions := [expression for each in selectors for expression in each.get("matchExpressions") or ()]:
+        selector["matchExpressions"] = expressions
+    listed = pod.profile.default_spread
+    if listed is None:
+        return default_constraints(selector)
+    return tuple(read_spread_constraint({**each, "labelSelector": selector}, labels) for each in listed)
 
 
 def selector_of(owner: Object) -> Object | None:
@@ -72,14 +78,7 @@ def within_skew(pod: PodInfo, cluster: ClusterState) -> Mask:
         if domains is None:
             return np.zeros(cluster.rows, dtype=np.bool_)
         eligible = _eligible(pod, cluster, constraint, domains)
-        left_out = (
-            cluster.node_version,
-            pod.template,
-            _hard_keys(pod),
-            constraint.honor_affinity,
-            constraint.honor_taints,
-        )
-        counts = _matching(pod, cluster, constraint, eligible.domains, left_out)
+        counts = _matching(pod, cluster, constraint, eligible.domains, eligible.identity)
         fewest = counts[eligible.present].min() if len(eligible.present) >= max(constraint.min_domains, 1) else 0
         itself = constraint.selector is not None and matches(constraint.selector, pod.labels)
         ids = domains.ids[: cluster.rows]
@@ -137,7 +136,12 @@ def matching(pod: PodInfo, cluster: ClusterState, constraint: SpreadConstraint) 
     The last entry is 0, for nodes without the key.
     """
     domains = cluster.domains(constraint.topology_key)
-    return _matching(pod, cluster, constraint, domains, ()) if domains is not None else np.zeros(1, dtype=np.int64)
+    if domains is None:
+        return np.zeros(1, dtype=np.int64)
+    if constraint.honor_taints or pod.node_selector or pod.required_node_terms or len(pod.spread) > 1:
+        eligible = _eligible(pod, cluster, constraint, domains)
+        return _matching(pod, cluster, constraint, eligible.domains, eligible.identity)
+    return _matching(pod, cluster, constraint, domains, ())
 
 
 class _Eligible(NamedTuple):
@@ -147,25 +151,29 @@ class _Eligible(NamedTuple):
     """The domains; nodes that do not count have the id -1."""
     present: npt.NDArray[np.int64]
     """Ids of the domains with at least one node that counts."""
+    identity: Hashable
 
 
 def _eligible(pod: PodInfo, cluster: ClusterState, constraint: SpreadConstraint, domains: Domains) -> _Eligible:
+    peers = [each for each in pod.spread if each.hard == constraint.hard]
+
     def compute() -> _Eligible:
-        rows = has_labels(pod, cluster) & cluster.valid[: cluster.rows]
+        rows = cluster.valid[: cluster.rows].copy()
+        for peer in peers:
+            rows &= _inside(cluster, peer)
         if constraint.honor_affinity:
             rows &= node_affinity(pod, cluster)
         if constraint.honor_taints:
             rows &= taint_toleration(pod, cluster)
         ids = np.full(len(domains.ids), -1, dtype=np.int64)
         ids[: cluster.rows][rows] = domains.ids[: cluster.rows][rows]
-        return _Eligible(Domains(ids, domains.size), np.unique(ids[ids >= 0]))
+        return _Eligible(
+            Domains(ids, domains.size), np.unique(ids[ids >= 0]), (cluster.node_version, pod.template, name)
+        )
 
-    name = ("eligible", constraint.topology_key, _hard_keys(pod), constraint.honor_affinity, constraint.honor_taints)
+    keys = tuple(peer.topology_key for peer in peers)
+    name = ("eligible", constraint.topology_key, keys, constraint.honor_affinity, constraint.honor_taints)
     return cluster.cache.by_node(pod.template, name, compute)
-
-
-def _hard_keys(pod: PodInfo) -> tuple[str, ...]:
-    return tuple(constraint.topology_key for constraint in pod.spread if constraint.hard)
 
 
 def _domains_with(pod: PodInfo, cluster: ClusterState, topology_key: str, domains: Domains, rows: Mask) -> int:
@@ -194,6 +202,11 @@ def _matching(
     """
 
     def accepts(group: Group) -> bool:
-        return selects(constraint.selector, frozenset({pod.namespace}), None, group, {})
+        selector = constraint.selector
+        return (
+            selector is not None
+            and not is_empty(selector)
+            and selects(selector, frozenset({pod.namespace}), None, group, {})
+        )
 
     return cluster.pods_by_group.sums((pod.namespace, constraint.identity, detail), accepts, domains)

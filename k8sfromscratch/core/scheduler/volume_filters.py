@@ -32,9 +32,11 @@ from k8sfromscratch.core.scheduler.storage import Reservation, Storage
 from k8sfromscratch.core.volumes.matching import fitting_volumes
 
 SINGLE_POD = "ReadWriteOncePod"
-SINGLE_POD_REASON = "node has pod using PersistentVolumeClaim with the same name and ReadWriteOncePod access mode"
+SINGLE_POD_REASON = (
+    "node(s) unavailable due to PersistentVolumeClaim with ReadWriteOncePod access mode already in-use by another pod"
+)
 LIMIT_REASON = "node(s) exceed max volume count"
-AFFINITY_REASON = "node(s) had volume node affinity conflict"
+AFFINITY_REASON = "node(s) didn't match PersistentVolume's node affinity"
 LOST_REASON = "node(s) unavailable due to one or more pvc(s) bound to non-existent pv(s)"
 NO_VOLUME_REASON = "node(s) didn't find available persistent volumes to bind"
 SPACE_REASON = "node(s) did not have enough free storage"

@@ -237,7 +237,7 @@ SITUATIONS = (
             pod(spec=f"volumes: [{{name: d, persistentVolumeClaim: {{claimName: data}}}}], containers: [{CONTAINER}]"),
         ),
         "pod/web",
-        "Pod web cannot be scheduled: all 2 nodes had volume node affinity conflict.",
+        "Pod web cannot be scheduled: all 2 nodes didn't match PersistentVolume's node affinity.",
         "Run `kfs why pvc/data`: the pod can only run on nodes that its volumes can reach.",
     ),
     Situation(

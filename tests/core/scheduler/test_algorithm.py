@@ -80,14 +80,14 @@ def test_the_message_contains_upstreams_reason_for_each_node() -> None:
     failed = refusal(c, pod("p", cpu="2"))
     assert reasons(c, failed) == {
         "a": ("Insufficient cpu",),
-        "b": ("node(s) had untolerated taint {dedicated: gpu}",),
+        "b": ("node(s) had untolerated taint(s)",),
         "c": ("node(s) were unschedulable",),
         "d": ("Too many pods",),
     }
     assert (
         failed.message()
-        == "0/4 nodes are available: 1 Insufficient cpu, 1 Too many pods, 1 node(s) had untolerated taint {dedicated:"
-        " gpu}, 1 node(s) were unschedulable."
+        == "0/4 nodes are available: 1 Insufficient cpu, 1 Too many pods, 1 node(s) had untolerated taint(s),"
+        " 1 node(s) were unschedulable."
     )
     assert {c.names[row] for row in np.flatnonzero(failed.resolvable(c))} == {"a", "d"}
 

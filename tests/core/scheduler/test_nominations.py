@@ -78,3 +78,24 @@ def test_a_nomination_counts_after_its_node_was_added(objects: Objects) -> None:
     cluster.set_node(objects.node("n0"))
     nominations.node_added("n0")
     assert isinstance(nominations.decide(objects.pod("low", "2"), tie=first), Refused)
+
+
+def test_the_message_explains_why_no_pod_is_evicted(objects: Objects) -> None:
+    cluster = objects.cluster(*map(objects.node, ("equal", "mixed", "rival")), objects.node("small", cpu="1"))
+    for name, node, cpu, priority in (("a", "equal", "4", 5), ("b", "mixed", "2", 5), ("c", "mixed", "1", 0)):
+        cluster.add_pod(objects.pod(name, cpu, priority=priority), node)
+    cluster.add_pod(objects.pod("d", app="db", priority=5), "rival")
+    cluster.add_pod(objects.pod("e", "4", priority=0), "rival")
+
+    def explain(**spec) -> str:
+        pod = objects.pod("new", "3", priority=5, affinity=objects.apart("db"), **spec)
+        result = Nominations(cluster).decide(pod, tie=first)
+        assert isinstance(result, Refused)
+        return result.message().removeprefix("0/4 nodes are available: 4 Insufficient cpu. preemption: ")
+
+    assert explain() == (
+        "0/4 nodes are available: 1 Insufficient cpu, 1 No preemption victims found for incoming pod, 1 Preemption is"
+        " not helpful for scheduling, 1 node(s) didn't match pod anti-affinity rules."
+    )
+    assert explain(preemptionPolicy="Never") == "not eligible due to preemptionPolicy=Never."
+    assert len(cluster.pod_row) == 5

@@ -98,7 +98,7 @@ def test_a_pod_follows_its_bound_volume(world):
     assert world.schedule(world.pod("data")) == "b"
     world.cluster.set_node(world.objects.node("b", unschedulable=True))
     assert world.schedule(world.pod("data")) == (
-        "0/3 nodes are available: 1 node(s) were unschedulable, 2 node(s) had volume node affinity conflict."
+        "0/3 nodes are available: 1 node(s) were unschedulable, 2 node(s) didn't match PersistentVolume's node affinity."
     )
 
 
@@ -201,8 +201,8 @@ def test_a_claim_for_a_single_pod(world):
     world.cluster.add_pod(world.pod("data", name="first"), "a")
     pod = world.pod("data", priority=1)
     assert world.schedule(pod) == (
-        "0/3 nodes are available: 3 node has pod using PersistentVolumeClaim with the same name and ReadWriteOncePod"
-        " access mode."
+        "0/3 nodes are available: 3 node(s) unavailable due to PersistentVolumeClaim with ReadWriteOncePod access"
+        " mode already in-use by another pod."
     )
     eviction = preempt(pod, world.cluster, schedule(pod, world.cluster, tie=lambda n: 0), tie=lambda n: 0)
     assert [victim.name for victim in eviction.victims] == ["first"]

@@ -65,7 +65,8 @@ def test_each_pod_gets_a_local_volume_and_its_node(play):
             await apply_pod(cluster, name, name)
         await cluster.until(lambda: messages(cluster, "x"))
         assert await messages(cluster, "x") == [
-            "0/2 nodes are available: 2 node(s) didn't find available persistent volumes to bind."
+            "0/2 nodes are available: 2 node(s) didn't find available persistent volumes to bind. preemption: 0/2"
+            " nodes are available: 2 Preemption is not helpful for scheduling."
         ]
         await cluster.apply(PERSISTENT_VOLUMES, "v1", volume_on("n2-1"))
         await cluster.apply(PERSISTENT_VOLUMES, "v2", volume_on("n2-1"))
