@@ -45,6 +45,7 @@ ACCOUNTS: Mapping[str, str] = {
     "certificatesigningrequest-approving-controller": "certificate-controller",
     "certificatesigningrequest-signing-controller": "certificate-controller",
     "certificatesigningrequest-cleaner-controller": "certificate-controller",
+    "podcertificaterequest-cleaner-controller": "podcertificaterequestcleaner",
     "node-ipam-controller": "node-controller",
     "node-lifecycle-controller": "node-controller",
     "taint-eviction-controller": "node-controller",

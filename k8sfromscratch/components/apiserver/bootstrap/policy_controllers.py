@@ -69,7 +69,7 @@ RULES: Mapping[str, tuple[Object, ...]] = {
         events(),
     ),
     "deployment-controller": (
-        rule(f"{READ} update patch", "apps", "deployments"),
+        rule(f"{READ} update", "apps", "deployments"),
         rule("update", "apps", "deployments/status deployments/finalizers"),
         rule(f"{READ} create update patch delete", "apps", "replicasets"),
         rule(f"{READ} update", "", "pods"),
@@ -161,7 +161,7 @@ RULES: Mapping[str, tuple[Object, ...]] = {
         rule("watch", "", "events"),
         events(),
     ),
-    "podcertificaterequest-cleaner-controller": (
+    "podcertificaterequestcleaner": (
         rule(f"{READ} delete", _CERTIFICATES, "podcertificaterequests"),
         events(),
     ),
@@ -173,7 +173,7 @@ RULES: Mapping[str, tuple[Object, ...]] = {
     "pv-protection-controller": (rule(f"{READ} update", "", "persistentvolumes"), events()),
     "pvc-protection-controller": (
         rule(f"{READ} update", "", "persistentvolumeclaims"),
-        rule("patch", "", "persistentvolumeclaims/status"),
+        rule("update", "", "persistentvolumeclaims/status"),
         rule(READ, "", "pods"),
         events(),
     ),
@@ -219,7 +219,7 @@ RULES: Mapping[str, tuple[Object, ...]] = {
         rule(f"{READ} create delete update patch", "", "pods"),
         rule("update", "", "pods/finalizers"),
         rule(f"{READ} create delete update patch", "apps", "controllerrevisions"),
-        rule(f"{READ} create update delete patch", "", "persistentvolumeclaims"),
+        rule(f"{READ} create update delete", "", "persistentvolumeclaims"),
         events(),
     ),
     "storage-version-migrator-controller": (

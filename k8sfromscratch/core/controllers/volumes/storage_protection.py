@@ -11,15 +11,15 @@ pkg/controller/volume/{pvcprotection,pvprotection,vacprotection}.
 from collections.abc import Iterable, Sequence
 from datetime import datetime
 
-from k8sfromscratch.api.conditions import condition_of
+from k8sfromscratch.api.conditions import condition_of, conditions_of, with_condition
 from k8sfromscratch.api.objects import Object, is_deleting, spec_of, status_of
 from k8sfromscratch.api.pods.spec import is_terminal
 from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, VOLUME_ATTRIBUTES_CLASSES
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.times import format_time
-from k8sfromscratch.api.volume_fields import PV_FINALIZER, PVC_FINALIZER, VAC_FINALIZER, claim_names
+from k8sfromscratch.api.volume_fields import PV_FINALIZER, PVC_FINALIZER, VAC_FINALIZER, claim_names, is_owned_by_pod
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.controllers.plan import NOTHING, Patch, Plan, Update
+from k8sfromscratch.core.controllers.plan import NOTHING, Plan, Update
 
 UNUSED = "Unused"
 
@@ -41,28 +41,28 @@ def plan_usage(claim: Object | None, pods: Iterable[Object], now: datetime) -> P
     """Updates the condition Unused, which shows since when no pod uses the claim (KEP-5541).
 
     `pods` are the pods that refer to the claim. Pending pods count as users, pods that have ended do not. A claim
-    that is being deleted does not change.
+    that is not bound or is being deleted does not change.
     """
-    if claim is None or is_deleting(claim):
+    if claim is None or is_deleting(claim) or status_of(claim).get("phase") != "Bound":
         return NOTHING
     is_used = any(not is_terminal(pod) for pod in pods)
     status, reason = ("False", "PodUsingPVC") if is_used else ("True", "NoPodsUsingPVC")
+    message = "A pod is currently referencing this PVC" if is_used else "No pods are currently referencing this PVC"
     if (condition_of(claim, UNUSED) or {}).get("status") == status:
         return NOTHING
-    condition = {"type": UNUSED, "status": status, "reason": reason, "lastTransitionTime": format_time(now)}
-    return Plan(
-        (
-            Patch(
-                PERSISTENT_VOLUME_CLAIMS,
-                objects.namespace(claim),
-                objects.name(claim),
-                {"metadata": {"uid": objects.uid(claim)}, "status": {"conditions": [condition]}},
-                subresource="status",
-                patch_type="strategic",
-                ignore=frozenset({"NotFound"}),
-            ),
-        )
+    condition = {
+        "type": UNUSED,
+        "status": status,
+        "reason": reason,
+        "message": message,
+        "lastTransitionTime": format_time(now),
+    }
+    changed = objects.copy_with(
+        claim, status={**status_of(claim), "conditions": with_condition(conditions_of(claim), condition)}
     )
+    # The role of an apiserver before 1.37 does not allow this write, and the protection works without it.
+    ignored = frozenset({"NotFound", "Forbidden"})
+    return Plan((Update(PERSISTENT_VOLUME_CLAIMS, changed, subresource="status", ignore=ignored),))
 
 
 def plan_volume(volume: Object | None) -> Plan:
@@ -106,7 +106,15 @@ def waits_for_pods(claim: Object | None) -> bool:
 
 
 def is_claim_used_by(pod: Object, claim: Object) -> bool:
-    return bool(spec_of(pod).get("nodeName")) and objects.name(claim) in claim_names(pod)
+    """Returns whether the pod delays the deletion of the claim.
+
+    A pod frees the claim of its ephemeral volume when the kubelet is done, since its finalizers may wait for that claim.
+    """
+    is_ephemeral = claim_names(pod).get(objects.name(claim))
+    if is_ephemeral is None or not spec_of(pod).get("nodeName"):
+        return False
+    is_shut_down = is_deleting(pod) and pod["metadata"].get("deletionGracePeriodSeconds") == 0
+    return not is_ephemeral or (is_owned_by_pod(claim, objects.uid(pod)) and not is_shut_down)
 
 
 def _plan(resource: Resource, obj: Object, finalizer: str, in_use: bool) -> Plan:

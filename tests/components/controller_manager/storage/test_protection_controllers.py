@@ -17,6 +17,7 @@ from k8sfromscratch.api.registry import (
     CONFIG_MAPS,
     DEPLOYMENTS,
     PERSISTENT_VOLUME_CLAIMS,
+    PERSISTENT_VOLUMES,
     POD_DISRUPTION_BUDGETS,
     PODS,
     RESOURCE_QUOTAS,
@@ -90,11 +91,9 @@ def test_a_budget_follows_the_labels_of_pods(play, make_workload, selector, coun
 
 def test_a_deleted_claim_is_kept_until_its_pod_has_ended(play):
     async def story(cluster):
-        await cluster.apply(
-            PERSISTENT_VOLUME_CLAIMS,
-            "data",
-            {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}},
-        )
+        modes, size = {"accessModes": ["ReadWriteOnce"]}, {"storage": "1Gi"}
+        await cluster.apply(PERSISTENT_VOLUMES, "disk", {**modes, "capacity": size, "hostPath": {"path": "/disk"}})
+        await cluster.apply(PERSISTENT_VOLUME_CLAIMS, "data", {**modes, "resources": {"requests": size}})
         volume = {"name": "data", "persistentVolumeClaim": {"claimName": "data"}}
         await cluster.apply(
             PODS, "web", {"containers": [{"name": "c", "image": "i"}], "volumes": [volume], "nodeName": "n1-1"}

@@ -52,7 +52,12 @@ def test_a_claim_is_protected_until_the_last_pod_has_ended(make):
 def test_the_claim_of_an_ephemeral_volume_is_in_use(make):
     going = claim(make, finalizers=[PVC], deletionTimestamp=make.at(0))
     going["metadata"]["name"] = "web-data"
-    assert plan_claim(going, [using(make, "n1", ephemeral={})]) == NOTHING
+    pod = using(make, "n1", ephemeral={})
+    assert finalizers(plan_claim(going, [pod])) == [], "the claim has only the same name"
+    going["metadata"]["ownerReferences"] = [{"uid": pod["metadata"]["uid"], "controller": True}]
+    assert plan_claim(going, [pod]) == NOTHING
+    pod["metadata"] |= {"deletionTimestamp": make.at(0), "deletionGracePeriodSeconds": 0}
+    assert finalizers(plan_claim(going, [pod])) == []
 
 
 def test_a_volume_is_protected_while_it_is_bound(make):
@@ -84,8 +89,8 @@ def test_an_attributes_class_is_protected_while_it_is_referenced(make):
 
 def test_the_condition_shows_whether_a_pod_uses_the_claim(make):
     def condition(claim, *pods):
-        (patch,) = plan_usage(claim, pods, make.later(60)).steps
-        return patch.patch["status"]["conditions"][0]
+        (update,) = plan_usage(claim, pods, make.later(60)).steps
+        return update.object["status"]["conditions"][0]
 
     pending = using(make, "", persistentVolumeClaim={"claimName": "data"})
     ended = {**pending, "status": {"phase": "Succeeded"}}
@@ -94,9 +99,11 @@ def test_the_condition_shows_whether_a_pod_uses_the_claim(make):
         "type": "Unused",
         "status": "True",
         "reason": "NoPodsUsingPVC",
+        "message": "No pods are currently referencing this PVC",
         "lastTransitionTime": make.at(60),
     }
-    known = {**claim(make), "status": {"conditions": [unused]}}
+    known = {**claim(make), "status": {"phase": "Bound", "conditions": [unused]}}
+    assert plan_usage({**known, "status": {"phase": "Pending"}}, [], make.now) == NOTHING
     assert plan_usage(known, [ended], make.later(90)) == NOTHING
     used = condition(known, ended, pending)
     assert (used["status"], used["reason"]) == ("False", "PodUsingPVC")
