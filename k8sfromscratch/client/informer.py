@@ -23,7 +23,9 @@ import math
 from collections.abc import Callable, Mapping
 from contextlib import aclosing
 
-from k8sfromscratch.api.errors import ApiError, Gone
+import orjson
+
+from k8sfromscratch.api.errors import ApiError, Forbidden, Gone, NotFound
 from k8sfromscratch.api.objects import Object, key_of
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client.rest import Client
@@ -54,6 +56,9 @@ closes each watch immediately is not flooded with requests.
 WATCH_LONG_S = 30.0
 """If a watch fails after this time, it had been established, because no attempt to connect takes this long."""
 
+MISSING_RECHECK_S = 15.0
+"""Time between two attempts to list a kind that the apiserver does not serve."""
+
 Handler = Callable[[Object | None, Object | None], None]
 Transform = Callable[[Object], Object]
 """Returns the part of an object that the store keeps. It must contain `metadata` with at least the name, namespace, uid
@@ -62,6 +67,10 @@ and resource version.
 
 
 class Informer:
+    """Follows one resource. If it `may_be_missing` and the apiserver does not serve it, the store is empty and counts as
+    synced until the kind appears.
+    """
+
     def __init__(
         self,
         client: Client,
@@ -73,11 +82,13 @@ class Informer:
         field_selector: str = "",
         indexers: Mapping[str, IndexFunction] | None = None,
         transform: Transform | None = None,
+        may_be_missing: bool = False,
     ) -> None:
         self.resource = res
         self.store = Store(indexers)
         self._client, self._env, self._namespace = client, env, namespace
         self._labels, self._fields, self._transform = label_selector, field_selector, transform
+        self._may_be_missing = may_be_missing
         self._handlers: list[Handler] = []
         self._synced = asyncio.Event()
         self.resource_version = ""
@@ -122,6 +133,12 @@ class Informer:
                 problem = None
             except (ApiError, TransportError) as error:
                 problem = error
+            if isinstance(problem, NotFound | Forbidden) and not self.resource_version and await self._is_missing():
+                if not self.synced:
+                    log.info("the apiserver does not serve %s; continuing without them", self.resource.group_resource)
+                self._synced.set()
+                await asyncio.sleep(MISSING_RECHECK_S)
+                continue
             lasted_s = self._env.clock.monotonic() - watching_since
             worked = self.resource_version not in ("", seen) or lasted_s > (
                 WATCH_SHORT_S if problem is None else WATCH_LONG_S
@@ -136,6 +153,20 @@ class Informer:
                 )
             if failures:
                 await asyncio.sleep(self._backoff_s(failures))
+
+    async def _is_missing(self) -> bool:
+        """Returns whether the kind may be missing and discovery confirms this. Upstream's roles do not allow a list of a
+        kind that is off, so the error of the list does not show it.
+        """
+        if not self._may_be_missing or not self.resource.group:
+            return False
+        try:
+            reply = await self._client.raw("GET", f"/apis/{self.resource.api_version}")
+        except (ApiError, TransportError):
+            return False  # the caller logs the error of the list, and retries
+        if reply.status != 200:
+            return reply.status == 404
+        return all(entry["name"] != self.resource.plural for entry in orjson.loads(reply.body).get("resources") or ())
 
     async def _list(self) -> None:
         listed = await self._client.list(
@@ -203,11 +234,11 @@ class Informer:
 
 class Informers:
     """Informers that several users share: there is one for each resource, namespace and selector. Their tasks run
-    while `run` runs.
+    while `run` runs. For `allows_missing_kinds`, see `may_be_missing` of Informer.
     """
 
-    def __init__(self, client: Client, env: Env) -> None:
-        self._client, self._env = client, env
+    def __init__(self, client: Client, env: Env, *, allows_missing_kinds: bool = False) -> None:
+        self._client, self._env, self._allows_missing_kinds = client, env, allows_missing_kinds
         self._known: dict[tuple[Resource, str | None, str, str], Informer] = {}
         self._tasks: Supervisor | None = None
 
@@ -234,6 +265,7 @@ class Informers:
                 field_selector=field_selector,
                 indexers=indexers,
                 transform=transform,
+                may_be_missing=self._allows_missing_kinds,
             )
             if self._tasks is not None:
                 self._start(informer)
