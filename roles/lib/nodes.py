@@ -21,7 +21,7 @@ def change_node(master: Host, *words: str, timeout_s: float = 90) -> str:
 
 
 def refuse_unmanaged_pods(master: Host, name: str) -> None:
-    """Fails if a drain would end pods for ever, as `kubectl drain` does without `--force`."""
+    """Fails if a drain would lose pods permanently, as `kubectl drain` does without `--force`."""
     if pods := change_node(master, "unmanaged", name).split():
         raise StepFailed(
             f"{name} must be drained, and no controller would replace its pods {', '.join(pods)}: delete them when"
