@@ -119,3 +119,19 @@ def test_no_request_uses_the_total_timeout_of_aiohttp() -> None:
                     ):
                         found.append(f"{path.relative_to(ROOT)}:{node.lineno}")
     assert found == []
+
+
+def test_tests_use_the_functions_that_they_define() -> None:
+    """A test that defines its story and does not run it always passes."""
+    unused = []
+    for path in tracked(".py"):
+        if not path.name.startswith("test_") or "    async def " not in (text := path.read_text()):
+            continue
+        for test in ast.parse(text).body:
+            inner = [
+                n for n in getattr(test, "body", ()) if isinstance(n, ast.AsyncFunctionDef) and not n.decorator_list
+            ]
+            if inner and isinstance(test, ast.FunctionDef):
+                names = {node.id for node in ast.walk(test) if isinstance(node, ast.Name)}
+                unused += [f"{path.relative_to(ROOT)}:{n.lineno}" for n in inner if n.name not in names]
+    assert unused == []

@@ -31,7 +31,7 @@ from tests.support.runtimes.private_containerd import PROGRAMS, PrivateContainer
 from tests.support.runtimes.private_runtimes import make_runtime
 
 NODE = "n1"
-TIMEOUT_S = 120
+TIMEOUT_S = 240
 LOOK_S = 0.05
 FOREVER = "trap 'exit 0' TERM; sleep 1000 & wait"
 

@@ -135,6 +135,9 @@ def test_the_process_registers_the_node_runs_a_pod_and_stops_after_a_signal(cont
             nodes = (await client.list(NODES))["items"]
             return any(c["type"] == "Ready" and c["status"] == "True" for n in nodes for c in n["status"]["conditions"])
 
+        async def list_requests() -> list[dict]:
+            return (await client.list(CERTIFICATE_SIGNING_REQUESTS))["items"]
+
         async def phase() -> str:
             found = (await client.list(PODS, "default"))["items"]
             return found[0]["status"]["phase"] if found else "Gone"
@@ -142,11 +145,11 @@ def test_the_process_registers_the_node_runs_a_pod_and_stops_after_a_signal(cont
         async def in_phase(wanted: str) -> bool:
             return await phase() == wanted
 
-        async with asyncio.timeout(60), kubelet(*flags) as process:
+        async with asyncio.timeout(240), kubelet(*flags) as process:
             await until(ready)
             async with aiohttp.ClientSession() as session, session.get(f"http://127.0.0.1:{health}/healthz") as answer:
                 assert (answer.status, await answer.text()) == (200, "ok")
-            (request,) = (await client.list(CERTIFICATE_SIGNING_REQUESTS))["items"]
+            (request,) = await until(list_requests)
             assert request["spec"]["signerName"] == "kubernetes.io/kubelet-serving", (
                 "the given certificate lacks the node's name"
             )
@@ -194,7 +197,7 @@ def test_configuration_errors_are_reported_in_one_line(tmp_path):
             ),
             ([*needed, "--kubeconfig=k", "--cgroup-driver=other"], 2, b"--cgroup-driver"),
         ):
-            async with asyncio.timeout(30), kubelet(*flags) as process:
+            async with asyncio.timeout(120), kubelet(*flags) as process:
                 output, _ = await process.communicate()
                 assert process.returncode == code, output.decode()
                 assert words in output

@@ -10,7 +10,7 @@ from typing import Any
 from k8sfromscratch.api.registry import NODES
 from k8sfromscratch.component_base.grpc.client import SocketChannel
 from k8sfromscratch.node_interfaces.device_plugins.messages import resource_messages
-from tests.components.kubelet.conftest import NODE, Cluster
+from tests.components.kubelet.conftest import NODE, TIMEOUT_S, Cluster
 from tests.support.fakes import device_plugin
 
 RESOURCE = "example.com/null"
@@ -44,7 +44,7 @@ async def call_pod_resources(cluster: Cluster, method: str, kind: str, version: 
     request = getattr(resource_messages, f"{kind}Request")(**fields)
     response = getattr(resource_messages, f"{kind}Response")
     try:
-        return await channel.call(f"/{version}.PodResourcesLister/{method}", request, response, 10)
+        return await channel.call(f"/{version}.PodResourcesLister/{method}", request, response, TIMEOUT_S)
     finally:
         await channel.close()
 

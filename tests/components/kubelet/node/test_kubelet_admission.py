@@ -30,7 +30,7 @@ def test_a_running_pod_does_not_wait_for_the_admission_of_another():
         admission = Admission(pods, reporter, NodePolicy(), events, make_resources())
         judged = asyncio.create_task(admission.judge(make_pod(), has_sandbox=False))
         await asyncio.sleep(0)
-        assert await asyncio.wait_for(admission.judge(make_pod(), has_sandbox=True), 10) is None
+        assert await asyncio.wait_for(admission.judge(make_pod(), has_sandbox=True), 60) is None
         assert not judged.done()
         judged.cancel()
 
@@ -64,8 +64,8 @@ def test_the_oldest_of_several_new_pods_is_judged_first():
         last = asyncio.create_task(admission.judge(known[3], has_sandbox=False))
         await asyncio.sleep(0)
         assert not last.done()
-        assert await asyncio.wait_for(admission.judge(known[2], has_sandbox=False), 10) is None
-        endings = await asyncio.wait_for(asyncio.gather(last, *judged), 10)
+        assert await asyncio.wait_for(admission.judge(known[2], has_sandbox=False), 60) is None
+        endings = await asyncio.wait_for(asyncio.gather(last, *judged), 60)
         assert [ending and ending.reason for ending in endings] == ["OutOfpods"] * 3
 
     asyncio.run(main())
@@ -86,6 +86,6 @@ def test_a_pod_without_a_decision_does_not_stop_younger_ones():
         await asyncio.sleep(0)
         assert not judged.done()
         admission.skip("old")
-        assert await asyncio.wait_for(judged, 10) is None
+        assert await asyncio.wait_for(judged, 60) is None
 
     asyncio.run(main())

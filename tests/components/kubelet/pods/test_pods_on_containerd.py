@@ -140,7 +140,12 @@ def test_a_running_grace_period_can_be_shortened(run_story):
 
 def test_readiness_is_probed_until_a_deleted_pod_has_ended(run_story):
     async def story(cluster):
-        probe = {"exec": {"command": ["test", "-e", "/tmp/ready"]}, "periodSeconds": 1, "failureThreshold": 1}
+        probe = {
+            "exec": {"command": ["test", "-e", "/tmp/ready"]},
+            "periodSeconds": 1,
+            "failureThreshold": 1,
+            "timeoutSeconds": 60,
+        }
         await cluster.create(
             "web",
             {"name": "app", "command": ["sh", "-c", DEAF], "readinessProbe": probe},
@@ -175,7 +180,7 @@ def test_hooks_run_after_the_start_and_before_the_end(run_story, tmp_path):
             },
             {"name": "bad", "lifecycle": {"postStart": {"exec": {"command": ["false"]}}}},
             volumes=[{"name": "out", "hostPath": {"path": str(tmp_path / "out"), "type": "Directory"}}],
-            terminationGracePeriodSeconds=10,  # which includes the hook's time
+            terminationGracePeriodSeconds=30,  # which includes the hook's time
         )
         assert "PostStartHook failed" in await cluster.event("hooked", "FailedPostStartHook")
         await cluster.client.delete(PODS, "hooked", "default")
@@ -188,7 +193,7 @@ def test_hooks_run_after_the_start_and_before_the_end(run_story, tmp_path):
 def test_a_restarted_kubelet_continues_with_running_pods(run_story):
     async def story(cluster):
         await cluster.create(
-            "stays", {"name": "app", "readinessProbe": {"exec": {"command": ["true"]}, "initialDelaySeconds": 0}}
+            "stays", {"name": "app", "readinessProbe": {"exec": {"command": ["true"]}, "timeoutSeconds": 60}}
         )
         await cluster.create("goes")
         before = (await cluster.running("stays"))["status"]

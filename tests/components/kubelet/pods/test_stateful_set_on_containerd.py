@@ -88,7 +88,8 @@ def test_a_new_stateful_set_finds_the_data_of_the_last_one(run_story, tmp_path):
                 for number in range(3):
                     await cluster.until(lambda number=number: exists(cluster, f"db-{number}"))
                     await cluster.running(f"db-{number}")
-                    lines = await cluster.exec(f"db-{number}", "cat", "/data/starts")
+                    written = f"until [ $(cat /data/starts | wc -l) -ge {starts} ]; do sleep 0.05; done 2>/dev/null"
+                    lines = await cluster.exec(f"db-{number}", "sh", "-c", f"{written}; cat /data/starts")
                     assert lines.split() == [f"db-{number}"] * starts
                 await cluster.client.delete(STATEFUL_SETS, "db", "default")
                 await cluster.until(lambda: is_empty(cluster, PODS))

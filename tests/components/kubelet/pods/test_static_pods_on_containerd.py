@@ -85,11 +85,13 @@ def test_a_pod_of_the_api_cannot_claim_to_be_static(run_story):
 
 def test_a_false_mirror_does_not_get_the_status_of_another_pod(run_story):
     async def story(cluster):
-        await cluster.create("web", {"name": "app", "command": ["sleep", "4"]}, restartPolicy="Never")
+        script = "until [ -e /tmp/go ]; do sleep 0.05; done; sleep 1"
+        await cluster.create("web", {"name": "app", "command": ["sh", "-c", script]}, restartPolicy="Never")
         web = await cluster.running("web")
         metadata = {"name": "other", "annotations": {"kubernetes.io/config.mirror": web["metadata"]["uid"]}}
         spec = {"nodeName": "n1", "containers": [{"name": "app", "image": "busybox"}]}
         await cluster.client.create(PODS, {"metadata": metadata, "spec": spec}, namespace="default")
+        await cluster.exec("web", "touch", "/tmp/go")
         await cluster.ended("web", "Succeeded")
         await cluster.gone("other")
 

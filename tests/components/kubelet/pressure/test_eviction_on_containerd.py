@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 
+from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.registry import EVENTS, NODES
 from k8sfromscratch.components.kubelet.pressure.eviction import EvictionSettings
 from k8sfromscratch.core.kubelet.images.garbage import GarbageLimits
@@ -34,8 +35,11 @@ def test_memory_pressure_evicts_pods_in_order(run_story):
         assert status["message"].startswith("The node was low on resource: memory. Threshold quantity: ")
         assert "request is 1Mi, has larger consumption of memory" in status["message"]
         assert any(c["type"] == "DisruptionTarget" and c["status"] == "True" for c in status["conditions"])
-        conditions = {c["type"]: c["status"] for c in (await made.client.get(NODES, "n1"))["status"]["conditions"]}
-        assert conditions["MemoryPressure"] == "True"
+
+        async def reports_pressure() -> bool:
+            return is_condition_true(await made.client.get(NODES, "n1"), "MemoryPressure")
+
+        await made.until(reports_pressure)
         await made.event_with("n1", "EvictionThresholdMet", "Attempting to reclaim memory")
         await made.ended("modest", "Failed")
         await made.event_with("modest", "Evicted", "The node was low on resource: memory")

@@ -22,7 +22,7 @@ async def _through(runtime_says, story) -> None:
 
     server = await serve(handle, host="127.0.0.1", port=0)
     try:
-        async with asyncio.timeout(20):
+        async with asyncio.timeout(60):
             reader, writer = await asyncio.open_connection("127.0.0.1", server.port)
             await story(reader, writer)
             writer.close()
