@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime
 from pathlib import Path
+from typing import Any
 
 import pytest
 import uvloop
@@ -24,8 +25,8 @@ from k8sfromscratch.core.network.apiserver_balancer import Backend, State
 
 ANSWER_S = 60.0
 """Timeout of checks. Healthy servers must respond in time even on a busy machine."""
-HANGING_S = 1.0
-"""Timeout of checks in tests with a server that hangs. They wait for it twice."""
+HANGING_S = 0.1
+"""Timeout of the checks of a server that hangs."""
 
 
 @pytest.fixture(scope="module")
@@ -50,6 +51,7 @@ class ApiServer:
         self.ready = asyncio.Event()
         self.ready.set()
         self.says = 200
+        self.hangs = False
         self.server: Server | None = None
 
     async def start(self, certificates: Path, port: int = 0) -> str:
@@ -81,15 +83,28 @@ class ApiServer:
 class Play:
     """Three apiservers, a balancer and clients."""
 
-    def __init__(self, certificates: Path, answer_s: float) -> None:
-        self.certificates, self.answer_s = certificates, answer_s
+    def __init__(self, certificates: Path) -> None:
+        self.certificates = certificates
         self.servers = [ApiServer(name) for name in "abc"]
         self.tls = client_context(ca_file=str(certificates / "ca.crt"))
         self.balancer: Balancer
 
-    async def start(self) -> None:
+    async def start(self, monkeypatch: pytest.MonkeyPatch) -> None:
         backends = [await server.start(self.certificates) for server in self.servers]
-        self.balancer = Balancer(backends, self.tls, check_interval_s=0.02, check_timeout_s=self.answer_s)
+        self.balancer = Balancer(backends, self.tls, check_interval_s=0.02, check_timeout_s=ANSWER_S)
+        servers = {f"https://{address}": server for address, server in zip(backends, self.servers, strict=True)}
+        request = HttpsTransport.request
+
+        async def request_or_hang(transport: HttpsTransport, method: str, path: str, **options: Any) -> Any:
+            """Shortens only the checks that get no answer, so that a busy machine cannot make a healthy server fail."""
+            server = servers.get(transport._server)
+            if server is not None and server.hangs:
+                assert options["timeout_s"] == ANSWER_S
+                server.ready.clear()
+                options["timeout_s"] = HANGING_S
+            return await request(transport, method, path, **options)
+
+        monkeypatch.setattr(HttpsTransport, "request", request_or_hang)
         await self.balancer.start("127.0.0.1", 0)
         await self.until(State.READY, State.READY, State.READY)
 
@@ -132,17 +147,18 @@ def on_uvloop(main: Coroutine[None, None, None]) -> None:
         runner.run(main)
 
 
-def run(certificates: Path, test: Callable[[Play], Awaitable[None]], answer_s: float = ANSWER_S) -> None:
-    async def main() -> None:
-        play = Play(certificates, answer_s)
-        await play.start()
+def run(certificates: Path, test: Callable[[Play], Awaitable[None]]) -> None:
+    async def main(monkeypatch: pytest.MonkeyPatch) -> None:
+        play = Play(certificates)
+        await play.start(monkeypatch)
         try:
             async with asyncio.timeout(60):
                 await test(play)
         finally:
             await play.close()
 
-    on_uvloop(main())
+    with pytest.MonkeyPatch.context() as monkeypatch:
+        on_uvloop(main(monkeypatch))
 
 
 def test_clients_are_distributed_over_all_apiservers(certificates: Path) -> None:
@@ -183,12 +199,12 @@ def test_connections_to_an_apiserver_that_hangs_are_closed(certificates: Path) -
     async def test(play: Play) -> None:
         async with play.watching() as (name, more):
             victim = next(server for server in play.servers if server.name == name)
-            victim.ready.clear()
+            victim.hangs = True
             with pytest.raises(TransportError):
                 await anext(more)
         assert name not in {await play.ask() for _ in range(6)}
 
-    run(certificates, test, HANGING_S)
+    run(certificates, test)
 
 
 def test_an_unready_apiserver_keeps_its_connections_but_gets_no_new_ones(certificates: Path) -> None:
@@ -207,13 +223,13 @@ def test_all_apiservers_are_tried_if_all_are_unhealthy(certificates: Path) -> No
     async def test(play: Play) -> None:
         async with play.watching() as (name, _):
             for server in play.servers:
-                server.ready.clear()
+                server.hangs = True
             await play.until(State.GONE, State.GONE, State.GONE)
             assert play.balancer.problem() == "no apiserver is ready"
             assert await play.ask() in ("a", "b", "c")
             assert play.balancer.backends["abc".index(name)].connections >= 1
 
-    run(certificates, test, HANGING_S)
+    run(certificates, test)
 
 
 def test_connections_are_closed_at_once_if_no_apiserver_is_available(certificates: Path) -> None:
