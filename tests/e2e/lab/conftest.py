@@ -10,6 +10,7 @@ import copy
 import json
 import os
 import re
+import socket
 import subprocess
 import threading
 import time
@@ -42,6 +43,15 @@ if load_spec().provider != "nspawn" or "KFS_POWER_OFFS" not in os.environ:
 if load_spec().provider != "nspawn" or "KFS_PRESSURE" not in os.environ:
     # `make soak` sets the variable, because these tests take a minute and fill a worker.
     collect_ignore.append("nodes/test_lab_pressure.py")
+
+
+def accepts(address: str, port: int) -> bool:
+    """Returns whether this host can open a TCP connection."""
+    try:
+        socket.create_connection((address, port), timeout=5).close()
+    except OSError:
+        return False
+    return True
 
 
 def in_url(address: str) -> str:

@@ -8,8 +8,8 @@ from tests.e2e.lab.conftest import Lab, Namespace
 from tests.e2e.lab.workloads import idle
 
 COUNT = (
-    "i=$(cat /data/last 2>/dev/null || echo 0); while :; do i=$((i+1)); echo $i; echo $i > /data/last; [ $i = 15 ] && exit 1;"
-    " sleep 0.05; done"
+    "i=$(cat /data/last 2>/dev/null || echo 0); while :; do i=$((i+1)); echo $i; echo $i > /data/next;"
+    " mv /data/next /data/last; [ $i = 15 ] && exit 1; sleep 0.05; done"
 )
 """Prints 1, 2, 3, … and continues after its only restart."""
 LAST = "/var/lib/kubelet/pods/*/volumes/kubernetes.io~empty-dir/data/last"

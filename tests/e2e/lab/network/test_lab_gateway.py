@@ -5,7 +5,7 @@ from pathlib import Path
 
 import yaml
 
-from tests.e2e.lab.conftest import Lab, Namespace, in_url
+from tests.e2e.lab.conftest import Lab, Namespace, accepts, in_url
 from tests.e2e.lab.workloads import service, web
 
 HOST = "web.example"
@@ -31,6 +31,7 @@ def test_a_gateway_has_an_address_and_routes_requests(lab: Lab, namespace: Names
         namespace.kubectl("rollout", "status", f"deployment/{name}", "--timeout=60s", timeout_s=70)
     namespace.kubectl("wait", "gateway/front", "--for=condition=Programmed", "--timeout=60s", timeout_s=70)
     address = namespace.kubectl("get", "gateway/front", "-o", "jsonpath={.status.addresses[0].value}")
+    lab.wait_until(lambda: accepts(address, 80), "the address is announced")
     lab.wait_until(lambda: fetch(address, X_Preview="yes")[0] == 200, "the preview answers")
     lab.wait_until(lambda: fetch(address)[1].startswith("web-"), "the main release answers")
     assert fetch(address, X_Preview="yes")[1].startswith("next-")

@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from tests.e2e.lab.conftest import Lab, Namespace, in_url
+from tests.e2e.lab.conftest import Lab, Namespace, accepts, in_url
 from tests.e2e.lab.workloads import service, web
 
 HOST = "web.example"
@@ -72,6 +72,7 @@ def connection(
     address = "{.status.loadBalancer.ingress[0].ip}"
     namespace.kubectl("wait", "ingress/main", f"--for=jsonpath={address}", "--timeout=60s", timeout_s=70)
     found = namespace.kubectl("get", "ingress/main", "-o", f"jsonpath={address}")
+    lab.wait_until(lambda: accepts(found, 443), "the address is announced")
     opened = NamedConnection(found, ssl.create_default_context(cafile=str(certificate)))
     lab.wait_until(lambda: fetch(opened).startswith("main-"), "the main release answers")
     lab.wait_until(lambda: fetch(opened, X_Canary="always").startswith("next-"), "the canary answers")
