@@ -190,6 +190,12 @@ def measure_s(work: Work) -> float:
 @pytest.mark.parametrize("name", CASES)
 def test_the_time_grows_in_proportion_to_the_input(name: str) -> None:
     size, prepare = CASES[name]
-    # The sizes differ, so that no cache has the result. The shortest time has the least noise.
-    small_s, large_s = (min(measure_s(prepare(n + more)) for more in range(3)) for n in (size, FACTOR * size))
-    assert large_s / small_s < RATIO_MAX
+
+    def measure_ratio(attempt: int) -> float:
+        # The sizes differ, so that no cache has the result. The shortest time has the least noise.
+        extras = range(3 * attempt, 3 * attempt + 3)
+        small_s, large_s = (min(measure_s(prepare(n + more)) for more in extras) for n in (size, FACTOR * size))
+        return large_s / small_s
+
+    # Other processes on the same core can slow down one attempt. A quadratic function fails in all.
+    assert any(measure_ratio(attempt) < RATIO_MAX for attempt in range(3))

@@ -79,9 +79,9 @@ def test_pods_reach_each_other_by_name_and_leave_nothing(network: list[str], tmp
             kubectl("apply", "--filename=-", text=PODS)
             kubectl("rollout", "status", "deployment/web", "--timeout=90s")
             pods = kubectl("get", "pods", "--output=name").split()
-            script = "for i in 1 2 3 4 5 6 7 8 9 10; do wget -q -O - http://web/hostname; done"
-            answers = kubectl("exec", pods[0], "--", "sh", "-c", script).split()
-            assert {f"pod/{name}" for name in answers} == set(pods)
+            for pod in pods:  # the Service gets each pod a moment after it is ready
+                reached = f"wget -q -O - http://web/hostname | grep -qx {pod.removeprefix('pod/')}"
+                kubectl("exec", pods[0], "--", "sh", "-c", f"until {reached}; do sleep 0.1; done")
             assert "response:200" in kubectl("logs", pods[1])
             uids = kubectl("get", "pods", "--output=jsonpath={.items[*].metadata.uid}").split()
         finally:

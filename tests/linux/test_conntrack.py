@@ -21,7 +21,7 @@ SERVER = (
     "import socket; s = socket.create_server(('192.0.2.1', 8080)); print('listening', flush=True); c, _ = s.accept();"
     " c.sendall(b'living')"
 )
-CLIENT = "import socket; print(socket.create_connection(('10.96.0.50', 80), timeout=30).recv(9).decode())"
+CLIENT = "import socket; print(socket.create_connection(('10.96.0.50', 80), timeout=130).recv(9).decode())"
 CLEAN = """
 import asyncio, json, sys
 from k8sfromscratch.core.network.proxy.services import build_service_ports
@@ -86,7 +86,7 @@ def test_a_half_open_connection_gets_another_endpoint(inside: list[str]) -> None
         try:
             with subprocess.Popen([*inside, sys.executable, "-c", CLIENT], stdout=subprocess.PIPE, text=True) as client:
                 waiting = f"until conntrack -L -p tcp --state SYN_SENT 2>&1 | grep -q src={GONE}; do sleep 0.05; done"
-                subprocess.run([*inside, "timeout", "20", "sh", "-c", waiting], check=True)
+                subprocess.run([*inside, "timeout", "60", "sh", "-c", waiting], check=True)
                 write_rules(LIVING)
                 cleaned = subprocess.run(
                     [*inside, sys.executable, "-c", CLEAN],

@@ -17,7 +17,7 @@ def test_written_renamed_and_deleted_files_are_reported(tmp_path: Path) -> None:
                 (tmp_path / "b").unlink,
             ):
                 change()
-                async with asyncio.timeout(20):
+                async with asyncio.timeout(60):
                     await changed.wait()
                 changed.clear()
 

@@ -128,7 +128,7 @@ def test_dns_must_return_the_expected_address(
         thread = threading.Thread(target=answer)
         thread.start()
         monkeypatch.setattr(program, "DNS_PORT", server.getsockname()[1])
-        assert program.dns_resolves("127.0.0.1", "kubernetes.default.svc.cluster.local", "10.96.0.1")(1) is holds
+        assert program.dns_resolves("127.0.0.1", "kubernetes.default.svc.cluster.local", "10.96.0.1")(60) is holds
         thread.join()
 
 

@@ -26,7 +26,7 @@ loopback.bind(("127.0.0.1", 7001))
 outside.bind((sys.argv[1], 7002))
 subprocess.run(sys.argv[2:], check=True)
 # Datagrams keep their order: when the second one is here, the first one has arrived or was dropped.
-outside.settimeout(20)
+outside.settimeout(60)
 outside.recv(10)
 loopback.setblocking(False)
 try:

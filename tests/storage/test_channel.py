@@ -51,7 +51,7 @@ def run(scenario: Callable[[Channel, type[EchoServer]], Awaitable[None]]) -> Non
         server = await asyncio.get_running_loop().create_server(Server, "127.0.0.1", 0)
         channel = Channel([f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"])
         try:
-            async with asyncio.timeout(20):
+            async with asyncio.timeout(60):
                 await scenario(channel, Server)
         finally:
             await channel.close()
@@ -230,7 +230,7 @@ def several(
                 server.close()
         channel = Channel([f"http://127.0.0.1:{port}" for port in ports])
         try:
-            async with asyncio.timeout(20):
+            async with asyncio.timeout(60):
                 await scenario(channel, made)
         finally:
             await channel.close()

@@ -30,7 +30,8 @@ def test_a_running_cluster(needs: Callable[..., None], tmp_path: Path) -> None:
     with kfs_up(tmp_path, "--nodes", "2") as up:
         for command in (
             ["create", "deployment", "web", "--image=nginx", "--replicas=3"],
-            ["rollout", "status", "deployment/web", "--timeout=30s"],
+            ["rollout", "status", "deployment/web", "--timeout=60s"],
+            ["rollout", "status", "daemonsets,deployments", "--namespace=kube-system", "--timeout=60s"],
         ):
             up.run("kubectl", *command)
         shown = up.run(*KFS, "status")

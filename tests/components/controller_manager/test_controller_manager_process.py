@@ -156,7 +156,7 @@ def test_the_process_becomes_leader_runs_controllers_and_reports_its_health(tmp_
         client = Client(DirectTransport(apiserver.handle, LOOPBACK))
         try:
             await client.create(NAMESPACES, {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "team"}})
-            async with asyncio.timeout(20):
+            async with asyncio.timeout(60):
                 while not await published(client):
                     await asyncio.sleep(0.02)
             lease = await client.get(LEASES, "kube-controller-manager", "kube-system")

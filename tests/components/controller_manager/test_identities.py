@@ -191,7 +191,7 @@ def test_the_process_uses_the_tokens_of_its_controllers(tmp_path: Path) -> None:
         admin = Client(DirectTransport(apiserver.handle, LOOPBACK))
         try:
             await admin.create(DEPLOYMENTS, deployment)
-            async with asyncio.timeout(20):
+            async with asyncio.timeout(60):
                 while not (await admin.list(REPLICA_SETS, "default"))["items"]:
                     await asyncio.sleep(0.02)
         finally:

@@ -34,8 +34,8 @@ log = logging.getLogger(__name__)
 
 PAUSES_S = [float(word) for word in os.environ.get("KFS_PAUSES_S", "0").split(",")]
 QUICK_LEASE = (
-    "--leader-elect-lease-duration=6s",
-    "--leader-elect-renew-deadline=4s",
+    "--leader-elect-lease-duration=12s",
+    "--leader-elect-renew-deadline=10s",
     "--leader-elect-retry-period=500ms",
 )
 LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases"

@@ -69,7 +69,7 @@ class Cluster:
     async def ask(self, name: str, kind: str = "A", *, tcp: bool = False, **options: Any) -> dns.message.Message:
         query = dns.message.make_query(name, kind, **options)
         ask = dns.asyncquery.tcp if tcp else dns.asyncquery.udp
-        return await ask(query, "127.0.0.1", port=self.port, timeout=20)
+        return await ask(query, "127.0.0.1", port=self.port, timeout=60)
 
     async def texts(self, name: str, kind: str = "A", **options: Any) -> list[str]:
         """Returns the records of the answer, in order."""

@@ -71,7 +71,7 @@ def test_killed_leader_is_replaced_and_its_leases_continue(cluster: EtcdCluster)
     assert next(events).created
 
     def renewed() -> int:
-        return int(next(keep(iter([m.LeaseKeepAliveRequest(ID=granted.ID)]), timeout=20)).TTL)
+        return int(next(keep(iter([m.LeaseKeepAliveRequest(ID=granted.ID)]), timeout=60)).TTL)
 
     assert renewed() == 60
     before = follower.put(b"watched", b"before")

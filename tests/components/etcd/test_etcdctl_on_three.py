@@ -171,6 +171,7 @@ def test_member_list_update_and_move_leader(cluster: EtcdCluster) -> None:
     leader, follower = cluster.roles()
     moved = follower.peer_url.replace("127.0.0.1", "localhost")
     assert "updated" in cluster.ctl("member", "update", f"{follower.id:x}", f"--peer-urls={moved}", members=[leader])
+    follower.get(b"any")  # the list is local, and a read waits until the follower has applied the change
     urls = {each["name"]: each["peerURLs"] for each in cluster.json("member", "list", members=[follower])["members"]}
     assert urls[follower.name] == [moved] and urls[leader.name] == [leader.peer_url]
     assert "Peer URLs already exists" in cluster.ctl(

@@ -31,12 +31,13 @@ class Loki:
         class Handler(BaseHTTPRequestHandler):
             def do_POST(self) -> None:
                 body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-                if outer.status < 300:
+                status = outer.status  # the test changes it at any time
+                if status < 300:
                     outer.values += [
                         (stream["stream"], text) for stream in body["streams"] for _, text in stream["values"]
                     ]
-                outer.refusals += outer.status >= 300
-                self.send_response(outer.status)
+                outer.refusals += status >= 300
+                self.send_response(status)
                 self.send_header("Content-Length", "0")
                 self.end_headers()
 

@@ -3,6 +3,7 @@
 import asyncio
 import subprocess
 import sys
+import threading
 from collections.abc import Callable
 from pathlib import Path
 
@@ -84,6 +85,8 @@ def test_a_wait_that_fails_explains_the_object(cluster: BlockingCluster) -> None
         {**pod, "spec": {"containers": [{"name": "c", "image": "i", "resources": {"requests": {"cpu": "9k"}}}]}}
     )
     cluster.wait_for("pod/big", "PodScheduled=False")
+    while not any(event["involvedObject"]["name"] == "big" for event in cluster.list("events")):
+        threading.Event().wait(0.02)
     with pytest.raises(NotInTime, match="Insufficient cpu") as caught:
         cluster.wait_for("pod/big", "Ready", timeout_s=0.1)
     assert isinstance(caught.value, TimeoutError) and "FailedScheduling" in str(caught.value)

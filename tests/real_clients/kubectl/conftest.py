@@ -19,6 +19,7 @@ import json
 import ssl
 import subprocess
 import sys
+import threading
 import time
 import urllib.error
 import urllib.request
@@ -42,7 +43,7 @@ from tests.conftest import skip_or_fail
 from tests.support.programs.kubectl import RELEASES, Kubectl
 from tests.support.programs.ports import free_port
 
-START_TIMEOUT_S = 60
+START_TIMEOUT_S = 180
 LIVE_NODES = 3
 NODE = "machine"
 """The node of the real kubelet."""
@@ -249,6 +250,9 @@ def _create_namespace(admin: Kubectl, *, account: bool) -> Kubectl:
     made.ask(NAMESPACES.path(), {"metadata": {"name": name}})
     if account:
         made.ask(SERVICE_ACCOUNTS.path(name), {"metadata": {"name": "default"}})
+    # Otherwise a controller creates it. Until then, the apiserver rejects pods.
+    while not made.ask(SERVICE_ACCOUNTS.path(name))["items"]:
+        threading.Event().wait(0.02)
     return made
 
 

@@ -49,7 +49,7 @@ def test_delete_waits_for_finalizers(live_release: Kubectl) -> None:
     `--wait=false` does not wait, and `--timeout` ends the wait with an error.
     """
     live_release("create", "-f", "-", text=HELD)
-    assert "timed out waiting for the condition" in live_release.fails("delete", "configmap", "held", "--timeout=1s")
+    assert "timed out waiting for the condition" in live_release.fails("delete", "configmap", "held", "--timeout=3s")
     assert "deletionTimestamp" in live_release.object("configmap", "held")["metadata"]
     live_release("delete", "configmap", "held", "--wait=false")
     with live_release.start("wait", "configmap/held", "--for=delete", "--timeout=30s", "-v=6") as waiting:

@@ -23,5 +23,6 @@ def namespace(cluster: Up, needs: Callable[..., None]) -> Iterator[str]:
     needs("kubectl")
     name = f"clients-{uuid.uuid4().hex[:8]}"
     cluster.run("kubectl", "create", "namespace", name)
+    cluster.run("kubectl", "wait", "--for=create", "serviceaccount/default", f"--namespace={name}", "--timeout=60s")
     yield name
     cluster.run("kubectl", "delete", "namespace", name, "--wait=false")

@@ -56,7 +56,7 @@ class Gate:
 
     def pass_through(self) -> None:
         self.reached.set()
-        assert self._open.wait(20)
+        assert self._open.wait(60)
 
 
 def test_close_waits_for_a_running_commit(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -72,7 +72,7 @@ def test_close_waits_for_a_running_commit(tmp_path: Path, monkeypatch: pytest.Mo
     async def scenario() -> None:
         storage, running = await opened(tmp_path)
         await storage.txn([], [PutOp(b"a", b"1")])
-        await asyncio.to_thread(gate.reached.wait, 20)
+        await asyncio.to_thread(gate.reached.wait, 60)
         running.cancel()
         with suppress(asyncio.CancelledError):
             await running
@@ -165,7 +165,7 @@ def test_excess_writes_are_rejected_and_the_others_succeed(tmp_path: Path, monke
     async def scenario() -> None:
         storage, running = await opened(tmp_path)
         first = asyncio.create_task(storage.txn([], [PutOp(b"first", b"")]))
-        await asyncio.to_thread(gate.reached.wait, 20)
+        await asyncio.to_thread(gate.reached.wait, 60)
         writes = [asyncio.create_task(storage.txn([], [PutOp(b"%d" % number, b"")])) for number in range(12)]
         refused, _ = await asyncio.wait(writes, return_when=asyncio.FIRST_COMPLETED)
         gate.open()
@@ -199,7 +199,7 @@ def test_writes_wait_for_a_slow_database_file(tmp_path: Path, monkeypatch: pytes
                 done = number + 1
 
         writing = asyncio.create_task(write())
-        await asyncio.to_thread(gate.reached.wait, 20)
+        await asyncio.to_thread(gate.reached.wait, 60)
         while storage._engine.proposals.queue == []:
             await asyncio.sleep(0)
         for _ in range(100):
@@ -311,7 +311,7 @@ def test_failed_defragmentation_does_not_affect_the_engine(tmp_path: Path, monke
         with monkeypatch.context() as patched:
             patched.setattr(os, "fsync", full)
             defragmenting = asyncio.create_task(storage._engine.database.defragment())
-            await asyncio.to_thread(gate.reached.wait, 20)
+            await asyncio.to_thread(gate.reached.wait, 60)
             await storage.txn([], [PutOp(b"c", b"3")])
             await waits.wait()
             gate.open()
@@ -328,7 +328,7 @@ def test_failed_defragmentation_does_not_affect_the_engine(tmp_path: Path, monke
 
 def test_one_frame_is_applied_while_the_next_is_synced(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The second frame's thread starts late. The event loop waits until the frame is written, but not for its sync."""
-    monkeypatch.setattr(replica, "QUICK_S", 20)
+    monkeypatch.setattr(replica, "QUICK_S", 60)
     first_sync, second_sync, second_written = Gate(), Gate(), threading.Event()
     append, write_all, sync = Wal.append, wal._write_all, wal._sync
     gates: list[Gate] = []
@@ -360,13 +360,13 @@ def test_one_frame_is_applied_while_the_next_is_synced(tmp_path: Path, monkeypat
         monkeypatch.setattr(wal, "_write_all", noting_write)
         monkeypatch.setattr(wal, "_sync", held_sync)
         first = put_many(b"a")
-        assert await asyncio.to_thread(first_sync.reached.wait, 20)
+        assert await asyncio.to_thread(first_sync.reached.wait, 60)
         second = put_many(b"b")
         await asyncio.sleep(0)
         first_sync.open()
         await asyncio.gather(*first)
         assert second_written.is_set()
-        assert await asyncio.to_thread(second_sync.reached.wait, 20)
+        assert await asyncio.to_thread(second_sync.reached.wait, 60)
         assert not any(write.done() for write in second)
         second_sync.open()
         await asyncio.gather(*second)

@@ -166,7 +166,8 @@ class EtcdCluster:
         """Creates `size` members with the names m0, m1, …"""
         folder.mkdir(exist_ok=True)
         self._folder, self._tls = folder, tls
-        self.flags = [*FAST, *flags]
+        # A slow disk would cause elections. What a killed process has written stays, also without fsync.
+        self.flags = [*FAST, "--unsafe-no-fsync", *flags]
         if tls is not None:
             self.flags += [f"--peer-cert-file={tls.files.cert_file}", f"--peer-key-file={tls.files.key_file}"]
             self.flags += [f"--peer-trusted-ca-file={tls.ca}", "--peer-client-cert-auth"]

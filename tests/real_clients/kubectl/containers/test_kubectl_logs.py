@@ -53,7 +53,7 @@ def test_a_followed_log_ends_with_its_container(containers: Containers) -> None:
     )
     with kubectl.start("logs", "-f", "talking") as following:
         assert following.line() == "first\n"
-        kubectl("exec", "talking", "--", "touch", "/tmp/go")
+        kubectl.run("exec", "talking", "--", "touch", "/tmp/go")  # the end of the container may kill it
         assert (following.line(), following.line(), following.ends()) == ("second\n", "", 0)
 
 

@@ -15,7 +15,8 @@ RESTARTS = "{.status.containerStatuses[0].restartCount}"
 
 def probe(kind: str) -> dict[str, object]:
     """Returns the container field of a probe that always fails."""
-    return {f"{kind}Probe": {"exec": {"command": ["cat", "/ready"]}, "periodSeconds": 1, "failureThreshold": 1}}
+    timing = {"periodSeconds": 1, "timeoutSeconds": 60, "failureThreshold": 1}
+    return {f"{kind}Probe": {"exec": {"command": ["cat", "/ready"]}, **timing}}
 
 
 def variable(kind: str, name: str) -> dict[str, object]:
