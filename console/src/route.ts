@@ -4,6 +4,7 @@
  *     #/                                  overview
  *     #/create                            new objects from YAML
  *     #/create/apps/deployments           the same, with an example of a type
+ *     #/start-order                       what workloads need before they start
  *     #/types                             all resource types
  *     #/types/apps/deployments            objects of a type; `core` stands for the core group
  *     #/types/apps/deployments/NS/NAME    one object; `-` stands for no namespace
@@ -14,7 +15,7 @@ import { useLayoutEffect, useState } from "preact/hooks";
 import type { ResourceType } from "./api/discovery";
 
 export interface Route {
-  page: "overview" | "create" | "types" | "list" | "object";
+  page: "overview" | "create" | "start-order" | "types" | "list" | "object";
   group: string;
   plural: string;
   namespace: string;
@@ -28,7 +29,7 @@ export function parseRoute(hash: string): Route {
     .split("/")
     .map(decodeURIComponent);
   const place = { group: group === "core" ? "" : group, plural, namespace: namespace === "-" ? "" : namespace, name, tab };
-  if (first === "create") return { page: "create", ...place };
+  if (first === "create" || first === "start-order") return { page: first, ...place };
   if (first !== "types") return { page: "overview", ...place };
   return { page: name ? "object" : plural ? "list" : "types", ...place };
 }

@@ -57,6 +57,11 @@ class Resources:
         self._known = (*_parse(await self._read("/api")), *_parse(await self._read("/apis")))
         return self._known
 
+    async def list_watchable(self) -> dict[str, Resource]:
+        """Reads the namespaced resources that can be watched, by group resource, each in its preferred version."""
+        served = reversed(await self.all())
+        return {each.group_resource: each for each in served if each.namespaced and "watch" in each.verbs}
+
     async def _find(self, matches: Callable[[Resource], bool], problem: str) -> Resource:
         for known in (self._known, None):
             resource = next((r for r in (known if known is not None else await self.all()) if matches(r)), None)

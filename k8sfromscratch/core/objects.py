@@ -17,6 +17,8 @@ from k8sfromscratch.api.pods.spec import is_terminal
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.times import parse_time, seconds_until
 from k8sfromscratch.core.patch.values import copy_object
+from k8sfromscratch.core.pods.config_copies import use_copies
+from k8sfromscratch.core.pods.needs import add_gate, has_needs
 
 
 def name(obj: Mapping[str, Any]) -> str:
@@ -93,14 +95,21 @@ def controller_reference(resource: Resource, owner: Mapping[str, Any]) -> dict[s
 
 
 def pod_from_template(template: Mapping[str, Any], resource: Resource, owner: Mapping[str, Any]) -> Object:
-    """Builds the pod of a workload controller. The apiserver generates the end of its name."""
+    """Builds the pod of a workload controller. The apiserver generates the end of its name.
+
+    The pod reads the copies of the configuration history, and waits for the needs of its owner.
+    """
     wanted = metadata_of(template)
     metadata: dict[str, Any] = {"generateName": f"{name(owner)}-", "namespace": namespace(owner)}
     metadata |= copy_object(
         {part: wanted[part] for part in ("labels", "annotations", "finalizers") if wanted.get(part)}
     )
     metadata["ownerReferences"] = [controller_reference(resource, owner)]
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": copy_object(spec_of(template))}
+    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": copy_object(spec_of(template))}
+    use_copies(pod)
+    if has_needs(owner) and not spec_of(pod).get("nodeName"):
+        add_gate(pod)
+    return pod
 
 
 # Pods.

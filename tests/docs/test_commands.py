@@ -57,6 +57,8 @@ def test_tests_named_as_a_replacement_exist(page: Path) -> None:
 @pytest.mark.parametrize("page", [page for page in PAGES if needs_a_run(page)], ids=page_id)
 def test_commands_of(page: Path, tmp_path: Path, needs: Callable[..., None]) -> None:
     needs("kubectl", "make")
+    if "\nhelm " in page.read_text():
+        needs("helm")
     if "etcdctl" in page.read_text():
         needs("etcdctl")
     if "kfs run" in page.read_text():

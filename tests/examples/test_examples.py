@@ -15,8 +15,8 @@ EXAMPLES = sorted(path.name for path in (ROOT / "examples").iterdir() if path.is
 
 @pytest.mark.parametrize("example", EXAMPLES)
 def test_the_tests_of_an_example_pass(example: str, tmp_path: Path, needs: Callable[..., None]) -> None:
-    if example == "helm_chart":
-        needs("helm")
+    if example in ("helm_chart", "start_order"):
+        needs("helm", "kubectl")
     # A copy, because pytest would find this project's settings in the folders above.
     folder = shutil.copytree(ROOT / "examples" / example, tmp_path / example)
     path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"

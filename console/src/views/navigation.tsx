@@ -25,6 +25,9 @@ export function Navigation({ route, isOpen }: { route: Route; isOpen: boolean })
       <a href="#/" aria-current={route.page === "overview" ? "page" : undefined}>
         Overview
       </a>
+      <a href="#/start-order" aria-current={route.page === "start-order" ? "page" : undefined}>
+        Start order
+      </a>
       {sections.map((section) => (
         <section key={section.title}>
           <h2>{section.title}</h2>

@@ -14,6 +14,7 @@ import { Navigation } from "./navigation";
 import { ObjectPage } from "./object";
 import { Overview } from "./overview";
 import { Search } from "./search";
+import { StartOrder } from "./start_order";
 import { Types } from "./types";
 
 const STORED_NAMESPACE = "kfs-namespace";
@@ -112,6 +113,7 @@ export function Shell({ types, user, listing, onNavigate }: Props) {
 
 function Page({ route, types }: { route: Route; types: ResourceType[] }) {
   if (route.page === "overview") return <Overview />;
+  if (route.page === "start-order") return <StartOrder />;
   if (route.page === "types") return <Types />;
   const type = types.find(({ group, plural }) => group === route.group && plural === route.plural);
   if (route.page === "create") return <Create key={route.plural} wanted={type} />;

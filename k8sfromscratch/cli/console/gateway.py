@@ -5,6 +5,7 @@
     /console/openid/…              signs in with an OpenID provider (`openid_sessions`)
     GET  /console/callback         the page again: the provider redirects the browser to it
     GET  /console/why              the answer of `kfs why` for an object
+    GET  /console/needs            the drawing of the start order
     /api, /apis, /openapi, …       the apiserver's answer for the user whose token the request contains
 
 Other websites and other users of the machine must not use the kubeconfig's credentials. Therefore:
@@ -32,13 +33,14 @@ from k8sfromscratch.cli.console.sign_in import SignIn
 from k8sfromscratch.cli.console.websocket import relay
 from k8sfromscratch.cli.inspection.connection import Connection
 from k8sfromscratch.cli.inspection.errors import InspectionError
-from k8sfromscratch.cli.inspection.gather import read_snapshot
+from k8sfromscratch.cli.inspection.gather import read_needs_snapshot, read_snapshot
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.https import HttpsTransport
 from k8sfromscratch.client.kubeconfig import Access, transport_for
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.http.messages import Request, Response, Upgrade
 from k8sfromscratch.core.explain.answer import explain
+from k8sfromscratch.core.explain.start_order import draw_needs
 from k8sfromscratch.core.protocols.streams.websocket_handshake import BEARER_PROTOCOL
 
 if TYPE_CHECKING:
@@ -91,15 +93,15 @@ class Gateway:
         if request.path.startswith("/console/openid/"):
             return await self._answer_openid(request)
         first = request.path.split("/")[1]
-        if request.path != "/console/why" and first not in API_PATHS:
+        if request.path not in QUESTIONS and first not in API_PATHS:
             raise NotFound("the console has no such page")
         token, protocols = read_token(request.headers)
         if not token:
             raise Unauthorized("sign in first")
         if self._openid is not None:
             token = await self._openid.get_id_token(token) or token
-        if request.path == "/console/why":
-            return await self._answer_why(request, token)
+        if request.path in QUESTIONS:
+            return await self._answer_question(request, token)
         transport, headers = self._authorize(token)
         if request.headers.get("upgrade", "").lower() == "websocket":
             return Upgrade(lambda browser: relay(browser, request, transport, headers, protocols))
@@ -139,12 +141,13 @@ class Gateway:
             return self._own, {}
         return self._without_credentials, {"Authorization": f"Bearer {token}"}
 
-    async def _answer_why(self, request: Request, token: str) -> Response:
+    async def _answer_question(self, request: Request, token: str) -> Response:
+        answer = QUESTIONS[request.path]
         if self._sign_in.is_session(token):
-            return await answer_why(request, Client(self._own))
+            return await answer(request, Client(self._own))
         client = Client(transport_for(replace(self._access.without_credentials(), token=token)))
         try:
-            return await answer_why(request, client)
+            return await answer(request, client)
         finally:
             await client.close()
 
@@ -207,3 +210,18 @@ async def answer_why(request: Request, client: Client) -> Response:
         raise ServiceUnavailable(f"the apiserver does not answer: {error}") from error
     content = {"cause": explanation.cause, "remedy": explanation.remedy, "details": explanation.details}
     return Response(200, orjson.dumps(content), headers=dict(NOT_A_PAGE))
+
+
+async def answer_needs(request: Request, client: Client) -> Response:
+    """Returns a drawing for `?namespace=default`, or for each namespace, if it has workloads with needs."""
+    connection = Connection(client, request.arg("namespace"))
+    try:
+        snapshot = await read_needs_snapshot(client, connection.namespace or None, connection.now())
+    except TransportError as error:
+        raise ServiceUnavailable(f"the apiserver does not answer: {error}") from error
+    if not snapshot.objects:
+        raise Forbidden("you may not list the workloads here: select a namespace in which you may")
+    return Response(200, orjson.dumps({"drawings": draw_needs(snapshot)}), headers=dict(NOT_A_PAGE))
+
+
+QUESTIONS = {"/console/why": answer_why, "/console/needs": answer_needs}

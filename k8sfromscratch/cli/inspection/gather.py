@@ -1,6 +1,7 @@
 """Reads the objects that an explanation needs, all at once. Resources that the user may not read are left out."""
 
 import asyncio
+from collections.abc import Iterable
 from datetime import datetime
 
 from k8sfromscratch.api.errors import Forbidden, NotFound
@@ -31,7 +32,10 @@ from k8sfromscratch.api.registry import (
 )
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client import Client
+from k8sfromscratch.client.resources import Resources
+from k8sfromscratch.core.explain.start_order import DECLARING, list_declared_needs
 from k8sfromscratch.core.explain.types import Snapshot
+from k8sfromscratch.core.pods.needs import is_waiting
 
 ALL_NAMESPACES = (
     CSI_DRIVERS,
@@ -62,28 +66,55 @@ ONE_NAMESPACE = (
     STATEFUL_SETS,
 )
 
+NEEDS_RESOURCES = (*DECLARING, ENDPOINT_SLICES, SERVICES)
+"""Resources that the start order depends on, besides the types that annotations name."""
+
 
 async def read_snapshot(client: Client, namespace: str | None, now: datetime) -> Snapshot:
     """Reads the cluster as an object in `namespace` sees it. None stands for a cluster-scoped object."""
-    known: dict[Resource, list[Object]] = {}
-    unreadable: dict[Resource, str] = {}
+    reader = _Reader(client, namespace)
+    await asyncio.gather(reader.read(ALL_NAMESPACES, None), reader.read(ONE_NAMESPACE, namespace))
+    if any(map(is_waiting, reader.known.get(PODS, ()))):
+        await reader.read_needs()
+    return Snapshot(now, reader.known, reader.unreadable)
 
-    async def read(resource: Resource, scope: str | None) -> None:
+
+async def read_needs_snapshot(client: Client, namespace: str | None, now: datetime) -> Snapshot:
+    """Reads only the workloads and their needs, in one namespace or in all."""
+    reader = _Reader(client, namespace)
+    await reader.read_needs()
+    return Snapshot(now, reader.known, reader.unreadable)
+
+
+class _Reader:
+    def __init__(self, client: Client, namespace: str | None) -> None:
+        self._client, self._namespace = client, namespace
+        self.known: dict[Resource, list[Object]] = {}
+        self.unreadable: dict[Resource, str] = {}
+
+    async def read(self, resources: Iterable[Resource], scope: str | None) -> None:
+        """Lists the resources that were not read yet."""
+        new = [resource for resource in resources if resource not in self.known and resource not in self.unreadable]
+        await asyncio.gather(*(self._read_one(resource, scope) for resource in new))
+
+    async def _read_one(self, resource: Resource, scope: str | None) -> None:
         try:
-            known[resource] = await _read_objects(client, resource, scope)
+            self.known[resource] = await _read_objects(self._client, resource, scope)
         except NotFound as error:  # an older cluster may not serve the resource
-            unreadable[resource] = error.message
+            self.unreadable[resource] = error.message
         except Forbidden as error:
-            if scope is None and namespace and resource.namespaced:
-                await read(resource, namespace)
+            if scope is None and self._namespace and resource.namespaced:
+                await self._read_one(resource, self._namespace)
             else:
-                unreadable[resource] = error.message
+                self.unreadable[resource] = error.message
 
-    await asyncio.gather(
-        *(read(resource, None) for resource in ALL_NAMESPACES),
-        *(read(resource, namespace) for resource in ONE_NAMESPACE),
-    )
-    return Snapshot(now, known, unreadable)
+    async def read_needs(self) -> None:
+        await self.read(NEEDS_RESOURCES, self._namespace)
+        declaring = [obj for resource in DECLARING for obj in self.known.get(resource, ())]
+        named = {need.group_resource for obj in declaring for need in list_declared_needs(obj)}
+        if others := named - {resource.group_resource for resource in (*self.known, *self.unreadable)}:
+            served = await Resources(self._client).list_watchable()
+            await self.read([served[name] for name in others if name in served], self._namespace)
 
 
 async def _read_objects(client: Client, resource: Resource, namespace: str | None) -> list[Object]:

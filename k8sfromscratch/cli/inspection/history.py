@@ -6,21 +6,30 @@ user needs only the permission to list the objects:
     GET …/deployments?fieldSelector=metadata.name=web&resourceVersion=811&resourceVersionMatch=Exact
 
 The answer contains the version that was valid at revision 811. Its own revision leads to the version before it.
+
+For a workload with a configuration history, the answer begins with the changed values of each rollout revision.
 """
 
 import argparse
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
 from itertools import pairwise
 from typing import Any
 
-from k8sfromscratch.api.errors import Gone, NotFound
+from k8sfromscratch.api.errors import Forbidden, Gone, NotFound
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import SECRETS
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.cli import options
 from k8sfromscratch.cli.inspection.connection import Connection, with_connection
 from k8sfromscratch.client import Client
+from k8sfromscratch.core import objects
+from k8sfromscratch.core.controllers.workloads.config_history import get_revision_resource, is_involved, read_template
+from k8sfromscratch.core.explain.config_history import format_revisions
 from k8sfromscratch.core.explain.object_history import compare_versions, find_authors, find_time, format_briefly
+from k8sfromscratch.core.pods.config_copies import CONFIG_RESOURCES, WORKLOADS, Source, read_copies
+
+WITH_REVISIONS = {resource.group_resource for resource in WORKLOADS}
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -38,9 +47,28 @@ async def run(connection: Connection, arguments: argparse.Namespace) -> int:
     versions, is_complete = await past.read_versions(arguments.limit)
     if past.deleted_at:
         print(f"revision {past.deleted_at}  deleted")
+    elif resource.group_resource in WITH_REVISIONS and is_involved({**versions[0], "kind": resource.kind}):
+        print("\n".join(await _compare_revisions(connection.client, resource, versions[0])), end="\n\n")
     format_value = _hide if resource.group_resource == SECRETS.group_resource else format_briefly
     print("\n".join(format_history(versions, is_complete, format_value)))
     return 0
+
+
+async def _compare_revisions(client: Client, resource: Resource, workload: Object) -> Iterable[str]:
+    """Returns the lines about the ConfigMaps and Secrets of a workload's revisions. Reads them with the user's rights."""
+    namespace, listed = objects.namespace(workload), get_revision_resource(resource)
+    try:
+        items = (await client.list(listed, namespace))["items"]
+    except Forbidden as error:
+        return [f"The rollout revisions are unknown: {error.message}"]
+    revisions = [{**item, "kind": listed.kind} for item in items if objects.is_controlled_by(item, workload)]
+    copies = {}
+    for kind, name in {
+        (source.kind, copy) for each in revisions for source, copy in read_copies(read_template(each)).items()
+    }:
+        with suppress(Forbidden, NotFound):
+            copies[Source(kind, name)] = await client.get(CONFIG_RESOURCES[kind], name, namespace)
+    return format_revisions(revisions, copies)
 
 
 class _Past:

@@ -1,6 +1,6 @@
 """Table of all controllers by upstream's names, and the selection with `--controllers`.
 
-Only `service-sla-controller` does not exist upstream.
+Only the last three do not exist upstream.
 """
 
 from collections.abc import Callable, Mapping
@@ -14,6 +14,7 @@ from k8sfromscratch.components.controller_manager.controllers.certificates impor
     csr_signing_controller,
     pod_certificate_request_cleaner_controller,
 )
+from k8sfromscratch.components.controller_manager.controllers.config_history import config_history_controller
 from k8sfromscratch.components.controller_manager.controllers.device_taints import device_taint_eviction_controller
 from k8sfromscratch.components.controller_manager.controllers.disruption import disruption_controller
 from k8sfromscratch.components.controller_manager.controllers.garbage import garbage_collector_controller
@@ -47,6 +48,7 @@ from k8sfromscratch.components.controller_manager.controllers.services import (
     endpointslice_mirroring_controller,
     service_lb_controller,
 )
+from k8sfromscratch.components.controller_manager.controllers.start_order import start_order_controller
 from k8sfromscratch.components.controller_manager.controllers.storage import (
     ephemeral_volume_controller,
     volume_binder_controller,
@@ -111,6 +113,8 @@ CONTROLLERS: Mapping[str, Callable[[Context], Controller]] = {
     "storage-version-migrator-controller": storage_version_migrator_controller,
     "validatingadmissionpolicy-status-controller": policy_status_controller,
     "service-sla-controller": service_sla_controller,
+    "start-order-controller": start_order_controller,
+    "config-history-controller": config_history_controller,
 }
 
 ALIASES: Mapping[str, str] = {

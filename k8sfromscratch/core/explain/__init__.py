@@ -13,6 +13,8 @@ object's status and events.
 | `pods` | why is a pod not ready, or why does it run on its node |
 | `containers` | why does a container not start, not stay alive, or not become ready |
 | `workloads` | why do the pods of a workload not exist or not run |
+| `start_order` | for which needs do pods wait |
+| `config_history` | why is a template not rolled out, and which values have changed |
 | `rejections` | which rule of the apiserver rejects pods |
 | `services` | at which step does a connection to a Service end |
 | `storage` | why does a claim have no volume |

@@ -23,13 +23,16 @@ from k8sfromscratch.api.registry import (
 )
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.core import objects
+from k8sfromscratch.core.explain.config_history import explain_held, mention_copies
 from k8sfromscratch.core.explain.deletion import explain_deletion
 from k8sfromscratch.core.explain.machines import explain_node
 from k8sfromscratch.core.explain.pods import explain_pod
 from k8sfromscratch.core.explain.services import explain_service
+from k8sfromscratch.core.explain.start_order import explain_needs
 from k8sfromscratch.core.explain.storage import explain_claim
 from k8sfromscratch.core.explain.types import Explanation, Snapshot, as_sentence, describe_count
 from k8sfromscratch.core.explain.workloads import explain_autoscaler, explain_cron_job, explain_job, explain_workload
+from k8sfromscratch.core.pods.config_copies import WORKLOADS
 
 Explainer = Callable[[Object, Snapshot], Explanation]
 
@@ -73,7 +76,12 @@ def explain(resource: Resource, obj: Object, snapshot: Snapshot) -> Explanation:
     if is_deleting(obj):
         return explain_deletion(resource, obj, snapshot)
     explainer = EXPLAINERS.get(resource, partial(_explain_conditions, resource))
-    return explainer(obj, snapshot)
+    if resource in WORKLOADS and (held := explain_held(obj, snapshot)):
+        return held
+    if waiting := explain_needs(resource, obj, snapshot, explain):
+        return waiting
+    explanation = explainer(obj, snapshot)
+    return mention_copies(obj, explanation) if resource in WORKLOADS else explanation
 
 
 def _explain_conditions(resource: Resource, obj: Object, snapshot: Snapshot) -> Explanation:

@@ -9,6 +9,7 @@ from k8sfromscratch.core.explain.deletion import explain_deletion
 from k8sfromscratch.core.explain.machines import explain_lost_node, explain_refused_eviction
 from k8sfromscratch.core.explain.placement import place_pod
 from k8sfromscratch.core.explain.types import Explanation, NodeResult, Snapshot, as_sentence
+from k8sfromscratch.core.pods.needs import is_waiting
 
 START_PROBLEMS = ("FailedMount", "FailedAttachVolume", "FailedMapVolume", "FailedCreatePodSandBox", "NetworkNotReady")
 """Reasons of events for problems before the first container."""
@@ -45,6 +46,8 @@ def explain_pod(pod: Object, snapshot: Snapshot) -> Explanation:
 
 def _explain_unscheduled(pod: Object, snapshot: Snapshot) -> Explanation:
     name, spec = objects.name(pod), spec_of(pod)
+    if is_waiting(pod):
+        return Explanation(f"Pod {name} waits for its needs.", f"Run `kfs why pod/{name}`.")
     if gates := [gate["name"] for gate in spec.get("schedulingGates") or ()]:
         cause = f"Pod {name} waits until its scheduling gates are removed: {', '.join(gates)}."
         return Explanation(cause, "Check the controller that removes these gates.")

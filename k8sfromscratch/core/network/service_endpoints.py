@@ -57,6 +57,12 @@ def is_ready(endpoint: Mapping[str, Any]) -> bool:
     return (endpoint.get("conditions") or {}).get("ready") is not False
 
 
+def is_serving(endpoint: Mapping[str, Any]) -> bool:
+    """Returns whether the endpoint is ready by its own merit, and not only because of publishNotReadyAddresses."""
+    conditions = endpoint.get("conditions") or {}
+    return is_ready(endpoint) and conditions.get("serving") is not False and not conditions.get("terminating")
+
+
 def is_draining(endpoint: Mapping[str, Any]) -> bool:
     """Returns whether the endpoint is terminating but still serves. Proxies use it if no endpoint is ready (KEP-1669)."""
     conditions = endpoint.get("conditions") or {}

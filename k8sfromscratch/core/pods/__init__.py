@@ -1,1 +1,1 @@
-"""Rules about pods that several components share: their requests, tolerations and references."""
+"""Rules about pods that several components share: their requests, tolerations, references and needs."""

@@ -5,6 +5,8 @@ from collections.abc import Iterator
 from k8sfromscratch.api.objects import Object, spec_of, status_of
 from k8sfromscratch.api.pods.spec import CONTAINER_FIELDS
 from k8sfromscratch.api.pods.static_pods import is_mirror_pod
+from k8sfromscratch.api.registry import CONFIG_MAPS, SECRETS
+from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.volume_fields import ephemeral_claim_name
 
 Ref = tuple[str, str, str]
@@ -23,9 +25,8 @@ def list_pod_references(pod: Object) -> Iterator[Ref]:
         yield "serviceaccounts", namespace, account
     for secret in spec.get("imagePullSecrets") or ():
         yield "secrets", namespace, secret.get("name", "")
-    for kind in CONTAINER_FIELDS:
-        for container in spec.get(kind) or ():
-            yield from _list_container_references(container, namespace)
+    for resource, reference, field in list_config_references(spec):
+        yield resource.plural, namespace, reference.get(field, "")
     for volume in spec.get("volumes") or ():
         yield from _list_volume_references(volume, namespace, pod)
     for claim in spec.get("resourceClaims") or ():
@@ -37,33 +38,39 @@ def list_pod_references(pod: Object) -> Iterator[Ref]:
             yield "resourceclaims", namespace, name
 
 
-def _list_container_references(container: Object, namespace: str) -> Iterator[Ref]:
-    for source in container.get("envFrom") or ():
-        if "secretRef" in source:
-            yield "secrets", namespace, source["secretRef"].get("name", "")
-        if "configMapRef" in source:
-            yield "configmaps", namespace, source["configMapRef"].get("name", "")
-    for variable in container.get("env") or ():
-        source = variable.get("valueFrom") or {}
-        if "secretKeyRef" in source:
-            yield "secrets", namespace, source["secretKeyRef"].get("name", "")
-        if "configMapKeyRef" in source:
-            yield "configmaps", namespace, source["configMapKeyRef"].get("name", "")
+def list_config_references(spec: Object) -> Iterator[tuple[Resource, Object, str]]:
+    """Yields the ConfigMaps and Secrets that the containers of a pod's spec read as variables or files.
+
+    Each result is the resource, the part of the spec that refers to the object, and the field with its name.
+    """
+    for kind in CONTAINER_FIELDS:
+        for container in spec.get(kind) or ():
+            for source in container.get("envFrom") or ():
+                yield from _select(source, "configMapRef", "secretRef")
+            for variable in container.get("env") or ():
+                yield from _select(variable.get("valueFrom") or {}, "configMapKeyRef", "secretKeyRef")
+    for volume in spec.get("volumes") or ():
+        yield from _select(volume, "configMap", "secret", "secretName")
+        for source in (volume.get("projected") or {}).get("sources") or ():
+            yield from _select(source, "configMap", "secret")
+
+
+def _select(
+    source: Object, config_map: str, secret: str, secret_field: str = "name"
+) -> Iterator[tuple[Resource, Object, str]]:
+    if config_map in source:
+        yield CONFIG_MAPS, source[config_map], "name"
+    if secret in source:
+        yield SECRETS, source[secret], secret_field
 
 
 def _list_volume_references(volume: Object, namespace: str, pod: Object) -> Iterator[Ref]:
-    if "configMap" in volume:
-        yield "configmaps", namespace, volume["configMap"].get("name", "")
     if "persistentVolumeClaim" in volume:
         yield "persistentvolumeclaims", namespace, volume["persistentVolumeClaim"].get("claimName", "")
     if "ephemeral" in volume:
         yield "persistentvolumeclaims", namespace, ephemeral_claim_name(pod, volume)
-    for source in (volume.get("projected") or {}).get("sources") or ():
-        if "secret" in source:
-            yield "secrets", namespace, source["secret"].get("name", "")
-        if "configMap" in source:
-            yield "configmaps", namespace, source["configMap"].get("name", "")
-    yield from list_volume_secrets(volume, namespace)
+    if "secret" not in volume:
+        yield from list_volume_secrets(volume, namespace)
 
 
 def list_volume_secrets(volume: Object, namespace: str) -> Iterator[Ref]:

@@ -5,7 +5,7 @@ Each role is bound to the service account NAME in kube-system. The controller us
 user is bound to all roles, too.
 
 The rules are those of upstream, with one difference: our controllers patch Deployments and PersistentVolumeClaims, and
-upstream's controllers update them.
+upstream's controllers update them. Upstream has no controllers for start order and configuration history.
 """
 
 from collections.abc import Mapping
@@ -51,6 +51,12 @@ RULES: Mapping[str, tuple[Object, ...]] = {
     ),
     "clusterrole-aggregation-controller": (
         rule(f"escalate {READ} update patch", "rbac.authorization.k8s.io", "clusterroles"),
+    ),
+    "config-history-controller": (
+        rule(f"{READ} create patch delete", "", "configmaps secrets"),
+        rule("patch", "apps", "daemonsets deployments statefulsets"),
+        rule("list", "apps", "controllerrevisions replicasets"),
+        events(),
     ),
     "cronjob-controller": (
         rule(f"{READ} update", "batch", "cronjobs"),
@@ -213,6 +219,7 @@ RULES: Mapping[str, tuple[Object, ...]] = {
         rule("list watch", "", "nodes"),
         events(),
     ),
+    "start-order-controller": (rule("list watch", "*", "*"), rule("patch", "", "pods"), events()),
     "statefulset-controller": (
         rule(READ, "apps", "statefulsets"),
         rule("update", "apps", "statefulsets/status statefulsets/finalizers"),

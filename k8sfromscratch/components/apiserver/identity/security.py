@@ -37,6 +37,7 @@ from k8sfromscratch.core.apiserver.admission.plugins.certificates import Certifi
 from k8sfromscratch.core.apiserver.admission.plugins.claim_status import ClaimStatusRights
 from k8sfromscratch.core.apiserver.admission.plugins.device_selectors import DeviceSelectors
 from k8sfromscratch.core.apiserver.admission.plugins.escalation import EscalationCheck
+from k8sfromscratch.core.apiserver.admission.plugins.workload_annotations import ConfigHistory, StartOrder
 from k8sfromscratch.core.apiserver.admission.types import Plugin
 from k8sfromscratch.core.apiserver.authz.chain import AuthorizerChain
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
@@ -71,7 +72,8 @@ class Security:
     def __post_init__(self) -> None:
         escalation = () if self.authorizer.rbac is None else (EscalationCheck(self.authorizer, self.authorizer.rbac),)
         rights = ClaimStatusRights(self.authorizer.authorize)
-        self.plugins = (CertificateRequester(), DeviceSelectors(), rights, *escalation)
+        annotations = (StartOrder(self.authorizer.authorize), ConfigHistory(self.authorizer.authorize))
+        self.plugins = (CertificateRequester(), DeviceSelectors(), rights, *annotations, *escalation)
 
     def routes(self, server: "ApiServer") -> Mapping[Route, Verb]:
         table = dict(Reviews(self.authenticator, self.authorizer, server.view, self.env).routes())

@@ -46,6 +46,7 @@ from k8sfromscratch.core.controllers.workloads import (
     replicaset,
     statefulset,
 )
+from k8sfromscratch.core.controllers.workloads.config_history import hold
 from k8sfromscratch.core.controllers.workloads.daemon_backoff import Failure, update_failures
 
 
@@ -69,7 +70,7 @@ def deployment_controller(context: Context) -> Controller:
         return (key_of(found),) if found is not None and deployment_sizes.is_recreate(found) else ()
 
     async def plan(key: str, now: datetime) -> Plan:
-        found_deployment = deployments.store.get(key)
+        found_deployment = hold(deployments.store.get(key))
         if found_deployment is None:
             return Plan()
         namesake = sets.store.get(
@@ -145,7 +146,7 @@ def daemonset_controller(context: Context) -> Controller:
         near = candidates(pods, daemon_set)
         owned = pods.store.by_index(BY_CONTROLLER, objects.uid(daemon_set))
         failures[key] = update_failures(known, daemon_set, owned, now)
-        return daemonset.plan(daemon_set, near, own, namesakes, nodes.store.list(), failures[key], now)
+        return daemonset.plan(hold(daemon_set, own), near, own, namesakes, nodes.store.list(), failures[key], now)
 
     triggers = (
         Trigger(sets, own_key),
@@ -167,7 +168,7 @@ def statefulset_controller(context: Context) -> Controller:
             return Plan()
         own, namesakes = _find_revisions(revisions, stateful_set)
         near = InNamespace(claims, objects.namespace(stateful_set))
-        return statefulset.plan(stateful_set, candidates(pods, stateful_set), near, own, namesakes, now)
+        return statefulset.plan(hold(stateful_set, own), candidates(pods, stateful_set), near, own, namesakes, now)
 
     def keys_of_claim(old: Object | None, new: Object | None) -> Iterable[str]:
         """Returns the StatefulSets that may need a new claim after this one was deleted."""

@@ -11,6 +11,7 @@ from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import (
     CERTIFICATE_SIGNING_REQUESTS,
     CLUSTER_TRUST_BUNDLES,
+    CONFIG_MAPS,
     DEVICE_CLASSES,
     EVENTS,
     INGRESSES,
@@ -23,6 +24,7 @@ from k8sfromscratch.api.registry import (
     PRIORITY_CLASSES,
     RESOURCE_CLAIM_TEMPLATES,
     RESOURCE_CLAIMS,
+    SECRETS,
     SERVICES,
     VOLUME_ATTRIBUTES_CLASSES,
 )
@@ -129,6 +131,8 @@ KINDS: Mapping[str, Collection[Resource]] = {
     "PodResizeValidator": (PODS,),
     "DenyServiceExternalIPs": (SERVICES,),
     "ClaimStatusRights": (RESOURCE_CLAIMS,),
+    "StartOrder": (PODS, *TEMPLATES),
+    "ConfigHistory": (PODS, CONFIG_MAPS, SECRETS, *TEMPLATES),
     "DeviceSelectors": (DEVICE_CLASSES, RESOURCE_CLAIMS, RESOURCE_CLAIM_TEMPLATES),
 }
 """The resources that a plugin processes. Plugins that are not listed process all resources.

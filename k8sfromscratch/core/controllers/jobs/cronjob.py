@@ -19,6 +19,7 @@ from k8sfromscratch.api.times import format_time, parse_time, seconds_until
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.plan import ERROR_TEXT, NOTHING, Create, Delete, Emit, Plan, Step, Update
 from k8sfromscratch.core.patch.values import copy_object
+from k8sfromscratch.core.pods.needs import NEEDS, has_needs
 
 SCHEDULED_TIMESTAMP = "batch.kubernetes.io/cronjob-scheduled-timestamp"
 MISSED_MAX = 100
@@ -215,6 +216,9 @@ def _create_job(cron_job: Object, scheduled: datetime) -> Create:
         "annotations": {**(wanted.get("annotations") or {}), SCHEDULED_TIMESTAMP: timestamp},
         "ownerReferences": [objects.controller_reference(CRON_JOBS, cron_job)],
     }
+    if has_needs(cron_job):
+        own = metadata["annotations"].get(NEEDS, "")
+        metadata["annotations"][NEEDS] = f"{annotations_of(cron_job)[NEEDS]} {own}".strip()
     job = {
         "apiVersion": JOBS.api_version,
         "kind": JOBS.kind,
