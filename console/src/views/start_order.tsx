@@ -25,6 +25,11 @@ interface Arrow {
   end: string;
 }
 
+interface Point {
+  x: number;
+  y: number;
+}
+
 interface Drawing {
   namespace: string;
   boxes: Box[];
@@ -32,7 +37,7 @@ interface Drawing {
 }
 
 /** Returns the column of each box: one after the last box that it depends on. An arrow that closes a cycle is ignored. */
-export function findColumns(targets: string[], arrows: Arrow[]): Map<string, number> {
+function findColumns(targets: string[], arrows: Arrow[]): Map<string, number> {
   const columns = new Map<string, number>();
   function visit(target: string): number {
     if (!columns.has(target)) {
@@ -44,6 +49,26 @@ export function findColumns(targets: string[], arrows: Arrow[]): Map<string, num
   }
   targets.forEach(visit);
   return columns;
+}
+
+/** Returns the upper left corner of each box. Groups of boxes that no arrow connects get separate rows. */
+function placeBoxes(columns: Map<string, number>, arrows: Arrow[]): Map<string, Point> {
+  const places = new Map<string, Point>();
+  let firstRow = 0;
+  for (const first of columns.keys()) {
+    if (places.has(first)) continue;
+    const group = new Set([first]);
+    const counts = new Map<number, number>();
+    for (const target of group) {
+      for (const { start, end } of arrows) if (start === target || end === target) group.add(start).add(end);
+      const column = columns.get(target)!;
+      const row = counts.get(column) ?? 0;
+      counts.set(column, row + 1);
+      places.set(target, { x: column * (WIDTH + GAP_X), y: GAP_Y + (firstRow + row) * (HEIGHT + GAP_Y) });
+    }
+    firstRow += Math.max(...counts.values());
+  }
+  return places;
 }
 
 export function StartOrder() {
@@ -90,16 +115,9 @@ export function StartOrder() {
 
 function Graph({ namespace, boxes, arrows }: Drawing) {
   const columns = findColumns(boxes.map(({ target }) => target), arrows);
-  const rows: number[] = [];
-  const places = new Map(
-    boxes.map(({ target }) => {
-      const column = columns.get(target)!;
-      const row = (rows[column] = (rows[column] ?? -1) + 1);
-      return [target, { x: column * (WIDTH + GAP_X), y: GAP_Y + row * (HEIGHT + GAP_Y) }];
-    }),
-  );
-  const width = rows.length * (WIDTH + GAP_X) - GAP_X;
-  const height = (Math.max(...rows) + 1) * (HEIGHT + GAP_Y) + GAP_Y;
+  const places = placeBoxes(columns, arrows);
+  const width = Math.max(...[...places.values()].map(({ x }) => x)) + WIDTH;
+  const height = Math.max(...[...places.values()].map(({ y }) => y)) + HEIGHT + GAP_Y;
   return (
     <div class="start-order">
       <svg width={width} height={height} role="img" aria-label={arrows.map(({ start, end }) => `${start} before ${end}`).join(", ")}>
@@ -133,7 +151,7 @@ function Graph({ namespace, boxes, arrows }: Drawing) {
 }
 
 /** Returns the path of an arrow. One that passes a column or leads back runs in the gap above its last box. */
-function route(start: { x: number; y: number }, end: { x: number; y: number }): string {
+function route(start: Point, end: Point): string {
   const [x, y, endY, lane] = [start.x + WIDTH, start.y + HEIGHT / 2, end.y + HEIGHT / 2, end.y - GAP_Y * 0.75];
   if (end.x - x === GAP_X) return `M${x} ${y}C${x + GAP_X / 2} ${y} ${x + GAP_X / 2} ${endY} ${end.x} ${endY}`;
   const exit = end.x > x ? `M${x} ${y}h${GAP_X / 4}` : `M${start.x + WIDTH * 0.75} ${start.y}`;

@@ -22,7 +22,6 @@ def test_the_drawing_shows_the_order_and_follows_changes(cluster: BlockingCluste
     lefts = [page.get_by_role("link", name=name).evaluate("box => box.offsetLeft") for name in names]
     assert lefts == sorted(set(lefts))
     expect(page.locator(".start-order .arrow")).to_have_count(6)
-    page.screenshot(path="/tmp/daily.png")
 
     add_service(cluster, "db", "")
     page.get_by_role("link", name="service/api: has a ready endpoint").click()
