@@ -5,12 +5,14 @@ the workload each time, so a corrected annotation also applies to pods that wait
 
     pod of deployment/web ─needs─► job/migration ─has─► waiting pod ─needs─► service/db ─has─► no waiting pod
 
-`follow_chain` walks along these arrows to the cause, or until it finds a cycle. `kfs why` uses the same functions.
+`NeedGraph` leads along these arrows to the cause, or until it finds a cycle. `kfs why` uses the same functions.
 Events contain only names that an annotation contains, and nothing of the needed objects but their state.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from contextlib import suppress
 from enum import Enum
+from graphlib import CycleError, TopologicalSorter
 from typing import TypeAlias
 
 from k8sfromscratch.api.conditions import conditions_of, is_condition_true
@@ -40,6 +42,9 @@ OWNERS = {
     (resource.api_version, resource.kind): resource
     for resource in (DEPLOYMENTS, REPLICA_SETS, REPLICATION_CONTROLLERS, STATEFUL_SETS, DAEMON_SETS, JOBS)
 }
+
+CHAIN_MAX = 32
+"""Limits the length of a message, and the time for each pod."""
 
 
 class State(Enum):
@@ -73,10 +78,6 @@ class Wait:
     unmet: Sequence[Finding]
     problem: str = ""
     """The reason if the needs themselves are unknown."""
-
-    @property
-    def workload(self) -> Object:
-        return self.owners[-1] if self.owners else self.pod
 
 
 def check_need(need: Need, known: Known) -> Finding:
@@ -145,66 +146,77 @@ def _list_owners(pod: Object, known: Known) -> list[Object] | None:
     return owners
 
 
-def find_waits(group_resource: str, obj: Object, waits: Iterable[Wait]) -> list[Wait]:
-    """Returns the waiting pods of a Service or a workload, or the pod itself."""
-    if group_resource == SERVICES.group_resource:
-        return [wait for wait in waits if selects(obj, wait.pod)]
-    return [wait for wait in waits if objects.uid(obj) in map(objects.uid, (wait.pod, *wait.owners))]
+class NeedGraph:
+    """Leads from each unmet need to the unmet needs of the waiting pods that could meet it."""
 
+    def __init__(self, waits: Sequence[Wait], known: Known) -> None:
+        self.waits = waits
+        self._by_uid: dict[str, list[Wait]] = {}
+        for wait in waits:
+            for obj in (wait.pod, *wait.owners):
+                self._by_uid.setdefault(objects.uid(obj), []).append(wait)
+        findings = dict.fromkeys(finding for wait in waits for finding in wait.unmet)
+        self._below = {finding: self._list_below(finding, known) for finding in findings}
+        self._severity: dict[Finding, int] = {}
+        """1 if a need leads to one that waiting cannot meet, otherwise 0. Needs that lead to a cycle are missing."""
+        sorter = TopologicalSorter(self._below)
+        with suppress(CycleError):
+            sorter.prepare()
+        while ready := sorter.get_ready():
+            for finding in ready:
+                own = int(finding.state is not State.WAITING)
+                self._severity[finding] = max((self._severity[each] for each in self._below[finding]), default=own)
+            sorter.done(*ready)
 
-def follow_chain(wait: Wait, waits: Sequence[Wait], known: Known) -> tuple[list[Finding], bool]:
-    """Returns the unmet needs from a pod down to a cause, and whether they end in a cycle.
+    def _list_below(self, finding: Finding, known: Known) -> list[Finding]:
+        if finding.state is not State.WAITING:
+            return []
+        need = finding.need
+        waits = self.find_waits(need.group_resource, known[need.group_resource][need.name])
+        return list(dict.fromkeys(unmet for wait in waits for unmet in wait.unmet))
 
-    It prefers a cycle, then a need that cannot be met by waiting. In a cycle, the last need is also an earlier one.
-    """
-    path: list[Finding] = []
-    pending = [iter(wait.unmet)]
-    visited: set[Finding] = set()
-    best: list[Finding] = []
-    while pending:
-        finding = next(pending[-1], None)
-        if finding is None:
-            pending.pop()
-            path = path[:-1]
-        elif finding in path:
-            return [*path, finding], True
-        elif finding not in visited:
-            visited.add(finding)
-            path = [*path, finding]
-            below = _list_unmet_below(finding, waits, known)
-            pending.append(iter(below))
-            if not below and (not best or (best[-1].state is State.WAITING and finding.state is not State.WAITING)):
-                best = path
-    return best, False
+    def find_waits(self, group_resource: str, obj: Object) -> list[Wait]:
+        """Returns the waiting pods of a Service or a workload, or the pod itself."""
+        if group_resource == SERVICES.group_resource:
+            return [wait for wait in self.waits if selects(obj, wait.pod)]
+        return self._by_uid.get(objects.uid(obj), [])
 
+    def has_cycle(self, wait: Wait) -> bool:
+        return any(finding not in self._severity for finding in wait.unmet)
 
-def _list_unmet_below(finding: Finding, waits: Sequence[Wait], known: Known) -> list[Finding]:
-    if finding.state is not State.WAITING:
-        return []
-    need = finding.need
-    found = find_waits(need.group_resource, known[need.group_resource][need.name], waits)
-    return list(dict.fromkeys(unmet for wait in found for unmet in wait.unmet))
+    def follow_chain(self, wait: Wait) -> list[Finding]:
+        """Returns the unmet needs from a pod down to its worst cause. In a cycle, the last one is also an earlier one."""
+        chain: dict[Finding, None] = {}
+        candidates = wait.unmet
+        while candidates and len(chain) < CHAIN_MAX:
+            finding = max(candidates, key=lambda each: self._severity.get(each, 2))
+            if finding in chain:
+                return [*chain, finding]
+            chain[finding] = None
+            candidates = self._below[finding]
+        return list(chain)
 
 
 def format_cycle(chain: Sequence[Finding]) -> str:
-    return " → ".join(finding.need.target for finding in chain[chain.index(chain[-1]) :])
+    """Returns the needs of a cycle, or the beginning of a chain that is too long to contain it."""
+    start = chain.index(chain[-1])
+    targets = [finding.need.target for finding in chain]
+    return " → ".join(targets[start:] if start < len(chain) - 1 else [*targets, "…"])
 
 
-def list_events(waits: Sequence[Wait], known: Known) -> list[Emit]:
+def list_events(graph: NeedGraph) -> list[Emit]:
     """Returns an event with the reason for each pod that must still wait."""
-    chains: dict[tuple[Finding, ...], tuple[list[Finding], bool]] = {}
     events = []
-    for wait in waits:
+    for wait in graph.waits:
+        message = f"The pod waits, because {wait.problem or ' and '.join(map(str, wait.unmet))}."
         if wait.problem:
-            events.append(Emit(wait.pod, "Warning", State.UNKNOWN.value, f"The pod waits, because {wait.problem}."))
-        elif unmet := tuple(wait.unmet):
-            chain, is_cycle = chains[unmet] = chains.get(unmet) or follow_chain(wait, waits, known)
-            state = next((finding.state for finding in unmet if finding.state is not State.WAITING), State.WAITING)
-            message = f"The pod waits, because {' and '.join(map(str, unmet))}."
-            if is_cycle:
-                events.append(Emit(wait.pod, "Warning", "NeedsCycle", f"{message} Cycle: {format_cycle(chain)}."))
-            else:
-                events.append(Emit(wait.pod, "Normal" if state is State.WAITING else "Warning", state.value, message))
+            events.append(Emit(wait.pod, "Warning", State.UNKNOWN.value, message))
+        elif graph.has_cycle(wait):
+            cycle = format_cycle(graph.follow_chain(wait))
+            events.append(Emit(wait.pod, "Warning", "NeedsCycle", f"{message} Cycle: {cycle}."))
+        elif wait.unmet:
+            state = next((each.state for each in wait.unmet if each.state is not State.WAITING), State.WAITING)
+            events.append(Emit(wait.pod, "Normal" if state is State.WAITING else "Warning", state.value, message))
     return events
 
 

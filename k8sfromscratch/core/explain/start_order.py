@@ -12,12 +12,10 @@ from k8sfromscratch.core.controllers.start_order import (
     OWNERS,
     Finding,
     Known,
+    NeedGraph,
     State,
-    Wait,
     assess,
     check_need,
-    find_waits,
-    follow_chain,
     format_cycle,
 )
 from k8sfromscratch.core.explain.types import Explanation, Snapshot, describe_count
@@ -29,14 +27,14 @@ DECLARING = (*OWNERS.values(), CRON_JOBS, PODS)
 """The resources whose objects can have needs."""
 
 
-def _index(snapshot: Snapshot, namespace: str) -> tuple[Known, list[Wait]]:
+def _index(snapshot: Snapshot, namespace: str) -> tuple[Known, NeedGraph]:
     """Returns the objects of a namespace, and its waiting pods."""
     known = {
         resource.group_resource: {objects.name(obj): obj for obj in snapshot.list(resource, namespace)}
         for resource in snapshot.objects
         if resource.namespaced
     }
-    return known, assess(filter(is_waiting, snapshot.list(PODS, namespace)), known)
+    return known, NeedGraph(assess(filter(is_waiting, snapshot.list(PODS, namespace)), known), known)
 
 
 def explain_needs(resource: Resource, obj: Object, snapshot: Snapshot, explain: Explain) -> Explanation | None:
@@ -47,8 +45,8 @@ def explain_needs(resource: Resource, obj: Object, snapshot: Snapshot, explain: 
     namespace, name = objects.namespace(obj), objects.name(obj)
     if not namespace:
         return None
-    known, waits = _index(snapshot, namespace)
-    wait = next((each for each in find_waits(resource.group_resource, obj, waits) if each.unmet or each.problem), None)
+    known, graph = _index(snapshot, namespace)
+    wait = next((each for each in graph.find_waits(resource.group_resource, obj) if each.unmet or each.problem), None)
     if wait is None:
         return None
     if resource == SERVICES and check_need(Need(SERVICES.plural, name, "", ""), known).state is State.MET:
@@ -58,8 +56,8 @@ def explain_needs(resource: Resource, obj: Object, snapshot: Snapshot, explain: 
         return Explanation(
             f"{subject}, because {wait.problem}.", "Run `kubectl describe` for the pod and its workload."
         )
-    chain, is_cycle = follow_chain(wait, waits, known)
-    if is_cycle:
+    chain = graph.follow_chain(wait)
+    if graph.has_cycle(wait):
         cause = f"{subject} forever, because its needs form a cycle: {format_cycle(chain)}."
         return Explanation(cause, f"Remove one of these needs from the annotation {NEEDS} of its workload.")
     path = f"{subject} for {', which waits for '.join(finding.need.target for finding in chain)}."
@@ -120,7 +118,7 @@ def draw_needs(snapshot: Snapshot) -> list[Drawing]:
 
 
 def _draw_namespace(snapshot: Snapshot, namespace: str) -> Drawing:
-    known, waits = _index(snapshot, namespace)
+    known, graph = _index(snapshot, namespace)
     workloads = {
         name_target(resource.kind, objects.name(obj)): (resource, obj)
         for resource, obj in _list_workloads(snapshot, namespace)
@@ -142,10 +140,10 @@ def _draw_namespace(snapshot: Snapshot, namespace: str) -> Drawing:
         target for arrow in arrows for target in (arrow.start, arrow.end) if target in workloads
     ):
         resource, workload = workloads[target]
-        waiting = find_waits(resource.group_resource, workload, waits)
+        waiting = graph.find_waits(resource.group_resource, workload)
         text, tone = "no pod waits", "idle"
         if waiting:
-            is_cycle = follow_chain(waiting[0], waits, known)[1]
+            is_cycle = graph.has_cycle(waiting[0])
             text = f"{describe_count(len(waiting), 'pod')} waiting{' for a cycle' if is_cycle else ''}"
             tone = "bad" if is_cycle else "busy"
         if waiting or target not in boxes:

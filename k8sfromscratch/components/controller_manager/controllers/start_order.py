@@ -72,8 +72,9 @@ class StartOrder:
         if others:
             known |= {name: InNamespace(cache, namespace) for name, cache in caches.items() if cache is not None}
             waits = self._assess(namespace, known)
-        is_filling = None in caches.values()
-        events = [] if is_filling else self._select_new(namespace, start_order.list_events(waits, known))
+        events = []
+        if None not in caches.values():  # otherwise, the filled cache causes the next plan
+            events = self._select_new(namespace, start_order.list_events(start_order.NeedGraph(waits, known)))
         is_watched = len(wanted) == len(others) and not any(wait.problem for wait in waits)
         return start_order.plan(waits, events, REPORT_S if is_watched else SEARCH_S)
 

@@ -272,7 +272,7 @@ def test_a_service_sla_rolls_a_bad_value_back(play):
     play(story, options=OPTIONS)
 
 
-def test_the_apiserver_rejects_a_wrong_annotation_and_a_forged_copy(play):
+def test_the_apiserver_rejects_a_wrong_annotation_and_copies_without_the_right_to_read(play):
     async def story(cluster):
         with pytest.raises(Invalid, match='supported values: "true", "false"'):
             await cluster.apply(DEPLOYMENTS, "web", reading(), metadata={"annotations": {CONFIG_HISTORY: "yes"}})
@@ -281,7 +281,14 @@ def test_the_apiserver_rejects_a_wrong_annotation_and_a_forged_copy(play):
         (copy,) = await cluster.every(SECRETS, labels=COPY_FOR)
         kept = {field: copy["metadata"][field] for field in ("namespace", "labels", "annotations", "ownerReferences")}
         guess = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "guess", **kept}, "data": copy["data"]}
-        ann = await grant(cluster, {"verbs": ["create"], "apiGroups": [""], "resources": ["secrets"]})
+        ann = await grant(
+            cluster,
+            {"verbs": ["create"], "apiGroups": [""], "resources": ["secrets"]},
+            {"verbs": ["patch"], "apiGroups": ["apps"], "resources": ["deployments"]},
+        )
+        await ann.patch(DEPLOYMENTS, "web", {"spec": reading({"secretRef": {"name": "web"}}, image="i:2")}, "default")
+        with pytest.raises(Forbidden, match='user "ann" may not get secrets "other"'):
+            await ann.patch(DEPLOYMENTS, "web", {"spec": reading({"secretRef": {"name": "other"}})}, "default")
         with pytest.raises(Forbidden, match='user "ann" may not get "web", of which it is a copy'):
             await ann.create(SECRETS, guess)
 

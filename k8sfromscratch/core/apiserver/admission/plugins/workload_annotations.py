@@ -4,6 +4,7 @@ The controllers read objects with their own rights. These plugins therefore requ
 user that could otherwise learn about it:
 
     a new need    the start of the pod shows that the object exists and has the condition
+    a new source  its copy has another name, so a policy that protects the original by name does not apply
     a new copy    the controller accepts a copy if its values are those of the original, which confirms a guess
 """
 
@@ -19,15 +20,23 @@ from k8sfromscratch.core.apiserver.admission.plugins.certificates import Authori
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest, Plugin
 from k8sfromscratch.core.apiserver.authz.types import Attributes
 from k8sfromscratch.core.apiserver.authz.view import CachedView
-from k8sfromscratch.core.pods.config_copies import CONFIG_HISTORY, CONFIG_RESOURCES, COPY_FOR, COPY_OF, WORKLOADS
+from k8sfromscratch.core.pods.config_copies import (
+    CONFIG_HISTORY,
+    CONFIG_RESOURCES,
+    COPY_FOR,
+    COPY_OF,
+    WORKLOADS,
+    has_history,
+)
 from k8sfromscratch.core.pods.needs import NEEDS, InvalidNeeds, add_gate, has_needs, parse_needs
+from k8sfromscratch.core.pods.references import list_config_references
 from k8sfromscratch.core.view import View
 
 _ACCOUNTS = ("cronjob", "daemon-set", "deployment", "job", "replicaset", "replication", "service-sla", "statefulset")
 _CONTROLLERS = frozenset(
     {"system:kube-controller-manager", *(f"system:serviceaccount:kube-system:{name}-controller" for name in _ACCOUNTS)}
 )
-"""These users only pass on needs that were checked in a workload."""
+"""These users only pass on needs and sources that were checked in a workload."""
 
 
 def _list_parts(request: AdmissionRequest, obj: Object) -> Iterator[tuple[str, Object]]:
@@ -47,6 +56,12 @@ def _may_get(authorize: Authorize, request: AdmissionRequest, view: View, group_
     plural, _, group = group_resource.partition(".")
     attributes = Attributes(request.user, "get", request.namespace, group, "*", plural, name=name)
     return authorize(attributes, cast(CachedView, view)).allowed
+
+
+def _list_sources(workload: Object) -> set[tuple[str, str]]:
+    """Returns the plural and the name of each object that the controller copies for a workload."""
+    spec = spec_of(spec_of(workload).get("template") or {}) if has_history(workload) else {}
+    return {(resource.plural, reference.get(field, "")) for resource, reference, field in list_config_references(spec)}
 
 
 class StartOrder(Plugin):
@@ -107,6 +122,13 @@ class ConfigHistory(Plugin):
             original = annotations_of(obj).get(COPY_OF, "")
             if not _may_get(self._authorize, request, view, resource.group_resource, original):
                 raise request.forbidden(f'user "{request.user.name}" may not get "{original}", of which it is a copy')
+        if resource in WORKLOADS and has_history(obj):
+            for plural, name in sorted(_list_sources(obj) - _list_sources(request.old or {})):
+                if request.user.name not in _CONTROLLERS and not _may_get(self._authorize, request, view, plural, name):
+                    text = (
+                        f'user "{request.user.name}" may not get {plural} "{name}", which {CONFIG_HISTORY} would copy'
+                    )
+                    raise request.forbidden(text)
         if request.subresource:
             return
         for path, part in _list_parts(request, obj):
