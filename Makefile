@@ -19,8 +19,6 @@ PACKAGES_vagrant := $(VM_PACKAGES)
 TARGETS_libvirt := libvirt-python
 # Directory for downloaded kubectl and helm, used if they are not installed.
 export PATH := $(PATH):$(CURDIR)/.cache/bin
-CONSOLE := k8sfromscratch/cli/console/assets/index.html
-NPM_PACKAGES := console/node_modules/.package-lock.json
 # Tests start hundreds of Python processes. They start in half the time if Python keeps compiled modules.
 unexport PYTHONDONTWRITEBYTECODE
 # More workers than cores, because many tests wait for other processes.
@@ -33,7 +31,8 @@ IS_ROOT := $(shell [ "$$(id -u)" = 0 ] && echo yes)
 help: ## list these commands
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/\1\t\2/p' Makefile | expand -t 12
 
-venv: $(VENV)/ready ## create the Python environment for development in .venv
+venv: $(VENV)/ready ## create the Python environment for development in .venv, and build the web console
+	@$(BIN)/python tools/build_console.py || echo "All commands except kfs console work without it." >&2
 
 $(VENV)/ready: pyproject.toml hatch_build.py k8sfromscratch/__init__.py
 	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' || { echo "Python 3.11 or later is needed; set PYTHON=..." >&2; exit 1; }
@@ -42,31 +41,24 @@ $(VENV)/ready: pyproject.toml hatch_build.py k8sfromscratch/__init__.py
 	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --editable '.[lab,node,docker,docs,test]'
 	@touch $@
 
-schemas: venv ## pack upstream's schemas for KUBERNETES_VERSION, if `make venv` has not done it
+schemas: $(VENV)/ready ## pack upstream's schemas for KUBERNETES_VERSION, if `make venv` has not done it
 	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps --upgrade --target .cache/schemas \
 		$$(sed -n 's/^requires = \[\(.*\)\]$$/\1/p' pyproject.toml | tr -d '",')
 	@PYTHONPATH=.cache/schemas $(BIN)/python hatch_build.py
 
-console: $(CONSOLE) ## build the web console; needs Node.js 20
+console: $(VENV)/ready ## build the web console; downloads Node.js if it is not installed
+	@$(BIN)/python tools/build_console.py
 
-$(CONSOLE): $(NPM_PACKAGES) console/tsconfig.json console/vite.config.ts console/index.html $(shell find console/src -type f)
-	@cd console && npm run --silent build -- --logLevel=warn
-
-$(NPM_PACKAGES): console/package-lock.json
-	@node -e 'process.exit(+(process.versions.node.split(".")[0] < 20))' 2>/dev/null \
-		|| { echo "Building the web console needs Node.js 20 or later. Everything else works without it." >&2; exit 1; }
-	@cd console && npm ci --silent
-
-clients: venv # download kubectl and helm, unless they are installed
+clients: $(VENV)/ready # download kubectl and helm, unless they are installed
 	@$(BIN)/python -m k8sfromscratch.lab kubectl >/dev/null
 	@$(BIN)/python -m k8sfromscratch.lab helm >/dev/null
 
-libvirt-python: venv # install the Python bindings that the libvirt provider needs
+libvirt-python: $(VENV)/ready # install the Python bindings that the libvirt provider needs
 	@tools/libvirt-python $(BIN)/python
 
 tools: ## install what the lab's provider needs, and pyinfra in .venv
 	$(if $(PACKAGES_$(PROVIDER)),@tools/system-packages $(PACKAGES_$(PROVIDER)))
-	@$(MAKE) --no-print-directory venv $(TARGETS_$(PROVIDER))
+	@$(MAKE) --no-print-directory $(VENV)/ready $(TARGETS_$(PROVIDER))
 
 up: venv ## run a cluster in this process, with simulated nodes, until Ctrl-C
 	@exec $(BIN)/kfs up
@@ -74,10 +66,10 @@ up: venv ## run a cluster in this process, with simulated nodes, until Ctrl-C
 lab: tools ## create and start a local cluster, or apply a changed configuration
 	@$(BIN)/python -m k8sfromscratch.lab up
 
-lab-down: venv ## remove the local cluster with its machines, bridge and firewall rules
+lab-down: $(VENV)/ready ## remove the local cluster with its machines, bridge and firewall rules
 	@$(BIN)/python -m k8sfromscratch.lab down
 
-test: venv ## run the tests of all components; needs only Python
+test: $(VENV)/ready ## run the tests of all components; needs only Python
 	$(PYTEST) -m 'not e2e' --numprocesses=3 $(TEST_FLAGS)
 
 e2e: clients console ## run the tests with real programs, a browser and a lab; needs root and Node.js 20
@@ -88,20 +80,20 @@ e2e: clients console ## run the tests with real programs, a browser and a lab; n
 	@$(MAKE) --no-print-directory lab
 	$(BIN)/python -m pytest tests/e2e/lab $(TEST_FLAGS)
 
-check: venv ## check format, lint, types and layers
+check: $(VENV)/ready ## check format, lint, types and layers
 	$(BIN)/ruff format --check .
 	$(BIN)/ruff check .
 	$(BIN)/mypy
 	$(BIN)/lint-imports
 
-fix: venv ## format the code and fix lint errors
+fix: $(VENV)/ready ## format the code and fix lint errors
 	$(BIN)/ruff check --fix .
 	$(BIN)/ruff format .
 
-docs: venv ## build the documentation in build/docs; warnings, such as broken links, are errors
+docs: $(VENV)/ready ## build the documentation in build/docs; warnings, such as broken links, are errors
 	$(BIN)/python -m sphinx -W --keep-going --quiet -c docs . build/docs
 
-box: venv ## build a box for Vagrant, if none can be downloaded
+box: $(VENV)/ready ## build a box for Vagrant, if none can be downloaded
 	@tools/system-packages $(VM_PACKAGES)
 	@$(BIN)/python -m k8sfromscratch.lab.providers.libvirt.box
 
@@ -114,14 +106,14 @@ soak: clients console ## run all other long tests, or continue an interrupted ru
 	@tools/system-packages $(TEST_PACKAGES) patchelf qemu-user-static
 	@$(BIN)/python -m tests.runners.soak
 
-conformance: venv ## run upstream's conformance suite on the lab: make conformance E2E_TEST=path/of/e2e.test
+conformance: $(VENV)/ready ## run upstream's conformance suite on the lab: make conformance E2E_TEST=path/of/e2e.test
 	@[ -x "$(E2E_TEST)" ] || { echo "Set E2E_TEST to the path of Kubernetes' e2e.test" >&2; exit 1; }
 	@$(BIN)/python -m tests.runners.conformance $(E2E_TEST) $(E2E_FLAGS)
 
-bench: venv ## run all benchmarks, compare with upstream if installed, and fail if a ratio is missed
+bench: $(VENV)/ready ## run all benchmarks, compare with upstream if installed, and fail if a ratio is missed
 	@worst=0; for each in benchmarks/bench_*.py; do \
 		echo "== $$each"; $(BIN)/python "$$each"; status=$$?; [ $$status -le $$worst ] || worst=$$status; \
 	done; exit $$worst
 
-release: venv console ## create the release of __version__: changelog, tag, wheel and notes in dist
+release: $(VENV)/ready ## create the release of __version__: changelog, tag, wheel and notes in dist
 	@$(BIN)/python tools/release.py

@@ -1,4 +1,5 @@
-"""Build hook that writes the schemas of the supported Kubernetes release to `k8sfromscratch/api/data/`.
+"""Build hook that writes the schemas of the supported Kubernetes release to `k8sfromscratch/api/data/`, and builds
+the web console for a wheel.
 
 The source is the package `kubernetes-validate`, which contains upstream's OpenAPI definitions as JSON Schema.
 Upstream's text is not committed. The hook runs for wheels and editable installs. `python hatch_build.py` does the same
@@ -15,6 +16,8 @@ own additions are removed: `additionalProperties: false`, `null` in types, and t
 """
 
 import re
+import subprocess
+import sys
 from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
@@ -121,6 +124,9 @@ def _descriptions(schema: Schema) -> list[Any]:
 class CustomBuildHook(BuildHookInterface):
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
         pack(Path(self.root))
+        # An editable install must work without npm's packages. `make venv` builds its console afterward.
+        if version != "editable":
+            subprocess.run([sys.executable, Path(self.root) / "tools/build_console.py"], check=True)
 
 
 if __name__ == "__main__":

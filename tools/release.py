@@ -26,8 +26,6 @@ def main() -> None:
         raise SystemExit("commit all changes first")
     if _git("tag", "--list", tag):
         raise SystemExit(f"{tag} exists already: change __version__ in k8sfromscratch/__init__.py")
-    if not (ROOT / "k8sfromscratch/cli/console/assets/index.html").exists():
-        raise SystemExit("the wheel contains the web console: run `make console` first")
     changelog = ROOT / "CHANGELOG.md"
     text, changes = split_changelog(changelog.read_text(), version, date.today())
     notes = ROOT / "dist" / f"{tag}.md"

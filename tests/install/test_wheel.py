@@ -1,13 +1,11 @@
 """Releases the checkout's version in a copy, and uses the wheel on a machine without the repository."""
 
 import os
-import shutil
 import subprocess
 import sys
 from pathlib import Path
 
 from k8sfromscratch import __version__
-from k8sfromscratch.cli.console import assets
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -38,9 +36,10 @@ def run(*command: str | Path, folder: Path, **environment: str) -> str:
 def test_a_released_wheel_works_without_the_repository(tmp_path: Path) -> None:
     copy, machine, suite = tmp_path / "copy", tmp_path / "machine", tmp_path / "suite"
     run("git", "clone", "--quiet", "--no-tags", ROOT, copy, folder=tmp_path)
-    assert assets.FOLDER.exists(), "run `make console` first"
-    shutil.copytree(assets.FOLDER, copy / assets.FOLDER.relative_to(ROOT))
-    printed = run(sys.executable, "tools/release.py", folder=copy, PYTHONPATH="", **IDENTITY)
+    # The build must get Node.js by itself. This one does not run.
+    (tmp_path / "node").symlink_to("/bin/false")
+    path = f"{tmp_path}{os.pathsep}{os.environ['PATH']}"
+    printed = run(sys.executable, "tools/release.py", folder=copy, PYTHONPATH="", PATH=path, **IDENTITY)
     assert f"v{__version__} is ready" in printed
     assert "Kubernetes v1." in run("git", "tag", "--list", "--format=%(contents)", f"v{__version__}", folder=copy)
 
@@ -52,6 +51,8 @@ def test_a_released_wheel_works_without_the_repository(tmp_path: Path) -> None:
     (suite / "test_web.py").write_text(SUITE)
     (suite / "web.yaml").write_text(MANIFEST)
     assert "1 passed" in run(python, "-m", "pytest", folder=suite, PYTHONPATH="")
-    assert __version__ in run(machine / "bin" / "kfs", "version", folder=suite, PYTHONPATH="")
+    assert __version__ in run(machine / "bin" / "kfs", "--version", folder=suite, PYTHONPATH="")
+    listed = run(machine / "bin" / "kfs", "cluster", "list", folder=suite, PYTHONPATH="", KFS_STATE_DIR=str(suite))
+    assert "There are no clusters" in listed, "the clusters of `kfs up` do not need the extra `lab`"
     page = "from k8sfromscratch.cli.console.assets import load_assets; print(load_assets()['/'].status)"
     assert run(python, "-c", page, folder=suite, PYTHONPATH="") == "200\n"

@@ -10,7 +10,7 @@ from pathlib import Path
 
 DEBIAN = "bookworm"
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-DOWNLOAD_SETTINGS = re.compile(r"PIP_\w+|\w+_proxy|SSL_CERT_FILE", re.IGNORECASE)
+DOWNLOAD_SETTINGS = re.compile(r"PIP_\w+|\w+_proxy|SSL_CERT_FILE|NODE_EXTRA_CA_CERTS|npm_config_\w+", re.IGNORECASE)
 DOWNLOAD_FILES = ("/etc/resolv.conf", "/etc/hosts", "/etc/pip.conf", "/etc/ssl/certs/ca-certificates.crt")
 
 ENTER = """

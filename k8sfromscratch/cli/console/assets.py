@@ -34,7 +34,7 @@ class AssetsMissing(Fatal):
 def load_assets(folder: Path = FOLDER) -> Mapping[str, Response]:
     """Returns the response for each path. Raises AssetsMissing."""
     if not (folder / "index.html").exists():
-        raise AssetsMissing("this checkout contains no built console: run `make console`, which needs Node.js 20")
+        raise AssetsMissing("this checkout contains no built console: run `make console`")
     assets = {f"/{file.relative_to(folder)}": _respond(file) for file in folder.rglob("*") if file.is_file()}
     return assets | {"/": assets["/index.html"]}
 
