@@ -3,12 +3,13 @@
 from pydantic import Field
 
 from k8sfromscratch.component_base.flags import Flags
+from k8sfromscratch.core.network.ingress.classes import CONTROLLER_CLASS
 
 
 class IngressFlags(Flags):
     kubeconfig: str = Field("", description="kubeconfig file; without one, the pod's service account is used")
     controller_class: str = Field(
-        "k8s.io/ingress-nginx", description="serves Ingresses whose IngressClass has this `spec.controller`"
+        CONTROLLER_CLASS, description="serves Ingresses whose IngressClass has this `spec.controller`"
     )
     publish_service: str = Field(
         "", description="NAMESPACE/NAME of the Service whose addresses are written into the status of Ingresses"

@@ -16,7 +16,7 @@ import aiohttp
 from prometheus_client import CollectorRegistry, Counter, Gauge
 
 from k8sfromscratch.api.errors import ApiError
-from k8sfromscratch.api.objects import Object, annotations_of, key_of, labels_of, status_of
+from k8sfromscratch.api.objects import Object, annotations_of, key_of
 from k8sfromscratch.api.registry import ENDPOINT_SLICES, INGRESS_CLASSES, INGRESSES, NODES, SECRETS, SERVICES
 from k8sfromscratch.client import Client, Informers
 from k8sfromscratch.client.transport import TransportError
@@ -24,22 +24,21 @@ from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.ingress.config import IngressFlags
 from k8sfromscratch.components.ingress.external_names import ExternalNames
 from k8sfromscratch.components.ingress.gateway_api import (
-    GATEWAY_CLASSES,
     GATEWAYS,
     GRANTS,
     OLD_GRANTS,
     ROUTES,
     GatewayApi,
 )
-from k8sfromscratch.components.ingress.gateway_reporter import GatewayReport, GatewayReporter
+from k8sfromscratch.components.ingress.gateway_reporter import GatewayReporter, build_report
 from k8sfromscratch.components.ingress.leader import run_elected
 from k8sfromscratch.components.ingress.nginx import Nginx, Rejected
-from k8sfromscratch.components.ingress.reporter import IngressReporter, identify
+from k8sfromscratch.components.ingress.reporter import IngressReporter, identify, list_addresses
 from k8sfromscratch.components.ingress.secrets import decode_secret
 from k8sfromscratch.core.network.gateway.listeners import Sources
 from k8sfromscratch.core.network.gateway.nginx_servers import build_extension
-from k8sfromscratch.core.network.gateway.routing import CONTROLLER, GatewayRouting, build_gateway_routing
-from k8sfromscratch.core.network.gateway.services import LABELS, name_service
+from k8sfromscratch.core.network.gateway.routing import GatewayRouting, build_gateway_routing
+from k8sfromscratch.core.network.gateway.services import name_service
 from k8sfromscratch.core.network.ingress.annotations import is_canary
 from k8sfromscratch.core.network.ingress.classes import select_ingresses
 from k8sfromscratch.core.network.ingress.cluster import EXTERNAL_NAME, MissingPort, ObjectLookup
@@ -141,9 +140,7 @@ class IngressController:
         ingresses = select_ingresses(
             self._ingresses.store.list(), self._classes.store.list(), self._flags.controller_class
         )
-        classes = [item for item in self._api.list(GATEWAY_CLASSES) if item["spec"]["controllerName"] == CONTROLLER]
-        names = {item["metadata"]["name"] for item in classes}
-        gateways = [item for item in self._api.list(GATEWAYS) if item["spec"]["gatewayClassName"] in names]
+        gateways = self._api.list_own_gateways()
         self._gateways = build_gateway_routing(gateways, self._api.list(*ROUTES.values()), self._sources())
         objects = [*ingresses, *gateways]
         routing = self._route(objects)
@@ -160,8 +157,12 @@ class IngressController:
         self._working = {identify(item) for item in accepted}
         self.is_ready = True
         problems = {key_of(item): [Problem(REJECTED, text)] for item, text in self._find_problems(ingresses)}
-        self._reporter.publish(ingresses, routing.problems | problems, self._find_addresses())
-        self._report_gateways(classes, gateways)
+        front = self._services.store.get(self._flags.publish_service)
+        addresses = list_addresses(front) if self._flags.publish_service else None
+        self._reporter.publish(ingresses, routing.problems | problems, addresses)
+        errors = {key_of(item): text for item, text in self._find_problems(gateways)}
+        report = build_report(self._api, self._gateways, errors, self._services.store.list(), front)
+        self._gateway_reporter.publish(report)
 
     async def _find_rejected(self, objects: Sequence[Object], routing: Routing) -> dict[str, str]:
         """Returns the errors of the Ingresses and Gateways that nginx rejects, by their uids. Raises Rejected if it
@@ -238,37 +239,6 @@ class IngressController:
         """Returns the Service of a Gateway. It is in the namespace of the controller's own Service."""
         namespace = self._flags.publish_service.partition("/")[0]
         return self._services.store.get(f"{namespace}/{name_service(key_of(gateway))}")
-
-    def _report_gateways(self, classes: Sequence[Object], gateways: Sequence[Object]) -> None:
-        if not self._api.is_installed:
-            self._gateway_reporter.publish(None)
-            return
-        front = self._services.store.get(self._flags.publish_service)
-        services = [
-            item
-            for item in self._services.store.list()
-            if front is not None
-            and item["metadata"]["namespace"] == front["metadata"]["namespace"]
-            and LABELS.items() <= labels_of(item).items()
-        ]
-        self._gateway_reporter.publish(
-            GatewayReport(
-                classes=classes,
-                all_class_names=frozenset(item["metadata"]["name"] for item in self._api.list(GATEWAY_CLASSES)),
-                routing=self._gateways,
-                problems={key_of(item): text for item, text in self._find_problems(gateways)},
-                services={item["metadata"]["name"]: item for item in services},
-                front=front,
-            )
-        )
-
-    def _find_addresses(self) -> list[dict[str, str]] | None:
-        """Returns the addresses of the controller's own Service, or None if no Service is configured."""
-        if not self._flags.publish_service:
-            return None
-        service = self._services.store.get(self._flags.publish_service) or {}
-        listed = (status_of(service).get("loadBalancer") or {}).get("ingress") or []
-        return [{key: item[key] for key in ("ip", "hostname") if item.get(key)} for item in listed]
 
 
 def _cluster_ips_of(service: Object) -> Iterable[str]:

@@ -2,7 +2,7 @@
 
 import asyncio
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 import orjson
 
@@ -13,6 +13,7 @@ from k8sfromscratch.client import Client, Informer, Informers
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.core.network.gateway.references import GROUP
+from k8sfromscratch.core.network.gateway.routing import CONTROLLER
 
 log = logging.getLogger(__name__)
 
@@ -45,6 +46,13 @@ class GatewayApi:
     def list(self, *resources: Resource) -> list[Object]:
         """Returns all objects of these resources, without those whose definition is missing."""
         return [item for found in resources if found in self._informers for item in self._informers[found].store.list()]
+
+    def list_own_classes(self) -> Sequence[Object]:
+        return [item for item in self.list(GATEWAY_CLASSES) if item["spec"]["controllerName"] == CONTROLLER]
+
+    def list_own_gateways(self) -> Sequence[Object]:
+        names = {item["metadata"]["name"] for item in self.list_own_classes()}
+        return [item for item in self.list(GATEWAYS) if item["spec"]["gatewayClassName"] in names]
 
     def labels_of(self, namespace: str) -> dict[str, str]:
         found = self._informers[NAMESPACES].store.get(namespace) or {"metadata": {}}

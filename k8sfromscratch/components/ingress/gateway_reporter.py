@@ -8,14 +8,14 @@ from dataclasses import dataclass, field
 from functools import partial
 
 from k8sfromscratch.api.errors import AlreadyExists, ApiError, Conflict, NotFound
-from k8sfromscratch.api.objects import Object, status_of
+from k8sfromscratch.api.objects import Object, labels_of, status_of
 from k8sfromscratch.api.registry import SERVICES
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.components.ingress.gateway_api import GATEWAY_CLASSES, GATEWAYS, ROUTES
+from k8sfromscratch.components.ingress.gateway_api import GATEWAY_CLASSES, GATEWAYS, ROUTES, GatewayApi
 from k8sfromscratch.core.network.gateway.routing import CONTROLLER, GatewayRouting
 from k8sfromscratch.core.network.gateway.services import LABELS, name_service, plan_services
 from k8sfromscratch.core.network.gateway.statuses import build_class_status, build_gateway_status, build_route_status
@@ -41,6 +41,31 @@ class GatewayReport:
     """Services of Gateways, by name."""
     front: Object | None = None
     """The Service that selects the pods of nginx."""
+
+
+def build_report(
+    api: GatewayApi,
+    routing: GatewayRouting,
+    problems: Mapping[str, str],
+    services: Iterable[Object],
+    front: Object | None,
+) -> GatewayReport | None:
+    """Returns None if the Gateway API is not installed. `services` are all Services of the cluster."""
+    if not api.is_installed:
+        return None
+    namespace = front["metadata"]["namespace"] if front else None
+    return GatewayReport(
+        classes=api.list_own_classes(),
+        all_class_names=frozenset(item["metadata"]["name"] for item in api.list(GATEWAY_CLASSES)),
+        routing=routing,
+        problems=problems,
+        services={
+            item["metadata"]["name"]: item
+            for item in services
+            if item["metadata"]["namespace"] == namespace and LABELS.items() <= labels_of(item).items()
+        },
+        front=front,
+    )
 
 
 class GatewayReporter:

@@ -87,6 +87,12 @@ class IngressReporter:
                     await client.patch(INGRESSES, meta["name"], patch, meta["namespace"], subresource="status")
 
 
+def list_addresses(service: Object | None) -> list[dict[str, str]]:
+    """Returns the addresses of a Service of type LoadBalancer, as entries for the status of an Ingress."""
+    listed = (status_of(service or {}).get("loadBalancer") or {}).get("ingress") or []
+    return [{key: item[key] for key in ("ip", "hostname") if item.get(key)} for item in listed]
+
+
 def identify(ingress: Object) -> tuple[str, int]:
     """Returns the uid and the generation, which changes with the specification."""
     return ingress["metadata"]["uid"], ingress["metadata"].get("generation") or 0

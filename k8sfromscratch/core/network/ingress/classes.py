@@ -5,6 +5,8 @@ from collections.abc import Iterable
 from k8sfromscratch.api.annotations import DEFAULT_INGRESS_CLASS
 from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, spec_of
 
+CONTROLLER_CLASS = "k8s.io/ingress-nginx"
+"""`spec.controller` of the classes that our controller serves by default."""
 OLD_ANNOTATION = "kubernetes.io/ingress.class"
 """Names the class in manifests from before `spec.ingressClassName`."""
 
