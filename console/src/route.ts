@@ -9,6 +9,7 @@
  *     #/types/apps/deployments            objects of a type; `core` stands for the core group
  *     #/types/apps/deployments/NS/NAME    one object; `-` stands for no namespace
  *     #/types/core/pods/NS/NAME/logs      one tab of an object
+ *     …/logs/CONTAINER/previous           the log of a container, optionally before its last restart
  */
 
 import { useLayoutEffect, useState } from "preact/hooks";
@@ -21,20 +22,22 @@ export interface Route {
   namespace: string;
   name: string;
   tab: string;
+  /** The words after the tab. */
+  options: string[];
 }
 
 export function parseRoute(hash: string): Route {
-  const [first = "", group = "", plural = "", namespace = "", name = "", tab = ""] = hash
+  const [first = "", group = "", plural = "", namespace = "", name = "", tab = "", ...options] = hash
     .replace(/^#\/?/, "")
     .split("/")
     .map(decodeURIComponent);
-  const place = { group: group === "core" ? "" : group, plural, namespace: namespace === "-" ? "" : namespace, name, tab };
+  const place = { group: group === "core" ? "" : group, plural, namespace: namespace === "-" ? "" : namespace, name, tab, options };
   if (first === "create" || first === "start-order") return { page: first, ...place };
   if (first !== "types") return { page: "overview", ...place };
   return { page: name ? "object" : plural ? "list" : "types", ...place };
 }
 
-type TypeName = Pick<ResourceType, "group" | "plural">;
+export type TypeName = Pick<ResourceType, "group" | "plural">;
 
 export const linkToType = (type: TypeName) => `#/types/${type.group || "core"}/${type.plural}`;
 

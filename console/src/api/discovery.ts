@@ -11,6 +11,7 @@ export interface ResourceType {
   namespaced: boolean;
   verbs: string[];
   subresources: string[];
+  shortNames: string[];
 }
 
 interface DiscoveredGroups {
@@ -23,6 +24,7 @@ interface DiscoveredGroups {
         responseKind: { kind: string };
         scope: string;
         verbs: string[];
+        shortNames?: string[];
         subresources?: { subresource: string }[];
       }[];
     }[];
@@ -54,6 +56,7 @@ export function readTypes(document: DiscoveredGroups): ResourceType[] {
           kind: found.responseKind.kind,
           namespaced: found.scope === "Namespaced",
           verbs: found.verbs,
+          shortNames: found.shortNames ?? [],
           subresources: (found.subresources ?? []).map((sub) => sub.subresource),
         });
       }

@@ -61,6 +61,10 @@ export interface Table {
   rows: Row[] | null;
 }
 
+export const controllerOf = ({ metadata }: KubeObject) => metadata.ownerReferences?.find((owner) => owner.controller);
+
+export const isFinished = (pod: KubeObject) => ["Succeeded", "Failed"].includes(pod.status?.phase);
+
 export function eventTime(event: EventObject): string {
   return (
     event.series?.lastObservedTime ??

@@ -103,6 +103,10 @@ export async function request(path: string, options: Options = {}): Promise<any>
   return read(response);
 }
 
+/** Sends a JSON merge patch, and returns the changed object. Throws ApiError. */
+export const patch = (path: string, changes: unknown) =>
+  request(path, { method: "PATCH", body: JSON.stringify(changes), contentType: "application/merge-patch+json" });
+
 /** Opens a WebSocket as the signed-in user. Browsers can send a token only in the list of protocols. */
 export function openSocket(path: string, protocols: string[]): WebSocket {
   const bytes = new TextEncoder().encode(session?.token);

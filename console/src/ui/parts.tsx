@@ -10,7 +10,7 @@ export function Status({ text, tone }: { text: string; tone?: Tone | null }) {
 
 export function Panel({ title, children, aside }: { title: string; children: ComponentChildren; aside?: ComponentChildren }) {
   return (
-    <section class="panel">
+    <section class="panel" aria-label={title}>
       <header>
         <h2>{title}</h2>
         {aside}
@@ -48,5 +48,51 @@ export function Progress({ label, value, max }: { label: string; value: number; 
       </span>
       <progress value={max ? value : 1} max={max || 1} />
     </label>
+  );
+}
+
+/** A name and its value. */
+export type Fact = [string, ComponentChildren];
+
+/** Leaves out the facts without a value. */
+export function Facts({ facts }: { facts: Fact[] }) {
+  return <dl>{facts.map(([name, value]) => Boolean(value) && [<dt>{name}</dt>, <dd>{value}</dd>])}</dl>;
+}
+
+/** Shows texts that a line break must not divide, such as labels and images. */
+export function Words({ words }: { words: string[] }) {
+  return (
+    <span class="words">
+      {words.map((word) => (
+        <code title={word}>{word}</code>
+      ))}
+    </span>
+  );
+}
+
+/** A small table in a panel. Without rows, it shows nothing. */
+export function Grid({ columns, rows }: { columns: string[]; rows: ComponentChildren[][] }) {
+  if (!rows.length) return null;
+  return (
+    <div class="grid">
+      <table>
+        <thead>
+          <tr>
+            {columns.map((column) => (
+              <th>{column}</th>
+            ))}
+          </tr>
+        </thead>
+        <tbody>
+          {rows.map((cells) => (
+            <tr>
+              {cells.map((cell) => (
+                <td>{cell}</td>
+              ))}
+            </tr>
+          ))}
+        </tbody>
+      </table>
+    </div>
   );
 }

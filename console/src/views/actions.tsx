@@ -3,11 +3,11 @@
 import { useState } from "preact/hooks";
 import { type ResourceType, pathOf } from "../api/discovery";
 import type { KubeObject } from "../api/objects";
-import { request } from "../api/session";
+import { patch, request } from "../api/session";
 import { linkToType } from "../route";
 import { Dialog } from "../ui/dialog";
+import { NodeActions } from "./node";
 
-const MERGE_PATCH = "application/merge-patch+json";
 const RESTARTABLE = ["Deployment", "StatefulSet", "DaemonSet"];
 
 export function Actions({ type, object }: { type: ResourceType; object: KubeObject }) {
@@ -17,8 +17,6 @@ export function Actions({ type, object }: { type: ResourceType; object: KubeObje
   const replicas: number | undefined = object.spec?.replicas;
   const [wanted, setWanted] = useState(0);
 
-  const patch = (target: string, change: unknown) =>
-    request(target, { method: "PATCH", body: JSON.stringify(change), contentType: MERGE_PATCH });
   // `kubectl rollout restart` sets the same annotation.
   const annotations = { "kubectl.kubernetes.io/restartedAt": new Date().toISOString() };
 
@@ -40,6 +38,7 @@ export function Actions({ type, object }: { type: ResourceType; object: KubeObje
           Restart
         </button>
       )}
+      {type.group === "" && type.kind === "Node" && <NodeActions node={object} />}
       {type.verbs.includes("delete") && (
         <button type="button" class="danger" onClick={() => setOpen("delete")}>
           Delete

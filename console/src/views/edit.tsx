@@ -9,13 +9,12 @@ import { useState } from "preact/hooks";
 import { stringify } from "yaml";
 import { type ResourceType, pathOf } from "../api/discovery";
 import type { KubeObject } from "../api/objects";
-import { ApiError, request } from "../api/session";
+import { ApiError, patch, request } from "../api/session";
 import { Editor } from "../ui/editor";
 import { type Content, applyChanges, findChanges, findConflicts, withoutServerFields } from "../yaml/changes";
 import { DIALECT } from "../yaml/dialect";
 import { type Problem, locateError, parseText } from "../yaml/problems";
 
-const MERGE_PATCH = "application/merge-patch+json";
 /** Controllers can write an object several times in a row. */
 const ATTEMPTS_MAX = 20;
 
@@ -87,12 +86,9 @@ export function EditObject({ type, object: watched }: { type: ResourceType; obje
     }
     const { namespace, name, resourceVersion } = latest.metadata;
     const path = pathOf(type, namespace, name);
+    const metadata = { ...(changes.metadata as Content), resourceVersion };
     try {
-      const saved = await request(`${path}?fieldValidation=Strict`, {
-        method: "PATCH",
-        body: JSON.stringify({ ...changes, metadata: { ...(changes.metadata as Content), resourceVersion } }),
-        contentType: MERGE_PATCH,
-      });
+      const saved = await patch(`${path}?fieldValidation=Strict`, { ...changes, metadata });
       setAnswered(saved);
       load(saved);
       setMessage("Saved.");

@@ -8,7 +8,9 @@ import { useCluster } from "../cluster";
 import { linkToCreate, linkToObject, usePageState, useScrollPosition } from "../route";
 import { Loading, Status } from "../ui/parts";
 import { VisibleRows } from "../ui/rows";
+import { formatUsage, useLatestUsage } from "./pods";
 import { Refused } from "./refused";
+import { MEASURES } from "./usage";
 
 /** Only these columns contain states. A ConfigMap may have the name `Error`. */
 const STATE_COLUMNS = ["Status", "Phase", "Type", "Ready", "Available"];
@@ -26,6 +28,8 @@ export function List({ type }: { type: ResourceType }) {
   const [sorted, setSorted] = usePageState("sorted", { index: -1, isDescending: false });
   useScrollPosition(!listing.isLoading);
   const nowMs = useClock(5);
+  const isMeasured = type.group === "" && (type.plural === "pods" || type.plural === "nodes");
+  const findUsage = useLatestUsage(type.plural === "pods" ? "pods" : "nodes");
   if (listing.isLoading) return <Loading />;
   if (listing.error) return <Refused what={type.plural} error={listing.error} isClusterWide={!type.namespaced} />;
   const columns: Shown[] = (listing.table?.columnDefinitions ?? [])
@@ -84,15 +88,17 @@ export function List({ type }: { type: ResourceType }) {
                     </button>
                   </th>
                 ))}
+                {isMeasured && MEASURES.map(([, title]) => <th key={title}>{title}</th>)}
               </tr>
             </thead>
-            <VisibleRows items={rows} columns={columns.length + Number(withNamespace)}>
+            <VisibleRows items={rows} columns={columns.length + Number(withNamespace) + (isMeasured ? MEASURES.length : 0)}>
               {(row) => (
                 <tr key={row.object.metadata.uid}>
                   {withNamespace && <td class="quiet optional">{row.object.metadata.namespace}</td>}
                   {columns.map((shown) => (
                     <td key={shown.index}>{renderCell(type, row, shown, nowMs)}</td>
                   ))}
+                  {isMeasured && formatUsage(findUsage(row.object.metadata.namespace, row.object.metadata.name)).map((text) => <td>{text}</td>)}
                 </tr>
               )}
             </VisibleRows>

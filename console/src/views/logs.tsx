@@ -10,9 +10,10 @@ import { ContainerChoice } from "../ui/containers";
 const LINES_MAX = 5000;
 const RETRY_MS = 2000;
 
-export function Logs({ pod }: { pod: KubeObject }) {
-  const [container, setContainer] = useState<string>(pod.spec.containers[0].name);
-  const [isPrevious, setIsPrevious] = useState(false);
+/** `options` are those of the route. */
+export function Logs({ pod, options }: { pod: KubeObject; options: string[] }) {
+  const [container, setContainer] = useState<string>(options[0] || pod.spec.containers[0].name);
+  const [isPrevious, setIsPrevious] = useState(options[1] === "previous");
   const [filter, setFilter] = useState("");
   const [lines, setLines] = useState<string[]>([]);
   const [state, setState] = useState("");

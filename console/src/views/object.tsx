@@ -20,9 +20,10 @@ interface Props {
   namespace: string;
   name: string;
   tab: string;
+  options: string[];
 }
 
-export function ObjectPage({ type, namespace, name, tab }: Props) {
+export function ObjectPage({ type, namespace, name, tab, options }: Props) {
   const path = `${pathOf(type, namespace)}?fieldSelector=metadata.name%3D${encodeURIComponent(name)}`;
   const { items, isLoading, error } = useObjects(path);
   const [last, setLast] = useState<KubeObject>();
@@ -71,7 +72,7 @@ export function ObjectPage({ type, namespace, name, tab }: Props) {
       </nav>
       {tab === "yaml" && <EditObject key={object.metadata.uid} type={type} object={complete} />}
       {tab === "events" && <Events object={object} />}
-      {tab === "logs" && <Logs key={object.metadata.uid} pod={object} />}
+      {tab === "logs" && <Logs key={[object.metadata.uid, ...options].join()} pod={object} options={options} />}
       {tab === "terminal" && <Terminal key={object.metadata.uid} pod={object} />}
       {tab === "" && <Summary type={type} object={complete} />}
     </>

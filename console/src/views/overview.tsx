@@ -1,13 +1,15 @@
-/** The start page: what needs attention, rollouts, and the topology. */
+/** The start page: what needs attention, rollouts, usage, and the topology. */
 
 import { useObjects, useTable } from "../api/hooks";
 import type { KubeObject } from "../api/objects";
 import { pathOf } from "../api/discovery";
 import { useCluster } from "../cluster";
+import { parseQuantity } from "../resources";
 import { DEPLOYMENTS, PODS, linkToObject, linkToType } from "../route";
 import { Loading, Panel, Progress } from "../ui/parts";
 import { Refused } from "./refused";
 import { Topology, readPods } from "./topology";
+import { UsageCharts } from "./usage";
 import { Warnings } from "./warnings";
 
 const TROUBLED_MAX = 6;
@@ -56,9 +58,16 @@ export function Overview() {
         </Panel>
         <Warnings />
       </div>
+      {namespace ? <UsageCharts measured="pods" includes={(pod) => pod.namespace === namespace} /> : <ClusterUsage />}
       <Topology pods={shown} />
     </div>
   );
+}
+
+function ClusterUsage() {
+  const nodes = useObjects("/api/v1/nodes").items;
+  const amountOf = (measure: string) => nodes.reduce((sum, { status }) => sum + parseQuantity(status?.allocatable?.[measure]), 0);
+  return <UsageCharts measured="nodes" includes={() => true} bound={{ name: "allocatable", amountOf }} />;
 }
 
 /** Returns whether all wanted replicas run with the latest template. */

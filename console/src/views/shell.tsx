@@ -3,6 +3,7 @@
 import { useLayoutEffect, useState } from "preact/hooks";
 import type { ResourceType } from "../api/discovery";
 import { type Listing, watchOutages } from "../api/live";
+import { MetricsReader } from "../api/metrics";
 import type { KubeObject } from "../api/objects";
 import { currentSession, signOut } from "../api/session";
 import { type Cluster, ClusterContext } from "../cluster";
@@ -104,7 +105,9 @@ export function Shell({ types, user, listing, onNavigate }: Props) {
       <div class="frame">
         <Navigation route={route} isOpen={isMenuOpen} />
         <main tabIndex={-1}>
-          <Page route={route} types={types} />
+          <MetricsReader namespace={cluster.namespace && (route.namespace || cluster.namespace)}>
+            <Page route={route} types={types} />
+          </MetricsReader>
         </main>
       </div>
     </ClusterContext.Provider>

@@ -1,76 +1,85 @@
-/** The state of an object in a few words and numbers: why it is so, its replicas, containers, conditions and labels. */
+/** The state of an object in a few words and numbers. A wide column has charts and tables, and a narrow one short facts. */
 
-import type { ComponentChildren } from "preact";
-import { useEffect, useState } from "preact/hooks";
-import { formatAge } from "../age";
-import { type ResourceType, findKind, pathOf } from "../api/discovery";
-import { useClock, useTable } from "../api/hooks";
+import { type ResourceType, isCustom, pathOf } from "../api/discovery";
+import { pathOfPodsOn } from "../api/drain";
 import type { Condition, KubeObject } from "../api/objects";
-import { request } from "../api/session";
-import { useCluster } from "../cluster";
-import { NODES, PODS, linkToObject } from "../route";
+import { parseQuantity, sumRequests } from "../resources";
+import { PODS } from "../route";
+import { type Selector, formatSelector, isSelected } from "../selector";
 import { Panel, Progress, Status } from "../ui/parts";
+import { Containers, Volumes } from "./containers";
+import { ObjectFacts } from "./facts";
+import { Capacity } from "./node";
 import { isRolledOut } from "./overview";
-import { readPods } from "./topology";
+import { Pods } from "./pods";
+import { Revisions } from "./revisions";
+import { UsageCharts } from "./usage";
+import { Why } from "./why";
 
+const WORKLOADS = ["Deployment", "StatefulSet", "DaemonSet", "ReplicaSet", "Job"];
 /** Types that `kfs why` explains. */
-const EXPLAINED = ["Pod", "Service", "Deployment", "StatefulSet", "DaemonSet", "ReplicaSet", "Job", "PersistentVolumeClaim"];
+const EXPLAINED = ["Pod", "Node", "Service", "PersistentVolumeClaim", ...WORKLOADS];
 
 export function Summary({ type, object }: { type: ResourceType; object: KubeObject }) {
-  const { spec, status } = object;
-  const selector = type.kind === "Service" ? spec?.selector : spec?.selector?.matchLabels;
+  const { metadata, spec, status } = object;
+  // A custom type can have the name of a built-in one.
+  const kind = isCustom(type) ? "" : type.kind;
+  const podSpec = kind === "Pod" ? spec : WORKLOADS.includes(kind) && spec.template.spec;
+  const selector: Selector = (kind === "Service" ? { matchLabels: spec.selector } : spec?.selector) ?? {};
   return (
     <div class="summary">
-      {EXPLAINED.includes(type.kind) && <Why type={type} object={object} />}
-      {typeof spec?.replicas === "number" && <Replicas object={object} />}
-      {type.kind === "Pod" && <Containers pod={object} />}
-      {selector && type.kind !== "Pod" && <SelectedPods namespace={object.metadata.namespace} selector={selector} />}
-      <Facts object={object} />
-      {Array.isArray(status?.conditions) && <Conditions conditions={status.conditions} />}
-      {(type.kind === "ConfigMap" || type.kind === "Secret") && <Data object={object} />}
+      {EXPLAINED.includes(kind) && <Why type={type} object={object} />}
+      <div class="wide">
+        {kind === "Node" && <NodeLoad node={object} />}
+        {kind === "Pod" && <PodUsage pod={object} />}
+        {formatSelector(selector) && <SelectedPods namespace={metadata.namespace} selector={selector} />}
+        {podSpec && <Containers spec={podSpec} pod={kind === "Pod" ? object : undefined} />}
+        {kind === "Deployment" && <Revisions deployment={object} />}
+        {podSpec && <Volumes spec={podSpec} namespace={metadata.namespace} />}
+        {(kind === "ConfigMap" || kind === "Secret") && <Data object={object} />}
+      </div>
+      <div class="narrow">
+        {typeof spec?.replicas === "number" && <Replicas object={object} />}
+        <ObjectFacts object={object} />
+        {Array.isArray(status?.conditions) && <Conditions conditions={status.conditions} />}
+      </div>
     </div>
   );
 }
 
-interface Explanation {
-  cause: string;
-  remedy: string;
-  details: string[];
+function NodeLoad({ node }: { node: KubeObject }) {
+  const { name } = node.metadata;
+  return (
+    <>
+      <UsageCharts
+        measured="nodes"
+        includes={(sample) => sample.name === name}
+        bound={{ name: "allocatable", amountOf: (measure) => parseQuantity(node.status?.allocatable?.[measure]) }}
+      />
+      <Capacity node={node} />
+      <Pods path={pathOfPodsOn(name)} column="Namespace" ifEmpty="The node has no pods." />
+    </>
+  );
 }
 
-function Why({ type, object }: { type: ResourceType; object: KubeObject }) {
-  const [answer, setAnswer] = useState<Explanation | null>(null);
-  const { name, namespace = "" } = object.metadata;
-  // A new answer is needed only if the object's state changes.
-  const state = JSON.stringify([object.spec, object.status]);
-  useEffect(() => {
-    let isCurrent = true;
-    const query = new URLSearchParams({ target: `${type.plural}/${name}`, namespace });
-    request(`/console/why?${query}`).then(
-      (answered) => isCurrent && setAnswer(answered),
-      () => isCurrent && setAnswer(null),
-    );
-    return () => {
-      isCurrent = false;
-    };
-  }, [state]);
-  if (!answer) return null;
+function PodUsage({ pod: { metadata, spec } }: { pod: KubeObject }) {
   return (
-    <section class={`panel why ${answer.remedy ? "needs-action" : ""}`}>
-      <h2>Why?</h2>
-      <p>{answer.cause}</p>
-      {answer.remedy && (
-        <p>
-          <strong>Remedy:</strong> {answer.remedy}
-        </p>
-      )}
-      {answer.details.length > 0 && (
-        <details>
-          <summary>Details</summary>
-          <pre>{answer.details.join("\n")}</pre>
-        </details>
-      )}
-    </section>
+    <UsageCharts
+      measured="pods"
+      includes={({ namespace, name }) => namespace === metadata.namespace && name === metadata.name}
+      bound={{ name: "requested", amountOf: (measure) => sumRequests(spec, measure) }}
+    />
+  );
+}
+
+function SelectedPods({ namespace, selector }: { namespace?: string; selector: Selector }) {
+  const labels = formatSelector(selector);
+  const path = `${pathOf({ ...PODS, version: "v1" }, namespace)}?labelSelector=${encodeURIComponent(labels)}`;
+  return (
+    <>
+      <UsageCharts measured="pods" includes={(pod) => (!namespace || pod.namespace === namespace) && isSelected(selector, pod.labels)} />
+      <Pods path={path} column="Node" ifEmpty={`No pod has the labels ${labels}.`} />
+    </>
   );
 }
 
@@ -82,100 +91,6 @@ function Replicas({ object }: { object: KubeObject }) {
         <Progress label="With the latest template" value={status.updatedReplicas} max={spec.replicas} />
       )}
       <Progress label="Ready" value={status.readyReplicas ?? 0} max={spec.replicas} />
-    </Panel>
-  );
-}
-
-function SelectedPods({ namespace, selector }: { namespace?: string; selector: Record<string, string> }) {
-  const labels = Object.entries(selector)
-    .map(([key, value]) => `${key}=${value}`)
-    .join(",");
-  const pods = useTable(`${pathOf({ ...PODS, version: "v1" }, namespace)}?labelSelector=${encodeURIComponent(labels)}`);
-  return (
-    <Panel title="Pods" aside={<span class="quiet">{pods.items.length}</span>}>
-      {!pods.isLoading && pods.items.length === 0 && <p class="quiet">No pod has the labels {labels}.</p>}
-      <ul class="plain">
-        {readPods(pods).map((pod) => (
-          <li key={pod.uid}>
-            <a href={linkToObject(PODS, pod.namespace, pod.name)}>{pod.name}</a>
-            <span class={`status ${pod.tone}`}>{pod.status}</span>
-          </li>
-        ))}
-      </ul>
-    </Panel>
-  );
-}
-
-interface ContainerStatus {
-  name: string;
-  ready: boolean;
-  restartCount: number;
-  state?: Record<string, { reason?: string; message?: string; exitCode?: number }>;
-}
-
-function Containers({ pod }: { pod: KubeObject }) {
-  const statuses: ContainerStatus[] = [
-    ...(pod.status?.initContainerStatuses ?? []),
-    ...(pod.status?.containerStatuses ?? []),
-  ];
-  return (
-    <Panel title="Containers">
-      <ul class="plain">
-        {[...(pod.spec.initContainers ?? []), ...pod.spec.containers].map(({ name, image }) => {
-          const status = statuses.find((each) => each.name === name);
-          const [phase = "waiting", details] = Object.entries(status?.state ?? {})[0] ?? [];
-          const isBad = details?.exitCode ? true : /Err|BackOff/.test(details?.reason ?? "");
-          const tone = isBad ? "bad" : phase === "running" ? (status?.ready ? "good" : "busy") : phase === "waiting" ? "busy" : "idle";
-          return (
-            <li key={name}>
-              <span>
-                <strong>{name}</strong>
-                <small>{image}</small>
-                {details?.message && <small>{details.message}</small>}
-              </span>
-              <span>
-                <Status text={details?.reason ?? (phase === "running" && !status?.ready ? "not ready" : phase)} tone={tone} />
-                {Boolean(status?.restartCount) && <small>{status?.restartCount} restarts</small>}
-              </span>
-            </li>
-          );
-        })}
-      </ul>
-    </Panel>
-  );
-}
-
-function Facts({ object }: { object: KubeObject }) {
-  const { types } = useCluster();
-  const nowMs = useClock(5);
-  const { metadata, spec, status } = object;
-  const facts: [string, ComponentChildren][] = [
-    ["Created", metadata.creationTimestamp && `${formatAge(metadata.creationTimestamp, nowMs)} ago`],
-    ["Node", spec?.nodeName && <a href={linkToObject(NODES, "", spec.nodeName)}>{spec.nodeName}</a>],
-    ["Address", status?.podIP ?? spec?.clusterIP],
-  ];
-  for (const owner of metadata.ownerReferences ?? []) {
-    const type = findKind(types, owner.apiVersion, owner.kind);
-    const text = `${owner.kind} ${owner.name}`;
-    const place = type?.namespaced ? metadata.namespace : "";
-    facts.push(["Owner", type ? <a href={linkToObject(type, place, owner.name)}>{text}</a> : text]);
-  }
-  const labels = Object.entries(metadata.labels ?? {});
-  return (
-    <Panel title="Facts">
-      <dl>
-        {facts.map(([name, value]) => value && [<dt key={name}>{name}</dt>, <dd key={`${name}-value`}>{value}</dd>])}
-        {labels.length > 0 && <dt>Labels</dt>}
-        {labels.length > 0 && (
-          <dd class="labels">
-            {labels.map(([key, value]) => (
-              <code key={key}>
-                {key}={value}
-              </code>
-            ))}
-          </dd>
-        )}
-      </dl>
     </Panel>
   );
 }
