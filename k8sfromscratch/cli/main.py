@@ -13,6 +13,8 @@ import sys
 from collections.abc import Collection, Sequence
 from importlib import import_module
 
+from k8sfromscratch import KUBERNETES_VERSION, __version__
+
 COMMANDS = {
     "version": ("version", "print the versions"),
     "cluster": ("cluster", "create, change and remove clusters on machines, from a cluster file"),
@@ -27,7 +29,7 @@ COMMANDS = {
         "run a command, and show the path of its requests through all components with durations",
     ),
     "console": ("console", "open a web console for the cluster in the browser"),
-    "up": ("up", "run a cluster in this process, with simulated nodes, until interrupted"),
+    "up": ("up", "run a cluster in one process, with simulated nodes or with real containers"),
     "image": ("image", "copy container images to the lab and to `kfs up --runtime native`, and list them"),
     "run": ("run", "run a program in a container, without a container daemon; needs root"),
     "envtest": (
@@ -37,6 +39,7 @@ COMMANDS = {
 }
 """For each command, its module in this package and its line in `kfs --help` and in the generated reference."""
 
+VERSIONS = f"kfs {__version__}, Kubernetes {KUBERNETES_VERSION}"
 INTERRUPTED = 130
 """Exit code that shells use for a program that Ctrl-C ended."""
 
@@ -60,6 +63,7 @@ def main(argv: Sequence[str] | None = None) -> int:
 def build_parser(loaded: Collection[str] = ()) -> argparse.ArgumentParser:
     """Returns a parser that lists all commands. It has the arguments only of those in `loaded`, which it imports."""
     parser = argparse.ArgumentParser(prog="kfs", description="A complete Kubernetes in readable Python.")
+    parser.add_argument("--version", action="version", version=VERSIONS)
     commands = parser.add_subparsers(required=True, metavar="COMMAND")
     for name, (module_name, summary) in COMMANDS.items():
         command = commands.add_parser(name, help=summary)

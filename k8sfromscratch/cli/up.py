@@ -1,4 +1,7 @@
-"""The command `kfs up`: runs a cluster in this process until a signal ends it."""
+"""The command `kfs up`: runs a cluster in one process until a signal ends it.
+
+With a name, the cluster keeps its data in the user's state directory, and `kfs cluster` knows it (`cluster.processes`).
+"""
 
 import argparse
 import gc
@@ -8,18 +11,36 @@ import time
 from contextlib import ExitStack
 from ipaddress import ip_address
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from k8sfromscratch.cli import options
 
+if TYPE_CHECKING:
+    from k8sfromscratch.cli.cluster.processes import ProcessCluster
+
+DEFAULT_NAME = "default"
 STARTED = time.monotonic()
 """Approximate start time of the process."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument(
+    place = parser.add_mutually_exclusive_group()
+    place.add_argument("--name", help="keep the cluster under this name, for `kfs cluster list`, `stop` and `destroy`")
+    place.add_argument(
         "--data-dir",
         type=Path,
         help="directory for the cluster's data and kubeconfig (default: data in memory, deleted at the end)",
+    )
+    parser.add_argument(
+        "-d",
+        "--detach",
+        action="store_true",
+        help=f"return when the cluster is ready, and run it in the background (default name: {DEFAULT_NAME})",
+    )
+    parser.add_argument(
+        "--merge",
+        action="store_true",
+        help="add the context kfs-NAME to the first file in $KUBECONFIG or to ~/.kube/config, and select it",
     )
     parser.add_argument("--host", type=_address, default="127.0.0.1", help="address to serve on (default: %(default)s)")
     parser.add_argument(
@@ -58,13 +79,39 @@ def run(arguments: argparse.Namespace) -> int:
     if arguments.runtime == "native" and (arguments.host != "127.0.0.1" or arguments.nodes not in (None, 1)):
         print("kfs: --runtime=native has one node and its own address: remove --nodes and --host", file=sys.stderr)
         return 2
+    if arguments.name is None and not arguments.detach and not arguments.merge:
+        return _run_cluster(arguments)
+    if arguments.data_dir:
+        print("kfs: --detach and --merge need a named cluster: replace --data-dir with --name", file=sys.stderr)
+        return 2
+    return _run_named(arguments)
+
+
+def _run_named(arguments: argparse.Namespace) -> int:
+    from k8sfromscratch.cli.background import detach
+    from k8sfromscratch.cli.cluster.processes import ProcessCluster
+    from k8sfromscratch.provisioning.errors import LabError, SpecError
+
+    try:
+        named = ProcessCluster(DEFAULT_NAME if arguments.name is None else arguments.name)
+        with named.hold(arguments.runtime):
+            if arguments.detach:
+                detach(named.log)
+            named.write_pid()
+            arguments.data_dir = named.home
+            return _run_cluster(arguments, named)
+    except (LabError, OSError) as error:
+        print(f"kfs: {error}", file=sys.stderr)
+        return 2 if isinstance(error, SpecError) else 1
+
+
+def _run_cluster(arguments: argparse.Namespace, named: "ProcessCluster | None" = None) -> int:
     gc.disable()  # until the cluster is ready, because nearly all objects of the start remain
     import asyncio
 
     import uvloop
 
     from k8sfromscratch.component_base import logs
-    from k8sfromscratch.component_base.errors import StartError
     from k8sfromscratch.component_base.temporary_folder import temporary_folder
 
     logs.setup("WARNING")
@@ -72,19 +119,24 @@ def run(arguments: argparse.Namespace) -> int:
         folder = arguments.data_dir or stack.enter_context(temporary_folder())
         try:
             with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
-                runner.run(_serve(arguments, folder))
-        except OSError as error:
-            where = f": {error.filename}" if error.filename else ""
-            print(f"kfs: the cluster cannot start: {error.strerror or error}{where}", file=sys.stderr)
-            return 1
+                runner.run(_serve(arguments, folder, named))
         except Exception as error:
-            start_error, storage_error = find_error(error, StartError), find_storage_error(error)
-            if start_error is None and storage_error is None:
+            if (message := _describe_failure(error)) is None:
                 raise
-            message = start_error or f"the cluster's storage failed: {storage_error}"
             print(f"kfs: {message}", file=sys.stderr)
             return 1
     return 0
+
+
+def _describe_failure(error: Exception) -> str | None:
+    """Returns None for a bug. The errors of a cluster with a data directory are in exception groups."""
+    from k8sfromscratch.component_base.errors import StartError
+
+    if isinstance(found := find_error(error, OSError), OSError):
+        return f"the cluster cannot start: {found.strerror or found}{f': {found.filename}' if found.filename else ''}"
+    if found := find_error(error, StartError):
+        return str(found)
+    return f"the cluster's storage failed: {found}" if (found := find_storage_error(error)) else None
 
 
 def find_storage_error(error: Exception) -> Exception | None:
@@ -103,7 +155,7 @@ def find_error(error: Exception, *kinds: type[Exception]) -> Exception | None:
     return error if isinstance(error, kinds) else None
 
 
-async def _serve(arguments: argparse.Namespace, folder: Path) -> None:
+async def _serve(arguments: argparse.Namespace, folder: Path, named: "ProcessCluster | None") -> None:
     import asyncio
     import secrets
 
@@ -135,11 +187,13 @@ async def _serve(arguments: argparse.Namespace, folder: Path) -> None:
         containers=arguments.root if arguments.runtime == "native" else None,
         scheduler=scheduler,
         authentication_config=arguments.authentication_config,
+        context=named.context if named else previous.context if previous else "",
     )
     async with cluster(settings, Env(AdjustableClock())) as running:
         ready_s = time.monotonic() - STARTED
         if arguments.runtime == "simulated":
             write_node_count(folder, nodes)
+        advice = _register(named, arguments, nodes) if named else []
         if arguments.json:
             state = {
                 "server": running.server,
@@ -151,7 +205,11 @@ async def _serve(arguments: argparse.Namespace, folder: Path) -> None:
             print(json.dumps(state), flush=True)
         else:
             print(f"ready in {ready_s:.2f} s: {running.server}")
-            print(f"export KUBECONFIG={running.kubeconfig}", flush=True)
+            print(f"export KUBECONFIG={running.kubeconfig}", *advice, sep="\n", flush=True)
+        if arguments.detach:
+            from k8sfromscratch.cli.background import release_command
+
+            release_command()
         from k8sfromscratch.component_base import memory
 
         gc.freeze()  # so that `tune` does not search the objects of the start for cycles
@@ -161,6 +219,29 @@ async def _serve(arguments: argparse.Namespace, folder: Path) -> None:
         importing = asyncio.create_task(import_late_modules(), name="late imports")
         await stop.wait()
         importing.cancel()
+
+
+def _register(named: "ProcessCluster", arguments: argparse.Namespace, nodes: int) -> list[str]:
+    """Records the flags of a cluster that is ready, and updates the user's kubeconfig. Returns lines for the user.
+
+    The data directory already contains the token and the number of nodes.
+    """
+    from k8sfromscratch.cli.cluster import contexts
+    from k8sfromscratch.provisioning.errors import LabError
+
+    files = ("root", "scheduler_config", "authentication_config")
+    values = {name: getattr(arguments, name) for name in ("runtime", "host", "port")}
+    values |= {name: Path(getattr(arguments, name)).absolute() for name in files if getattr(arguments, name)}
+    flags = [f"--{name.replace('_', '-')}={value}" for name, value in values.items()]
+    named.write_record(arguments.runtime, nodes, flags)
+    line = f"Or add it to your kubeconfig: kfs cluster kubeconfig --name {named.name} --merge"
+    try:
+        contexts.refresh_contexts(named)
+        if arguments.merge:
+            line = f"The current context of {contexts.merge_context(named)} is {named.context}."
+    except (LabError, OSError) as error:
+        print(f"kfs: the cluster runs, but your kubeconfig is unchanged: {error}", file=sys.stderr)
+    return [line, *([f"To end it: kfs cluster stop --name {named.name}"] if arguments.detach else [])]
 
 
 def _address(text: str) -> str:

@@ -2,7 +2,7 @@
 
 import argparse
 
-from k8sfromscratch import KUBERNETES_VERSION, __version__
+from k8sfromscratch.cli.main import VERSIONS
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -10,5 +10,5 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(arguments: argparse.Namespace) -> int:
-    print(f"kfs {__version__}, Kubernetes {KUBERNETES_VERSION}")
+    print(VERSIONS)
     return 0

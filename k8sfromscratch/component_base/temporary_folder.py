@@ -50,14 +50,15 @@ def _delete_if_left(lock: Path) -> None:
     """
     folder = lock.parent
     status = folder.lstat()
-    if status.st_uid != os.geteuid() or folder.is_symlink() or _has_mounts(folder):
+    if status.st_uid != os.geteuid() or folder.is_symlink() or has_mounts(folder):
         return
     with lock.open() as file:
         fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)  # raises BlockingIOError while the process runs
         shutil.rmtree(folder)
 
 
-def _has_mounts(folder: Path) -> bool:
+def has_mounts(folder: Path) -> bool:
+    """Returns whether a file system is mounted in the folder, whose files would be deleted with the folder."""
     path = folder.resolve()
     try:
         return any(Path(mount.point).is_relative_to(path) for mount in read_mounts())

@@ -55,7 +55,8 @@ class Settings:
     simulated ones. `scheduler` contains profiles if the default one is not enough.
 
     With port 0, the cluster uses the port of the previous start with the same data, or a free one. The file
-    `authentication_config` names the OIDC issuers of users.
+    `authentication_config` names the OIDC issuers of users. `context` is the name in the kubeconfig; by default, each
+    cluster has another one.
     """
 
     data_dir: Path
@@ -67,6 +68,7 @@ class Settings:
     containers: Path | None = None
     scheduler: "SchedulerOptions | None" = None
     authentication_config: str = ""
+    context: str = ""
 
 
 @asynccontextmanager
@@ -127,7 +129,7 @@ async def _cluster(settings: Settings, env: Env) -> AsyncIterator[Running]:
         api_port.handler = ControlApi(running, settings.token, injector.disturbing(handle)).handle
         kubelet_port.handler = handle
         try:
-            content = kubeconfig_text(address, keys.ca, settings.token).encode()
+            content = kubeconfig_text(address, keys.ca, settings.token, settings.context).encode()
             pki.write(kubeconfig, content, pki.KEY_MODE, durable=settings.durable)
             await apiserver.start()
             async with asyncio.TaskGroup() as tasks:
@@ -181,7 +183,10 @@ async def _workers(
             node = run_native_node(handler, env, keys, settings.data_dir, settings.containers)
             tasks.create_task(node, name="node")
         elif settings.nodes:
+            from k8sfromscratch.embedded.ingress import run_ingress_on_demand
+
             await create_system_workloads(direct_client(handler, "kfs"))
+            tasks.create_task(run_ingress_on_demand(direct_client(handler, "ingress"), env), name="ingress")
 
 
 @asynccontextmanager

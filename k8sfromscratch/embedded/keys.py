@@ -1,6 +1,7 @@
 """Certificates, keys and the kubeconfig of an embedded cluster."""
 
 import base64
+import hashlib
 import json
 import logging
 from datetime import UTC, datetime, timedelta
@@ -16,7 +17,6 @@ from k8sfromscratch.component_base.tls.contexts import TlsFiles
 
 log = logging.getLogger(__name__)
 
-CLUSTER_NAME = "kfs"
 KUBECONFIG = "admin.kubeconfig"
 """The name of the administrator's kubeconfig in the cluster's directory."""
 SERVICE_RANGE_FIRST = "10.96.0.1"
@@ -29,14 +29,14 @@ clusters:
     server: {server}
     certificate-authority-data: {ca}
 users:
-- name: admin
+- name: {name}
   user:
     token: {token}
 contexts:
 - name: {name}
   context:
     cluster: {name}
-    user: admin
+    user: {name}
 current-context: {name}
 """
 
@@ -109,8 +109,13 @@ def read_previous_access(data_dir: Path) -> Access | None:
         return None
 
 
-def kubeconfig_text(server: str, ca: bytes, token: str) -> str:
-    """Returns a kubeconfig as YAML. JSON texts are valid YAML, so this needs no YAML library, which takes 20 ms."""
+def kubeconfig_text(server: str, ca: bytes, token: str, context: str) -> str:
+    """Returns a kubeconfig as YAML. JSON texts are valid YAML, so this needs no YAML library, which takes 20 ms.
+
+    The context, its cluster and its user have the name `context`, or one that is derived from the CA. kubectl would
+    silently use only the first of two entries with the same name in the files of $KUBECONFIG.
+    """
+    name = context or f"kfs-{hashlib.sha256(ca).hexdigest()[:6]}"
     return _KUBECONFIG.format(
-        name=CLUSTER_NAME, server=server, ca=base64.b64encode(ca).decode(), token=json.dumps(token)
+        name=json.dumps(name), server=server, ca=base64.b64encode(ca).decode(), token=json.dumps(token)
     )

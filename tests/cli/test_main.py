@@ -8,6 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from k8sfromscratch import KUBERNETES_VERSION, __version__
 from k8sfromscratch.cli.main import COMMANDS, main
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -26,6 +27,13 @@ def test_a_module_and_a_line_add_a_command(monkeypatch: pytest.MonkeyPatch, caps
     with pytest.raises(SystemExit, match="0"):
         main(["--help"])
     assert "print a greeting" in capsys.readouterr().out
+
+
+def test_the_flag_prints_the_same_versions_as_the_command(capsys: pytest.CaptureFixture[str]) -> None:
+    with pytest.raises(SystemExit, match="0"):
+        main(["--version"])
+    assert main(["version"]) == 0
+    assert capsys.readouterr().out == f"kfs {__version__}, Kubernetes {KUBERNETES_VERSION}\n" * 2
 
 
 @pytest.mark.parametrize("name", COMMANDS)

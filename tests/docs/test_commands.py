@@ -10,6 +10,7 @@ import pytest
 from tests.docs.pages import Reader, blocks_of, follow, missing_line
 
 ROOT = Path(__file__).resolve().parents[2]
+USER_FILES = ("KUBECONFIG", "KFS_STATE_DIR", "XDG_STATE_HOME")
 PAGES = sorted(
     [
         *ROOT.glob("*.md"),
@@ -63,7 +64,9 @@ def test_commands_of(page: Path, tmp_path: Path, needs: Callable[..., None]) -> 
         needs("etcdctl")
     if "kfs run" in page.read_text():
         needs("busybox", "unshare", root=True)
-    follow(page, Reader(ROOT, {**os.environ, "HOME": str(tmp_path)}, enter=hide_images(page, tmp_path)))
+    # Pages change the reader's kubeconfig and state directory.
+    kept = {name: value for name, value in os.environ.items() if name not in USER_FILES}
+    follow(page, Reader(ROOT, {**kept, "HOME": str(tmp_path)}, enter=hide_images(page, tmp_path)))
 
 
 def hide_images(page: Path, directory: Path) -> tuple[str, ...]:

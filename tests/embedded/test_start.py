@@ -28,7 +28,7 @@ START = """
 import json, sys, types
 from k8sfromscratch.cli import main, up
 
-async def serve(arguments, folder):
+async def serve(arguments, folder, named):
     from k8sfromscratch.embedded.cluster import Settings, cluster
     from k8sfromscratch.component_base.clock import Env
 

@@ -9,10 +9,16 @@ import argparse
 import json
 import sys
 from importlib import import_module
-from importlib.util import find_spec
 from pathlib import Path
 
-from k8sfromscratch.cli.cluster.selection import FAILED, INTERRUPTED, INVALID, reword
+from k8sfromscratch.cli.cluster.selection import (
+    FAILED,
+    INTERRUPTED,
+    INVALID,
+    refuse_process,
+    require_provisioner,
+    reword,
+)
 from k8sfromscratch.component_base.interrupts import raise_on_signals
 from k8sfromscratch.lab.providers.table import PROVIDERS
 from k8sfromscratch.provisioning.errors import LabError, SpecError, describe_os_error
@@ -23,9 +29,9 @@ SUBCOMMANDS = {
     "apply": ("apply", "create the cluster, or change it so that it matches the file"),
     "rollback": ("rollback", "return to the version before the last upgrade"),
     "destroy": ("destroy", "remove the cluster with all its data; own machines remain, without our software"),
-    "list": ("listing", "list the clusters of this user"),
-    "stop": ("stop", "shut the machines of a lab down; their disks remain"),
-    "start": ("start", "start the machines of a lab, and wait until the cluster is ready"),
+    "list": ("listing", "list the clusters of this user, also those of `kfs up --name`"),
+    "stop": ("stop", "shut the machines of a lab down, or end the process of `kfs up`; the data remains"),
+    "start": ("start", "start a stopped cluster, and wait until it is ready"),
     "snapshot": ("snapshot", "save the machines of a lab, restore them, or export them to a file"),
     "ssh": ("ssh", "open a shell on a machine, or run a command there"),
     "kubeconfig": ("kubeconfig", "print the administrator's kubeconfig, or add its context to yours"),
@@ -39,6 +45,8 @@ SUBCOMMANDS = {
     "schema": ("schema", "print the JSON schema of the cluster file"),
 }
 """For each subcommand, its module in this package and its line in `--help` and in the generated reference."""
+FOR_PROCESSES = ("list", "stop", "start", "destroy", "kubeconfig", "kubectl")
+"""These subcommands also work with the clusters of `kfs up --name`, for which they do not need the provisioner."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -48,14 +56,15 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         module = import_module(f"{__package__}.{module_name}")
         subcommand = subcommands.add_parser(name, help=summary, description=f"{summary[0].upper()}{summary[1:]}.")
         module.add_arguments(subcommand)
-        subcommand.set_defaults(run_subcommand=module.run)
+        subcommand.set_defaults(run_subcommand=module.run, needs_machines=name not in FOR_PROCESSES)
 
 
 def run(arguments: argparse.Namespace) -> int:
     raise_on_signals()
     try:
-        if find_spec("pyinfra") is None:
-            raise ModuleNotFoundError(name="pyinfra")
+        if arguments.needs_machines:
+            refuse_process(getattr(arguments, "name", None))
+            require_provisioner()
         status: int = arguments.run_subcommand(arguments)
         return status
     except LabError as error:

@@ -12,18 +12,14 @@ from typing import Any
 import yaml
 
 from k8sfromscratch.api.encoding import yaml_limits
-from k8sfromscratch.cli.cluster.selection import ManagedCluster
+from k8sfromscratch.cli.cluster.selection import AnyCluster
 from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.provisioning.permissions import ensure_private_directory, write_private
 
 LISTS = ("clusters", "users", "contexts")
 
 
-def get_context_name(cluster: ManagedCluster) -> str:
-    return f"kfs-{cluster.name}"
-
-
-def list_user_files(cluster: ManagedCluster) -> list[Path]:
+def list_user_files(cluster: AnyCluster) -> list[Path]:
     """Returns the files in $KUBECONFIG without the cluster's own, or ~/.kube/config."""
     named = [Path(name).resolve() for name in os.environ.get("KUBECONFIG", "").split(os.pathsep) if name]
     return [file for file in named if file != cluster.kubeconfig.resolve()] or [
@@ -31,15 +27,15 @@ def list_user_files(cluster: ManagedCluster) -> list[Path]:
     ]
 
 
-def list_merged_files(cluster: ManagedCluster) -> list[Path]:
+def list_merged_files(cluster: AnyCluster) -> list[Path]:
     record = cluster.home / "merged"
     return [Path(line) for line in record.read_text().splitlines()] if record.exists() else []
 
 
-def merge_context(cluster: ManagedCluster) -> Path:
+def merge_context(cluster: AnyCluster) -> Path:
     """Adds the context to the user's first kubeconfig and makes it the current one. Returns the file."""
     cluster.require_kubeconfig()
-    file, name = list_user_files(cluster)[0], get_context_name(cluster)
+    file, name = list_user_files(cluster)[0], cluster.context
     config = _replace_entries(_read(file), name, _build_entries(cluster)) | {"current-context": name}
     ensure_private_directory(cluster.home)
     write_private(cluster.home / "merged", "".join(f"{each}\n" for each in {*list_merged_files(cluster), file}))
@@ -48,21 +44,21 @@ def merge_context(cluster: ManagedCluster) -> Path:
     return file
 
 
-def refresh_contexts(cluster: ManagedCluster) -> None:
+def refresh_contexts(cluster: AnyCluster) -> None:
     """Copies renewed credentials to the files that still have the context."""
-    name = get_context_name(cluster)
+    name = cluster.context
     for file in list_merged_files(cluster) if cluster.kubeconfig.exists() else ():
         config = _read(file)
         if _has_entry(config, name) and (wanted := _replace_entries(config, name, _build_entries(cluster))) != config:
             write_private(file, yaml.safe_dump(wanted))
 
 
-def find_files_with_context(cluster: ManagedCluster) -> list[Path]:
+def find_files_with_context(cluster: AnyCluster) -> list[Path]:
     """A file that cannot be read counts only if the context was added to it."""
     merged, found = list_merged_files(cluster), []
     for file in dict.fromkeys((*merged, *list_user_files(cluster))):
         try:
-            if _has_entry(_read(file), get_context_name(cluster)):
+            if _has_entry(_read(file), cluster.context):
                 found.append(file)
         except (LabError, OSError):
             if file in merged:
@@ -70,16 +66,16 @@ def find_files_with_context(cluster: ManagedCluster) -> list[Path]:
     return found
 
 
-def remove_context(cluster: ManagedCluster, file: Path) -> None:
-    config = _replace_entries(_read(file), get_context_name(cluster), {})
-    if config.get("current-context") == get_context_name(cluster):
+def remove_context(cluster: AnyCluster, file: Path) -> None:
+    config = _replace_entries(_read(file), cluster.context, {})
+    if config.get("current-context") == cluster.context:
         config["current-context"] = ""
     write_private(file, yaml.safe_dump(config))
 
 
-def _build_entries(cluster: ManagedCluster) -> dict[str, Any]:
+def _build_entries(cluster: AnyCluster) -> dict[str, Any]:
     """Returns an entry for each list. The first entries of the administrator's kubeconfig are the current ones."""
-    admin, name = _read(cluster.kubeconfig), get_context_name(cluster)
+    admin, name = _read(cluster.kubeconfig), cluster.context
     return {
         "clusters": admin["clusters"][0] | {"name": name},
         "users": admin["users"][0] | {"name": name},

@@ -3,6 +3,7 @@
 import argparse
 
 from k8sfromscratch.cli.cluster import selection
+from k8sfromscratch.cli.cluster.processes import ProcessCluster
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -17,21 +18,23 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(arguments: argparse.Namespace) -> int:
-    cluster = selection.select(arguments, as_applied=True)
+    cluster = selection.select_any(arguments)
     from k8sfromscratch.cli.cluster import contexts
 
     kubeconfigs = contexts.find_files_with_context(cluster)
-    machines = ", ".join(cluster.machine_names)
-    question = f"Destroy the cluster {cluster.name} on {machines}, with its keys, objects and volumes?"
-    if selection.confirm(question, arguments):
-        status = cluster.destroy(skips_unreachable=arguments.skip_unreachable)
-    else:
+    place = "" if isinstance(cluster, ProcessCluster) else f" on {', '.join(cluster.machine_names)}"
+    question = f"Destroy the cluster {cluster.name}{place}, with its keys, objects and volumes?"
+    status, details = 0, {}
+    if not selection.confirm(question, arguments):
         status = selection.NOT_CONFIRMED
+    elif isinstance(cluster, ProcessCluster):
+        cluster.destroy()
+    elif (status := cluster.destroy(skips_unreachable=arguments.skip_unreachable)) == selection.FAILED:
+        details = cluster.describe_outcome()
     if status == 0:
         for file in kubeconfigs:
             contexts.remove_context(cluster, file)
     if arguments.json:
-        details = cluster.describe_outcome() if status == selection.FAILED else {}
         selection.print_json(details | {"name": cluster.name, "succeeded": status == 0})
     elif status != selection.FAILED:
         print(f"The cluster {cluster.name} is destroyed." if status == 0 else "Nothing was changed.")

@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from k8sfromscratch.cli.cluster import selection
+from k8sfromscratch.cli.cluster import processes, selection
 from k8sfromscratch.cli.cluster.schema import build_schema
 from k8sfromscratch.provisioning.errors import LabError, SpecError
 
@@ -49,7 +49,7 @@ def run(arguments: argparse.Namespace) -> int:
     file: Path = arguments.file
     if file.exists() and not arguments.force:
         raise LabError(f"{file} exists: change it, name another file with -f, or replace it with --force")
-    taken = sources.list_names()
+    taken = [*sources.list_names(), *processes.list_names()]
     candidates = (f"kfs{number if number > 1 else ''}" for number in itertools.count(1))
     is_own = arguments.provider == OWN_PROVIDER or not (arguments.provider or (arguments.masters or "1").isdecimal())
     values = {

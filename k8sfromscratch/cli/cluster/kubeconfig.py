@@ -18,14 +18,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(arguments: argparse.Namespace) -> int:
-    cluster = selection.select(arguments, as_applied=True)
+    cluster = selection.select_any(arguments)
     from k8sfromscratch.api.encoding import yaml_limits
     from k8sfromscratch.cli.cluster import contexts
 
     file = cluster.require_kubeconfig()
     contexts.refresh_contexts(cluster)
     if arguments.merge:
-        merged, context = contexts.merge_context(cluster), contexts.get_context_name(cluster)
+        merged, context = contexts.merge_context(cluster), cluster.context
         result, text = {"kubeconfig": str(merged), "context": context}, f"The current context of {merged} is {context}."
     elif arguments.path:
         result, text = {"kubeconfig": str(file)}, str(file)

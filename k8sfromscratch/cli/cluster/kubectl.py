@@ -13,7 +13,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(arguments: argparse.Namespace) -> int:
     variables = dict(os.environ)
-    kubeconfig = selection.select(arguments, as_applied=True).require_kubeconfig()
+    kubeconfig = selection.select_any(arguments).require_kubeconfig()
     from k8sfromscratch.provisioning import kubectl
 
     words = [str(kubectl.ensure()), *selection.drop_separator(arguments.words)]

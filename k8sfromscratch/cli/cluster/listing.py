@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-from k8sfromscratch.cli.cluster import selection
+from k8sfromscratch.cli.cluster import processes, selection
 from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.provisioning.paths import CLUSTERS_DIR
 
@@ -24,10 +24,11 @@ def run(arguments: argparse.Namespace) -> int:
 
     with ThreadPoolExecutor() as pool:
         clusters = list(pool.map(_describe, sources.list_names()))
+    clusters = sorted([*clusters, *map(_describe_process, processes.list_names())], key=lambda each: each["name"])
     if arguments.json:
         selection.print_json(clusters)
     elif not clusters:
-        print("There are no clusters. `kfs cluster init` and `kfs cluster apply` create one.")
+        print("There are no clusters. `kfs up --detach` creates one, and so do `kfs cluster init` and `apply`.")
     else:
         rows = [[column.upper() for column in COLUMNS], *([str(each[name]) for name in COLUMNS] for each in clusters)]
         widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
@@ -61,7 +62,28 @@ def _describe(name: str) -> dict[str, Any]:
             "kubeconfig": str(kubeconfigs[0]) if kubeconfigs else None,
         }
     except (LabError, ValueError) as error:
-        return dict.fromkeys(COLUMNS, "") | {"name": name, "status": "damaged", "file": str(error).splitlines()[0]}
+        return _describe_damage(name, error)
+
+
+def _describe_process(name: str) -> dict[str, Any]:
+    try:
+        cluster = processes.ProcessCluster(name)
+        record = cluster.read_record()
+    except LabError as error:
+        return _describe_damage(name, error)
+    return {
+        "name": name,
+        "provider": record.get("runtime", ""),
+        "masters": 0,
+        "workers": record.get("nodes", 0),
+        "status": "running" if cluster.is_running() else "stopped",
+        "file": "",
+        "kubeconfig": str(cluster.kubeconfig) if cluster.kubeconfig.exists() else None,
+    }
+
+
+def _describe_damage(name: str, error: Exception) -> dict[str, Any]:
+    return dict.fromkeys(COLUMNS, "") | {"name": name, "status": "damaged", "file": str(error).splitlines()[0]}
 
 
 def _probe(kubeconfig: Path) -> str:

@@ -3,6 +3,7 @@
     -f FILE, or ./cluster.yaml ─┐
                                 ├─► ManagedCluster: `labs.LabCluster` or `own.OwnCluster`
     --name NAME ─► its copy ────┘
+                └► `processes.ProcessCluster`, for some subcommands
 
 Each cluster has a folder in the state directory, its *home*. It contains a copy of the last applied file, the logs, and
 usually the keys. A process selects only one cluster, because `select` sets environment variables for the lab's modules
@@ -19,9 +20,11 @@ import sys
 from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from k8sfromscratch.cli.cluster.processes import ProcessCluster, find_process
 from k8sfromscratch.provisioning.errors import LabError, SpecError
 from k8sfromscratch.provisioning.paths import CLUSTERS_DIR
 
@@ -66,6 +69,11 @@ class ManagedCluster(ABC):
     def __init__(self, source: "ClusterFile", name: str) -> None:
         self.source, self.name = source, name
         self.home = CLUSTERS_DIR / name
+
+    @property
+    def context(self) -> str:
+        """The name of the cluster in the user's kubeconfig."""
+        return f"kfs-{self.name}"
 
     @property
     def file(self) -> Path:
@@ -208,6 +216,9 @@ class ManagedCluster(ABC):
         }
 
 
+AnyCluster = ManagedCluster | ProcessCluster
+
+
 def add_cluster_arguments(parser: argparse.ArgumentParser) -> None:
     group = parser.add_mutually_exclusive_group()
     file = group.add_argument("-f", "--file", type=Path, help=f"the cluster file (default: {FILE_NAME})")
@@ -265,6 +276,19 @@ def confirm(question: str, arguments: argparse.Namespace) -> bool:
     return sys.stdin.readline().strip().lower() in ("y", "yes")
 
 
+def select_any(arguments: argparse.Namespace) -> AnyCluster:
+    """Returns the cluster of `kfs up` with this name, or the cluster on machines as it exists."""
+    return find_process(arguments.name) or select(arguments, as_applied=True)
+
+
+def select_process(arguments: argparse.Namespace) -> ProcessCluster | None:
+    """Returns the cluster of `kfs up` with this name, or None. Raises SpecError if the user has also named its nodes."""
+    process = find_process(arguments.name)
+    if process and arguments.nodes:
+        raise SpecError(f"the cluster {process.name} is one process, so its nodes only run together: name no node")
+    return process
+
+
 def select(arguments: argparse.Namespace, *, as_applied: bool = False) -> ManagedCluster:
     """Returns the cluster of `-f` or `--name`. Raises SpecError if the file is missing or invalid.
 
@@ -275,6 +299,7 @@ def select(arguments: argparse.Namespace, *, as_applied: bool = False) -> Manage
     source = sources.find_by_name(arguments.name) if arguments.name else sources.read(arguments.file)
     name = sources.read_name(source)
     point_to(name)
+    require_provisioner()
     if as_applied:
         source = sources.build_applied(source, name)
     else:
@@ -290,9 +315,25 @@ def select(arguments: argparse.Namespace, *, as_applied: bool = False) -> Manage
 
 def point_to(name: str) -> None:
     """Makes the lab's modules use the home of this cluster. Call it before `lab.record` is imported."""
+    refuse_process(name)
     for variable in [variable for variable in os.environ if variable.startswith("LAB_")]:
         del os.environ[variable]
     os.environ["KFS_LAB_DIR"] = str(CLUSTERS_DIR / name)
+
+
+def refuse_process(name: str | None) -> None:
+    """Raises SpecError if a cluster of `kfs up` has this name."""
+    if find_process(name):
+        raise SpecError(
+            f"the cluster {name} is a process of `kfs up`, and has no machines: use list, stop, start, destroy, kubeconfig"
+            f" or kubectl with --name {name}, or choose another name"
+        )
+
+
+def require_provisioner() -> None:
+    """Raises ModuleNotFoundError without the extra `lab`."""
+    if find_spec("pyinfra") is None:
+        raise ModuleNotFoundError(name="pyinfra")
 
 
 def drop_separator(words: list[str]) -> list[str]:

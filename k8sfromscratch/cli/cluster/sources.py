@@ -10,6 +10,7 @@ from typing import Any
 
 from pydantic import ValidationError
 
+from k8sfromscratch.cli.cluster import processes
 from k8sfromscratch.cli.cluster.selection import FILE_NAME
 from k8sfromscratch.lab.providers.table import DEFAULT_PROVIDER, PROVIDERS
 from k8sfromscratch.lab.spec import ClusterSpec
@@ -21,13 +22,14 @@ from k8sfromscratch.provisioning.settings import ClusterSettings
 
 
 def list_names() -> list[str]:
-    """Returns the clusters in the state directory."""
+    """Returns the clusters on machines in the state directory."""
     return sorted(file.parent.name for file in CLUSTERS_DIR.glob(f"*/{FILE_NAME}"))
 
 
 def read(file: Path | None) -> ClusterFile:
     if file is None and not Path(FILE_NAME).exists():
-        others = f", or choose a cluster with --name: {', '.join(names)}" if (names := list_names()) else ""
+        names = sorted([*list_names(), *processes.list_names()])
+        others = f", or choose a cluster with --name: {', '.join(names)}" if names else ""
         raise SpecError(f"there is no {FILE_NAME} here: write one with `kfs cluster init`, name one with -f{others}")
     return ClusterFile.read(file or Path(FILE_NAME))
 

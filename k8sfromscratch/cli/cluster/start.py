@@ -1,4 +1,7 @@
-"""`kfs cluster start`: starts the machines of a lab. If all run, it waits for the checks that end a deployment."""
+"""`kfs cluster start`: starts the machines of a lab. If all run, it waits for the checks that end a deployment.
+
+A cluster of `kfs up` starts in the background.
+"""
 
 import argparse
 from concurrent.futures import ThreadPoolExecutor
@@ -15,6 +18,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(arguments: argparse.Namespace) -> int:
+    if process := selection.select_process(arguments):
+        process.start()
+        if arguments.json:
+            selection.print_json({"name": process.name, "succeeded": True})
+        else:
+            print(f"The cluster {process.name} is running.\nexport KUBECONFIG={process.kubeconfig}")
+        return 0
     cluster = selection.select(arguments, as_applied=True)
     from k8sfromscratch.cli.cluster.labs import find_machines
     from k8sfromscratch.lab.deployment.run import build_call

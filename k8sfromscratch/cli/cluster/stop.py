@@ -1,4 +1,4 @@
-"""`kfs cluster stop`: shuts the machines of a lab down."""
+"""`kfs cluster stop`: shuts the machines of a lab down, or ends the process of `kfs up`."""
 
 import argparse
 from concurrent.futures import ThreadPoolExecutor
@@ -13,6 +13,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(arguments: argparse.Namespace) -> int:
+    if process := selection.select_process(arguments):
+        process.stop()
+        if arguments.json:
+            selection.print_json({"name": process.name, "succeeded": True})
+        else:
+            print(f"The cluster {process.name} is stopped. `kfs cluster start --name {process.name}` starts it again.")
+        return 0
     cluster = selection.select(arguments, as_applied=True)
     from k8sfromscratch.cli.cluster.labs import find_machines
     from k8sfromscratch.lab.lifecycle import lock_lab

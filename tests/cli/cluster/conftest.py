@@ -18,8 +18,11 @@ class User:
         self.environment = kept | {"HOME": str(home)}
 
     def kfs(self, *words: str, status: int = 0, **options: object) -> subprocess.CompletedProcess[str]:
+        return self.run("cluster", *words, status=status, **options)
+
+    def run(self, *words: str, status: int = 0, **options: object) -> subprocess.CompletedProcess[str]:
         done = subprocess.run(
-            [sys.executable, "-m", "k8sfromscratch.cli", "cluster", *words],
+            [sys.executable, "-m", "k8sfromscratch.cli", *words],
             **{"cwd": self.home, "stdin": subprocess.DEVNULL, **options},
             env=self.environment,
             capture_output=True,
