@@ -75,7 +75,7 @@ def test_a_user_creates_and_scales_a_deployment(page: Page, cluster: BlockingClu
     expect(page.get_by_text("Deployment web has all of its 2 pods, and they are ready.")).to_be_visible()
 
     page.get_by_role("button", name="Scale").click()
-    page.get_by_label("Replicas").fill("3")
+    page.get_by_role("dialog").get_by_label("Replicas").fill("3")
     page.get_by_role("dialog").get_by_role("button", name="Scale").click()
     expect(page.get_by_text("Running", exact=True)).to_have_count(3)
     assert cluster.get("deployment/web")["spec"]["replicas"] == 3
