@@ -22,7 +22,7 @@ export function describeLoss(pod: KubeObject): string {
 }
 
 /**
- * Cordons the node, evicts its pods, and returns when they have ended or `signal` aborts. Throws ApiError and Error.
+ * Cordons the node, evicts its pods, and returns when they have ended. Throws ApiError, and Error also if `signal` aborts.
  * @param acceptsLoss whether the user accepts what `describeLoss` returns.
  * @param report receives a line for each remaining pod.
  */
@@ -34,7 +34,8 @@ export async function drain(node: string, acceptsLoss: boolean, signal: AbortSig
   if (lost && !acceptsLoss) throw new Error(`The node is cordoned, but ${lost.metadata.name} stays: ${describeLoss(lost)}.`);
   // A replacement that tolerates the cordon can get the same node. Evicting it too would never end.
   const uids = new Set(pods.map((pod) => pod.metadata.uid));
-  while (pods.length && !signal.aborted) {
+  while (pods.length) {
+    signal.throwIfAborted();
     report(await Promise.all(pods.map(async (pod) => `${pod.metadata.name}: ${await evict(pod)}`)));
     await new Promise((resume) => setTimeout(resume, PAUSE_MS));
     pods = (await list()).filter((pod) => uids.has(pod.metadata.uid));

@@ -28,7 +28,6 @@ const OF_KIND: Record<string, (object: KubeObject) => Fact[]> = {
   "v1 Node": ({ spec, status }) => [
     ...(status?.addresses ?? []).map(({ type, address }: Record<string, string>) => [type, address]),
     ["Pod range", showWords(spec?.podCIDRs)],
-    ["Taints", showWords(spec?.taints?.map(({ key, value, effect }: Record<string, string>) => `${key}${value ? `=${value}` : ""}:${effect}`))],
     ["System", status?.nodeInfo?.osImage],
     ["Kernel", status?.nodeInfo?.kernelVersion],
     ["Architecture", status?.nodeInfo?.architecture],
@@ -61,16 +60,17 @@ export function ObjectFacts({ object }: { object: KubeObject }) {
     ...owners,
   ];
   const labels = Object.entries(metadata.labels ?? {}).map(([key, value]) => `${key}=${value}`);
+  const taints: Record<string, string>[] = (`${apiVersion} ${kind}` === "v1 Node" && object.spec?.taints) || [];
+  const lists = {
+    Taints: taints.map(({ key, value, effect }) => `${key}${value ? `=${value}` : ""}:${effect}`),
+    Labels: labels,
+  };
   return (
     <>
       <Panel title="Facts">
         <Facts facts={facts} />
       </Panel>
-      {labels.length > 0 && (
-        <Panel title="Labels">
-          <Words words={labels} />
-        </Panel>
-      )}
+      {Object.entries(lists).map(([title, words]) => words.length > 0 && <Panel title={title}>{showWords(words)}</Panel>)}
     </>
   );
 }

@@ -12,6 +12,8 @@ export const MEASURES: [Measure, string][] = [
 /** The size of a chart in its own coordinates. The browser stretches it. */
 const SIZE = 100;
 const SPAN_MS_MIN = 60_000;
+/** A bound that is more times above the highest value would flatten the line, so the chart leaves it out. */
+const BOUND_FACTOR_MAX = 5;
 
 interface Props {
   measured: Measured;
@@ -65,7 +67,8 @@ function Chart({ measure, points, bound }: { measure: Measure; points: [number, 
   const endMs = Math.max(...times);
   const spanMs = Math.max(SPAN_MS_MIN, endMs - Math.min(...times));
   const peak = Math.max(...points.map(([, value]) => value));
-  const top = Math.max(peak, bound) * 1.1 || 1;
+  const hasBound = bound > 0 && bound <= peak * BOUND_FACTOR_MAX;
+  const top = Math.max(peak, hasBound ? bound : 0) * 1.1 || 1;
   const x = (atMs: number) => SIZE - ((endMs - atMs) / spanMs) * SIZE;
   const y = (value: number) => SIZE - (value / top) * SIZE;
   const line = points.map(([atMs, value]) => `${x(atMs)},${y(value)}`);
@@ -73,7 +76,7 @@ function Chart({ measure, points, bound }: { measure: Measure; points: [number, 
   return (
     <figure class="chart">
       <svg viewBox={`0 0 ${SIZE} ${SIZE}`} preserveAspectRatio="none" role="img" aria-label={`${points.length} measurements, ${highest}`}>
-        {bound > 0 && <path class="bound" d={`M0,${y(bound)} H${SIZE}`} />}
+        {hasBound && <path class="bound" d={`M0,${y(bound)} H${SIZE}`} />}
         <path class="area" d={`M${x(Math.min(...times))},${SIZE} ${line.join(" ")} V${SIZE}`} />
         <path class="line" d={`M${line.join(" ")}`} />
         <path class="dot" d={`M${line.at(-1)} h0`} />
