@@ -167,7 +167,7 @@ INTERRUPTED_AT_THE_START = """
 import asyncio, os, signal
 from k8sfromscratch.cli import main, up
 
-async def interrupt_while_loading(arguments, folder):
+async def interrupt_while_loading(arguments, folder, named):
     os.kill(os.getpid(), signal.SIGINT)
     await asyncio.sleep(60)
 

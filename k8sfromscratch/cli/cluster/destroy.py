@@ -24,7 +24,8 @@ def run(arguments: argparse.Namespace) -> int:
     kubeconfigs = contexts.find_files_with_context(cluster)
     place = "" if isinstance(cluster, ProcessCluster) else f" on {', '.join(cluster.machine_names)}"
     question = f"Destroy the cluster {cluster.name}{place}, with its keys, objects and volumes?"
-    status, details = 0, {}
+    status = 0
+    details: dict[str, object] = {}
     if not selection.confirm(question, arguments):
         status = selection.NOT_CONFIRMED
     elif isinstance(cluster, ProcessCluster):
