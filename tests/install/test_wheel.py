@@ -36,10 +36,11 @@ def run(*command: str | Path, folder: Path, **environment: str) -> str:
 def test_a_released_wheel_works_without_the_repository(tmp_path: Path) -> None:
     copy, machine, suite = tmp_path / "copy", tmp_path / "machine", tmp_path / "suite"
     run("git", "clone", "--quiet", "--no-tags", ROOT, copy, folder=tmp_path)
-    # The build must get Node.js by itself. This one does not run.
-    (tmp_path / "node").symlink_to("/bin/false")
-    path = f"{tmp_path}{os.pathsep}{os.environ['PATH']}"
-    printed = run(sys.executable, "tools/release.py", folder=copy, PYTHONPATH="", PATH=path, **IDENTITY)
+    # The build creates the console's page. tests/newcomers also lets it download Node.js and the packages of npm.
+    assert (ROOT / "console/node_modules/.package-lock.json").exists(), "run `make console` first"
+    (copy / "console/node_modules").symlink_to(ROOT / "console/node_modules")
+    os.utime(copy / "console/package-lock.json", (0, 0))  # older than the packages, which therefore stay
+    printed = run(sys.executable, "tools/release.py", folder=copy, PYTHONPATH="", **IDENTITY)
     assert f"v{__version__} is ready" in printed
     assert "Kubernetes v1." in run("git", "tag", "--list", "--format=%(contents)", f"v{__version__}", folder=copy)
 

@@ -42,6 +42,7 @@ def test_readme_leads_to_running_pods(machine: Path) -> None:
     (machine / "opt/kubectl").mkdir()
     shutil.copy(kubectl.ensure(), machine / "opt/kubectl/kubectl")
     follow(ROOT / "README.md", clone(machine, "readme", f"/opt/kubectl:{PATH}"))
+    assert (machine / "root/readme/k8sfromscratch/cli/console/assets/index.html").exists(), "the machine has no Node.js"
 
 
 def test_tutorial_leads_to_a_green_operator_test(machine: Path) -> None:
