@@ -20,7 +20,7 @@ from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.components.proxy.app import Proxy
 from k8sfromscratch.components.proxy.config import ProxyFlags
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK, UserInfo
-from k8sfromscratch.core.network.load_balancers.addresses import ANNOTATION
+from k8sfromscratch.core.network.load_balancers.addresses import ASSIGNED
 from k8sfromscratch.storage.local import LocalStorage
 from tests.support.runtimes.pod_networks import Attempt, Place, Servers, built, entered, find_wrong_results, run_in
 
@@ -50,8 +50,10 @@ class Cluster:
         }
         await self.client.create(ENDPOINT_SLICES, found, namespace="default")
         assigned = {
-            "metadata": {"annotations": {ANNOTATION: "default"}},
-            "status": {"loadBalancer": {"ingress": [{"ip": ADDRESS, "ipMode": "VIP"}]}},
+            "status": {
+                "conditions": [{"type": ASSIGNED, "status": "True"}],
+                "loadBalancer": {"ingress": [{"ip": ADDRESS, "ipMode": "VIP"}]},
+            },
         }
         return await self.client.patch(SERVICES, "web", assigned, "default", subresource="status")
 

@@ -138,7 +138,7 @@ def service_lb_controller(context: Context) -> Controller:
             pools = AddressPools.read(decode_yaml(content.encode()))
         except ConfigurationError as error:
             problem = str(error)
-        return service_lb.plan(services.store.get(key), services.store.list(), pools, problem)
+        return service_lb.plan(services.store.get(key), services.store.list(), pools, now, problem)
 
     def keys_of(old: Object | None, new: Object | None) -> Iterable[str]:
         """Returns the changed Service. If an address may have become free, also those that wait for one."""

@@ -1,33 +1,45 @@
 """Service controller for load balancers: assigns addresses to each Service of type LoadBalancer.
 
-    Service + pools ──► status.loadBalancer.ingress and the annotation ANNOTATION ──► kube-proxy announces the address
+    Service + pools ──► status.loadBalancer.ingress and the condition ASSIGNED ──► kube-proxy announces the address
 
-The annotation names the pool. It marks the addresses that this controller has assigned, so that kube-proxy does not
+The controller writes only the status, because users' tools own the rest. The condition names the pool.
+It marks the addresses that this controller has assigned, so that kube-proxy does not
 announce those of other load balancers. A Service with another `loadBalancerClass`, or with an address from another
 program, is left alone. Without pools, the controller changes nothing.
 """
 
 from collections.abc import Iterable, Sequence
+from datetime import datetime
 from typing import TYPE_CHECKING
 
+from k8sfromscratch.api.conditions import conditions_of, with_condition, without_condition
 from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, spec_of
 from k8sfromscratch.api.registry import SERVICES
+from k8sfromscratch.api.times import format_time
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.plan import NOTHING, Emit, Patch, Plan
-from k8sfromscratch.core.network.load_balancers.addresses import ANNOTATION, CLASS, addresses_of
+from k8sfromscratch.core.network.load_balancers.addresses import (
+    ASSIGNED,
+    CLASS,
+    OLD_ANNOTATION,
+    addresses_of,
+    is_assigned,
+)
 
 if TYPE_CHECKING:
     from k8sfromscratch.core.network.load_balancers.address_pools import AddressPool
 
 
-def plan(service: Object | None, services: Iterable[Object], pools: "Sequence[AddressPool]", problem: str = "") -> Plan:
+def plan(
+    service: Object | None, services: Iterable[Object], pools: "Sequence[AddressPool]", now: datetime, problem: str = ""
+) -> Plan:
     """Returns the steps for one Service. `services` are all Services of the cluster.
 
     `problem` is the error in the pools' configuration. Then Services keep their addresses, and new ones get none.
     """
     if service is None or is_deleting(service):
         return NOTHING
-    current, is_ours = addresses_of(service), ANNOTATION in annotations_of(service)
+    current, is_ours = addresses_of(service), is_assigned(service)
     if not is_handled(service):
         return _release(service) if is_ours else NOTHING
     if problem:
@@ -44,10 +56,19 @@ def plan(service: Object | None, services: Iterable[Object], pools: "Sequence[Ad
     except Refused as error:
         released = _release(service).steps if current else ()
         return Plan((*released, *_fail(service, str(error)).steps))
-    if ([*assigned.addresses], assigned.pool) == (current, annotations_of(service).get(ANNOTATION)):
+    condition = {
+        "type": ASSIGNED,
+        "status": "True",
+        "reason": "AddressAssigned",
+        "message": f"The addresses are from the pool {assigned.pool}",
+        "lastTransitionTime": format_time(now),
+    }
+    conditions = with_condition(conditions_of(service), condition)
+    if ([*assigned.addresses], conditions) == (current, conditions_of(service)):
         return NOTHING
     ingress: list[Object] = [{"ip": address, "ipMode": "VIP"} for address in assigned.addresses]
-    patch = _status_patch(service, assigned.pool, ingress)
+    done = Emit(service, "Normal", "EnsuredLoadBalancer", "Ensured load balancer")
+    patch = _status_patch(service, {}, ingress, conditions, done)
     return Plan((Emit(service, "Normal", "EnsuringLoadBalancer", "Ensuring load balancer"), patch))
 
 
@@ -60,7 +81,8 @@ def is_handled(service: Object) -> bool:
 def _release(service: Object) -> Plan:
     """Removes the address of a Service that no longer needs one, or may no longer use it."""
     event = Emit(service, "Normal", "DeletedLoadBalancer", "Deleted load balancer")
-    return Plan((_status_patch(service, None, None, done=event),))
+    metadata = {"annotations": {OLD_ANNOTATION: None}} if OLD_ANNOTATION in annotations_of(service) else {}
+    return Plan((_status_patch(service, metadata, None, without_condition(conditions_of(service), ASSIGNED), event),))
 
 
 def _fail(service: Object, reason: str) -> Plan:
@@ -68,16 +90,18 @@ def _fail(service: Object, reason: str) -> Plan:
     return Plan((Emit(service, "Warning", "SyncLoadBalancerFailed", message),))
 
 
-def _status_patch(service: Object, pool: str | None, ingress: list[Object] | None, done: Emit | None = None) -> Patch:
+def _status_patch(
+    service: Object, metadata: Object, ingress: list[Object] | None, conditions: list[Object], done: Emit
+) -> Patch:
     return Patch(
         SERVICES,
         objects.namespace(service),
         objects.name(service),
         {
-            "metadata": {"uid": objects.uid(service), "annotations": {ANNOTATION: pool}},
-            "status": {"loadBalancer": {"ingress": ingress}},
+            "metadata": {"uid": objects.uid(service), **metadata},
+            "status": {"loadBalancer": {"ingress": ingress}, "conditions": conditions or None},
         },
         subresource="status",
-        done=done or Emit(service, "Normal", "EnsuredLoadBalancer", "Ensured load balancer"),
+        done=done,
         ignore=frozenset({"NotFound"}),
     )

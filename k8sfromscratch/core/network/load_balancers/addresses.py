@@ -15,13 +15,16 @@ announce nothing. `announcer` selects one of the others.
 
 from collections.abc import Iterable, Mapping
 
+from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, key_of, labels_of, status_of
 from k8sfromscratch.api.records import record
 from k8sfromscratch.core.network.families import get_version, read_addresses
 from k8sfromscratch.core.network.proxy.services import ServicePort
 
-ANNOTATION = "k8sfromscratch.io/address-pool"
-"""Names the pool of a Service's address. Only Services with it are announced."""
+ASSIGNED = "k8sfromscratch.io/AddressAssigned"
+"""The condition of a Service whose addresses are from our pools. Only such Services are announced."""
+OLD_ANNOTATION = "k8sfromscratch.io/address-pool"
+"""Earlier releases set this instead of the condition. It stays with the address, for nodes that are not upgraded yet."""
 CLASS = "k8sfromscratch.io/layer2"
 """The `loadBalancerClass` that our controller accepts. It also handles Services without a class."""
 EXCLUDED = "node.kubernetes.io/exclude-from-external-load-balancers"
@@ -42,6 +45,11 @@ def addresses_of(service: Object) -> list[str]:
     return [*read_addresses(item.get("ip") or "" for item in ingress)]
 
 
+def is_assigned(service: Object) -> bool:
+    """Returns whether our controller has assigned the Service's addresses."""
+    return is_condition_true(service, ASSIGNED) or OLD_ANNOTATION in annotations_of(service)
+
+
 def find_announceable(
     services: Iterable[Object], ports: Mapping[int, Mapping[str, ServicePort]], node: Object | None
 ) -> dict[str, Object]:
@@ -60,7 +68,7 @@ def find_announceable(
     return {
         address: service
         for service in services
-        if ANNOTATION in annotations_of(service)
+        if is_assigned(service)
         for address in addresses_of(service)
         if (key_of(service), get_version(address)) in reachable
     }

@@ -1,33 +1,60 @@
 """The controller that assigns addresses to Services of type LoadBalancer."""
 
+from datetime import UTC, datetime
+
 import pytest
 
 from k8sfromscratch.core.controllers.plan import Emit, Patch
 from k8sfromscratch.core.controllers.services import service_lb
 from k8sfromscratch.core.network.load_balancers.address_pools import AddressPools
-from k8sfromscratch.core.network.load_balancers.addresses import ANNOTATION
+from k8sfromscratch.core.network.load_balancers.addresses import ASSIGNED, OLD_ANNOTATION
 
+NOW = datetime(2026, 1, 1, tzinfo=UTC)
+CONDITION = {
+    "type": ASSIGNED,
+    "status": "True",
+    "reason": "AddressAssigned",
+    "message": "The addresses are from the pool default",
+    "lastTransitionTime": "2026-01-01T00:00:00Z",
+}
 POOLS = AddressPools.read({"address-pools": [{"name": "default", "addresses": ["192.0.2.10-192.0.2.11"]}]})
 
 
 def service(name="web", address="", pool="default", **spec):
     metadata = {"name": name, "namespace": "default", "uid": name}
-    if address and pool:
-        metadata["annotations"] = {ANNOTATION: pool}
+    conditions = [CONDITION] if address and pool else []
     ingress = {"ingress": [{"ip": address}]} if address else {}
-    return {"metadata": metadata, "spec": {"type": "LoadBalancer", **spec}, "status": {"loadBalancer": ingress}}
+    return {
+        "metadata": metadata,
+        "spec": {"type": "LoadBalancer", **spec},
+        "status": {"loadBalancer": ingress, "conditions": conditions},
+    }
 
 
 def plan(subject, *others, pools=POOLS, problem=""):
-    return service_lb.plan(subject, [subject, *others], pools, problem).steps
+    return service_lb.plan(subject, [subject, *others], pools, NOW, problem).steps
 
 
 def test_a_new_service_gets_an_address():
     event, patch = plan(service(), service("other", "192.0.2.10"))
     assert (event.reason, patch.done.reason) == ("EnsuringLoadBalancer", "EnsuredLoadBalancer")
     assert patch.subresource == "status"
-    assert patch.patch["status"] == {"loadBalancer": {"ingress": [{"ip": "192.0.2.11", "ipMode": "VIP"}]}}
-    assert patch.patch["metadata"]["annotations"] == {ANNOTATION: "default"}
+    assert patch.patch["status"] == {
+        "loadBalancer": {"ingress": [{"ip": "192.0.2.11", "ipMode": "VIP"}]},
+        "conditions": [CONDITION],
+    }
+    assert patch.patch["metadata"] == {"uid": "web"}
+
+
+def test_the_annotation_of_an_earlier_release_stays_until_the_address_is_released():
+    old = service(address="192.0.2.11", pool="")
+    old["metadata"]["annotations"] = {OLD_ANNOTATION: "default"}
+    _, patch = plan(old)
+    assert patch.patch["metadata"] == {"uid": "web"}
+    assert patch.patch["status"]["loadBalancer"]["ingress"][0]["ip"] == "192.0.2.11"
+    assert patch.patch["status"]["conditions"] == [CONDITION]
+    (patch,) = plan(old | {"spec": {"type": "ClusterIP"}})
+    assert patch.patch["metadata"]["annotations"] == {OLD_ANNOTATION: None}
 
 
 @pytest.mark.parametrize(
@@ -59,13 +86,12 @@ def test_the_event_names_the_exhausted_pool():
 def test_a_service_of_another_type_releases_its_address():
     (patch,) = plan(service(address="192.0.2.10", type="ClusterIP"))
     assert isinstance(patch, Patch) and patch.done.reason == "DeletedLoadBalancer"
-    assert patch.patch["status"] == {"loadBalancer": {"ingress": None}}
-    assert patch.patch["metadata"]["annotations"] == {ANNOTATION: None}
+    assert patch.patch["status"] == {"loadBalancer": {"ingress": None}, "conditions": None}
 
 
 def test_a_refused_request_releases_the_former_address():
     patch, event = plan(service(address="192.0.2.10", loadBalancerIP="203.0.113.1"))
-    assert patch.patch["status"] == {"loadBalancer": {"ingress": None}}
+    assert patch.patch["status"] == {"loadBalancer": {"ingress": None}, "conditions": None}
     assert '"203.0.113.1" is not in the address pool default' in event.message
 
 

@@ -3,8 +3,9 @@
 import pytest
 
 from k8sfromscratch.core.network.load_balancers.addresses import (
-    ANNOTATION,
+    ASSIGNED,
     EXCLUDED,
+    OLD_ANNOTATION,
     HealthCheck,
     find_announceable,
     find_health_checks,
@@ -14,7 +15,7 @@ from k8sfromscratch.core.network.proxy.services import build_service_ports
 NODE = {"metadata": {"name": "a"}}
 
 
-def service(policy, name="web", annotations=((ANNOTATION, "default"),)):
+def service(policy, name="web", annotations=(), condition=ASSIGNED):
     return {
         "metadata": {"namespace": "default", "name": name, "annotations": dict(annotations)},
         "spec": {
@@ -24,7 +25,10 @@ def service(policy, name="web", annotations=((ANNOTATION, "default"),)):
             "healthCheckNodePort": 31000 if policy == "Local" else None,
             "ports": [{"name": name, "port": port, "protocol": "TCP"} for name, port in (("http", 80), ("https", 443))],
         },
-        "status": {"loadBalancer": {"ingress": [{"ip": "192.0.2.10", "ipMode": "VIP"}]}},
+        "status": {
+            "conditions": [{"type": condition, "status": "True"}],
+            "loadBalancer": {"ingress": [{"ip": "192.0.2.10", "ipMode": "VIP"}]},
+        },
     }
 
 
@@ -66,7 +70,8 @@ def test_a_node_with_only_terminating_endpoints_hands_the_address_over():
 
 
 def test_addresses_of_other_load_balancers_are_not_announced():
-    assert announceable(service("Cluster", annotations=()), slice_on("a")) == []
+    assert announceable(service("Cluster", condition="Other"), slice_on("a")) == []
+    assert announceable(service("Cluster", annotations={OLD_ANNOTATION: "a"}, condition="Other"), slice_on("a"))
 
 
 @pytest.mark.parametrize(
