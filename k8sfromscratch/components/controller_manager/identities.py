@@ -29,6 +29,8 @@ OWN = ""
 ACCOUNTS: Mapping[str, str] = {
     "serviceaccount-controller": "service-account-controller",
     "serviceaccount-token-controller": OWN,
+    "bootstrap-signer-controller": "bootstrap-signer",
+    "token-cleaner-controller": "token-cleaner",
     "root-ca-certificate-publisher-controller": "root-ca-cert-publisher",
     "replicationcontroller-controller": "replication-controller",
     "endpointslice-mirroring-controller": "endpointslicemirroring-controller",

@@ -59,7 +59,11 @@ from k8sfromscratch.components.controller_manager.controllers.storage_protection
     pvc_protection_controller,
     vac_protection_controller,
 )
-from k8sfromscratch.components.controller_manager.controllers.tokens import serviceaccount_token_controller
+from k8sfromscratch.components.controller_manager.controllers.tokens import (
+    bootstrap_signer_controller,
+    serviceaccount_token_controller,
+    token_cleaner_controller,
+)
 from k8sfromscratch.components.controller_manager.controllers.workloads import (
     daemonset_controller,
     deployment_controller,
@@ -73,6 +77,8 @@ CONTROLLERS: Mapping[str, Callable[[Context], Controller]] = {
     "namespace-controller": namespace_controller,
     "serviceaccount-controller": serviceaccount_controller,
     "serviceaccount-token-controller": serviceaccount_token_controller,
+    "bootstrap-signer-controller": bootstrap_signer_controller,
+    "token-cleaner-controller": token_cleaner_controller,
     "root-ca-certificate-publisher-controller": root_ca_controller,
     "clusterrole-aggregation-controller": clusterrole_aggregation_controller,
     "deployment-controller": deployment_controller,
@@ -116,8 +122,12 @@ CONTROLLERS: Mapping[str, Callable[[Context], Controller]] = {
     "start-order-controller": start_order_controller,
     "config-history-controller": config_history_controller,
 }
+OFF_BY_DEFAULT = ("bootstrap-signer-controller", "token-cleaner-controller")
+"""Controllers that `*` does not select."""
 
 ALIASES: Mapping[str, str] = {
+    "bootstrapsigner": "bootstrap-signer-controller",
+    "tokencleaner": "token-cleaner-controller",
     "namespace": "namespace-controller",
     "serviceaccount": "serviceaccount-controller",
     "serviceaccount-token": "serviceaccount-token-controller",
@@ -180,4 +190,6 @@ def enabled_controllers(options: Options) -> list[str]:
         disabled.add("root-ca-certificate-publisher-controller")
     if options.signer is None:
         disabled.add("certificatesigningrequest-signing-controller")
-    return [name for name in CONTROLLERS if name not in disabled and (name in enabled or ALL in options.controllers)]
+    if ALL in options.controllers:
+        enabled |= CONTROLLERS.keys() - OFF_BY_DEFAULT
+    return [name for name in CONTROLLERS if name in enabled - disabled]

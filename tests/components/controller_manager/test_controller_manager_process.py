@@ -23,7 +23,12 @@ from k8sfromscratch.components.apiserver.server import ApiServer, ApiServerOptio
 from k8sfromscratch.components.controller_manager.app import read_options, run
 from k8sfromscratch.components.controller_manager.config import ControllerManagerFlags
 from k8sfromscratch.components.controller_manager.options import Options
-from k8sfromscratch.components.controller_manager.table import CONTROLLERS, UnknownController, enabled_controllers
+from k8sfromscratch.components.controller_manager.table import (
+    CONTROLLERS,
+    OFF_BY_DEFAULT,
+    UnknownController,
+    enabled_controllers,
+)
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
 from k8sfromscratch.storage.local import LocalStorage
 from tests.support.programs.ports import free_port
@@ -90,7 +95,7 @@ def test_selection_of_controllers():
         "root-ca-certificate-publisher-controller",
         "certificatesigningrequest-signing-controller",
     )
-    always = [name for name in CONTROLLERS if name not in needy]
+    always = [name for name in CONTROLLERS if name not in (*needy, *OFF_BY_DEFAULT)]
     assert enabled_controllers(Options()) == always
     assert enabled_controllers(Options(controllers=["deployment", "replicaset-controller"])) == [
         "deployment-controller",

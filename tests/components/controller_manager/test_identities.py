@@ -19,7 +19,7 @@ from k8sfromscratch.component_base.http.server import serve
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.component_base.tls.contexts import TlsFiles
 from k8sfromscratch.components.apiserver import app
-from k8sfromscratch.components.apiserver.bootstrap.policy_controllers import RULES
+from k8sfromscratch.components.apiserver.bootstrap.rbac import POLICY
 from k8sfromscratch.components.apiserver.config import ApiServerFlags
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.components.apiserver.identity.security_flags import from_flags
@@ -89,8 +89,9 @@ def test_each_controller_has_an_account_with_a_role() -> None:
     """The roles are the apiserver's, or belong to the definition of the custom resource."""
     manifest = (Path(__file__).parents[3] / "templates/manifests/service-sla.yaml").read_text()
     roles = {each["metadata"]["name"] for each in yaml.safe_load_all(manifest) if each["kind"] == "ClusterRole"}
+    roles |= {obj["metadata"]["name"] for _, obj in POLICY}
     accounts = {name.removeprefix("system:controller:") for name in roles}
-    assert {account_of(name) for name in CONTROLLERS} - set(RULES) - accounts == {OWN}
+    assert {account_of(name) for name in CONTROLLERS} - accounts == {OWN}
 
 
 def test_a_controller_has_exactly_the_permissions_of_its_role() -> None:

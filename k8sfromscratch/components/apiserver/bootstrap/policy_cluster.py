@@ -1,7 +1,7 @@
 """The default RBAC roles and bindings for users, for components of the cluster, and for unauthenticated clients.
 
-Names and rules are those of upstream (plugin/pkg/auth/authorizer/rbac/bootstrappolicy), without API groups that this
-apiserver does not serve.
+Names and rules are those of upstream (plugin/pkg/auth/authorizer/rbac/bootstrappolicy). They include the API group
+`extensions`, which no apiserver serves: a user can grant only own rights, and the roles of old charts contain this group.
 """
 
 from k8sfromscratch.components.apiserver.bootstrap.policy import (
@@ -26,6 +26,10 @@ _AUTHENTICATION, _AUTHORIZATION = "authentication.k8s.io", "authorization.k8s.io
 _CERTIFICATES, _COORDINATION, _DISCOVERY = "certificates.k8s.io", "coordination.k8s.io", "discovery.k8s.io"
 _NETWORKING, _STORAGE, _RBAC = "networking.k8s.io", "storage.k8s.io", "rbac.authorization.k8s.io"
 _DEVICES = "resource.k8s.io"
+_OLD_KINDS = (
+    "daemonsets deployments deployments/scale ingresses networkpolicies replicasets replicasets/scale"
+    " replicationcontrollers/scale"
+)
 
 AUTHENTICATED, UNAUTHENTICATED = group("system:authenticated"), group("system:unauthenticated")
 CONTROLLER_MANAGER, SCHEDULER = user("system:kube-controller-manager"), user("system:kube-scheduler")
@@ -65,6 +69,7 @@ PEOPLE: tuple[Item, ...] = (
         ),
         rule(WRITE, "autoscaling", "horizontalpodautoscalers"),
         rule(WRITE, "batch", "cronjobs jobs"),
+        rule(WRITE, "extensions", f"{_OLD_KINDS} deployments/rollback"),
         rule(WRITE, "policy", "poddisruptionbudgets"),
         rule(WRITE, _NETWORKING, "ingresses networkpolicies"),
         rule(WRITE, _DEVICES, "resourceclaims resourceclaimtemplates"),
@@ -96,6 +101,9 @@ PEOPLE: tuple[Item, ...] = (
         ),
         rule(READ, "autoscaling", "horizontalpodautoscalers horizontalpodautoscalers/status"),
         rule(READ, "batch", "cronjobs cronjobs/status jobs jobs/status"),
+        rule(
+            READ, "extensions", f"{_OLD_KINDS} daemonsets/status deployments/status ingresses/status replicasets/status"
+        ),
         rule(READ, "policy", "poddisruptionbudgets poddisruptionbudgets/status"),
         rule(READ, _NETWORKING, "ingresses ingresses/status networkpolicies"),
         rule(READ, _DEVICES, "resourceclaims resourceclaims/status resourceclaimtemplates"),
@@ -117,11 +125,18 @@ PUBLIC: tuple[Item, ...] = (
     cluster_role("system:public-info-viewer", urls("get", "/healthz /livez /readyz /version /version/")),
     cluster_role(
         "system:service-account-issuer-discovery",
-        urls("get", "/.well-known/openid-configuration /.well-known/openid-configuration/ /openid/v1/jwks"),
+        urls(
+            "get",
+            "/.well-known/openid-configuration /.well-known/openid-configuration/ /openid/v1/jwks /openid/v1/jwks/",
+        ),
     ),
     cluster_role(
-        "system:monitoring", urls("get", "/healthz /healthz/* /livez /livez/* /metrics /metrics/slis /readyz /readyz/*")
+        "system:monitoring",
+        urls("get", "/healthz /healthz/* /livez /livez/* /metrics /metrics/slis /readyz /readyz/*"),
+        rule("get", "", "nodes/metrics"),
     ),
+    cluster_role("system:cluster-trust-bundle-discovery", rule(READ, _CERTIFICATES, "clustertrustbundles")),
+    cluster_binding("system:cluster-trust-bundle-discovery", group("system:serviceaccounts")),
     cluster_binding("system:discovery", AUTHENTICATED),
     cluster_binding("system:basic-user", AUTHENTICATED),
     cluster_binding("system:public-info-viewer", AUTHENTICATED, UNAUTHENTICATED),
@@ -134,16 +149,16 @@ COMPONENTS: tuple[Item, ...] = (
         "system:kube-scheduler",
         events(),
         rule("create", _COORDINATION, "leases"),
-        rule("get list watch", _COORDINATION, "leases"),
-        rule("get update patch", _COORDINATION, "leases", "kube-scheduler"),
+        rule(f"{READ} update", _COORDINATION, "leases", "kube-scheduler"),
+        rule(OWN, _COORDINATION, "leasecandidates"),
         rule(READ, "", "nodes namespaces persistentvolumeclaims persistentvolumes replicationcontrollers services"),
         rule("delete get list watch", "", "pods"),
         rule("create", "", "bindings pods/binding"),
         rule("patch update", "", "pods/status"),
         rule(READ, "apps", "replicasets statefulsets"),
+        rule(READ, "extensions", "replicasets"),
         rule(READ, "policy", "poddisruptionbudgets"),
         rule(READ, _STORAGE, "csidrivers csinodes csistoragecapacities volumeattachments"),
-        rule(READ, "scheduling.k8s.io", "priorityclasses"),
         rule(READ, _DEVICES, "deviceclasses devicetaintrules resourceslices"),
         rule(f"{READ} patch update", _DEVICES, "resourceclaims resourceclaims/status"),
         rule("patch update", _DEVICES, "resourceclaims/binding"),
@@ -209,10 +224,9 @@ COMPONENTS: tuple[Item, ...] = (
         rule(f"{READ} proxy", "", "nodes"),
         rule("*", "", "nodes/configz nodes/healthz nodes/log nodes/metrics nodes/pods nodes/proxy nodes/stats"),
     ),
+    cluster_role("system:kube-dns", rule("list watch", "", "endpoints services")),
     cluster_role(
-        "system:kube-dns",
-        rule("list watch", "", "endpoints services"),
-        rule("list watch", _DISCOVERY, "endpointslices"),
+        "system:heapster", rule(READ, "", "events namespaces nodes pods"), rule(READ, "extensions", "deployments")
     ),
     cluster_role(
         "system:persistent-volume-provisioner",
@@ -250,16 +264,17 @@ NAMESPACED: tuple[Item, ...] = (
         "extension-apiserver-authentication-reader",
         rule(READ, "", "configmaps", "extension-apiserver-authentication"),
     ),
-    role(
-        "kube-system",
-        "system::leader-locking-kube-controller-manager",
-        rule("get update", _COORDINATION, "leases", "kube-controller-manager"),
+    *(
+        role(
+            "kube-system",
+            f"system::leader-locking-{name}",
+            rule("watch", "", "configmaps"),
+            rule("get update", "", "configmaps", name),
+            rule(f"{READ} create update", _COORDINATION, "leases leasecandidates"),
+        )
+        for name in ("kube-controller-manager", "kube-scheduler")
     ),
-    role(
-        "kube-system",
-        "system::leader-locking-kube-scheduler",
-        rule("get update", _COORDINATION, "leases", "kube-scheduler"),
-    ),
+    role("kube-system", "system:controller:cloud-provider", rule(f"{READ} create", "", "configmaps")),
     role("kube-system", "system:controller:bootstrap-signer", rule(READ, "", "secrets")),
     role("kube-system", "system:controller:token-cleaner", rule("delete get list watch", "", "secrets"), events()),
     role(
@@ -281,11 +296,13 @@ NAMESPACED: tuple[Item, ...] = (
         "system::leader-locking-kube-controller-manager",
         CONTROLLER_MANAGER,
         account("kube-system", "kube-controller-manager"),
+        account("kube-system", "leader-election-controller"),
     ),
     binding(
         "kube-system", "system::leader-locking-kube-scheduler", SCHEDULER, account("kube-system", "kube-scheduler")
     ),
     binding("kube-system", "system:controller:bootstrap-signer", account("kube-system", "bootstrap-signer")),
+    binding("kube-system", "system:controller:cloud-provider", account("kube-system", "cloud-provider")),
     binding("kube-system", "system:controller:token-cleaner", account("kube-system", "token-cleaner")),
     binding("kube-public", "system:controller:bootstrap-signer", account("kube-system", "bootstrap-signer")),
 )

@@ -1,8 +1,7 @@
 """The default RBAC role of each controller, `system:controller:NAME`.
 
 Each role is bound to the service account NAME in kube-system. The controller uses this account with
---use-service-account-credentials. Without the flag, all controllers use the account of the controller manager, so its
-user is bound to all roles, too.
+--use-service-account-credentials. Without the flag, the user of the controller manager needs all these rights.
 
 The rules are those of upstream, with one difference: our controllers patch Deployments and PersistentVolumeClaims, and
 upstream's controllers update them. Upstream has no controllers for start order and configuration history.
@@ -20,7 +19,6 @@ from k8sfromscratch.components.apiserver.bootstrap.policy import (
     events,
     rule,
 )
-from k8sfromscratch.components.apiserver.bootstrap.policy_cluster import CONTROLLER_MANAGER
 
 _STORAGE, _DISCOVERY, _CERTIFICATES = "storage.k8s.io", "discovery.k8s.io", "certificates.k8s.io"
 _DEVICES = "resource.k8s.io"
@@ -66,8 +64,8 @@ RULES: Mapping[str, tuple[Object, ...]] = {
         events(),
     ),
     "daemon-set-controller": (
-        rule(READ, "apps", "daemonsets"),
-        rule("update", "apps", "daemonsets/status daemonsets/finalizers"),
+        rule(READ, "apps extensions", "daemonsets"),
+        rule("update", "apps extensions", "daemonsets/status daemonsets/finalizers"),
         rule("list watch", "", "nodes"),
         rule(_MANAGED_PODS, "", "pods"),
         rule("create", "", "pods/binding"),
@@ -75,9 +73,9 @@ RULES: Mapping[str, tuple[Object, ...]] = {
         events(),
     ),
     "deployment-controller": (
-        rule(f"{READ} update", "apps", "deployments"),
-        rule("update", "apps", "deployments/status deployments/finalizers"),
-        rule(f"{READ} create update patch delete", "apps", "replicasets"),
+        rule(f"{READ} update", "apps extensions", "deployments"),
+        rule("update", "apps extensions", "deployments/status deployments/finalizers"),
+        rule(f"{READ} create update patch delete", "apps extensions", "replicasets"),
         rule(f"{READ} update", "", "pods"),
         events(),
     ),
@@ -89,7 +87,8 @@ RULES: Mapping[str, tuple[Object, ...]] = {
         events(),
     ),
     "disruption-controller": (
-        rule(READ, "apps", "deployments replicasets statefulsets"),
+        rule(READ, "apps extensions", "deployments replicasets"),
+        rule(READ, "apps", "statefulsets"),
         rule(READ, "", "replicationcontrollers pods"),
         rule(READ, "policy", "poddisruptionbudgets"),
         rule("update", "policy", "poddisruptionbudgets/status"),
@@ -107,14 +106,12 @@ RULES: Mapping[str, tuple[Object, ...]] = {
         rule(READ, "", "services pods nodes"),
         rule("update", "", "services/finalizers"),
         rule(f"{READ} create update delete", _DISCOVERY, "endpointslices"),
-        rule("create", _DISCOVERY, "endpointslices/restricted"),
         events(),
     ),
     "endpointslicemirroring-controller": (
         rule(READ, "", "services endpoints"),
         rule("update", "", "services/finalizers endpoints/finalizers"),
         rule(f"{READ} create update delete", _DISCOVERY, "endpointslices"),
-        rule("create", _DISCOVERY, "endpointslices/restricted"),
         events(),
     ),
     "ephemeral-volume-controller": (
@@ -127,6 +124,7 @@ RULES: Mapping[str, tuple[Object, ...]] = {
         rule(f"{READ} update patch", "", "persistentvolumes"),
         rule("update patch", "", "persistentvolumeclaims/status"),
         rule(READ, "", "persistentvolumeclaims"),
+        rule("get", "", "services"),
         events(),
     ),
     "generic-garbage-collector": (rule(f"{READ} patch update delete", "*", "*"), events()),
@@ -146,6 +144,10 @@ RULES: Mapping[str, tuple[Object, ...]] = {
         rule(_MANAGED_PODS, "", "pods"),
         events(),
     ),
+    "legacy-service-account-token-cleaner": (
+        rule("get", "", "configmaps", "kube-apiserver-legacy-service-account-token-tracking"),
+        rule("delete patch", "", "secrets"),
+    ),
     "namespace-controller": (
         rule(f"{READ} delete", "", "namespaces"),
         rule("update", "", "namespaces/finalize namespaces/status"),
@@ -164,13 +166,11 @@ RULES: Mapping[str, tuple[Object, ...]] = {
         rule(f"{READ} create delete", "", "pods"),
         rule(READ, _STORAGE, "storageclasses"),
         rule("list watch", "", "nodes"),
+        rule("get", "", "services"),
         rule("watch", "", "events"),
         events(),
     ),
-    "podcertificaterequestcleaner": (
-        rule(f"{READ} delete", _CERTIFICATES, "podcertificaterequests"),
-        events(),
-    ),
+    "podcertificaterequestcleaner": (rule(f"{READ} delete", _CERTIFICATES, "podcertificaterequests"),),
     "pod-garbage-collector": (
         rule("list watch delete", "", "pods"),
         rule(READ, "", "nodes"),
@@ -184,8 +184,8 @@ RULES: Mapping[str, tuple[Object, ...]] = {
         events(),
     ),
     "replicaset-controller": (
-        rule(f"{READ} update", "apps", "replicasets"),
-        rule("update", "apps", "replicasets/status replicasets/finalizers"),
+        rule(f"{READ} update", "apps extensions", "replicasets"),
+        rule("update", "apps extensions", "replicasets/status replicasets/finalizers"),
         rule(_MANAGED_PODS, "", "pods"),
         events(),
     ),
@@ -206,6 +206,11 @@ RULES: Mapping[str, tuple[Object, ...]] = {
     "resourcequota-controller": (rule("list watch", "*", "*"), rule("update", "", "resourcequotas/status"), events()),
     "root-ca-cert-publisher": (rule("create update", "", "configmaps"), events()),
     "route-controller": (rule("list watch", "", "nodes"), rule("patch", "", "nodes/status"), events()),
+    "selinux-warning-controller": (
+        rule(READ, "", "persistentvolumeclaims persistentvolumes pods"),
+        rule(READ, _STORAGE, "csidrivers"),
+        events(),
+    ),
     "service-account-controller": (rule("create", "", "serviceaccounts"), events()),
     "service-cidrs-controller": (
         rule(f"{READ} patch update", "networking.k8s.io", "servicecidrs"),
@@ -252,7 +257,7 @@ RULES: Mapping[str, tuple[Object, ...]] = {
 
 def _items(name: str, rules: tuple[Object, ...]) -> tuple[Item, Item]:
     role_name = f"system:controller:{name}"
-    return cluster_role(role_name, *rules), cluster_binding(role_name, account("kube-system", name), CONTROLLER_MANAGER)
+    return cluster_role(role_name, *rules), cluster_binding(role_name, account("kube-system", name))
 
 
 CONTROLLERS: tuple[Item, ...] = tuple(item for name, rules in RULES.items() for item in _items(name, rules))

@@ -11,24 +11,20 @@ New nodes join the cluster with a bootstrap token. Its two parts are an ID and a
     user     system:bootstrap:07401b, in the group system:bootstrappers
 """
 
-import base64
-import binascii
 import csv
 import hmac
 import re
 from collections.abc import Mapping
 from datetime import datetime
 from pathlib import Path
-from typing import Any
 
 from k8sfromscratch.api.objects import is_deleting
 from k8sfromscratch.api.registry import SECRETS
-from k8sfromscratch.api.times import parse_time
 from k8sfromscratch.components.apiserver.identity.tokens import InvalidToken
+from k8sfromscratch.core import bootstrap_tokens
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from k8sfromscratch.core.view import View
 
-BOOTSTRAP_TYPE = "bootstrap.kubernetes.io/token"
 BOOTSTRAP_GROUP = "system:bootstrappers"
 
 _BOOTSTRAP_TOKEN = re.compile(r"([a-z0-9]{6})\.([a-z0-9]{16})")
@@ -68,18 +64,17 @@ def authenticate_bootstrap_token(token: str, view: View, now: datetime) -> UserI
     if match is None:
         return None
     identity, secret_part = match.groups()
-    secret = view.get(SECRETS, f"bootstrap-token-{identity}", "kube-system")
-    if secret is None or secret.get("type") != BOOTSTRAP_TYPE or is_deleting(secret):
+    secret = view.get(SECRETS, bootstrap_tokens.PREFIX + identity, bootstrap_tokens.NAMESPACE)
+    if secret is None or secret.get("type") != bootstrap_tokens.SECRET_TYPE or is_deleting(secret):
         return None
-    data = _decode_data(secret)
+    data = bootstrap_tokens.read_fields(secret)
     if (
         not hmac.compare_digest(data.get("token-secret", "").encode(), secret_part.encode())
         or data.get("token-id") != identity
     ):
         raise InvalidToken("the secret part of the bootstrap token is wrong")
-    expiration = data.get("expiration")
-    if expiration and _has_passed(expiration, now):
-        raise InvalidToken("the bootstrap token has expired")
+    if bootstrap_tokens.find_remaining_s(data, now) == 0:
+        raise InvalidToken("the bootstrap token has expired, or its expiration is not a valid time")
     if data.get("usage-bootstrap-authentication") != "true":
         raise InvalidToken("the bootstrap token is not enabled for authentication")
     groups = [group.strip() for group in data.get("auth-extra-groups", "").split(",") if group.strip()]
@@ -87,20 +82,3 @@ def authenticate_bootstrap_token(token: str, view: View, now: datetime) -> UserI
         if not _BOOTSTRAP_EXTRA_GROUP.fullmatch(group):
             raise InvalidToken(f"auth-extra-groups of the bootstrap token has an invalid group: {group}")
     return UserInfo(f"system:bootstrap:{identity}", (BOOTSTRAP_GROUP, *groups, "system:authenticated"))
-
-
-def _has_passed(expiration: str, now: datetime) -> bool:
-    try:
-        return parse_time(expiration) <= now
-    except (ValueError, TypeError) as error:
-        raise InvalidToken(f"the expiration of the bootstrap token is not a valid time: {expiration}") from error
-
-
-def _decode_data(secret: Mapping[str, Any]) -> dict[str, str]:
-    decoded = {}
-    for key, value in (secret.get("data") or {}).items():
-        try:
-            decoded[key] = base64.b64decode(value or "", validate=True).decode()
-        except (binascii.Error, UnicodeDecodeError) as error:
-            raise InvalidToken(f"the bootstrap token's field {key} cannot be decoded") from error
-    return decoded

@@ -1,14 +1,16 @@
-"""Controller for service account tokens in Secrets."""
+"""Controllers for tokens in Secrets: those of service accounts, and bootstrap tokens."""
 
 from collections.abc import Iterable
 from datetime import datetime
 
 from k8sfromscratch.api.errors import NotFound
 from k8sfromscratch.api.objects import Object, is_deleting, key_of
-from k8sfromscratch.api.registry import SECRETS, SERVICE_ACCOUNTS
+from k8sfromscratch.api.registry import CONFIG_MAPS, SECRETS, SERVICE_ACCOUNTS
+from k8sfromscratch.client import Informer
 from k8sfromscratch.components.controller_manager.controller import Context, Controller, Trigger, own_key
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.controllers.identity import serviceaccount_token
+from k8sfromscratch.core.bootstrap_tokens import NAMESPACE, SECRET_TYPE
+from k8sfromscratch.core.controllers.identity import bootstrap_tokens, serviceaccount_token
 from k8sfromscratch.core.controllers.plan import Plan
 
 
@@ -61,3 +63,29 @@ def serviceaccount_token_controller(context: Context) -> Controller:
     return Controller(
         "serviceaccount-token-controller", plan, (Trigger(secrets, own_key), Trigger(accounts, secrets_of))
     )
+
+
+def bootstrap_signer_controller(context: Context) -> Controller:
+    secrets = _watch_bootstrap_tokens(context)
+    published = context.informers.get(CONFIG_MAPS, namespace="kube-public", field_selector="metadata.name=cluster-info")
+
+    def keys_of(old: Object | None, new: Object | None) -> Iterable[str]:
+        return ("kube-public/cluster-info",)
+
+    async def plan(key: str, now: datetime) -> Plan:
+        return bootstrap_tokens.plan_signatures(published.store.get(key), secrets.store.list(), now)
+
+    return Controller("bootstrap-signer-controller", plan, (Trigger(secrets, keys_of), Trigger(published, keys_of)))
+
+
+def token_cleaner_controller(context: Context) -> Controller:
+    secrets = _watch_bootstrap_tokens(context)
+
+    async def plan(key: str, now: datetime) -> Plan:
+        return bootstrap_tokens.plan_cleaning(secrets.store.get(key), now)
+
+    return Controller("token-cleaner-controller", plan, (Trigger(secrets, own_key),))
+
+
+def _watch_bootstrap_tokens(context: Context) -> Informer:
+    return context.informers.get(SECRETS, namespace=NAMESPACE, field_selector=f"type={SECRET_TYPE}")
