@@ -35,6 +35,7 @@ SELECTABLE_FIELDS_MAX = 8
 _COLUMN_TYPES = ("boolean", "date", "integer", "number", "string")
 _COLUMN_FORMATS = ("byte", "date", "date-time", "double", "float", "int32", "int64", "password")
 _SELECTABLE_TYPES = ("boolean", "integer", "string")
+_WARNING_LENGTH_MAX = 256
 _NO_DOT = "must be a simple json path starting with ."
 
 
@@ -214,6 +215,8 @@ def _validate_version(version: Object, at: str) -> list[Cause]:
                 f"{at}.deprecationWarning", version["deprecationWarning"], "can only be set for deprecated versions"
             )
         )
+    elif len(warning := version.get("deprecationWarning", "")) > _WARNING_LENGTH_MAX:
+        causes.append(invalid(f"{at}.deprecationWarning", warning, f"must be <= {_WARNING_LENGTH_MAX} characters long"))
     schema = (version.get("schema") or {}).get("openAPIV3Schema")
     if schema is None:
         causes.append(required(f"{at}.schema.openAPIV3Schema", "schemas are required"))

@@ -132,8 +132,7 @@ def set_custom_resource_definition_defaults(obj: Object) -> None:
     kind = names.get("kind") or ""
     if kind:
         set_if_empty(names, singular=kind.lower(), listKind=f"{kind}List")
-    conversion = get_or_create(spec, "conversion")
-    set_if_empty(conversion, strategy="None")
+    conversion = spec.setdefault("conversion", {"strategy": "None"})
     _set_service_port((conversion.get("webhook") or {}).get("clientConfig") or {})
 
 

@@ -10,6 +10,7 @@ from k8sfromscratch.api import names
 from k8sfromscratch.api.errors import Cause
 from k8sfromscratch.api.objects import Object, spec_of
 from k8sfromscratch.api.quantity import parse_quantity
+from k8sfromscratch.api.validation.containers import validate_resource_name
 from k8sfromscratch.api.validation.field import (
     NOT_NEGATIVE,
     check_required_string,
@@ -125,6 +126,8 @@ def _validate_container_resource(source: Object, at: str) -> list[Cause]:
         causes = check_string(f"{at}.container", container, names.check_dns_label)
     else:
         causes = [required(f"{at}.container", "must specify a container")]
+    if source.get("name"):
+        causes += validate_resource_name(f"{at}.name", source["name"])
     return causes + _validate_resource(source, at)
 
 
@@ -136,7 +139,12 @@ def _validate_pods(source: Object, at: str) -> list[Cause]:
 
 
 def _validate_object(source: Object, at: str) -> list[Cause]:
-    causes = _validate_reference(source.get("describedObject") or {}, f"{at}.describedObject")
+    described = source.get("describedObject") or {}
+    causes = _validate_reference(described, f"{at}.describedObject")
+    if (version := described.get("apiVersion", "")).count("/") > 1:
+        causes.append(
+            invalid(f"{at}.describedObject.apiVersion", version, f"unexpected GroupVersion string: {version}")
+        )
     causes += _validate_named(source, at)
     if not {"value", "averageValue"} & (source.get("target") or {}).keys():
         causes.append(required(f"{at}.target.averageValue", "must set either a target value or averageValue"))

@@ -305,6 +305,10 @@ def validate_runtime_class(obj: Object) -> list[Cause]:
         causes += validate_resources({"limits": overhead}, "overhead")
     scheduling = obj.get("scheduling") or {}
     causes += validate_labels(scheduling.get("nodeSelector"), "scheduling.nodeSelector")
+    tolerations = iterate_items(scheduling, "tolerations", "scheduling")
+    causes += find_duplicates(
+        (at, tuple(each.get(key, "") for key in ("key", "operator", "value", "effect"))) for at, each in tolerations
+    )
     return causes + validate_tolerations(scheduling, "scheduling.tolerations")  # upstream's paths repeat the word
 
 
@@ -327,6 +331,10 @@ def validate_api_service(obj: Object) -> list[Cause]:
     service = spec.get("service")
     if service is not None:
         causes += [required(f"spec.service.{key}") for key in ("namespace", "name") if not service.get(key)]
+        port = service.get("port", 443)
+        causes += [
+            invalid("spec.service.port", port, f"port is not valid: {why}") for why in names.check_port_number(port)
+        ]
         if spec.get("insecureSkipTLSVerify") and spec.get("caBundle"):
             causes.append(invalid("spec.insecureSkipTLSVerify", True, "may not be true if caBundle is present"))
         return causes

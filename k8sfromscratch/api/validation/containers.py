@@ -414,7 +414,7 @@ def validate_resources(requirements: Object, path: str) -> list[Cause]:
     causes: list[Cause] = []
     for key, amounts in (("limits", limits), ("requests", requests)):
         for name, amount in amounts.items():
-            causes += _validate_resource_name(f"{path}.{key}[{name}]", name) + validate_resource_amount(
+            causes += validate_resource_name(f"{path}.{key}[{name}]", name) + validate_resource_amount(
                 f"{path}.{key}[{name}]", name, amount
             )
             if name.startswith("hugepages-") and not _is_multiple(amount, name.removeprefix("hugepages-")):
@@ -453,7 +453,7 @@ def _is_extended(name: str) -> bool:
     return "/" in name and "kubernetes.io/" not in name
 
 
-def _validate_resource_name(path: str, name: str) -> list[Cause]:
+def validate_resource_name(path: str, name: str) -> list[Cause]:
     causes = check_string(path, name, names.check_qualified_name)
     if name.startswith("requests.") and _is_extended(name):
         causes.append(invalid(path, name, "doesn't follow extended resource name standard"))

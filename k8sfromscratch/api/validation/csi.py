@@ -6,11 +6,15 @@ Source: pkg/apis/storage/validation.
 from k8sfromscratch.api import names
 from k8sfromscratch.api.errors import Cause
 from k8sfromscratch.api.objects import Object, spec_of
+from k8sfromscratch.api.quantity import parse_quantity
 from k8sfromscratch.api.validation.field import (
+    NOT_NEGATIVE,
+    check_driver_name,
     check_immutable,
     check_not_negative,
     check_optional_enum,
     check_optional_string,
+    check_required_keys,
     check_required_string,
     check_string,
     duplicate,
@@ -20,7 +24,9 @@ from k8sfromscratch.api.validation.field import (
     not_supported,
     required,
 )
+from k8sfromscratch.api.validation.volumes import validate_inline_volume
 
+_NODE_ID_LENGTH_MAX = 256
 _MODES = ("Ephemeral", "Persistent")
 _FIXED_DRIVER_FIELDS = {"attachRequired": "attachedRequired", "volumeLifecycleModes": "volumeLifecycleModes"}
 """The name of each field in upstream's errors."""
@@ -61,9 +67,14 @@ def validate_csi_driver_update(new: Object, old: Object) -> list[Cause]:
 
 def validate_csi_node(obj: Object) -> list[Cause]:
     drivers = list(iterate_items(spec_of(obj), "drivers", "spec"))
-    causes = [required(f"{at}.{key}") for at, driver in drivers for key in ("name", "nodeID") if not driver.get(key)]
+    causes: list[Cause] = []
     for at, driver in drivers:
-        causes += check_optional_string(f"{at}.name", driver.get("name", "").lower() or None, names.check_dns_subdomain)
+        causes += check_driver_name(f"{at}.name", driver.get("name", "")) + check_required_keys(driver, at, "nodeID")
+        if len(driver.get("nodeID", "")) > _NODE_ID_LENGTH_MAX:
+            causes.append(
+                invalid(f"{at}.nodeID", driver["nodeID"], f"must be {_NODE_ID_LENGTH_MAX} characters or less")
+            )
+        causes += find_duplicates((at, key) for key in driver.get("topologyKeys") or ())
         causes += check_not_negative(driver.get("allocatable") or {}, f"{at}.allocatable", "count")
         for key in driver.get("topologyKeys") or ():
             causes += check_string(at, key, names.check_qualified_name)
@@ -72,12 +83,13 @@ def validate_csi_node(obj: Object) -> list[Cause]:
 
 def validate_volume_attachment(obj: Object) -> list[Cause]:
     spec = spec_of(obj)
-    causes: list[Cause] = [] if spec.get("attacher") else [required("spec.attacher")]
-    causes += check_string("spec.attacher", spec.get("attacher", "").lower(), names.check_dns_subdomain)
+    causes = check_driver_name("spec.attacher", spec.get("attacher", ""))
     causes += check_string("spec.nodeName", spec.get("nodeName", ""), names.check_dns_subdomain)
     source = spec.get("source") or {}
-    if len([key for key in ("inlineVolumeSpec", "persistentVolumeName") if source.get(key)]) != 1:
+    if ("inlineVolumeSpec" in source) == bool(source.get("persistentVolumeName")):
         causes.append(required("spec.source", "must specify exactly one of inlineVolumeSpec and persistentVolumeName"))
+    elif "inlineVolumeSpec" in source:
+        causes += validate_inline_volume(source["inlineVolumeSpec"], "spec.source.inlineVolumeSpec")
     volume = source.get("persistentVolumeName") or None
     return causes + check_optional_string("spec.source.persistentVolumeName", volume, names.check_dns_subdomain)
 
@@ -87,8 +99,15 @@ def validate_volume_attachment_update(new: Object, old: Object) -> list[Cause]:
 
 
 def validate_storage_capacity(obj: Object) -> list[Cause]:
-    return check_string("storageClassName", obj.get("storageClassName", ""), names.check_dns_subdomain)
+    causes = check_string("storageClassName", obj.get("storageClassName", ""), names.check_dns_subdomain)
+    capacity = obj.get("capacity", "0")
+    return [*causes, invalid("capacity", capacity, NOT_NEGATIVE)] if parse_quantity(capacity) < 0 else causes
 
 
 def validate_volume_attributes_class(obj: Object) -> list[Cause]:
-    return check_required_string("driverName", obj.get("driverName", "").lower(), names.check_qualified_name)
+    causes = check_required_string("driverName", obj.get("driverName", "").lower(), names.check_qualified_name)
+    return (
+        causes
+        if obj.get("parameters")
+        else [*causes, required("parameters", "must contain at least one key/value pair")]
+    )

@@ -13,6 +13,7 @@ from k8sfromscratch.api.objects import Object, is_deleting, spec_of, status_of
 from k8sfromscratch.api.pods.resources import is_extended
 from k8sfromscratch.api.quantity import parse_quantity
 from k8sfromscratch.api.validation.field import (
+    check_driver_name,
     check_immutable,
     check_optional_enum,
     check_optional_string,
@@ -24,6 +25,7 @@ from k8sfromscratch.api.validation.field import (
     iterate_items,
     not_supported,
     required,
+    too_long,
     too_many,
 )
 from k8sfromscratch.api.validation.selectors import validate_node_selector
@@ -32,6 +34,7 @@ REQUESTS_MAX = CONSTRAINTS_MAX = CONFIG_MAX = SELECTORS_MAX = RESULTS_MAX = 32
 OPTIONS_MAX = 8
 CONSUMERS_MAX = 256
 DEVICES_MAX, DEVICES_WITH_TAINTS_MAX = 128, 64
+_VALUE_BYTES_MAX = 64
 _EFFECTS = ("NoExecute", "NoSchedule", "None")
 _MODES = ("All", "ExactCount")
 _NODE_FIELDS = ("nodeName", "nodeSelector", "allNodes", "perDeviceNodeSelection")
@@ -107,7 +110,7 @@ def _validate_attribute_name(path: str, name: str) -> list[Cause]:
     domain, slash, identifier = name.partition("/")
     if not slash:
         return [*check_string(path, name, names.check_c_identifier), invalid(path, name, "must include a domain")]
-    return check_string(path, domain, _check_driver) + check_string(path, identifier, names.check_c_identifier)
+    return check_driver_name(path, domain) + check_string(path, identifier, names.check_c_identifier)
 
 
 def _validate_options(request: Object, path: str) -> list[Cause]:
@@ -164,7 +167,8 @@ def _validate_configuration(config: Object, path: str) -> list[Cause]:
     opaque = config.get("opaque")
     if opaque is None:
         return [required(f"{path}.opaque")]
-    return check_required_string(f"{path}.opaque.driver", opaque.get("driver"), _check_driver)
+    causes = check_driver_name(f"{path}.opaque.driver", opaque.get("driver", ""))
+    return [*causes, required(f"{path}.opaque.parameters")] if opaque.get("parameters") is None else causes
 
 
 def _list_request_names(spec: Object) -> set[str]:
@@ -181,15 +185,11 @@ def _check_request_names(path: str, used: Sequence[str], known: set[str], *, is_
         invalid(f"{path}[{index}]" if is_list else path, name, _NAME_HINT)
         for index, name in enumerate(used)
         if name not in known
-    ]
+    ] + find_duplicates((f"{path}[{index}]", name) for index, name in enumerate(used))
 
 
 def _check_size(path: str, items: Sequence[object], size_max: int) -> list[Cause]:
     return [too_many(path, len(items), size_max)] if len(items) > size_max else []
-
-
-def _check_driver(name: str) -> list[str]:
-    return names.check_dns_subdomain(name.lower())
 
 
 # Device classes and resource slices
@@ -208,7 +208,7 @@ def validate_device_class(obj: Object) -> list[Cause]:
 
 def validate_resource_slice(obj: Object) -> list[Cause]:
     spec = spec_of(obj)
-    causes = check_required_string("spec.driver", spec.get("driver"), _check_driver)
+    causes = check_driver_name("spec.driver", spec.get("driver", ""))
     causes += _validate_pool(spec.get("pool") or {}) + _validate_placement(spec)
     if spec.get("sharedCounters") and spec.get("devices"):
         causes.append(invalid("spec", "", "only one of `sharedCounters` or `devices` is allowed"))
@@ -295,6 +295,8 @@ def _validate_attributes(attributes: Mapping[str, Object], path: str) -> Iterabl
         at = f"{path}[{name}]"
         if len(attribute) != 1:
             yield invalid(at, attribute or "", "exactly one value must be specified")
+        elif len(attribute.get("string", "").encode()) > _VALUE_BYTES_MAX:
+            yield too_long(f"{at}.string", _VALUE_BYTES_MAX)
         elif "version" in attribute and _SEMVER.fullmatch(attribute["version"]) is None:
             yield invalid(
                 f"{at}.version", attribute["version"], "must be a string compatible with semver.org spec 2.0.0"

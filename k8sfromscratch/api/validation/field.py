@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 from k8sfromscratch.api.errors import Cause
+from k8sfromscratch.api.names import DNS_LABEL_LENGTH_MAX, check_dns_subdomain
 from k8sfromscratch.api.objects import Object
 
 Check = Callable[[str], list[str]]
@@ -91,6 +92,13 @@ def check_required_string(path: str, value: str | None, check: Check) -> list[Ca
 def check_optional_string(path: str, value: str | None, check: Check) -> list[Cause]:
     """Checks a string that may be absent. An empty string is checked like any other."""
     return [] if value is None else check_string(path, value, check)
+
+
+def check_driver_name(path: str, name: str) -> list[Cause]:
+    """Checks the name of a driver for volumes or devices. It may contain capital letters."""
+    causes = [] if name else [required(path)]
+    causes += [too_long(path, DNS_LABEL_LENGTH_MAX)] if len(name) > DNS_LABEL_LENGTH_MAX else []
+    return causes + [invalid(path, name, message) for message in check_dns_subdomain(name.lower())]
 
 
 def check_required_keys(parent: Mapping[str, Any], path: str, *keys: str) -> list[Cause]:

@@ -130,8 +130,8 @@ def _validate_owners(references: Any) -> list[Cause]:
     causes: list[Cause] = []
     controllers: list[str] = []
     for reference in references:
-        version = reference.get("apiVersion", "").rpartition("/")[2]
-        if not version:
+        version = reference.get("apiVersion", "").split("/", 1)[-1]
+        if not version or "/" in version:
             causes.append(invalid(f"{path}.apiVersion", reference.get("apiVersion", ""), "version must not be empty"))
         causes += [
             invalid(f"{path}.{key}", "", "must not be empty")

@@ -16,7 +16,6 @@ from k8sfromscratch.api.validation.field import (
     check_immutable,
     check_optional_enum,
     check_optional_string,
-    check_required_keys,
     check_required_string,
     check_string,
     duplicate,
@@ -281,6 +280,8 @@ def validate_endpoint_slice(obj: Object) -> list[Cause]:
         if port.get("name"):
             causes += check_string(f"{at}.name", port["name"], names.check_dns_label)
         causes += check_enum(f"{at}.protocol", port.get("protocol"), PROTOCOLS) + _validate_app_protocol(port, at)
+    unnamed = [at for at, port in iterate_items(obj, "ports", "") if not port.get("name")]
+    causes += [duplicate(f"{at}.name", "") for at in unnamed[1:]]
     return causes + find_duplicates(
         (f"{at}.name", port.get("name", "")) for at, port in iterate_items(obj, "ports", "")
     )
@@ -401,7 +402,9 @@ def _validate_backend(backend: Object, path: str) -> list[Cause]:
 
 def _validate_typed_reference(reference: Object, path: str) -> list[Cause]:
     causes = check_optional_string(f"{path}.apiGroup", reference.get("apiGroup"), names.check_dns_subdomain)
-    return causes + check_required_keys(reference, path, "kind", "name")
+    for key in ("kind", "name"):
+        causes += check_required_string(f"{path}.{key}", reference.get(key), names.check_path_segment)
+    return causes
 
 
 def validate_ingress_class(obj: Object) -> list[Cause]:
@@ -412,6 +415,10 @@ def validate_ingress_class(obj: Object) -> list[Cause]:
         causes += _validate_typed_reference(parameters, at)
         causes += check_optional_enum(f"{at}.scope", parameters.get("scope"), ("Cluster", "Namespace"))
         causes += check_optional_string(f"{at}.namespace", parameters.get("namespace"), names.check_dns_label)
+        if parameters.get("scope") == "Namespace" and "namespace" not in parameters:
+            causes.append(required(f"{at}.namespace", "`parameters.scope` is set to 'Namespace'"))
+        elif parameters.get("scope") == "Cluster" and "namespace" in parameters:
+            causes.append(forbidden(f"{at}.namespace", "`parameters.scope` is set to 'Cluster'"))
     return causes
 
 

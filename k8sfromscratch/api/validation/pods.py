@@ -171,12 +171,14 @@ def _validate_host(spec: Object, path: str) -> list[Cause]:
             for key, name in (("hostNetwork", "hostNetwork"), ("hostPID", "HostPID"), ("hostIPC", "HostIPC"))
             if spec.get(key)
         ]
+    if "overhead" in spec:
+        causes += c.validate_resources({"limits": spec["overhead"]}, f"{path}.overhead")
     if "hostnameOverride" in spec:
         causes += _validate_hostname_override(spec, f"{path}.hostnameOverride")
     for at, alias in iterate_items(spec, "hostAliases", path):
         causes += check_string(f"{at}.ip", alias.get("ip", ""), names.check_ip_address)
-        for name in alias.get("hostnames") or ():
-            causes += check_string(f"{path}.hostAliases.hostnames", name, names.check_dns_subdomain)
+        for index, name in enumerate(alias.get("hostnames") or ()):
+            causes += check_string(f"{at}.hostnames[{index}]", name, names.check_dns_subdomain)
     return causes
 
 

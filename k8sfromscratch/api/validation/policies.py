@@ -6,7 +6,7 @@ Source: pkg/apis/admissionregistration/validation.
 import re
 
 from k8sfromscratch.api.errors import Cause
-from k8sfromscratch.api.names import check_dns_1035_label, check_dns_subdomain, check_qualified_name
+from k8sfromscratch.api.names import check_dns_1035_label, check_dns_subdomain, check_path_segment, check_qualified_name
 from k8sfromscratch.api.objects import Object, metadata_of, spec_of
 from k8sfromscratch.api.validation.field import (
     check_enum,
@@ -164,6 +164,11 @@ def _validate_match_resources(match_resources: Object, path: str, *, rules_requi
     for key in ("resourceRules", "excludeResourceRules"):
         for at, rule in iterate_items(match_resources, key, path):
             causes += validate_rule(rule, at)
+            listed = list(iterate_items(rule, "resourceNames", at))
+            causes += [
+                cause for at_name, name in listed for cause in check_string(at_name, str(name), check_path_segment)
+            ]
+            causes += find_duplicates(listed)
     for key in ("namespaceSelector", "objectSelector"):
         causes += validate_label_selector(match_resources.get(key), f"{path}.{key}")
     return causes
@@ -195,6 +200,7 @@ def _validate_validation(validation: Object, at: str) -> list[Cause]:
 def _validate_param_ref(reference: Object, path: str) -> list[Cause]:
     name, selector = reference.get("name"), reference.get("selector")
     causes = validate_label_selector(selector, f"{path}.selector")
+    causes += check_string(f"{path}.name", name or "", check_path_segment)
     if name and selector is not None:
         message = "name and selector are mutually exclusive"
         causes += [forbidden(f"{path}.name", message), forbidden(f"{path}.selector", message)]

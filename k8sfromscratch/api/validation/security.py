@@ -14,7 +14,7 @@ from k8sfromscratch.api.pods.spec import CONTAINER_FIELDS
 from k8sfromscratch.api.validation.field import (
     check_enum,
     check_optional_enum,
-    check_string,
+    check_optional_string,
     find_duplicates,
     forbidden,
     invalid,
@@ -31,6 +31,8 @@ _SYSCTL_SEGMENT = "[a-z0-9]([-_a-z0-9]*[a-z0-9])?"
 # The kernel accepts net.ipv4.x and net/ipv4/x.
 _SYSCTL = re.compile(rf"({_SYSCTL_SEGMENT}[./])*{_SYSCTL_SEGMENT}")
 _IPC_SYSCTLS = ("kernel.shm", "kernel.msg", "kernel.sem", "fs.mqueue.")
+_WINDOWS_USER_LENGTH_MAX = 104
+_NOT_IN_WINDOWS_USER = '"/\\:;|=,+*?<>@[]'
 _PROFILES = ("Localhost", "RuntimeDefault", "Unconfined")
 
 
@@ -153,5 +155,20 @@ def _validate_profiles(context: Mapping[str, Any], path: str) -> list[Cause]:
 
 
 def _validate_windows(options: Mapping[str, Any], path: str) -> list[Cause]:
-    name = options.get("gmsaCredentialSpecName")
-    return [] if name is None else check_string(f"{path}.gmsaCredentialSpecName", name, names.check_dns_subdomain)
+    name, user = options.get("gmsaCredentialSpecName"), options.get("runAsUserName")
+    causes = check_optional_string(f"{path}.gmsaCredentialSpecName", name, names.check_dns_subdomain)
+    return causes + check_optional_string(f"{path}.runAsUserName", user, _check_windows_user)
+
+
+def _check_windows_user(value: str) -> list[str]:
+    """Checks the user in `USER` or `DOMAIN\\USER`."""
+    user = value.split("\\", 1)[-1]
+    if not value:
+        return ["runAsUserName cannot be an empty string"]
+    if not user:
+        return ["runAsUserName's User cannot be empty"]
+    if len(user) > _WINDOWS_USER_LENGTH_MAX:
+        return [f"runAsUserName's User length must not be longer than {_WINDOWS_USER_LENGTH_MAX} characters"]
+    if not set(user).isdisjoint(_NOT_IN_WINDOWS_USER):
+        return [f"runAsUserName's User cannot contain the following characters: {_NOT_IN_WINDOWS_USER}"]
+    return []

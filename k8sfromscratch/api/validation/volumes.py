@@ -17,6 +17,7 @@ from k8sfromscratch.api.validation.containers import (
     validate_resource_field_reference,
 )
 from k8sfromscratch.api.validation.field import (
+    check_driver_name,
     check_enum,
     check_immutable,
     check_optional_enum,
@@ -24,6 +25,7 @@ from k8sfromscratch.api.validation.field import (
     check_required_keys,
     check_required_string,
     check_string,
+    duplicate,
     find_duplicates,
     forbidden,
     invalid,
@@ -33,6 +35,7 @@ from k8sfromscratch.api.validation.field import (
     validate_descending_path,
 )
 from k8sfromscratch.api.validation.metadata import validate_annotations, validate_labels
+from k8sfromscratch.api.validation.old_drivers import validate_old_source
 from k8sfromscratch.api.validation.selectors import validate_label_selector, validate_node_selector
 
 FILE_MODE_MAX = 0o777
@@ -48,7 +51,6 @@ _REQUIRED_FIELDS: Mapping[str, tuple[str, ...]] = {
     "configMap": ("name",),
     "persistentVolumeClaim": ("claimName",),
     "nfs": ("server", "path"),
-    "csi": ("driver",),
     "iscsi": ("targetPortal", "iqn"),
     "cephfs": ("monitors",),
     "rbd": ("monitors", "image"),
@@ -76,14 +78,16 @@ def validate_volumes(spec: Object, path: str) -> list[Cause]:
     causes: list[Cause] = []
     for at, volume in iterate_items(spec, "volumes", path):
         causes += check_required_string(f"{at}.name", volume.get("name"), names.check_dns_label)
-        causes += validate_source({key: value for key, value in volume.items() if key != "name"}, at)
+        causes += validate_source(
+            {key: value for key, value in volume.items() if key != "name"}, at, volume.get("name", "")
+        )
     return causes + find_duplicates(
         (f"{at}.name", volume.get("name", "")) for at, volume in iterate_items(spec, "volumes", path)
     )
 
 
-def validate_source(volume: Mapping[str, Any], path: str) -> list[Cause]:
-    """Validates the source of a volume. There must be exactly one."""
+def validate_source(volume: Mapping[str, Any], path: str, name: str, *, is_persistent: bool = False) -> list[Cause]:
+    """Validates the source of the volume `name`, which belongs to a pod or is persistent. There must be exactly one."""
     sources = list(volume)
     if not sources:
         return [required(path, "must specify a volume type")]
@@ -91,8 +95,9 @@ def validate_source(volume: Mapping[str, Any], path: str) -> list[Cause]:
     key = sources[0]
     at, value = f"{path}.{key}", volume[key]
     causes += [required(f"{at}.{field}") for field in _REQUIRED_FIELDS.get(key, ()) if not value.get(field)]
+    causes += validate_old_source(key, value, at, name=name, is_persistent=is_persistent)
     match key:
-        case "hostPath":
+        case "hostPath" | "local":
             if ".." in value.get("path", "").split("/"):
                 causes.append(invalid(f"{at}.path", value["path"], "must not contain '..'"))
             causes += check_optional_enum(f"{at}.type", value.get("type"), _HOST_PATH_TYPES)
@@ -103,9 +108,10 @@ def validate_source(volume: Mapping[str, Any], path: str) -> list[Cause]:
         case "nfs" if not value.get("path", "").startswith("/"):
             causes.append(invalid(f"{at}.path", value.get("path", ""), "must be an absolute path"))
         case "csi":
-            causes += check_string(f"{at}.driver", value.get("driver", "").lower(), names.check_dns_subdomain)
-            if "volumeHandle" not in value and "nodePublishSecretRef" in value:  # only inline volumes have no handle
-                causes += check_required_keys(value["nodePublishSecretRef"], f"{at}.nodePublishSecretRef", "name")
+            causes += check_driver_name(f"{at}.driver", value.get("driver", ""))
+            if not is_persistent and "nodePublishSecretRef" in value:
+                secret = value["nodePublishSecretRef"].get("name")
+                causes += check_required_string(f"{at}.nodePublishSecretRef.name", secret, names.check_dns_subdomain)
         case "iscsi" | "fc" if not 0 <= value.get("lun", 0) <= 255:
             causes.append(invalid(f"{at}.lun", value["lun"], "must be between 0 and 255, inclusive"))
         case "ephemeral" if value.get("volumeClaimTemplate"):
@@ -283,7 +289,7 @@ def validate_persistent_volume(obj: Object) -> list[Cause]:
         causes += check_optional_enum("spec.capacity", next(key for key in capacity if key != "storage"), ("storage",))
     else:
         causes += _validate_positive_storage(capacity["storage"], "spec.capacity[storage]")
-    causes += validate_source({key: value for key, value in spec.items() if key not in _PV_FIELDS}, "spec")
+    causes += _validate_persistent_source(spec, "spec", metadata_of(obj).get("name", ""))
     causes += check_optional_enum(
         "spec.persistentVolumeReclaimPolicy", spec.get("persistentVolumeReclaimPolicy"), ("Delete", "Recycle", "Retain")
     )
@@ -301,29 +307,41 @@ def validate_persistent_volume(obj: Object) -> list[Cause]:
         causes += validate_node_selector(spec["nodeAffinity"]["required"], "spec.nodeAffinity.required")
     elif "nodeAffinity" in spec:
         causes.append(required("spec.nodeAffinity.required", "must specify required node constraints"))
-    causes += _validate_csi_volume(spec)
-    if "local" in spec and not spec.get("nodeAffinity"):
+    causes += _validate_csi_volume(spec, "spec")
+    if "local" in spec and "nodeAffinity" not in spec:
         causes.append(required("spec.nodeAffinity", "Local volume requires node affinity"))
     return causes + check_optional_enum("spec.volumeMode", spec.get("volumeMode"), ("Block", "Filesystem"))
 
 
-def _validate_csi_volume(spec: Object) -> list[Cause]:
+def validate_inline_volume(spec: Object, path: str) -> list[Cause]:
+    """Validates the spec of a PersistentVolume that a VolumeAttachment contains."""
+    causes = [] if "csi" in spec else [required(f"{path}.csi", "has to be specified in the context of inline volumes")]
+    causes += _validate_access_modes(spec, path, "") + _validate_persistent_source(spec, path, "")
+    return causes + _validate_csi_volume(spec, path)
+
+
+def _validate_persistent_source(spec: Object, path: str, name: str) -> list[Cause]:
+    source = {key: value for key, value in spec.items() if key not in _PV_FIELDS}
+    return validate_source(source, path, name, is_persistent=True)
+
+
+def _validate_csi_volume(spec: Object, path: str) -> list[Cause]:
     """Validates the handle, the Secrets and the attributes class of a persistent volume."""
     causes: list[Cause] = []
     name, csi = spec.get("volumeAttributesClassName"), spec.get("csi")
     if name == "":
-        causes.append(required("spec.volumeAttributesClassName", "an empty string is disallowed"))
+        causes.append(required(f"{path}.volumeAttributesClassName", "an empty string is disallowed"))
     else:
-        causes += check_optional_string("spec.volumeAttributesClassName", name, names.check_dns_subdomain)
+        causes += check_optional_string(f"{path}.volumeAttributesClassName", name, names.check_dns_subdomain)
     if csi is None:
         detail = "has to be specified when using volumeAttributesClassName"
-        return causes if name is None else [*causes, required("spec.csi", detail)]
+        return causes if name is None else [*causes, required(f"{path}.csi", detail)]
     for key in _CSI_SECRETS:
         if key in csi:
-            at = f"spec.csi.{key}"
+            at = f"{path}.csi.{key}"
             causes += check_required_string(f"{at}.name", csi[key].get("name"), names.check_dns_subdomain)
             causes += check_required_string(f"{at}.namespace", csi[key].get("namespace"), names.check_dns_label)
-    return causes + check_required_keys(csi, "spec.csi", "volumeHandle")
+    return causes + check_required_keys(csi, f"{path}.csi", "volumeHandle")
 
 
 def validate_persistent_volume_update(new: Object, old: Object) -> list[Cause]:
@@ -416,8 +434,13 @@ def validate_storage_class(obj: Object) -> list[Cause]:
     )
     causes += [invalid("parameters", "", "field can not be empty.") for key in obj.get("parameters") or () if not key]
     causes += check_optional_enum("reclaimPolicy", obj.get("reclaimPolicy") or None, ("Delete", "Retain"))
+    terms: set[frozenset[object]] = {frozenset()}  # upstream reports an empty term as a duplicate
     for at, term in iterate_items(obj, "allowedTopologies", ""):
         causes += _validate_topology_term(term, at)
+        expressions = term.get("matchLabelExpressions") or ()
+        identity = frozenset((each.get("key"), frozenset(each.get("values") or ())) for each in expressions)
+        causes += [duplicate(f"{at}.matchLabelExpressions", "")] if identity in terms else []
+        terms.add(identity)
     return causes + check_enum("volumeBindingMode", obj.get("volumeBindingMode"), ("Immediate", "WaitForFirstConsumer"))
 
 

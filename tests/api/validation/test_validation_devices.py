@@ -36,7 +36,8 @@ def list_faults(causes):
     [
         ("{devices: {requests: [{name: a, exactly: {deviceClassName: c}}]}}", []),
         (
-            "{devices: {requests: [{name: a, firstAvailable: [{name: b, deviceClassName: c}]}], config: [{requests: [a/b], opaque: {driver: d}}]}}",
+            "{devices: {requests: [{name: a, firstAvailable: [{name: b, deviceClassName: c}]}],"
+            " config: [{requests: [a/b], opaque: {driver: d, parameters: {}}}]}}",
             [],
         ),
         (
