@@ -8,15 +8,18 @@ conda-forge packages the binary:
 `answers/THEME.json` contains one line for each step.
 """
 
+import asyncio
 import sys
 import tempfile
+from functools import partial
 from pathlib import Path
 
 import orjson
 
 from tests.support.recorded import corpus
-from tests.support.recorded.corpus import Scenario
-from tests.support.recorded.facts import Facts, facts, saved
+from tests.support.recorded.corpus import HttpRequest
+from tests.support.recorded.facts import Facts
+from tests.support.recorded.player import play
 from tests.support.recorded.upstream import ANSWER_S, run_upstream, send
 
 HERE = Path(__file__).resolve().parents[1] / "tests" / "recorded"
@@ -24,30 +27,21 @@ HERE = Path(__file__).resolve().parents[1] / "tests" / "recorded"
 
 def main(themes: list[str]) -> None:
     scenarios = [one for one in corpus.load(HERE / "requests") if not themes or one.theme in themes]
-    with tempfile.TemporaryDirectory() as directory, run_upstream(Path(directory)) as port:
+    plugins = f"--enable-admission-plugins={','.join(corpus.PLUGINS)}"
+    with tempfile.TemporaryDirectory() as directory, run_upstream(Path(directory), plugins) as port:
         answers: dict[str, dict[str, dict[str, Facts]]] = {}
         for scenario in scenarios:
-            answers.setdefault(scenario.theme, {})[scenario.name] = _play(scenario, port)
+            answers.setdefault(scenario.theme, {})[scenario.name] = asyncio.run(play(scenario, partial(_send, port)))
     for theme, recorded in answers.items():
         (HERE / "answers" / f"{theme}.json").write_text(_lines(recorded))
         print(f"{theme}: {sum(map(len, recorded.values()))} answers")
 
 
-def _play(scenario: Scenario, port: int) -> dict[str, Facts]:
-    variables = {"ns": scenario.name}
-    for step in scenario.preparation():
-        status, _, body = send(port, step.request(variables))
-        assert status == 201, (scenario.id, step.name, body)
-    recorded = {}
-    for step in scenario.steps:
-        request = step.request(variables)
-        try:
-            status, media_type, body = send(port, request)
-        except TimeoutError as error:
-            raise SystemExit(f"{scenario.id}/{step.name}: no response within {ANSWER_S:.0f} s") from error
-        recorded[step.name] = facts(step, request, variables, status, media_type, body)
-        variables |= saved(step, body)
-    return recorded
+async def _send(port: int, request: HttpRequest) -> tuple[int, str, bytes]:
+    try:
+        return await asyncio.to_thread(send, port, request)
+    except TimeoutError as error:
+        raise SystemExit(f"{request.method} {request.target}: no response within {ANSWER_S:.0f} s") from error
 
 
 def _lines(recorded: dict[str, dict[str, Facts]]) -> str:

@@ -10,7 +10,7 @@ At the end, the program prints the fields that no object has.
 import http.client
 import ssl
 import tempfile
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 import orjson
@@ -49,6 +49,11 @@ class Recorder:
         except http.client.RemoteDisconnected:
             return 0, {"message": "upstream's handler ended with a panic"}
         return response.status, orjson.loads(response.read())
+
+    def create_all(self, by_kind: Mapping[str, Sequence[Object]]) -> None:
+        for kind, obj in generated.all_objects(by_kind):
+            status, answer = self.send("POST", path_of(kind), obj)
+            assert status == 201, answer
 
     def record(self, kind: str, subresource: str, seeds: Sequence[Object], more: Sequence[Object]) -> None:
         """Records `more`, and one object for each field that no recorded object has yet."""
@@ -124,9 +129,7 @@ def main() -> None:
     seeds = generated.load_seeds()
     with tempfile.TemporaryDirectory() as directory, run_upstream(Path(directory)) as port:
         recorder = Recorder(port)
-        for kind, obj in generated.all_objects(seeds.prepared):
-            status, answer = recorder.send("POST", path_of(kind), obj)
-            assert status == 201, answer
+        recorder.create_all(seeds.prepared)
         for kind, first in seeds.seeds.items():
             recorder.record(kind, "", first, seeds.more.get(kind, ()))
         for kind, first in seeds.seeds.items():

@@ -1,8 +1,8 @@
 """Checks `--feature-gates` and `--runtime-config` of the apiserver.
 
 The server has the features that a release has by default, and serves the stable versions of the API. Flags that request
-this state are valid. `--runtime-config` can also turn on the resources of `api.schema.beta_versions`. All other values are
-rejected, because ignoring them would change the result of a test suite.
+this state are valid. `--runtime-config` can also turn on the resources of `api.schema.beta_versions`, and
+`api/all=true` turns on all of them. All other values are rejected, because ignoring them would change the result of a test suite.
 """
 
 from collections.abc import Iterable, Mapping
@@ -19,7 +19,8 @@ _COMPONENT = "kube:"
 _STATES = {True: "on", False: "off"}
 _STABLE = frozenset({"api/ga", "api/legacy"})
 """Stages whose versions are all served."""
-_ALL = "api/all"
+_OPTIONAL = ("api/beta", "api/all")
+"""Stages that turn on all of `api.schema.beta_versions`. The first one has priority."""
 
 
 @cache
@@ -49,12 +50,12 @@ def check_runtime_config(config: Mapping[str, bool]) -> None:
 
     served, optional = _list_keys(registry.RESOURCES) | _STABLE, _list_keys(beta_versions.RESOURCES)
     for key, value in config.items():
-        if key in optional:
+        if key in optional or (value and key in _OPTIONAL):
             continue
         is_served = key in served
-        if not is_served and key != _ALL and "alpha" not in key and "beta" not in key:
+        if not is_served and key != "api/all" and "alpha" not in key and "beta" not in key:
             raise ValueError(f"{key} is not served")
-        if key == _ALL or value != is_served:
+        if key == "api/all" or value != is_served:
             raise ValueError(
                 f"{key} cannot be {_STATES[value]}: the server has all stable versions, and of the others only"
                 f" {beta_versions.V1BETA2} and {beta_versions.V1BETA1}"
@@ -64,14 +65,15 @@ def check_runtime_config(config: Mapping[str, bool]) -> None:
 def select_betas(config: Mapping[str, bool]) -> tuple[Resource, ...]:
     """Returns the resources of beta versions that a valid `--runtime-config` turns on.
 
-    An entry for a resource has priority over that for its version.
+    An entry for a resource has priority over that for its version, and this one over that for a stage.
     """
     from k8sfromscratch.api.schema.beta_versions import RESOURCES
 
+    is_on = next((config[stage] for stage in _OPTIONAL if stage in config), False)
     return tuple(
         resource
         for resource in RESOURCES
-        if config.get(f"{resource.api_version}/{resource.plural}", config.get(resource.api_version, False))
+        if config.get(f"{resource.api_version}/{resource.plural}", config.get(resource.api_version, is_on))
     )
 
 

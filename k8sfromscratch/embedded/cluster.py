@@ -19,6 +19,7 @@ from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.component_base.tls.contexts import client_context
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.components.apiserver.nodes.kubelet import Kubelets
+from k8sfromscratch.components.apiserver.verbs.component_statuses import SAME_PROCESS
 from k8sfromscratch.components.kubelet.pods.disconnected import DisconnectedNodes
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from k8sfromscratch.core.network.families import format_host
@@ -112,6 +113,7 @@ async def _cluster(settings: Settings, env: Env) -> AsyncIterator[Running]:
             client_cas=pki.read_certificates(Path(keys.ca_files.cert_file)),
             authentication_config=settings.authentication_config,
             simulated_pods=SIMULATED_PODS if is_simulated else None,
+            components=SAME_PROCESS,
             extensions=metrics if is_simulated else None,
             kubelets=Kubelets(
                 client_context(ca_file=keys.ca_files.cert_file, files=keys.kubelet_client),

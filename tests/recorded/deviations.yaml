@@ -63,6 +63,10 @@ deviations:
       - "workloads/deployments/active deadline"
       - "workloads/replica-sets/no template"
       - "workloads/jobs/manual selector of others"
+      - "writes/applied-duplicates/in conflict with stored ones"
+      - "writes/owner-references/owner removed"
+      - "writes/owner-references/blocking"
+      - "writes/owner-references/becomes blocking"
   - why: "the message about a malformed body has other words"
     differs:
       - "message*"
@@ -100,6 +104,7 @@ deviations:
     differs:
       - "+object.metadata.generation"
       - "~object.metadata.generation*"
+      - "~changes.0.3: 'description' → 'description metadata.generation=2'"
     in:
       - "cluster/priorities/described"
       - "workloads/autoscalers/created"
@@ -206,16 +211,16 @@ deviations:
       - "protocol/apply/unknown field"
       - "protocol/apply/wrong type"
       - "protocol/apply/same key twice"
+      - "writes/applied-duplicates/variables"
+      - "writes/applied-duplicates/ports"
+      - "writes/applied-duplicates/finalizers"
+      - "writes/changes-of-custom-resources/same key by default"
+      - "writes/changes-of-custom-resources/same value"
       - "protocol/versions/nonsense version"
       - "protocol/versions/read at nonsense"
       - "protocol/watches/nonsense version"
       - "protocol/deletes/malformed options"
       - "protocol/deletes/other kind"
-  - why: "Choice: the reason names another of several bindings that allow the request"
-    differs:
-      - "~kept.status.reason*"
-    in:
-      - "access/reviews/self of path"
   - why: "Choice: an error contains the name of the object"
     differs:
       - "details.kind None → LocalSubjectAccessReview"
@@ -237,8 +242,18 @@ deviations:
   - why: "Choice: a deleted object contains its grace period, even if it is 0"
     differs:
       - "+object.metadata.deletionGracePeriodSeconds"
+      - "~changes.0.3: * → 'metadata.deletionGracePeriodSeconds=0 metadata.deletionTimestamp status.phase'"
     in:
+      - "writes/changes-of-namespaces/deleted"
       - "cluster/namespaces/deleted"
+  - why: "Choice: the answer to a DELETE shows the objects after its changes"
+    differs:
+      - "+kept.items/0/metadata.deletion*"
+      - "~kept.items/0/metadata.generation: 1 → 2"
+      - "-kept.metadata.finalizers"
+    in:
+      - "writes/pods-deleted-at-once/all"
+      - "writes/pods-with-finalizers/in the background"
   - why: "Choice: the answer has one cause for a field that cannot change"
     differs:
       - "-cause FieldValueInvalid endpoints[0].addresses"
@@ -248,12 +263,9 @@ deviations:
       - "workloads/jobs/own selector"
   - why: "Choice: a cause contains the name of the field in the object"
     differs:
-      - "+cause FieldValueInvalid spec.hostAliases.hostnames"
       - "+cause FieldValueInvalid spec.loadBalancerSourceRanges[0]"
       - "-cause FieldValueInvalid spec.LoadBalancerSourceRanges[0]"
-      - "-cause FieldValueInvalid spec.hostAliases[0].hostnames[0]"
     in:
-      - "pods/pod-spec/alias name"
       - "services/service-faults/source range"
       - "validation/values-that-are-dropped/range with a mask"
   - why: "Choice: an update of a status validates only the metadata and the addresses of pods, because controllers report what they observe"
@@ -310,7 +322,10 @@ deviations:
   - why: "Choice: the items of a list contain their kind, because the answer contains the stored bytes"
     differs:
       - "~kept.items/0/kind*"
+      - "+object.items.0.kind"
+      - "+object.items.0.apiVersion"
     in:
+      - "cluster/component-statuses/by name"
       - "protocol/lists/all"
   - why: "Choice: DaemonSets have no annotation for the template generation, which only releases before 1.16 used"
     differs:
@@ -336,13 +351,6 @@ deviations:
       - "code 201 → 422"
     in:
       - "pods/pod-restart-rules/rules of an init container without policy"
-  - why: "Gap: fields that have no effect here are not fully validated: old volume drivers such as `iscsi`, `windowsOptions`, and `inlineVolumeSpec`"
-    differs:
-      - "code 422 → 201"
-    in:
-      - "rare_kinds/fields-without-effect/old driver"
-      - "rare_kinds/fields-without-effect/windows"
-      - "rare_kinds/fields-without-effect/inline attachment"
   - why: "later releases have the effect None for taints of devices"
     differs:
       - "message*"

@@ -20,7 +20,8 @@ from tests.support.faults.virtual import run_virtual
 from tests.support.recorded import corpus, page
 from tests.support.recorded.corpus import HttpRequest, Scenario
 from tests.support.recorded.deviations import Deviations
-from tests.support.recorded.facts import Facts, facts, saved
+from tests.support.recorded.facts import Facts
+from tests.support.recorded.player import play
 
 HERE = Path(__file__).parent
 SCENARIOS = {scenario.id: scenario for scenario in corpus.load(HERE / "requests")}
@@ -60,10 +61,12 @@ def _replayed(scenario: Scenario) -> dict[str, Facts]:
 
     async def main(env: Env) -> None:
         storage = LocalStorage.memory(env)
-        server = embedded(storage, env, signing_key=_KEY, tokens=_USERS)
+        server = embedded(storage, env, signing_key=_KEY, tokens=_USERS, admission_plugins=corpus.PLUGINS)
         await server.start()
 
         async def send(request: HttpRequest) -> tuple[int, str, bytes]:
+            # Authorization and admission use caches. Over a network, they would be up to date before the next request.
+            await server.feed.caught_up()
             raw_path, path, query = http_head.target(request.target.encode())
             headers = {name.lower(): value for name, value in request.headers.items()}
             response = await server.handle(
@@ -78,17 +81,7 @@ def _replayed(scenario: Scenario) -> dict[str, Facts]:
             return response.status, response.content_type, b"" if request.method == "HEAD" else body
 
         try:
-            variables = {"ns": scenario.name}
-            for step in scenario.preparation():
-                status, _, body = await send(step.request(variables))
-                assert status == 201, body
-            for step in scenario.steps:
-                # Authorization and admission use caches. Over a network, they would be up to date before the next step.
-                await server.feed.caught_up()
-                request = step.request(variables)
-                status, media_type, body = await send(request)
-                answers[step.name] = facts(step, request, variables, status, media_type, body)
-                variables |= saved(step, body)
+            answers.update(await play(scenario, send))
         finally:
             await server.stop()
             await storage.close()

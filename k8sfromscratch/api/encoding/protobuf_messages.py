@@ -24,6 +24,8 @@ MEDIA_TYPE = "application/vnd.kubernetes.protobuf"
 MAGIC = b"k8s\0"
 
 _FILE = Path(__file__).parents[1] / "protobuf_fields.txt"
+_SAME_MESSAGES = {("policy/v1beta1", "Eviction"): "policy/v1"}
+"""Kinds of removed versions that the apiserver still accepts as bodies, with the version that has the same fields."""
 
 
 @record
@@ -41,6 +43,7 @@ def find_message(api_version: str, kind: str) -> str | None:
 
     DeleteOptions and similar kinds belong to every group. Kinds without a message, such as custom resources, give None.
     """
+    api_version = _SAME_MESSAGES.get((api_version, kind), api_version)
     group, slash, version = api_version.rpartition("/")
     package = group.split(".", 1)[0] if slash else "core"
     own = f"{package}.{version}.{kind}" if group in _collect_groups() else ""

@@ -43,10 +43,9 @@ from k8sfromscratch.components.apiserver.nodes.kubelet import Kubelets, kubelets
 from k8sfromscratch.components.apiserver.requests.names import generate_suffix
 from k8sfromscratch.components.apiserver.server import ApiServer, ApiServerOptions
 from k8sfromscratch.components.apiserver.services.allocation import Ranges, parse_networks
+from k8sfromscratch.components.apiserver.verbs import component_statuses
 from k8sfromscratch.core.apiserver.admission.chain import (
-    MUTATING_ADMISSION_POLICY,
     RESOURCE_QUOTA,
-    VALIDATING_ADMISSION_POLICY,
     UnknownPlugin,
     build_chain,
 )
@@ -81,7 +80,8 @@ async def running(
     """Runs the apiserver during the block, which begins when the apiserver is ready. Raises StartError.
 
     The block must await `tasks.wait()` of the apiserver, because a failed task must end the process.
-    `ApiServerOptions` describes `simulated_pods`. `kubelets` replaces the --kubelet-… flags.
+    `ApiServerOptions` describes `simulated_pods`. With it, the caller runs the controllers and the scheduler.
+    `kubelets` replaces the --kubelet-… flags.
     """
     if flags.v >= _V_REQUESTS:
         requests_log.setLevel(logging.DEBUG)
@@ -94,7 +94,8 @@ async def running(
             f"--service-cluster-ip-range: the first range is {family}, but clients reach this apiserver at {address}: set"
             f" --advertise-address to an {family} address"
         )
-    options.simulated_pods = simulated_pods
+    if simulated_pods is not None:
+        options.simulated_pods, options.components = simulated_pods, component_statuses.SAME_PROCESS
     storage = _create_storage(flags)
     try:
         server = ApiServer(storage, env, options)
@@ -161,8 +162,8 @@ def build_options(
         authorizer=guard.authorizer,
         admission=admission,
         last_validators=create_quota(RESOURCE_QUOTA not in flags.disable_admission_plugins),
-        policies=VALIDATING_ADMISSION_POLICY not in flags.disable_admission_plugins,
-        mutating_policies=MUTATING_ADMISSION_POLICY not in flags.disable_admission_plugins,
+        disabled_plugins=flags.disable_admission_plugins,
+        components=component_statuses.PORTS,
         routes=create_routes(guard, kubelets),
         extensions=create_metrics_api(kubelets),
         paths={**guard.paths, **(Profiling().paths if flags.profiling else {})},

@@ -161,7 +161,7 @@ class ApiServerFlags(Flags):
     runtime_config: dict[str, bool] = Field(
         default={},
         description="API versions as GROUP/VERSION=true or =false; the stable ones are on, and only resource.k8s.io/v1beta1"
-        " and resource.k8s.io/v1beta2 can be turned on",
+        " and resource.k8s.io/v1beta2 can be turned on, also by api/all=true",
     )
     shutdown_delay_duration: Duration = Field(
         0.0,

@@ -28,6 +28,7 @@ from k8sfromscratch.components.apiserver.requests.call import Route, Verb
 from k8sfromscratch.components.apiserver.requests.names import generate_suffix
 from k8sfromscratch.components.apiserver.server import ApiServer, ApiServerOptions, Hook
 from k8sfromscratch.components.apiserver.services.allocation import Ranges
+from k8sfromscratch.components.apiserver.verbs.component_statuses import FindProblem
 from k8sfromscratch.components.apiserver.verbs.connect_routes import build_connect_routes
 from k8sfromscratch.core.apiserver.admission.chain import (
     build_chain,
@@ -62,13 +63,16 @@ def embedded(
     simulated_pods: IPv4Network | None = None,
     extensions: Mapping[str, Handler] | None = None,
     advertises: bool = True,
+    admission_plugins: Sequence[str] = (),
+    components: Mapping[str, FindProblem] | None = None,
 ) -> ApiServer:
     """Creates an apiserver for the current process. The caller must start it. Raises StartError.
 
     `signing_key` signs service account tokens. `tokens` contains the user of each static bearer token. `address` and
     `port` are those for clients. Certificates of `client_cas` identify users. `extensions` answer APIs by their name. By
     default, this is the metrics API with the usage that `kubelets` report. Without `advertises`, the apiserver leaves
-    the Service `kubernetes` as it is.
+    the Service `kubernetes` as it is. `admission_plugins` run in addition to the default ones. `ApiServerOptions`
+    describes `components`.
     """
     guard = security.embedded(
         env,
@@ -84,7 +88,10 @@ def embedded(
         metric_sources=(guard.authenticator.certificates.expirations,),
         authorizer=guard.authorizer,
         admission=build_chain(
-            partial(generate_suffix, env.rng), authorize=guard.authorizer.authorize, always=guard.plugins
+            partial(generate_suffix, env.rng),
+            authorize=guard.authorizer.authorize,
+            enable=admission_plugins,
+            always=guard.plugins,
         ),
         last_validators=create_quota(True),
         routes=create_routes(guard, kubelets),
@@ -95,6 +102,7 @@ def embedded(
         simulated_pods=simulated_pods,
         extensions=create_metrics_api(kubelets) if extensions is None else lambda server: extensions,
         auditor=auditor,
+        components=components or {},
         encryption=create_encryption(encryption_provider_config, env),
     )
     return ApiServer(storage, env, options)

@@ -9,7 +9,7 @@ The clock, the random source and the store are arguments, so that a cluster can 
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import field
 from ipaddress import IPv4Network
 from typing import TYPE_CHECKING
@@ -64,6 +64,7 @@ from k8sfromscratch.components.apiserver.store.catalog import CacheView, Catalog
 from k8sfromscratch.components.apiserver.store.event_leases import EventLeases
 from k8sfromscratch.components.apiserver.store.feed import Feed
 from k8sfromscratch.components.apiserver.store.objects import Store
+from k8sfromscratch.components.apiserver.verbs.component_statuses import ComponentStatuses, FindProblem
 from k8sfromscratch.components.apiserver.verbs.default_objects import DefaultObjects
 from k8sfromscratch.components.apiserver.verbs.deletes import COLLECTION_WORKERS, Deletes
 from k8sfromscratch.components.apiserver.verbs.object_decoder import ObjectDecoder
@@ -116,10 +117,10 @@ class ApiServerOptions:
     admission: Chain = field(default_factory=lambda: Chain(()))
     last_validators: Callable[["ApiServer"], Sequence[AsyncValidator]] = lambda server: ()
     """Validators that run after all others, for example quotas. They count only objects that no other validator rejects."""
-    policies: bool = True
-    """Whether ValidatingAdmissionPolicies are enforced."""
-    mutating_policies: bool = True
-    """Whether MutatingAdmissionPolicies are applied."""
+    disabled_plugins: Collection[str] = ()
+    """The names of admission plugins. Those for webhooks and policies among them do not run."""
+    components: Mapping[str, FindProblem] = field(default_factory=dict)
+    """The checks of the ComponentStatuses other than etcd's, by their names."""
     routes: Callable[["ApiServer"], Mapping[Route, Verb]] = lambda server: {}
     """Returns additional routes of resources, for example for tokens, access reviews and exec."""
     paths: Mapping[str, PathHandler] = field(default_factory=dict)
@@ -260,8 +261,9 @@ class ApiServer:
             view,
             self.feed,
             OnDemand(view, _WEBHOOKS, create_webhooks),
-            OnDemand(view, _POLICIES, create_policies) if options.policies else None,
-            OnDemand(view, _MUTATING_POLICIES, create_mutating_policies) if options.mutating_policies else None,
+            OnDemand(view, _POLICIES, create_policies),
+            OnDemand(view, _MUTATING_POLICIES, create_mutating_policies),
+            disabled=options.disabled_plugins,
             last=options.last_validators(self),
         )
 
@@ -286,7 +288,8 @@ class ApiServer:
         subresources = Subresources(
             self.catalog, self.store, self.feed, decoder, writes, deletes, admission, self.view, transformer, env
         )
-        return Verbs(reads, watches, writes, deletes, subresources)
+        statuses = ComponentStatuses({**self.options.components, "etcd-0": self.health.find_store_problem}, reads)
+        return Verbs(reads, watches, writes, deletes, subresources, statuses)
 
     def _create_handler(self) -> RequestHandler:
         limits = self.options.max_requests_inflight, self.options.max_mutating_requests_inflight

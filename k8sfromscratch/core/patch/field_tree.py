@@ -19,6 +19,7 @@ from typing import Any
 import orjson
 
 from k8sfromscratch.api.encoding.json_body import PATH_CHARS_MAX
+from k8sfromscratch.api.schema.node import SchemaNode
 
 Tree = dict[str, Any]
 
@@ -30,14 +31,18 @@ def field_element(name: str) -> str:
     return f"f:{name}"
 
 
-def key_element(item: dict[str, Any], keys: tuple[str, ...]) -> str:
-    """Returns the element of an item in a list of maps.
-
-    `protocol` is the only key that manifests often omit. Its default value is TCP.
-    """
-    values = {key: item.get(key, "TCP" if key == "protocol" else None) for key in keys}
+def key_element(item: dict[str, Any], schema: SchemaNode) -> str:
+    """Returns the element of an item in a list of maps. `schema` is that of the list. Absent keys have their default."""
+    values = {key: item[key] if key in item else _find_default(schema, key) for key in schema.list_map_keys}
     present = {key: value for key, value in values.items() if value is not None}
     return "k:" + orjson.dumps(present, option=orjson.OPT_SORT_KEYS).decode()
+
+
+def _find_default(schema: SchemaNode, key: str) -> Any:
+    """The schemas of built-in kinds contain no defaults. Their only key with a default is `protocol`."""
+    node = schema.items.child(key) if schema.items is not None else None
+    default = None if node is None else node.raw.get("default")
+    return "TCP" if default is None and key == "protocol" else default
 
 
 def value_element(value: Any) -> str:
@@ -112,7 +117,7 @@ def format_path(path: tuple[str, ...]) -> str:
             pairs = ",".join(f"{key}={orjson.dumps(value).decode()}" for key, value in orjson.loads(rest).items())
             parts.append(f"[{pairs}]")
         else:
-            parts.append(f"[={rest}]")
+            parts.append(f"[{rest}]" if kind == "i" else f"[={rest}]")
     return "".join(parts)
 
 

@@ -9,11 +9,13 @@ The schema defines which values are one field and which consist of several field
     list of type set                              one field for each value
     any other list                                one field
 
-Without a schema, each key of a map is a field, and a list is one field.
+Without a schema, each key of a map is a field, and a list is one field. Stored lists can contain several items with the
+same key, such as two variables of a container. These items together are one field.
 
 Source: structured-merge-diff's typed (merge, compare, remove).
 """
 
+from collections import deque
 from typing import Any
 
 from k8sfromscratch.api.identity import subtract
@@ -35,10 +37,9 @@ def build_field_tree(value: Any, schema: SchemaNode | None) -> Tree:
         return {field_element(key): build_field_tree(child, _get_child(schema, key)) for key, child in value.items()}
     if isinstance(value, list) and value:
         kind = _list_type(schema, value)
-        items = schema.items if schema is not None else None
-        if kind == "map":
-            keys = schema.list_map_keys if schema is not None else ()
-            return {key_element(item, keys): {SELF: LEAF, **build_field_tree(item, items)} for item in value}
+        if kind == "map" and schema is not None:
+            items = _group_items(value, schema).items()
+            return {element: {SELF: LEAF, **build_field_tree(item, schema.items)} for element, item in items}
         if kind == "set":
             return {value_element(item): LEAF for item in value}
     return LEAF
@@ -134,7 +135,7 @@ def prune(value: Any, last: Tree, kept: Tree, schema: SchemaNode | None, *, top:
                     else item
                 )
                 for item in value
-                if (element := key_element(item, schema.list_map_keys)) not in last or element in kept
+                if (element := key_element(item, schema)) not in last or element in kept
             ]
         if kind == "set":
             return [item for item in value if (element := value_element(item)) not in last or element in kept]
@@ -155,19 +156,24 @@ def _get_child(schema: SchemaNode | None, key: str) -> SchemaNode | None:
 def _list_type(schema: SchemaNode | None, *lists: list[Any]) -> str:
     """Returns `map`, `set` or `atomic`.
 
-    Lists are atomic if their items do not match the schema: if keys are missing or if two items are equal.
+    Lists are atomic if their items do not match the schema: if all keys are missing, or if a set has equal items.
     """
     kind = schema.list_type if schema is not None else ""
     if kind == "map" and schema is not None:
         keys = schema.list_map_keys
-        for items in lists:
-            elements = [key_element(item, keys) if isinstance(item, dict) else "" for item in items]
-            if "" in elements or "k:{}" in elements or len(set(elements)) != len(elements):
-                return "atomic"
-        return "map"
+        has_keys = all(isinstance(item, dict) and not item.keys().isdisjoint(keys) for items in lists for item in items)
+        return "map" if has_keys else "atomic"
     if kind == "set":
         return "atomic" if any(len({value_element(item) for item in items}) != len(items) for items in lists) else "set"
     return "atomic"
+
+
+def _group_items(items: list[Any], schema: SchemaNode) -> dict[str, Any]:
+    """Returns the items of a list of maps by their elements. Items with the same key are a list."""
+    groups: dict[str, list[Any]] = {}
+    for item in items:
+        groups.setdefault(key_element(item, schema), []).append(item)
+    return {element: group[0] if len(group) == 1 else group for element, group in groups.items()}
 
 
 def _split_lists(
@@ -177,9 +183,7 @@ def _split_lists(
     if isinstance(old, list) and isinstance(new, list) and schema is not None:
         kind = _list_type(schema, old, new)
         if kind == "map":
-            keys = schema.list_map_keys
-            before, after = ({key_element(item, keys): item for item in items} for items in (old, new))
-            return before, after, schema.items
+            return _group_items(old, schema), _group_items(new, schema), schema.items
         if kind == "set":
             before, after = ({value_element(item): item for item in items} for items in (old, new))
             # The order of a set does not matter, because the caller compares only the elements.
@@ -202,7 +206,10 @@ def _build_full_tree(value: Any, schema: SchemaNode | None) -> Tree:
         if kind == "map":
             return {
                 SELF: LEAF,
-                **{key_element(item, schema.list_map_keys): _build_full_tree(item, schema.items) for item in value},
+                **{
+                    element: _build_full_tree(item, schema.items)
+                    for element, item in _group_items(value, schema).items()
+                },
             }
         if kind == "set":
             return {SELF: LEAF, **{value_element(item): LEAF for item in value}}
@@ -228,13 +235,27 @@ def _find_full_tree(value: Any, schema: SchemaNode | None) -> Tree:
 
 
 def _merge_items(live: list[Any], applied: list[Any], schema: SchemaNode) -> list[Any]:
-    """Merges two lists by key. The live items keep their order, and new items follow them."""
-    keys = schema.list_map_keys
-    applied_by_element = {key_element(item, keys): item for item in applied}
-    result = []
-    for item in live:
-        element = key_element(item, keys)
-        result.append(
-            merge(item, applied_by_element.pop(element), schema.items) if element in applied_by_element else item
-        )
-    return result + [copy_value(item) for item in applied_by_element.values()]
+    """Merges two lists by key. The applied items get the order of `applied`, and the others keep their order.
+
+        live A x B y, applied C B A  ─►  x C B y A
+
+    Live items that are not applied stay before the next applied item that follows them in `live`.
+    """
+    present = _group_items(live, schema)
+    wanted = {key_element(item, schema): item for item in applied}
+    waiting = ((key_element(item, schema), item) for item in live)
+    shared = deque(element for element in wanted if element in present)
+    result: list[Any] = []
+    has_reached = False
+    for element, item in wanted.items():
+        if not has_reached:
+            for other, kept in waiting:
+                if other not in wanted:
+                    result.append(kept)
+                elif shared and other == shared[0]:
+                    break
+        has_reached = element not in present
+        if element in present:
+            shared.popleft()
+        result.append(merge(present.get(element), item, schema.items))
+    return result + [kept for other, kept in waiting if other not in wanted]

@@ -154,3 +154,16 @@ def test_a_field_of_a_later_release_is_an_unknown_field_unless_it_is_empty(with_
             await create(zero, 201, fieldValidation="Strict")
 
     with_api(main)
+
+
+def test_an_eviction_of_the_removed_version_is_accepted(with_api: RunWithApi) -> None:
+    async def main(api: Api) -> None:
+        pods = "/api/v1/namespaces/default/pods"
+        await api.json("POST", "/api/v1/namespaces/default/serviceaccounts", {"metadata": {"name": "a"}})
+        spec = {"serviceAccountName": "a", "containers": [{"name": "c", "image": "i"}]}
+        await api.json("POST", pods, {"metadata": {"name": "a"}, "spec": spec}, status=201)
+        body = encode({"apiVersion": "policy/v1beta1", "kind": "Eviction", "metadata": {"name": "a"}})
+        await api.json("POST", f"{pods}/a/eviction", body, headers={"content-type": MEDIA_TYPE}, status=201)
+        await api.json("GET", f"{pods}/a", status=404)
+
+    with_api(main)

@@ -135,3 +135,8 @@ def test_columns_of_the_scale_subresource(kubectl: Kubectl) -> None:
     kubectl("create", "deployment", "web", "--image=nginx", "--replicas=3")
     heading, row = kubectl.table("get", "deployment", "web", "--subresource=scale")
     assert (heading, row[:3]) == (["NAME", "DESIRED", "AVAILABLE", "AGE"], ["web", "3", "0"])
+
+
+def test_the_statuses_of_the_components(admin: Kubectl) -> None:
+    rows = [line.split() for line in admin.run("get", "componentstatuses", "--no-headers").stdout.splitlines()]
+    assert rows == [[name, "Healthy", "ok"] for name in ("controller-manager", "scheduler", "etcd-0")]

@@ -267,3 +267,12 @@ scenarios:
     bundle and insecure: {POST: , body: apiservice, set: {spec/caBundle: dg==}}
     no service name: {POST: , body: apiservice, set: {spec/service/name: ""}}
     local with bundle: {POST: , body: apiservice, drop: [spec/service]}
+
+  component-statuses:
+    at: /api/v1/componentstatuses
+    store: {GET: ./etcd-0}
+    table: {GET: ./etcd-0, headers: {Accept: "application/json;as=Table;v=v1;g=meta.k8s.io"}}
+    by name: {GET: ".?fieldSelector=metadata.name=etcd-0"}
+    by label: {GET: ".?labelSelector=a=b", keep: [items]}
+    absent: {GET: ./absent}
+    watch: {GET: ".?watch=1&timeoutSeconds=1"}

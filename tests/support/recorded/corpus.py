@@ -38,6 +38,8 @@ _VARIABLE = re.compile(r"\$\{(\w+)\}")
 
 USERS: Mapping[str, tuple[str, ...]] = {"admin": ("system:masters",), "alice": (), "bob": ("readers",)}
 """Users with a static token (`NAME-token`) and their groups. The user `nobody` sends no token."""
+PLUGINS = ("OwnerReferencesPermissionEnforcement",)
+"""The admission plugins that both servers run in addition to the default ones."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -63,12 +63,11 @@ class Deviations:
         )
 
     def unexplained(self, step: str, recorded: Facts, ours: Facts) -> list[str]:
-        found = []
-        for difference in differences(recorded, ours, self._reworded):
-            explaining = [row for row in self.rows if row.explains(step, difference)]
-            if not explaining:
-                found.append(difference)
-        return found
+        return [each for each in differences(recorded, ours, self._reworded) if not self.explains(step, each)]
+
+    def explains(self, step: str, difference: str) -> bool:
+        explaining = [row for row in self.rows if row.explains(step, difference)]  # each of them notes its use
+        return bool(explaining)
 
     def stale(self) -> list[str]:
         """Returns the patterns and wordings that match no difference. Call it after all steps have been compared."""
@@ -92,6 +91,7 @@ def differences(recorded: Facts, ours: Facts, reworded: Any = lambda message: me
         return
     if "reason" in recorded and "reason" in ours:
         yield from _errors(recorded, ours, reworded)
+        yield from _values("changes", recorded.get("changes", []), ours.get("changes", []))
         return
     for key in sorted({*recorded, *ours} - {"code"}):
         yield from _values(key, recorded.get(key, _ABSENT), ours.get(key, _ABSENT))

@@ -54,7 +54,9 @@ def facts(
         found["row objects"] = sorted({(row.get("object") or {}).get("kind", "") for row in value.get("rows") or ()})
         return found
     if step.keep is not None:
-        found["kept"] = {path: masked.value(at(value, path)) for path in step.keep}
+        found["kept"] = {
+            path: masked.value(at(value, path), "metadata" * path.endswith("metadata")) for path in step.keep
+        }
     else:
         found["object"] = masked.value(value)
     return found

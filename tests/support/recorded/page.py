@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path
 
-from tests.support.recorded import corpus
+from tests.support.recorded import corpus, mutations
 from tests.support.recorded.corpus import Scenario
 from tests.support.recorded.deviations import Deviations
 
@@ -25,7 +25,7 @@ kube-apiserver 1.34.3. This page lists all differences.
 - `tests/recorded/requests/*.yaml` contains the requests. Each scenario has its own namespace, and its steps depend on
   each other.
 - `tests/recorded/answers/*.json` contains the recorded answers: status, reason, causes and messages, objects with their
-  defaults, and the cells of tables.
+  defaults, and the cells of tables. For each write, they also contain the watch events, with the fields that have changed.
 - `tests/recorded/deviations.yaml` contains the differences with their reasons. A difference without a reason fails the
   test, and so does a reason without a difference.
 
@@ -36,6 +36,15 @@ upstream's binary and with etcd 3.5.13 or later.
 
 | theme | scenarios | requests |
 |---|---|---|
+"""
+_MUTATIONS = """
+## Objects with one wrong field
+
+The tests also create {count} objects in which one field is absent, empty, malformed, negative, too large or repeated. They
+compare the status, and the reason and field of each cause. `tests/recorded/mutation_deviations.yaml` names each object that differs.
+
+| reason | objects |
+|---|---|
 """
 _SECTIONS = (
     ("Gap: ", "## Missing behavior"),
@@ -60,7 +69,10 @@ def page(scenarios: Sequence[Scenario], deviations: Deviations) -> str:
         text += f"\n{title}\n\n| reason | answers |\n|---|---|\n"
         text += "".join(f"| {_sentence(why.removeprefix(prefix))} | {where} |\n" for why, where in chosen.items())
     text += "\n## Messages with other words\n\n| reason |\n|---|\n"
-    return text + "".join(f"| {_sentence(one.why)} |\n" for one in deviations.wordings)
+    text += "".join(f"| {_sentence(one.why)} |\n" for one in deviations.wordings)
+    text += _MUTATIONS.format(count=len(mutations.list_mutations()))
+    invalid = Deviations.load(mutations.DEVIATIONS).rows
+    return text + "".join(f"| {_sentence(row.why)} | {len(row.where)} |\n" for row in invalid)
 
 
 def _sentence(why: str) -> str:

@@ -25,8 +25,12 @@ from tests.support.recorded.corpus import HttpRequest, Step
 _GATES = "ContainerRestartRules=true,EnvFiles=true,HostnameOverride=true,ImageVolume=true,SELinuxMount=true"
 """Features that are off by default in the recorded release, and on in the one that we serve."""
 
-_START_S = 300.0
-ANSWER_S = 15.0
+_START_S = 600.0
+ANSWER_S = 60.0
+
+
+def find_apiserver() -> str:
+    return os.environ.get("KFS_UPSTREAM_APISERVER") or shutil.which("kube-apiserver") or "kube-apiserver"
 
 
 def send(port: int, request: HttpRequest) -> tuple[int, str, bytes]:
@@ -64,7 +68,7 @@ def run_upstream(directory: Path, *flags: str, program: str = "") -> Iterator[in
         f"--initial-advertise-peer-urls=http://127.0.0.1:{peer_port}", f"--initial-cluster=default=http://127.0.0.1:{peer_port}",
     ]  # fmt: skip
     apiserver = [
-        program or os.environ.get("KFS_UPSTREAM_APISERVER") or shutil.which("kube-apiserver") or "kube-apiserver",
+        program or find_apiserver(),
         f"--etcd-servers=http://127.0.0.1:{etcd_port}", "--bind-address=127.0.0.1", f"--secure-port={port}",
         f"--cert-dir={directory}/certs", f"--token-auth-file={tokens}", "--authorization-mode=Node,RBAC",
         "--service-account-issuer=https://kubernetes.default.svc.cluster.local", f"--service-account-signing-key-file={key}",
@@ -73,14 +77,24 @@ def run_upstream(directory: Path, *flags: str, program: str = "") -> Iterator[in
     ]  # fmt: skip
     log = Path(os.environ.get("KFS_UPSTREAM_LOG") or directory / "log")
     with log.open("wb") as output:
-        processes = [subprocess.Popen(command, stdout=output, stderr=output) for command in (etcd, apiserver)]
+        processes = [subprocess.Popen(etcd, stdout=output, stderr=output)]
         try:
+            _await_port(etcd_port, processes[0])  # kube-apiserver waits only 20 s for it
+            processes.append(subprocess.Popen(apiserver, stdout=output, stderr=output))
             _await_ready(port, log, processes)
             yield port
         finally:
             for process in reversed(processes):
                 process.terminate()
                 process.wait()
+
+
+def _await_port(port: int, process: subprocess.Popen[bytes]) -> None:
+    while process.poll() is None:
+        with socket.socket() as probe:
+            if probe.connect_ex(("127.0.0.1", port)) == 0:
+                return
+        time.sleep(0.5)
 
 
 def _await_ready(port: int, log: Path, processes: list[subprocess.Popen[bytes]]) -> None:

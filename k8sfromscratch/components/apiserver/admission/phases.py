@@ -10,7 +10,7 @@ A plugin can reject a request because a cache is out of date, for example if the
 run again after the caches have been updated. The decision of a webhook is final.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
 from k8sfromscratch.api import errors
@@ -18,7 +18,13 @@ from k8sfromscratch.component_base.telemetry.tracing import measure
 from k8sfromscratch.components.apiserver.admission.on_demand import OnDemand
 from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.store.feed import Feed
-from k8sfromscratch.core.apiserver.admission.chain import Chain
+from k8sfromscratch.core.apiserver.admission.chain import (
+    MUTATING_ADMISSION_POLICY,
+    MUTATING_ADMISSION_WEBHOOK,
+    VALIDATING_ADMISSION_POLICY,
+    VALIDATING_ADMISSION_WEBHOOK,
+    Chain,
+)
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
 from k8sfromscratch.core.view import View
 
@@ -45,14 +51,18 @@ class Admission:
         view: View,
         feed: Feed,
         webhooks: "OnDemand[Webhooks]",
-        policies: "OnDemand[AdmissionPolicies] | None" = None,
-        mutating_policies: "OnDemand[MutatingPolicies] | None" = None,
+        policies: "OnDemand[AdmissionPolicies]",
+        mutating_policies: "OnDemand[MutatingPolicies]",
         *,
+        disabled: Collection[str] = (),
         last: Sequence[AsyncValidator] = (),
     ) -> None:
-        self._chain, self._view, self._feed = chain, view, feed
-        self._webhooks, self._policies, self._last = webhooks, policies, tuple(last)
-        self._mutating_policies = mutating_policies
+        """`disabled` contains the names of the plugins for webhooks and policies that do not run."""
+        self._chain, self._view, self._feed, self._last = chain, view, feed, tuple(last)
+        self._mutating_policies = None if MUTATING_ADMISSION_POLICY in disabled else mutating_policies
+        self._mutating_webhooks = None if MUTATING_ADMISSION_WEBHOOK in disabled else webhooks
+        self._policies = None if VALIDATING_ADMISSION_POLICY in disabled else policies
+        self._webhooks = None if VALIDATING_ADMISSION_WEBHOOK in disabled else webhooks
 
     @property
     def names(self) -> tuple[str, ...]:
@@ -80,7 +90,7 @@ class Admission:
                 await policies.mutate_again(request, rounds)
 
         has_changed = rounds is not None and rounds.changed
-        if (webhooks := self._webhooks.find(request)) is not None:
+        if self._mutating_webhooks is not None and (webhooks := self._mutating_webhooks.find(request)) is not None:
             await webhooks.mutate(request, again, changed=has_changed)
         elif has_changed:
             await again()
@@ -89,7 +99,7 @@ class Admission:
         await self._run_plugins(self._chain.validate, request)
         if self._policies is not None and (policies := self._policies.find(request)) is not None:
             await policies.validate(request)
-        if (webhooks := self._webhooks.find(request)) is not None:
+        if self._webhooks is not None and (webhooks := self._webhooks.find(request)) is not None:
             await webhooks.validate(request)
         for validator in self._last:
             await validator.validate(request, self._view)

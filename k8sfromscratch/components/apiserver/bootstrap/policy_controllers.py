@@ -3,8 +3,8 @@
 Each role is bound to the service account NAME in kube-system. The controller uses this account with
 --use-service-account-credentials. Without the flag, the user of the controller manager needs all these rights.
 
-The rules are those of upstream, with one difference: our controllers patch Deployments and PersistentVolumeClaims, and
-upstream's controllers update them. Upstream has no controllers for start order and configuration history.
+The rules are those of upstream. They include the roles of controllers that only upstream's controller manager has.
+Upstream has no controllers for start order and configuration history.
 """
 
 from collections.abc import Mapping
@@ -89,7 +89,7 @@ RULES: Mapping[str, tuple[Object, ...]] = {
     "disruption-controller": (
         rule(READ, "apps extensions", "deployments replicasets"),
         rule(READ, "apps", "statefulsets"),
-        rule(READ, "", "replicationcontrollers pods"),
+        rule(READ, "", "replicationcontrollers"),
         rule(READ, "policy", "poddisruptionbudgets"),
         rule("update", "policy", "poddisruptionbudgets/status"),
         rule("patch update", "", "pods/status"),

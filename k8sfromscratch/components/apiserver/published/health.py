@@ -36,7 +36,7 @@ class Health:
             **task_check(self._env),
         }
         if endpoint == "readyz":
-            store_problem = await self._find_store_problem()
+            store_problem = await self.find_store_problem()
             checks["etcd-readiness"] = lambda: store_problem
             checks["informer-sync"] = lambda: None if self._feed.is_synced else "the watch cache is not filled yet"
             checks["shutdown"] = lambda: "process is shutting down" if self.is_stopping else None
@@ -47,7 +47,7 @@ class Health:
     def _hook_check(self, name: str) -> Check:
         return lambda: "not finished" if name in self.hooks_pending else None
 
-    async def _find_store_problem(self) -> str | None:
+    async def find_store_problem(self) -> str | None:
         """Returns why a linearizable read fails, or None if it succeeds.
 
         The state of the watch is not enough, because a watch stays open when the store loses its quorum.

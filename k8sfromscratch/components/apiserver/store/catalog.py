@@ -173,6 +173,10 @@ class CacheView:
         cache = self._catalog.get(resource).cache
         return [entry.shared() for entry in cache.entries(namespace)] if len(cache) else []
 
+    def find_resource(self, api_version: str, kind: str) -> Resource | None:
+        resources = (served.resource for served in self._catalog)
+        return next((found for found in resources if (found.kind, found.api_version) == (kind, api_version)), None)
+
     async def wait_for_change(self, resource: Resource, timeout_s: float) -> None:
         """Returns after the next change of any object of the resource, or after the timeout."""
         await self._catalog.get(resource).cache.wait_for_change(timeout_s)

@@ -2,13 +2,16 @@
 
 import asyncio
 from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
 from k8sfromscratch.api import errors
-from k8sfromscratch.api.conditions import Condition, with_condition
+from k8sfromscratch.api.conditions import Condition, conditions_of, with_condition
 from k8sfromscratch.api.objects import Object, status_of
 from k8sfromscratch.api.registry import JOBS
+from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.components.apiserver.admission.phases import Admission, build_options
@@ -17,6 +20,7 @@ from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.requests.negotiation import decode_body
 from k8sfromscratch.components.apiserver.requests.selection import parse_selection
 from k8sfromscratch.components.apiserver.services.allocation import Allocations
+from k8sfromscratch.components.apiserver.store.catalog import Served
 from k8sfromscratch.components.apiserver.store.entries import Entry
 from k8sfromscratch.components.apiserver.store.feed import Feed
 from k8sfromscratch.components.apiserver.store.objects import Delete, Outcome, Store, Write
@@ -100,35 +104,25 @@ class Deletes:
     ) -> Outcome:
         """Deletes an object. Raises NotFound, Conflict if a precondition fails, or the error of admission.
 
-        `condition` explains the deletion. It is added to the status if the object still exists for some time.
+        A pod takes up to three writes, and watchers receive each: `condition`, which explains the deletion in its status;
+        the deletionTimestamp; the removal, if no grace period or finalizer keeps the pod.
         """
         served, resource = call.served, call.served.resource
-        name = key.rpartition("/")[2]
-        namespace = key.rpartition("/")[0]
+        namespace, _, name = key.rpartition("/")
+        if call.dry_run:
+            condition = None
+        is_removable = False
 
-        async def step(old: Object | None) -> Write | Delete:
-            if old is None:
-                raise errors.not_found(resource.plural, name, resource.group)
-            metadata = old["metadata"]
-            if options.uid and options.uid != metadata["uid"]:
-                reason = (
-                    f"the UID in the precondition ({options.uid}) does not match the UID in record ({metadata['uid']})"
-                )
-                raise errors.conflict(
-                    resource.kind,
-                    name,
-                    resource.group,
-                    f"{reason}. The object might have been deleted and then recreated",
-                )
-            if options.resource_version and options.resource_version != metadata["resourceVersion"]:
-                actual, required = metadata["resourceVersion"], options.resource_version
-                reason = (
-                    f"the ResourceVersion in the precondition ({required}) does not match the ResourceVersion in record"
-                    f" ({actual})"
-                )
-                raise errors.conflict(
-                    resource.kind, name, resource.group, f"{reason}. The object might have been modified"
-                )
+        async def mark(old: Object | None) -> Write | Delete:
+            nonlocal is_removable
+            old = _check_preconditions(resource, name, old, options)
+            if deletion.prepare_deletion(served.stored, old, options, self._env.clock.now()):
+                return self._allocations.for_delete(served.stored, old)
+            is_removable = deletion.is_removable(served.stored, old)
+            return Write(old)
+
+        async def admit(old: Object | None) -> Write | Delete:
+            old = _check_preconditions(resource, name, old, options)
             request = AdmissionRequest(
                 "DELETE",
                 served.stored,
@@ -146,14 +140,32 @@ class Deletes:
             request.options = partial(_build_review_options, call, options)
             await self._admission.mutate(request)
             await self._admission.validate(request)
-            if condition is not None and "deletionTimestamp" not in metadata:
-                status = status_of(old)
-                old["status"] = {**status, "conditions": with_condition(status.get("conditions") or (), condition)}
-            if deletion.prepare_deletion(served.stored, old, options, self._env.clock.now()):
-                return self._allocations.for_delete(served.stored, old)
+            if condition is None:
+                return await mark(old)
+            old["status"] = {**status_of(old), "conditions": with_condition(conditions_of(old), condition)}
             return Write(old)
 
-        return await self._store.update(served, key, step, dry_run=call.dry_run)
+        outcome = await self._store.update(served, key, admit, dry_run=call.dry_run)
+        if condition is not None:
+            written = outcome.entry.decode()["metadata"]
+            version = options.resource_version and written["resourceVersion"]
+            options = replace(options, uid=written["uid"], resource_version=version)
+            outcome = await self._store.update(served, key, mark)
+        if outcome.deleted or not is_removable:
+            return outcome
+        if not call.dry_run:
+            await self._remove(served, key, outcome.entry.decode()["metadata"]["uid"])
+        return Outcome(outcome.entry, deleted=True)
+
+    async def _remove(self, served: Served, key: str, uid: str) -> None:
+        """Removes a marked object, unless another request has done so."""
+
+        async def remove(old: Object | None) -> Delete:
+            old = _check_preconditions(served.resource, key.rpartition("/")[2], old, DeleteOptions(uid=uid))
+            return self._allocations.for_delete(served.stored, old)
+
+        with suppress(errors.NotFound, errors.Conflict):
+            await self._store.update(served, key, remove)
 
     async def delete_collection(self, call: Call) -> Response:
         options = parse_options(call.request)
@@ -175,6 +187,20 @@ class Deletes:
             return (await self.delete_object(call, entry.key, options)).entry
         except errors.NotFound:
             return None  # another client has deleted it
+
+
+def _check_preconditions(resource: Resource, name: str, old: Object | None, options: DeleteOptions) -> Object:
+    """Returns the present object. Raises NotFound if it is absent, and Conflict if the options require another one."""
+    if old is None:
+        raise errors.not_found(resource.plural, name, resource.group)
+    for label, required, actual, guess in (
+        ("UID", options.uid, old["metadata"]["uid"], "deleted and then recreated"),
+        ("ResourceVersion", options.resource_version, old["metadata"]["resourceVersion"], "modified"),
+    ):
+        if required and required != actual:
+            reason = f"the {label} in the precondition ({required}) does not match the {label} in record ({actual})"
+            raise errors.conflict(resource.kind, name, resource.group, f"{reason}. The object might have been {guess}")
+    return old
 
 
 def _warn(call: Call, options: DeleteOptions) -> None:

@@ -16,7 +16,7 @@ from k8sfromscratch.components.apiserver.requests import negotiation
 from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.store.conversion import convert_to_served, convert_to_stored
 from k8sfromscratch.components.apiserver.verbs.ownership import get_schema
-from k8sfromscratch.core.patch.undeclared_fields import describe_undeclared_fields
+from k8sfromscratch.core.patch.applied_faults import check_applied_fields
 
 SCALE = ("autoscaling/v1", "Scale")
 _REMOVED_IF_EMPTY = ("annotations", "finalizers", "labels", "managedFields", "ownerReferences")
@@ -149,9 +149,8 @@ class ObjectDecoder:
         # Unknown fields have no owner, so they are always errors, regardless of fieldValidation. Empty fields are kept,
         # because the manager owns them.
         obj, unknown = _check_types(call, value, "Warn", complete=False)
-        if unknown:
-            paths = [text.removeprefix('unknown field "').removesuffix('"') for text in unknown]
-            raise errors.BadRequest(describe_undeclared_fields(paths, value, get_schema(call)))
+        paths = [text.removeprefix('unknown field "').removesuffix('"') for text in unknown]
+        check_applied_fields(paths, value, get_schema(call))
         if call.info.subresource == "status":
             obj = {key: obj[key] for key in ("apiVersion", "kind", "metadata", "status") if key in obj}
         elif "status" in call.served.resource.subresources:

@@ -121,13 +121,13 @@ class Reads:
         return self._build_list(call, entries, at, next_token, remaining if chosen.is_unfiltered else None)
 
     def respond_list(self, call: Call, entries: Sequence[Entry], revision: int) -> Response:
-        """Returns the entries as a List."""
+        """Returns the entries as a List. `revision` is 0 if they are not from the store."""
         return self._build_list(call, entries, revision, "", None)
 
     def _build_list(
         self, call: Call, entries: Sequence[Entry], revision: int, token: str, remaining: int | None
     ) -> Response:
-        metadata: dict[str, object] = {"resourceVersion": str(revision)}
+        metadata: dict[str, object] = {"resourceVersion": str(revision)} if revision else {}
         if token:
             metadata["continue"] = token
             if remaining:

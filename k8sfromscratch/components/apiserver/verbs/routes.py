@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from k8sfromscratch.api import errors
 from k8sfromscratch.api.records import record
 from k8sfromscratch.components.apiserver.requests.call import Call, Route, Verb
+from k8sfromscratch.components.apiserver.verbs.component_statuses import ComponentStatuses
 from k8sfromscratch.components.apiserver.verbs.deletes import Deletes
 from k8sfromscratch.components.apiserver.verbs.reads import Reads
 from k8sfromscratch.components.apiserver.verbs.subresources import Subresources
@@ -25,6 +26,7 @@ class Verbs:
     writes: Writes
     deletes: Deletes
     subresources: Subresources
+    component_statuses: ComponentStatuses
 
 
 class Routes:
@@ -39,6 +41,8 @@ class Routes:
             ("*", "", "patch"): writes.patch,
             ("*", "", "delete"): deletes.delete,
             ("*", "", "deletecollection"): deletes.delete_collection,
+            ("componentstatuses", "", "get"): verbs.component_statuses.get,
+            ("componentstatuses", "", "list"): verbs.component_statuses.list_objects,
             ("namespaces", "finalize", "update"): writes.update,
             ("pods", "binding", "create"): subresources.bind,
             ("bindings", "", "create"): subresources.bind_by_body,
@@ -77,6 +81,9 @@ class Routes:
         verb = self._table.get((resource.group_resource, info.subresource, info.verb)) or self._table.get(
             ("*", info.subresource, info.verb)
         )
+        if info.verb == "watch" and not info.subresource and "list" in resource.verbs and "watch" not in resource.verbs:
+            message = f'watch is not supported on resources of kind "{resource.group_resource}"'
+            raise errors.MethodNotAllowed(message, details={"kind": resource.plural})
         if verb is None or (not info.subresource and info.verb not in resource.verbs):
             raise errors.MethodNotAllowed("the server does not allow this method on the requested resource")
         return verb

@@ -45,6 +45,7 @@ from k8sfromscratch.core.apiserver.admission.plugins.extended_resource_toleratio
 from k8sfromscratch.core.apiserver.admission.plugins.limit_ranger import LimitRanger
 from k8sfromscratch.core.apiserver.admission.plugins.namespace_lifecycle import NamespaceLifecycle
 from k8sfromscratch.core.apiserver.admission.plugins.noderestriction import NodeRestriction
+from k8sfromscratch.core.apiserver.admission.plugins.owner_references import OwnerReferencesPermissionEnforcement
 from k8sfromscratch.core.apiserver.admission.plugins.pod_resize import PodResizeValidator
 from k8sfromscratch.core.apiserver.admission.plugins.priority import Priority
 from k8sfromscratch.core.apiserver.admission.plugins.pvc_resize import PersistentVolumeClaimResize
@@ -96,6 +97,7 @@ PLUGINS: Mapping[str, Callable[[PluginArguments], Plugin]] = {
     "ExtendedResourceToleration": lambda needs: ExtendedResourceToleration(),
     "DefaultStorageClass": lambda needs: DefaultStorageClass(),
     "StorageObjectInUseProtection": lambda needs: StorageObjectInUseProtection(),
+    "OwnerReferencesPermissionEnforcement": lambda needs: OwnerReferencesPermissionEnforcement(needs.authorize),
     "PersistentVolumeClaimResize": lambda needs: PersistentVolumeClaimResize(),
     "RuntimeClass": lambda needs: RuntimeClass(),
     "CertificateApproval": lambda needs: CertificateApproval(needs.authorize),
@@ -141,27 +143,34 @@ This table saves 6 µs for each write.
 """
 
 OFF_BY_DEFAULT = frozenset(
-    {"AlwaysPullImages", "DenyServiceExternalIPs", "EventRateLimit", "ExtendedResourceToleration"}
+    {
+        "AlwaysPullImages",
+        "DenyServiceExternalIPs",
+        "EventRateLimit",
+        "ExtendedResourceToleration",
+        "OwnerReferencesPermissionEnforcement",
+    }
 )
 
 NOT_SUPPORTED = frozenset({
     "AlwaysAdmit", "AlwaysDeny", "ImagePolicyWebhook",
     "LimitPodHardAntiAffinityTopology", "NamespaceAutoProvision", "NamespaceExists", "NodeDeclaredFeatureValidator",
-    "OwnerReferencesPermissionEnforcement", "PodNodeSelector", "PodTolerationRestriction", "PodTopologyLabels",
+    "PodNodeSelector", "PodTolerationRestriction", "PodTopologyLabels",
 })  # fmt: skip
 """Upstream's plugins that are not supported. They can be disabled, but not enabled."""
 
 
+MUTATING_ADMISSION_POLICY, MUTATING_ADMISSION_WEBHOOK = "MutatingAdmissionPolicy", "MutatingAdmissionWebhook"
+VALIDATING_ADMISSION_POLICY, VALIDATING_ADMISSION_WEBHOOK = "ValidatingAdmissionPolicy", "ValidatingAdmissionWebhook"
 RESOURCE_QUOTA = "ResourceQuota"
-"""This plugin writes the status of quotas. It runs after all others (`components.apiserver.admission.quota`)."""
-
-
-VALIDATING_ADMISSION_POLICY = "ValidatingAdmissionPolicy"
-"""This plugin waits for the caches of parameters (`components.apiserver.admission.policies`)."""
-
-
-MUTATING_ADMISSION_POLICY = "MutatingAdmissionPolicy"
-"""This plugin also waits for the caches of parameters (`components.apiserver.admission.mutating_policies`)."""
+WAITING_PLUGINS = (
+    MUTATING_ADMISSION_POLICY,
+    MUTATING_ADMISSION_WEBHOOK,
+    VALIDATING_ADMISSION_POLICY,
+    VALIDATING_ADMISSION_WEBHOOK,
+    RESOURCE_QUOTA,
+)
+"""The plugins that wait for caches, webhooks or the store. `components.apiserver.admission` runs them after the chain."""
 
 
 class UnknownPlugin(ValueError):
@@ -213,7 +222,7 @@ def build_chain(
 
     Raises UnknownPlugin, and ConfigurationError if the configuration of a plugin is missing or invalid.
     """
-    known = (*PLUGINS, RESOURCE_QUOTA, MUTATING_ADMISSION_POLICY, VALIDATING_ADMISSION_POLICY)
+    known = (*PLUGINS, *WAITING_PLUGINS)
     for name in (*enable, *disable):
         if name in NOT_SUPPORTED and name in enable:
             raise UnknownPlugin(f'admission plugin "{name}" is not supported: use {", ".join(known)}')

@@ -2,6 +2,7 @@
 
     pods                    marked with a grace period. The kubelet stops the containers, then deletes the pod with grace
                             period 0.
+                            That also marks the pod before it is removed, so watchers receive MODIFIED and DELETED.
     metadata.finalizers     marked. The update that removes the last finalizer removes the object.
     namespaces              the same, also for spec.finalizers
     custom resources        their definition gets a finalizer until all of its objects are deleted
@@ -48,34 +49,42 @@ class DeleteOptions:
 
 
 def prepare_deletion(resource: Resource, obj: Object, options: DeleteOptions, now: datetime) -> bool:
-    """Updates the deletion fields of `obj`. Returns whether the object must be removed now."""
+    """Updates the deletion fields of `obj`. Returns whether the object must be removed without a write before.
+
+    Otherwise the caller stores the object, and then removes it if `is_removable`.
+    """
     metadata = obj["metadata"]
-    _set_finalizers(resource, metadata, options)
-    grace_s = _find_grace_period_s(resource, obj, options)
     is_marked = "deletionTimestamp" in metadata
+    if is_marked and metadata.get("deletionGracePeriodSeconds"):
+        if _shorten(metadata, options.grace_period_s, now):
+            _set_finalizers(resource, metadata, options)
+        return False
+    _set_finalizers(resource, metadata, options)
+    if not is_marked and resource.group_resource == "pods":
+        _mark(metadata, now, _find_grace_period_s(obj, options))
+        return False
     if resource.group_resource == "customresourcedefinitions.apiextensions.k8s.io" and not is_marked:
         _begin_cleanup(obj, now)
-    if grace_s is not None and grace_s > 0:
-        if not is_marked:
-            _mark(metadata, now, grace_s)
-        elif grace_s < (metadata.get("deletionGracePeriodSeconds") or 0):
-            # A second DELETE can shorten the grace period but not extend it. The deadline counts from the first DELETE.
-            first = datetime.fromisoformat(metadata["deletionTimestamp"]) - timedelta(
-                seconds=metadata["deletionGracePeriodSeconds"]
-            )
-            metadata["deletionTimestamp"] = format_time(max(now, first + timedelta(seconds=grace_s)))
-            metadata["deletionGracePeriodSeconds"] = grace_s
+    if not metadata.get("finalizers") and not _has_spec_finalizers(resource, obj):
+        return True
+    if not is_marked:
+        _mark(metadata, now, 0)
+        if resource.group_resource == "namespaces":
+            obj.setdefault("status", {})["phase"] = "Terminating"
+    return False
+
+
+def _shorten(metadata: Object, grace_s: int | None, now: datetime) -> bool:
+    """Shortens the grace period of a marked pod. Returns false if `grace_s` is absent or not shorter.
+
+    The deadline counts from the first DELETE, but is never in the past.
+    """
+    present_s = metadata["deletionGracePeriodSeconds"]
+    if grace_s is None or (grace_s := 1 if grace_s < 0 else grace_s) >= present_s:
         return False
-    if metadata.get("finalizers") or _has_spec_finalizers(resource, obj):
-        if not is_marked:
-            _mark(metadata, now, 0)
-            if resource.group_resource == "namespaces":
-                obj.setdefault("status", {})["phase"] = "Terminating"
-        else:
-            metadata["deletionGracePeriodSeconds"] = 0
-        return False
-    if is_marked:
-        metadata["deletionGracePeriodSeconds"] = 0
+    deadline = datetime.fromisoformat(metadata["deletionTimestamp"]) - timedelta(seconds=present_s - grace_s)
+    metadata["deletionTimestamp"] = format_time(max(now, deadline))
+    metadata["deletionGracePeriodSeconds"] = grace_s
     return True
 
 
@@ -104,13 +113,10 @@ def _begin_cleanup(definition: Object, now: datetime) -> None:
     )
 
 
-def _find_grace_period_s(resource: Resource, obj: Object, options: DeleteOptions) -> int | None:
-    """Returns the grace period, or None if the resource does not support graceful deletion."""
-    if resource.group_resource != "pods":
-        return None
-    spec = spec_of(obj)
+def _find_grace_period_s(pod: Object, options: DeleteOptions) -> int:
+    spec = spec_of(pod)
     # No kubelet runs the pod, or all of its containers have ended.
-    if not spec.get("nodeName") or is_terminal(obj):
+    if not spec.get("nodeName") or is_terminal(pod):
         return 0
     grace_s = options.grace_period_s
     if grace_s is None:
@@ -127,8 +133,10 @@ def _set_finalizers(resource: Resource, metadata: Object, options: DeleteOptions
             return
         policy = "Orphan"
     wanted = _POLICIES[policy]
-    finalizers = [name for name in metadata.get("finalizers") or [] if name not in (ORPHAN, FOREGROUND)]
-    if wanted is not None:
+    finalizers = [
+        name for name in metadata.get("finalizers") or [] if name == wanted or name not in (ORPHAN, FOREGROUND)
+    ]
+    if wanted is not None and wanted not in finalizers:
         finalizers.append(wanted)
     if finalizers:
         metadata["finalizers"] = finalizers

@@ -6,7 +6,7 @@ Source: pkg/registry/core/pod/storage/eviction.go.
 from collections.abc import Sequence
 
 from k8sfromscratch.api import errors
-from k8sfromscratch.api.conditions import is_condition_true
+from k8sfromscratch.api.conditions import conditions_of, is_condition_true, with_condition
 from k8sfromscratch.api.objects import Object, is_deleting, labels_of, spec_of, status_of
 from k8sfromscratch.api.pods.spec import is_terminal
 from k8sfromscratch.api.records import record
@@ -58,10 +58,12 @@ def record_disruption(budget: Object, pod_name: str, now: str) -> Object:
     _check_budget(budget)
     status = budget["status"]
     disrupted = {**(status.get("disruptedPods") or {}), pod_name: now}
-    return {
-        **budget,
-        "status": {**status, "disruptionsAllowed": status["disruptionsAllowed"] - 1, "disruptedPods": disrupted},
-    }
+    status = {**status, "disruptionsAllowed": status["disruptionsAllowed"] - 1, "disruptedPods": disrupted}
+    if not status["disruptionsAllowed"]:
+        exhausted = {"type": "DisruptionAllowed", "status": "False", "reason": "InsufficientPods", "message": ""}
+        exhausted |= {"observedGeneration": status.get("observedGeneration", 0), "lastTransitionTime": now}
+        status["conditions"] = with_condition(conditions_of(budget), exhausted)
+    return {**budget, "status": status}
 
 
 def _check_budget(budget: Object) -> None:

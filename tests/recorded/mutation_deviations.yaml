@@ -1,0 +1,244 @@
+# Objects with one wrong field for which our verdict differs from that of kube-apiserver 1.34.3. The format is that of
+# deviations.yaml. `-REASON FIELD` is a cause that only upstream reports, and `+REASON FIELD` one that only we report.
+wordings: []
+deviations:
+  - why: "A LimitRange needs a name; upstream invents one"
+    differs: ["code 201 → 422"]
+    in:
+      - LimitRange/metadata/absent
+      - LimitRange/metadata/empty
+  - why: "An invalid request never causes a 5xx answer"
+    differs: ["code 500 → 403"]
+    in:
+      - Pod/spec.runtimeClassName/malformed
+  - why: "A dry run also checks the range of node ports"
+    differs: ["code 201 → 422"]
+    in:
+      - Service/spec.ports.0.nodePort/negative
+      - Service/spec.ports.0.nodePort/large
+  - why: "Two variables of a policy, or two claim templates of a StatefulSet, cannot have the same name"
+    differs: ["code 201 → 422"]
+    in:
+      - ValidatingAdmissionPolicy/spec.variables/repeated
+      - StatefulSet/spec.volumeClaimTemplates/repeated
+  - why: "The name of a device's attribute has at most one slash"
+    differs: ["code 201 → 422"]
+    in:
+      - ResourceClaim/spec.devices.constraints.0.matchAttribute/malformed
+      - ResourceClaim/spec.devices.constraints.0.distinctAttribute/malformed
+  - why: "Both reject it. The cause has another reason, or names a neighboring field"
+    differs: ["+Duplicate *", "+Invalid *", "+Required *", "-Duplicate *", "-Invalid *", "-NotSupported *", "-Required *"]
+    in:
+      - Node/spec.taints/item empty
+      - Node/spec.taints.0.key/absent
+      - PersistentVolume/spec.iscsi.targetPortal/long
+      - PersistentVolume/spec.gcePersistentDisk/empty
+      - PersistentVolume/spec.gcePersistentDisk.pdName/absent
+      - PersistentVolume/spec.gcePersistentDisk.partition/negative
+      - PersistentVolume/spec.gcePersistentDisk.partition/large
+      - Pod/spec.volumes.4.iscsi.targetPortal/long
+      - Pod/spec.schedulingGates/repeated
+      - Pod/spec.schedulingGates/item empty
+      - Pod/spec.schedulingGates.0.name/absent
+      - Pod/spec.schedulingGates.0.name/malformed
+      - Pod/spec.schedulingGates.0.name/long
+      - Pod/spec.volumes.0.gcePersistentDisk/empty
+      - Pod/spec.volumes.0.gcePersistentDisk.pdName/absent
+      - Pod/spec.volumes.0.csi.nodePublishSecretRef.name/malformed
+      - Pod/spec.volumes.0.csi.nodePublishSecretRef.name/long
+      - Service/spec.loadBalancerSourceRanges/item malformed
+      - Service/spec.loadBalancerSourceRanges/item long
+      - Service/spec.loadBalancerSourceRanges/item empty
+      - MutatingWebhookConfiguration/webhooks.0.admissionReviewVersions/repeated
+      - MutatingWebhookConfiguration/webhooks.0.clientConfig.service.name/absent
+      - MutatingWebhookConfiguration/webhooks.0.clientConfig.service.namespace/absent
+      - ValidatingWebhookConfiguration/webhooks.0.admissionReviewVersions/repeated
+      - ValidatingAdmissionPolicyBinding/spec.validationActions/item empty
+      - ValidatingAdmissionPolicyBinding/spec.paramRef/empty
+      - ValidatingAdmissionPolicyBinding/spec.paramRef.name/absent
+      - CronJob/spec.jobTemplate.spec.podFailurePolicy.rules.0.onPodConditions/item empty
+      - CronJob/spec.jobTemplate.spec.podFailurePolicy.rules.0.onPodConditions.0.type/absent
+      - ResourceClaim/spec.devices.requests/repeated
+      - ResourceClaim/spec.devices.requests/item empty
+      - ResourceClaim/spec.devices.requests.0.name/absent
+      - ResourceClaim/spec.devices.requests.1.firstAvailable/repeated
+      - ResourceClaim/spec.devices.requests.1.firstAvailable/item empty
+      - ResourceClaim/spec.devices.requests.1.firstAvailable.0.name/absent
+      - ResourceClaim/spec.devices.constraints/item empty
+      - ResourceClaim/spec.devices.constraints.0.matchAttribute/absent
+      - ResourceClaim/spec.devices.constraints.0.distinctAttribute/absent
+      - ResourceSlice/spec.devices/repeated
+      - ResourceSlice/spec.devices/item empty
+      - ResourceSlice/spec.devices.0.name/absent
+      - ResourceSlice/spec.devices.0.attributes/value empty
+      - ResourceSlice/spec.devices.0.attributes.a.string/absent
+      - ResourceSlice/spec.devices.0.attributes.b.bool/absent
+      - ResourceSlice/spec.devices.0.attributes.c.int/absent
+      - ResourceSlice/spec.devices.0.attributes.d.version/absent
+  - why: "Both reject it. We report a further cause"
+    differs: ["+Duplicate *", "+Invalid *", "+Required *"]
+    in:
+      - Node/spec.podCIDRs/repeated
+      - Pod/spec.securityContext.appArmorProfile.type/malformed
+      - Pod/spec.securityContext.appArmorProfile.type/long
+      - Pod/spec.containers.0.securityContext.appArmorProfile.type/malformed
+      - Pod/spec.containers.0.securityContext.appArmorProfile.type/long
+      - ReplicationController/spec.selector/key malformed
+      - ReplicationController/spec.selector/value malformed
+      - ReplicationController/spec.selector/value long
+      - ResourceQuota/spec.hard/key malformed
+      - DaemonSet/spec/absent
+      - DaemonSet/spec/empty
+      - DaemonSet/spec.selector/absent
+      - Job/spec.completionMode/malformed
+      - Job/spec.completionMode/long
+      - Ingress/spec.rules.0.http.paths/item empty
+  - why: "Both reject it. Upstream also reports the mounts of an invalid volume"
+    differs: ["-NotFound spec.containers*"]
+    in:
+      - Pod/spec.containers.0.volumeDevices/item empty
+      - Pod/spec.containers.0.volumeDevices.0.name/absent
+      - Pod/spec.volumes.0.ephemeral/empty
+      - Pod/spec.volumes.0.ephemeral.volumeClaimTemplate/absent
+      - Pod/spec.volumes.0.ephemeral.volumeClaimTemplate/empty
+      - Pod/spec.volumes.0.ephemeral.volumeClaimTemplate.spec/absent
+      - Pod/spec.volumes.0.ephemeral.volumeClaimTemplate.spec/empty
+      - Pod/spec.volumes.0.ephemeral.volumeClaimTemplate.spec.accessModes/absent
+      - Pod/spec.volumes.0.ephemeral.volumeClaimTemplate.spec.accessModes/item malformed
+      - Pod/spec.volumes.0.ephemeral.volumeClaimTemplate.spec.accessModes/item long
+      - Pod/spec.volumes.0.ephemeral.volumeClaimTemplate.spec.accessModes/item empty
+      - Pod/spec.volumes.0.ephemeral.volumeClaimTemplate.spec.volumeMode/malformed
+      - Pod/spec.volumes.0.ephemeral.volumeClaimTemplate.spec.volumeMode/long
+      - Pod/spec.volumes.0.ephemeral.volumeClaimTemplate.spec.resources/absent
+      - Pod/spec.volumes.0.ephemeral.volumeClaimTemplate.spec.resources/empty
+      - Pod/spec.volumes.1.downwardAPI.items/item empty
+      - Pod/spec.volumes.1.downwardAPI.items.0.path/absent
+      - Pod/spec.volumes.1.downwardAPI.items.0.path/malformed
+      - Pod/spec.volumes.1.downwardAPI.items.0.mode/negative
+      - Pod/spec.volumes.1.downwardAPI.items.0.mode/large
+      - Pod/spec.volumes.1.downwardAPI.items.0.fieldRef/absent
+      - Pod/spec.volumes.1.downwardAPI.items.0.fieldRef/empty
+      - Pod/spec.volumes.1.downwardAPI.items.0.fieldRef.fieldPath/absent
+      - Pod/spec.volumes.1.downwardAPI.items.0.fieldRef.fieldPath/malformed
+      - Pod/spec.volumes.1.downwardAPI.items.0.fieldRef.fieldPath/long
+      - Pod/spec.volumes.1.downwardAPI.items.1.resourceFieldRef/absent
+      - Pod/spec.volumes.1.downwardAPI.items.1.resourceFieldRef/empty
+      - Pod/spec.volumes.1.downwardAPI.items.1.resourceFieldRef.containerName/absent
+      - Pod/spec.volumes.1.downwardAPI.items.1.resourceFieldRef.resource/absent
+      - Pod/spec.volumes.1.downwardAPI.items.1.resourceFieldRef.resource/malformed
+      - Pod/spec.volumes.1.downwardAPI.items.1.resourceFieldRef.resource/long
+  - why: "Both reject it. Upstream reports a further cause"
+    differs: ["-Invalid *", "-Required *", "-TooLong *"]
+    in:
+      - Pod/spec.securityContext.seccompProfile.type/absent
+      - Pod/spec.containers.0.securityContext.seccompProfile.type/absent
+      - ReplicationController/spec/absent
+      - ReplicationController/spec/empty
+      - Service/spec.clusterIPs/repeated
+      - MutatingWebhookConfiguration/webhooks.0.admissionReviewVersions/item malformed
+      - MutatingWebhookConfiguration/webhooks.0.admissionReviewVersions/item long
+      - MutatingWebhookConfiguration/webhooks.0.admissionReviewVersions/item empty
+      - ValidatingWebhookConfiguration/webhooks.0.admissionReviewVersions/item malformed
+      - ValidatingWebhookConfiguration/webhooks.0.admissionReviewVersions/item long
+      - ValidatingWebhookConfiguration/webhooks.0.admissionReviewVersions/item empty
+      - CustomResourceDefinition/spec.versions/repeated
+      - CustomResourceDefinition/spec.versions/item empty
+      - CustomResourceDefinition/spec.versions.0.name/malformed
+      - CustomResourceDefinition/spec.versions.0.name/long
+      - CustomResourceDefinition/spec.versions.0.storage/absent
+      - APIService/spec/absent
+      - APIService/spec/empty
+      - APIService/spec.group/malformed
+      - APIService/spec.group/long
+      - APIService/spec.version/absent
+      - APIService/spec.version/malformed
+      - APIService/spec.version/long
+      - DaemonSet/spec.updateStrategy.rollingUpdate.maxSurge/malformed
+      - Deployment/spec.selector.matchLabels/key malformed
+      - Deployment/spec.selector.matchLabels/value malformed
+      - Deployment/spec.selector.matchLabels/value long
+      - ReplicaSet/spec.selector.matchLabels/key malformed
+      - ReplicaSet/spec.selector.matchLabels/value malformed
+      - ReplicaSet/spec.selector.matchLabels/value long
+      - StatefulSet/spec.selector.matchLabels/key malformed
+      - StatefulSet/spec.selector.matchLabels/value malformed
+      - StatefulSet/spec.selector.matchLabels/value long
+      - StatefulSet/spec.volumeClaimTemplates/item empty
+      - StatefulSet/spec.volumeClaimTemplates.0.metadata/absent
+      - StatefulSet/spec.volumeClaimTemplates.0.metadata/empty
+      - CronJob/spec.jobTemplate.spec.managedBy/long
+      - Job/spec.completionMode/absent
+      - Job/spec.completions/negative
+      - Job/spec.successPolicy.rules.0.succeededIndexes/malformed
+      - Job/spec.successPolicy.rules.0.succeededIndexes/long
+      - IngressClass/spec.controller/long
+      - ResourceClaim/spec.devices.constraints.0.matchAttribute/long
+      - ResourceClaim/spec.devices.constraints.0.distinctAttribute/long
+      - ResourceSlice/spec.pool.name/long
+      - ResourceSlice/spec.devices.0.attributes.d.version/long
+      - CSINode/spec.drivers.0.topologyKeys/item empty
+  - why: "Both reject it. Our cause names the field in the definition, upstream's the one in its internal type"
+    differs: ["+Duplicate *", "+Invalid *", "+NotSupported *", "+Required *", "-Duplicate *", "-Invalid *", "-NotSupported *", "-Required *"]
+    in:
+      - CustomResourceDefinition/spec/absent
+      - CustomResourceDefinition/spec/empty
+      - CustomResourceDefinition/spec.versions/absent
+      - CustomResourceDefinition/spec.versions.0.schema.openAPIV3Schema/empty
+      - CustomResourceDefinition/spec.versions.0.schema.openAPIV3Schema.type/absent
+      - CustomResourceDefinition/spec.versions.0.schema.openAPIV3Schema.type/malformed
+      - CustomResourceDefinition/spec.versions.0.schema.openAPIV3Schema.type/long
+      - CustomResourceDefinition/spec.versions.0.schema.openAPIV3Schema.properties/value empty
+      - CustomResourceDefinition/spec.conversion.webhook.clientConfig.service.name/absent
+      - CustomResourceDefinition/spec.conversion.webhook.clientConfig.service.namespace/absent
+      - CustomResourceDefinition/spec.versions.0.selectableFields/repeated
+      - CustomResourceDefinition/spec.versions.0.selectableFields/item empty
+      - CustomResourceDefinition/spec.versions.0.selectableFields.0.jsonPath/absent
+      - CustomResourceDefinition/spec.versions.0.selectableFields.0.jsonPath/malformed
+      - CustomResourceDefinition/spec.versions.0.selectableFields.0.jsonPath/long
+      - CustomResourceDefinition/spec.versions.0.additionalPrinterColumns/item empty
+      - CustomResourceDefinition/spec.versions.0.additionalPrinterColumns.0.name/absent
+      - CustomResourceDefinition/spec.versions.0.additionalPrinterColumns.0.type/absent
+      - CustomResourceDefinition/spec.versions.0.additionalPrinterColumns.0.type/malformed
+      - CustomResourceDefinition/spec.versions.0.additionalPrinterColumns.0.type/long
+      - CustomResourceDefinition/spec.versions.0.additionalPrinterColumns.0.format/malformed
+      - CustomResourceDefinition/spec.versions.0.additionalPrinterColumns.0.format/long
+      - CustomResourceDefinition/spec.versions.0.additionalPrinterColumns.0.jsonPath/absent
+      - CustomResourceDefinition/spec.versions.0.additionalPrinterColumns.0.jsonPath/malformed
+      - CustomResourceDefinition/spec.versions.0.additionalPrinterColumns.0.jsonPath/long
+      - CustomResourceDefinition/spec.versions.0.subresources.scale/empty
+      - CustomResourceDefinition/spec.versions.0.subresources.scale.specReplicasPath/absent
+      - CustomResourceDefinition/spec.versions.0.subresources.scale.specReplicasPath/malformed
+      - CustomResourceDefinition/spec.versions.0.subresources.scale.specReplicasPath/long
+      - CustomResourceDefinition/spec.versions.0.subresources.scale.statusReplicasPath/absent
+      - CustomResourceDefinition/spec.versions.0.subresources.scale.statusReplicasPath/malformed
+      - CustomResourceDefinition/spec.versions.0.subresources.scale.statusReplicasPath/long
+      - CustomResourceDefinition/spec.versions.0.subresources.scale.labelSelectorPath/malformed
+      - CustomResourceDefinition/spec.versions.0.subresources.scale.labelSelectorPath/long
+      - CustomResourceDefinition/spec.versions.0.schema.openAPIV3Schema.properties.spec.x-kubernetes-validations/item empty
+      - CustomResourceDefinition/spec.versions.0.schema.openAPIV3Schema.properties.spec.x-kubernetes-validations.0.rule/absent
+      - CustomResourceDefinition/spec.versions.0.schema.openAPIV3Schema.properties.spec.x-kubernetes-validations.0.rule/malformed
+      - CustomResourceDefinition/spec.versions.0.schema.openAPIV3Schema.properties.spec.x-kubernetes-validations.0.rule/long
+      - CustomResourceDefinition/spec.versions.0.schema.openAPIV3Schema.properties.spec.x-kubernetes-validations.0.messageExpression/malformed
+      - CustomResourceDefinition/spec.versions.0.schema.openAPIV3Schema.properties.spec.x-kubernetes-validations.0.messageExpression/long
+      - CustomResourceDefinition/spec.versions.0.schema.openAPIV3Schema.properties.spec.x-kubernetes-validations.0.reason/malformed
+      - CustomResourceDefinition/spec.versions.0.schema.openAPIV3Schema.properties.spec.x-kubernetes-validations.0.reason/long
+      - CustomResourceDefinition/spec.versions.0.schema.openAPIV3Schema.properties.spec.x-kubernetes-validations.0.fieldPath/malformed
+      - CustomResourceDefinition/spec.versions.0.schema.openAPIV3Schema.properties.spec.x-kubernetes-validations.0.fieldPath/long
+      - CustomResourceDefinition/spec.versions.0.schema.openAPIV3Schema.properties.spec.x-kubernetes-validations.0.optionalOldSelf/absent
+      - CustomResourceDefinition/spec.versions.0.schema.openAPIV3Schema.properties.spec.properties.list.x-kubernetes-list-type/absent
+      - CustomResourceDefinition/spec.versions.0.schema.openAPIV3Schema.properties.spec.properties.list.x-kubernetes-list-type/malformed
+      - CustomResourceDefinition/spec.versions.0.schema.openAPIV3Schema.properties.spec.properties.list.x-kubernetes-list-type/long
+      - CustomResourceDefinition/spec.versions.0.schema.openAPIV3Schema.properties.spec.properties.list.x-kubernetes-list-map-keys/absent
+      - CustomResourceDefinition/spec.versions.0.schema.openAPIV3Schema.properties.spec.properties.list.x-kubernetes-list-map-keys/repeated
+      - CustomResourceDefinition/spec.versions.0.schema.openAPIV3Schema.properties.spec.properties.list.x-kubernetes-list-map-keys/item malformed
+      - CustomResourceDefinition/spec.versions.0.schema.openAPIV3Schema.properties.spec.properties.list.x-kubernetes-list-map-keys/item long
+      - CustomResourceDefinition/spec.versions.0.schema.openAPIV3Schema.properties.spec.properties.list.x-kubernetes-list-map-keys/item empty
+      - CustomResourceDefinition/spec.versions.0.schema.openAPIV3Schema.properties.spec.properties.list.items/absent
+      - CustomResourceDefinition/spec.versions.0.schema.openAPIV3Schema.properties.spec.properties.list.items/empty
+      - CustomResourceDefinition/spec.versions.0.schema.openAPIV3Schema.properties.spec.properties.list.items.required/absent
+      - CustomResourceDefinition/spec.versions.0.schema.openAPIV3Schema.properties.spec.properties.list.items.required/item malformed
+      - CustomResourceDefinition/spec.versions.0.schema.openAPIV3Schema.properties.spec.properties.list.items.required/item long
+      - CustomResourceDefinition/spec.versions.0.schema.openAPIV3Schema.properties.spec.properties.list.items.required/item empty
+      - CustomResourceDefinition/spec.versions.0.schema.openAPIV3Schema.properties.spec.properties.map.x-kubernetes-map-type/malformed
+      - CustomResourceDefinition/spec.versions.0.schema.openAPIV3Schema.properties.spec.properties.map.x-kubernetes-map-type/long
+      - CustomResourceDefinition/spec.versions.0.schema.openAPIV3Schema.properties.spec.properties.map.additionalProperties/empty
