@@ -20,6 +20,8 @@ LATER_ROLES = {
     "system:controller:storage-version-migrator-controller",
 }
 """Roles and bindings of features that are off by default in the recorded release."""
+OWN_ROLES = {"system:controller:config-history-controller", "system:controller:start-order-controller"}
+"""Roles and bindings of controllers that upstream does not have."""
 EXTRA = {
     "system:kube-scheduler": {
         "resourceclaims.resource.k8s.io": "create delete",
@@ -57,7 +59,7 @@ def list_facts(objects: Iterable[Object]) -> Iterator[tuple[str, ...]]:
 
 
 def test_the_default_roles_and_bindings_are_upstreams() -> None:
-    ours = set(list_facts(obj for _, obj in POLICY if obj["metadata"]["name"] not in LATER_ROLES))
+    ours = set(list_facts(obj for _, obj in POLICY if obj["metadata"]["name"] not in LATER_ROLES | OWN_ROLES))
     theirs = set(list_facts(RECORDED["policy"]))
     assert theirs - ours == set()
     assert ours - theirs == {
