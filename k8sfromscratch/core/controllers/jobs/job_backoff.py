@@ -74,7 +74,7 @@ def find_end(pod: Object) -> datetime:
     ]
     ends = [((container.get("state") or {}).get("terminated") or {}).get("finishedAt") for container in containers]
     if ends and all(ends):
-        return max(map(parse_time, ends))
+        return max(parse_time(end) for end in ends if end)
     ready = condition_of(pod, "Ready")
     if ready is not None and ready["status"] == "False" and ready.get("lastTransitionTime"):
         return parse_time(ready["lastTransitionTime"])

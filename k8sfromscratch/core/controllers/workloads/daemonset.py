@@ -113,9 +113,9 @@ def plan(
         return () if status == status_of(daemon_set) else (_update_status(daemon_set, status),)
 
     waits = [
-        left_s
+        wait_s
         for pod in claims.mine
-        if (left_s := objects.available_in_s(pod, min_ready_s, now)) is not None and left_s > 0
+        if (wait_s := objects.available_in_s(pod, min_ready_s, now)) is not None and wait_s > 0
     ]
     return Plan(tuple(steps), conclude, requeue_after_s=earliest(*delays_s.values(), *waits))
 
