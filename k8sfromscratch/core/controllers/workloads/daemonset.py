@@ -147,8 +147,7 @@ def _select_surplus(
     present = [pod for pod in placement.pods if not is_deleting(pod)]
     if not placement.may_stay:
         return present
-    phases = ("Succeeded",) if is_delayed else ("Succeeded", "Failed")
-    ended = [pod for pod in present if status_of(pod).get("phase") in phases]
+    ended = [pod for pod in present if is_terminal(pod) and not (is_delayed and status_of(pod)["phase"] == "Failed")]
     if not is_surging:
         return ended + [pod for pod in present if not is_terminal(pod)][1:]
     old, new = ([pod for pod in group if not is_terminal(pod)] for group in (placement.old, placement.new))
