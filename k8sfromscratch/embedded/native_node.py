@@ -136,6 +136,8 @@ async def run_native_node(handler: Handler, env: Env, keys: Keys, folder: Path, 
                 kubeconfig=config,
                 hostname_override=name,
                 cluster_cidr=[POD_RANGE],
+                conntrack_tcp_timeout_established=0,  # the settings of the user's machine stay
+                conntrack_tcp_timeout_close_wait=0,
                 healthz_bind_address="",
                 metrics_bind_address="",
             )

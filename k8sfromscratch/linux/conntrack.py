@@ -1,9 +1,11 @@
-"""Removes connections to stopped endpoints from the kernel's connection table, with the program `conntrack`.
+"""The kernel's connection table: sets its timeouts, and removes stale entries with the program `conntrack`.
 
 kube-proxy does this after it has changed its rules. `core.network.proxy.conntrack` selects the entries.
 """
 
-from collections.abc import Iterable, Mapping
+import math
+from collections.abc import Collection, Iterable, Mapping
+from pathlib import Path
 
 from k8sfromscratch.core.network.proxy.conntrack import (
     PROTOCOLS,
@@ -16,9 +18,21 @@ from k8sfromscratch.core.network.proxy.conntrack import (
 from k8sfromscratch.core.network.proxy.services import ServicePort
 from k8sfromscratch.linux.command import run_command
 
+SETTINGS = Path("/proc/sys/net/netfilter")
+
+
+def set_tcp_timeout(state: str, timeout_s: float) -> None:
+    """Sets how long the kernel keeps an idle entry in a state such as `close_wait`. Raises OSError."""
+    path, wanted = SETTINGS / f"nf_conntrack_tcp_timeout_{state}", str(math.ceil(timeout_s))
+    if path.read_text().strip() != wanted:
+        path.write_text(wanted)
+
 
 async def remove_stale_flows(
-    ports: Mapping[str, ServicePort], removed: Iterable[ServicePort] = (), version: int = 4
+    ports: Mapping[str, ServicePort],
+    removed: Iterable[ServicePort] = (),
+    version: int = 4,
+    node_ips: Collection[str] = (),
 ) -> list[Flow]:
     """Removes the entries of endpoints that no longer serve, and returns them. Raises CommandError.
 
@@ -29,7 +43,7 @@ async def remove_stale_flows(
     gone = tuple(removed)
     for protocol in PROTOCOLS:
         listing = await run_command(*list_command(protocol, version))
-        found += find_stale_flows(read_flows(listing.stdout.decode()), ports, gone)
+        found += find_stale_flows(read_flows(listing.stdout.decode()), ports, gone, node_ips)
     for flow in found:
         # Exits with 1 if the entries have expired in the meantime.
         await run_command(*delete_command(flow), check=False)

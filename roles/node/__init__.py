@@ -94,7 +94,7 @@ def node() -> None:
             {
                 "kubelet.service": build_http_check("http://127.0.0.1:10248/healthz"),
                 "flanneld.service": build_http_check("http://127.0.0.1:10247/healthz"),
-                "kube-proxy.service": build_http_check("http://127.0.0.1:10256/healthz"),
+                "kube-proxy.service": build_http_check("http://127.0.0.1:10256/livez"),
             }
         ),
         # flannel needs the control plane, and a worker may reach this point long before it is ready.

@@ -22,15 +22,16 @@ from k8sfromscratch.client.kubeconfig import transport_for
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.errors import StartError
 from k8sfromscratch.component_base.http.server import serve
-from k8sfromscratch.component_base.telemetry.health import health_handler
 from k8sfromscratch.component_base.tls.contexts import TlsError
 from k8sfromscratch.components.proxy.config import ProxyFlags
+from k8sfromscratch.components.proxy.health import ProxyHealth
 from k8sfromscratch.components.proxy.load_balancers import LoadBalancers
 from k8sfromscratch.components.proxy.packet_rules import PacketRules
 from k8sfromscratch.components.proxy.programming_latency import ProgrammingLatency
 from k8sfromscratch.core.network.families import get_version, parse_network, read_addresses, select_family
 from k8sfromscratch.core.network.proxy.node_ports import PRIMARY, select_node_port_addresses
 from k8sfromscratch.linux.command import CommandError
+from k8sfromscratch.linux.conntrack import set_tcp_timeout
 from k8sfromscratch.linux.interfaces import list_addresses
 
 log = logging.getLogger(__name__)
@@ -77,9 +78,9 @@ class Proxy:
         self._latency = ProgrammingLatency(registry, env.clock)
         self._slices.add_handler(self._latency.record_change)
         self._rules = [PacketRules(cidr, flags, self._services, self._slices) for cidr in flags.cluster_cidr]
-        self.is_up_to_date = False
-        """Whether the last update succeeded, for /healthz."""
-        self._load_balancers = LoadBalancers(client, env, registry, flags.hostname_override, lambda: self.is_up_to_date)
+        name = flags.hostname_override
+        self.health = ProxyHealth(env, (rules.version for rules in self._rules), lambda: self._nodes.store.get(name))
+        self._load_balancers = LoadBalancers(client, env, registry, name, lambda: self.health.is_up_to_date)
 
     async def run(self) -> None:
         """Updates the rules until canceled.
@@ -99,18 +100,32 @@ class Proxy:
                 try:
                     await self._sync()
                     self._latency.observe(changes)
-                    self.is_up_to_date = True
-                    self._metrics.last.set(self._env.clock.now().timestamp())
+                    if self.health.updated_at is None:  # the first rules load the module that has these settings
+                        self._set_timeouts()
+                    self.health.is_up_to_date, self.health.updated_at = True, self._env.clock.now()
+                    self._metrics.last.set(self.health.updated_at.timestamp())
                 except CommandError as error:
                     log.warning("cannot write the rules: %s; the next attempt writes the whole table", error)
                     self._metrics.failures.inc()
-                    self.is_up_to_date, delay_s = False, RETRY_S
+                    self.health.is_up_to_date, delay_s = False, RETRY_S
                     self._latency.restore(changes)
                 self._metrics.sync.observe(self._env.clock.monotonic() - started)
                 with contextlib.suppress(TimeoutError):
                     async with asyncio.timeout(delay_s):
                         await self._changed.wait()
                     await asyncio.sleep(started + self._flags.nftables_min_sync_period - self._env.clock.monotonic())
+
+    def _set_timeouts(self) -> None:
+        """A machine that is a container may not change them. Services work with the kernel's values too."""
+        for state, timeout_s in (
+            ("established", self._flags.conntrack_tcp_timeout_established),
+            ("close_wait", self._flags.conntrack_tcp_timeout_close_wait),
+        ):
+            try:
+                if timeout_s:
+                    set_tcp_timeout(state, timeout_s)
+            except OSError as error:
+                log.warning("the timeout of connections in the state %s keeps the kernel's value: %s", state, error)
 
     async def _sync(self) -> None:
         node = self._nodes.store.get(self._flags.hostname_override)
@@ -127,7 +142,7 @@ class Proxy:
         ports = {rules.version: rules.ports for rules in self._rules}
         await self._load_balancers.update(services, ports, node, node_ips)
         for rules in self._rules:
-            await rules.remove_stale_flows()
+            await rules.remove_stale_flows(node_ips)
 
     async def _find_node_ips(self, node: Object | None) -> list[str]:
         """Returns the addresses on which node ports are open, with those of the cluster's first family first."""
@@ -150,12 +165,11 @@ async def run(flags: ProxyFlags, env: Env) -> None:
     except (KubeconfigError, TlsError) as error:
         raise StartError(str(error)) from error
     proxy = Proxy(client, env, flags, registry)
-    checks = {"rules": lambda: None if proxy.is_up_to_date else "the last update of the rules failed"}
     servers = []
     try:
         for address, handler in (
-            (flags.healthz_bind_address, health_handler(None, checks)),
-            (flags.metrics_bind_address, health_handler(registry, checks)),
+            (flags.healthz_bind_address, proxy.health.handle),
+            (flags.metrics_bind_address, proxy.health.build_metrics_handler(registry, flags.proxy_mode)),
         ):
             if address:
                 host, _, port = address.rpartition(":")

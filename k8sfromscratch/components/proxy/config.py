@@ -28,10 +28,18 @@ class ProxyFlags(Flags):
     )
     nftables_sync_period: Duration = Field(30.0, gt=0, description="time between checks of the nftables table")
     nftables_min_sync_period: Duration = Field(0.1, ge=0, description="minimum time between two transactions")
+    conntrack_tcp_timeout_established: Duration = Field(
+        86400.0, ge=0, description="time for which the kernel tracks an idle TCP connection; 0 keeps the kernel's value"
+    )
+    conntrack_tcp_timeout_close_wait: Duration = Field(
+        3600.0, ge=0, description="the same for a connection that one side has closed; 0 keeps the kernel's value"
+    )
     healthz_bind_address: str = Field(
         "0.0.0.0:10256", description="address of /healthz and /livez; if empty, they are off"
     )
-    metrics_bind_address: str = Field("127.0.0.1:10249", description="address of /metrics; if empty, it is off")
+    metrics_bind_address: str = Field(
+        "127.0.0.1:10249", description="address of /metrics and /proxyMode; if empty, they are off"
+    )
 
     @field_validator("cluster_cidr")
     @classmethod

@@ -152,16 +152,16 @@ class PacketRules:
         services = {key: build_part(self._by_service.get(key, ()), settings) for key in keys}
         return parts.replace({_NODE: build_node_part(settings), **services})
 
-    async def remove_stale_flows(self) -> None:
-        """Removes connections to endpoints that no longer serve. If this fails, the next update repeats it.
+    async def remove_stale_flows(self, node_ips: Sequence[str]) -> None:
+        """Removes connections to Services that reach no endpoint that serves. If this fails, the next update repeats it.
 
         The rules must be written first, so that the next packet gets an endpoint that serves.
         """
         removed, self._removed = self._removed, []
         try:
-            for flow in await remove_stale_flows(self.ports, removed, self.version):
+            for flow in await remove_stale_flows(self.ports, removed, self.version, node_ips):
                 log.info(
-                    "removed connections to %s:%d because their endpoint %s no longer serves",
+                    "removed connections to %s:%d because %s is no endpoint that serves",
                     flow.address,
                     flow.port,
                     flow.endpoint,

@@ -3,10 +3,13 @@
 import asyncio
 import json
 import re
+import select
+import socket
 import urllib.error
 import urllib.request
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -21,8 +24,18 @@ from k8sfromscratch.components.proxy.app import Proxy
 from k8sfromscratch.components.proxy.config import ProxyFlags
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK, UserInfo
 from k8sfromscratch.core.network.load_balancers.addresses import ASSIGNED
+from k8sfromscratch.linux import conntrack
 from k8sfromscratch.storage.local import LocalStorage
-from tests.support.runtimes.pod_networks import Attempt, Place, Servers, built, entered, find_wrong_results, run_in
+from tests.support.runtimes.pod_networks import (
+    Attempt,
+    Place,
+    Servers,
+    built,
+    entered,
+    find_wrong_results,
+    open_socket,
+    run_in,
+)
 
 SERVER = Place("server", 1, 11)
 CLIENT, CLIENT_ADDRESS = "node-2", "192.0.2.2"
@@ -33,19 +46,24 @@ FLAGS = ProxyFlags(kubeconfig="", hostname_override="node-1", nftables_min_sync_
 class Cluster:
     """An apiserver and the node `node-1`."""
 
-    def __init__(self, client: Client, servers: Servers) -> None:
-        self.client, self._servers = client, servers
+    def __init__(self, client: Client, servers: Servers, proxy: Proxy) -> None:
+        self.client, self._servers, self.proxy = client, servers, proxy
 
-    async def create_service(self, **spec: Any) -> dict[str, Any]:
+    async def wait_for_rules(self) -> None:
+        async with asyncio.timeout(120):
+            while not self.proxy.health.is_up_to_date:
+                await asyncio.sleep(0.05)
+
+    async def create_service(self, protocol: str = "TCP", **spec: Any) -> dict[str, Any]:
         """Creates the Service `web` with one endpoint on the node, and assigns ADDRESS to it."""
-        ports = [{"port": 80, "protocol": "TCP"}]
+        ports = [{"port": 80, "protocol": protocol}]
         made = {"metadata": {"name": "web"}, "spec": {"type": "LoadBalancer", "ports": ports, **spec}}
         await self.client.create(SERVICES, made, namespace="default")
         endpoint = {"addresses": [SERVER.addresses[0]], "conditions": {"ready": True}, "nodeName": "node-1"}
         found = {
             "metadata": {"name": "web-1", "labels": {"kubernetes.io/service-name": "web"}},
             "addressType": "IPv4",
-            "ports": [{"name": "", "port": 80, "protocol": "TCP"}],
+            "ports": [{"name": "", "port": 80, "protocol": protocol}],
             "endpoints": [endpoint],
         }
         await self.client.create(ENDPOINT_SLICES, found, namespace="default")
@@ -66,6 +84,13 @@ class Cluster:
                 if (not wrong) == connects:
                     return
                 await asyncio.sleep(0.05)
+
+    def is_answered(self, client: socket.socket) -> bool:
+        """Sends a packet to ADDRESS, and returns whether an answer arrives."""
+        client.sendto(b"x", (ADDRESS, 80))
+        for descriptor in select.select([*self._servers.descriptors()], [], [], 0.2)[0]:
+            self._servers.serve(descriptor)
+        return bool(select.select([client], [], [], 0.05)[0])
 
     async def ask_health(self, port: int) -> tuple[int, dict[str, Any]]:
         def ask() -> tuple[int, dict[str, Any]]:
@@ -94,7 +119,7 @@ def play(needs: Callable[..., None]) -> Any:
         proxy = Proxy(Client(DirectTransport(server.handle, user)), env, FLAGS, CollectorRegistry())
         task = asyncio.create_task(proxy.run())
         try:
-            yield Cluster(client, servers)
+            yield Cluster(client, servers, proxy)
         finally:
             task.cancel()
             await asyncio.gather(task, return_exceptions=True)
@@ -170,3 +195,37 @@ def test_the_policy_local_needs_an_endpoint_on_the_node(play: Any) -> None:
                 await asyncio.sleep(0.05)
 
     play(story)
+
+
+def test_a_udp_client_that_began_before_the_service_gets_answers(play: Any) -> None:
+    async def story(cluster: Cluster) -> None:
+        await cluster.wait_for_rules()
+        # The node sends the packets on, as it would to its default route.
+        run_in(CLIENT, "ip", "route", "add", ADDRESS, "via", NODE_ADDRESS)
+        run_in("node-1", "ip", "route", "add", ADDRESS, "dev", "cni0")
+        with open_socket(CLIENT, ADDRESS, "UDP") as client:
+            async with asyncio.timeout(120):
+                while f"dst={ADDRESS}" not in run_in("node-1", "conntrack", "-L", "-p", "udp"):
+                    assert not await asyncio.to_thread(cluster.is_answered, client)
+                await cluster.create_service("UDP")
+                while not await asyncio.to_thread(cluster.is_answered, client):
+                    pass
+
+    play(story)
+
+
+def test_the_proxy_sets_the_timeouts_of_tcp_connections(play: Any) -> None:
+    async def story(cluster: Cluster) -> None:
+        await cluster.wait_for_rules()
+        paths = [conntrack.SETTINGS / f"nf_conntrack_tcp_timeout_{state}" for state in ("established", "close_wait")]
+        assert [int(path.read_text()) for path in paths] == [86400, 3600]
+
+    play(story)
+
+
+def test_the_proxy_works_if_it_cannot_set_the_timeouts(
+    play: Any, monkeypatch: pytest.MonkeyPatch, tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    monkeypatch.setattr(conntrack, "SETTINGS", tmp_path)
+    play(Cluster.wait_for_rules)
+    assert "in the state close_wait keeps the kernel's value" in caplog.text

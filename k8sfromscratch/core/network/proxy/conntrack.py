@@ -9,12 +9,14 @@ endpoint, even if that no longer exists:
 - UDP: a client that keeps its port never reaches another endpoint, because each packet renews the entry.
 - TCP: the client repeats its SYN for two minutes, and each SYN goes to the missing endpoint. Only such half-open
   entries (state SYN_SENT) are removed. Established connections stay, since a terminating pod may still serve them.
+- A flow that began before its Service existed has no endpoint: the answer is expected from the destination itself.
+  The kernel applies no rule to its later packets (Kubernetes issues 48370 and 98305).
 
 After an entry is removed, the next packet starts a new flow, and the packet rules select an endpoint that serves.
 """
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple
 
 from k8sfromscratch.core.network.families import get_version
@@ -37,7 +39,7 @@ class Flow(NamedTuple):
 
 def list_command(protocol: str, version: int = 4) -> list[str]:
     """Returns the command that lists the flows of IPv4 or IPv6 (`version`)."""
-    return ["conntrack", "-L", "-f", f"ipv{version}", *PROTOCOLS[protocol], "--dst-nat"]
+    return ["conntrack", "-L", "-f", f"ipv{version}", *PROTOCOLS[protocol]]
 
 
 def delete_command(flow: Flow) -> list[str]:
@@ -53,32 +55,32 @@ def read_flows(listing: str) -> set[Flow]:
 
 
 def find_stale_flows(
-    flows: Iterable[Flow], ports: Mapping[str, ServicePort], removed: Iterable[ServicePort] = ()
+    flows: Iterable[Flow],
+    ports: Mapping[str, ServicePort],
+    removed: Iterable[ServicePort] = (),
+    node_ips: Collection[str] = (),
 ) -> list[Flow]:
     """Returns the flows to a Service whose endpoint does not serve. Ignores flows to other destinations.
 
     `removed` are ports of deleted Services, which have no endpoints. Traffic policies are ignored: if only the policy
-    changes, an endpoint that serves keeps its flows.
+    changes, an endpoint that serves keeps its flows. `node_ips` are the addresses on which node ports are open.
     """
     serving: dict[tuple[str, str, int], frozenset[str]] = {}
     for port in removed:
-        serving |= dict.fromkeys(_destinations(port), frozenset())
+        serving |= dict.fromkeys(_destinations(port, node_ips), frozenset())
     for port in ports.values():
-        serving |= dict.fromkeys(_destinations(port), port.serving)
+        serving |= dict.fromkeys(_destinations(port, node_ips), port.serving)
 
     def is_stale(flow: Flow) -> bool:
-        endpoints = serving.get((flow.protocol, flow.address, flow.port), serving.get((flow.protocol, "", flow.port)))
+        endpoints = serving.get((flow.protocol, flow.address, flow.port))
         return endpoints is not None and flow.endpoint not in endpoints
 
     return sorted(filter(is_stale, flows))
 
 
-def _destinations(port: ServicePort) -> Iterable[tuple[str, str, int]]:
-    """Returns (protocol, address, port) of each destination.
-
-    Node ports have no address, since they are open on all addresses.
-    """
+def _destinations(port: ServicePort, node_ips: Iterable[str]) -> Iterable[tuple[str, str, int]]:
+    """Yields (protocol, address, port) of each destination."""
     for address in (port.cluster_ip, *port.external_ips, *port.balancer_ips):
         yield port.protocol, address, port.port
-    if port.node_port:
-        yield port.protocol, "", port.node_port
+    for address in node_ips if port.node_port else ():
+        yield port.protocol, address, port.node_port

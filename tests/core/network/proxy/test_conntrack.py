@@ -49,7 +49,7 @@ def test_flows_to_endpoints_that_do_not_serve_are_stale(protocol: str) -> None:
     )
     ways = [("10.96.0.50", 80), ("198.51.100.7", 80), ("192.0.2.10", 30080)]
     flows = {Flow(protocol.lower(), address, port, f"10.244.1.{n}") for address, port in ways for n in (1, 2, 3, 4)}
-    assert find_stale_flows(flows, known) == sorted(
+    assert find_stale_flows(flows, known, node_ips=["192.0.2.10"]) == sorted(
         flow for flow in flows if flow.endpoint in ("10.244.1.3", "10.244.1.4")
     )
 
@@ -63,6 +63,7 @@ def test_flows_to_other_destinations_are_kept() -> None:
         == []
     )
     assert find_stale_flows([Flow("tcp", "203.0.113.1", 80, "10.244.1.3")], known) == []
+    assert find_stale_flows([Flow("tcp", "203.0.113.1", 30080, "203.0.113.1")], known, node_ips=["192.0.2.10"]) == []
 
 
 def test_a_changed_traffic_policy_keeps_all_flows() -> None:

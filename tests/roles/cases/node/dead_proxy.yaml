@@ -3,7 +3,7 @@ groups: [workers]
 facts:
   Files: {all: as wanted}
   Units: {kube-proxy.service: {wanted: true, active: false, inputs: ''}, all: as wanted}
-  CommandSucceeds: {10256/healthz: false}
+  CommandSucceeds: {10256/livez: false}
 operations:
   - kubelet, kube-proxy and flannel:
       - systemctl restart kube-proxy.service
