@@ -15,8 +15,9 @@ from k8sfromscratch.components.cri_dockerd.containers import Containers
 from k8sfromscratch.components.cri_dockerd.engine import Engine
 from k8sfromscratch.components.cri_dockerd.images import Images
 from k8sfromscratch.components.cri_dockerd.sandboxes import Sandboxes
-from k8sfromscratch.node_interfaces.cri.cri_messages import messages
+from k8sfromscratch.node_interfaces.cri.cri_messages import CGROUP_DRIVERS, messages
 from k8sfromscratch.node_interfaces.cri.cri_services import list_services
+from k8sfromscratch.node_interfaces.cri.image_mounts import ImageMounts
 from k8sfromscratch.node_interfaces.cri.pod_network import PodNetwork
 from k8sfromscratch.node_interfaces.cri.streaming import Streaming
 
@@ -49,6 +50,12 @@ class Information:
             network = {"type": "NetworkReady", "status": False, "reason": "NetworkPluginNotReady", "message": message}
         return messages.StatusResponse(status={"conditions": [runtime, network]})
 
+    async def RuntimeConfig(self, request: Any) -> Any:
+        driver = (await self._engine.call(lambda client: client.info()))["CgroupDriver"]
+        return messages.RuntimeConfigResponse(
+            linux={"cgroup_driver": CGROUP_DRIVERS["systemd" if driver == "systemd" else "cgroupfs"]}
+        )
+
     async def UpdateRuntimeConfig(self, request: Any) -> Any:
         """Does nothing: flanneld writes the CNI configuration with the node's pod CIDR."""
         return messages.UpdateRuntimeConfigResponse()
@@ -58,16 +65,17 @@ async def run(flags: DockerFlags, env: Env) -> None:
     """Runs the process until canceled. Containers keep running."""
     engine = Engine(flags.docker_endpoint.removeprefix("unix://"))
     network = PodNetwork(Path(flags.cni_conf_dir), Path(flags.cni_bin_dir), Path(flags.cni_cache_dir))
-    sandboxes = Sandboxes(engine, network, flags.pod_infra_container_image)
+    endpoint, images = Path(flags.container_runtime_endpoint.removeprefix("unix://")), Images(engine)
+    image_mounts = ImageMounts(endpoint.with_name(f"{endpoint.stem}-image-mounts"), images.find_layers)
+    sandboxes = Sandboxes(engine, network, image_mounts, flags.pod_infra_container_image)
     commands, logs = Commands(engine), ContainerLogs()
-    containers, streaming = Containers(engine, logs), Streaming(commands, sandboxes.dial)
-    parts = (Information(engine, network), sandboxes, containers, commands, streaming, Images(engine))
+    containers, streaming = Containers(engine, logs, image_mounts), Streaming(commands, sandboxes.dial)
+    parts = (Information(engine, network), sandboxes, containers, commands, streaming, images)
     async with contextlib.AsyncExitStack() as stack:
         stack.callback(engine.close)
         await streaming.start()
         stack.push_async_callback(streaming.close)
         await _follow_logs(containers)
-        endpoint = Path(flags.container_runtime_endpoint.removeprefix("unix://"))
         await stack.enter_async_context(serve_socket(endpoint, list_services(parts)))
         await logs.run()
 

@@ -14,7 +14,7 @@ from k8sfromscratch.components.cri_dockerd.docker_config import (
     build_name,
 )
 from k8sfromscratch.components.cri_dockerd.docker_state import convert_state, convert_status, describe
-from k8sfromscratch.components.cri_dockerd.engine import Engine
+from k8sfromscratch.components.cri_dockerd.engine import Engine, ignored_if_missing
 from k8sfromscratch.core.kubelet.containers.cgroup_tree import is_slice, locate_slice
 from k8sfromscratch.linux.cgroup_usage import GroupReader
 from k8sfromscratch.node_interfaces.cri import cri_messages as cri
@@ -22,14 +22,17 @@ from k8sfromscratch.node_interfaces.cri.cdi_devices import add_cdi_devices
 from k8sfromscratch.node_interfaces.cri.cdi_files import CDI_DIRECTORIES
 from k8sfromscratch.node_interfaces.cri.container_usage import read_usage
 from k8sfromscratch.node_interfaces.cri.cri_messages import messages
+from k8sfromscratch.node_interfaces.cri.image_mounts import ImageMounts
+from k8sfromscratch.node_interfaces.cri.requests import check_container, describe_mounts, select
 
 DEFAULT_PARENT = "/docker"
 """Docker's cgroup for containers without another one."""
 
 
 class Containers:
-    def __init__(self, engine: Engine, logs: ContainerLogs) -> None:
+    def __init__(self, engine: Engine, logs: ContainerLogs, image_mounts: ImageMounts) -> None:
         self._engine, self._logs, self._groups = engine, logs, GroupReader()
+        self._image_mounts = image_mounts
 
     async def follow_logs(self) -> None:
         """Continues to copy the logs of all containers, after a restart of this process."""
@@ -41,10 +44,13 @@ class Containers:
 
     async def CreateContainer(self, request: Any) -> Any:
         config, pod = request.config, request.sandbox_config.metadata
+        check_container(config)
         sandbox = await self._engine.inspect(request.pod_sandbox_id)
+        await self._image_mounts.resolve(config, sandbox["Id"])
+        mounts = describe_mounts(config)  # without those of devices
         if config.CDI_devices and not await self._engine.supports_cdi():
             add_cdi_devices(config, CDI_DIRECTORIES)
-        body = build_container(config, request.sandbox_config, sandbox)
+        body = build_container(config, request.sandbox_config, sandbox, mounts)
         name = build_name(config.metadata.name, pod, config.metadata.attempt)
         created = await self._engine.call(lambda client: client.create_container_from_config(body, name))
         return messages.CreateContainerResponse(container_id=created["Id"])
@@ -59,7 +65,8 @@ class Containers:
         return messages.StartContainerResponse()
 
     async def StopContainer(self, request: Any) -> Any:
-        await self._engine.call(lambda client: client.stop(request.container_id, timeout=request.timeout))
+        with ignored_if_missing():
+            await self._engine.call(lambda client: client.stop(request.container_id, timeout=request.timeout))
         return messages.StopContainerResponse()
 
     async def RemoveContainer(self, request: Any) -> Any:
@@ -68,25 +75,23 @@ class Containers:
         return messages.RemoveContainerResponse()
 
     async def ListContainers(self, request: Any) -> Any:
-        labels = {TYPE_LABEL: CONTAINER_TYPE, **request.filter.label_selector}
-        if request.filter.pod_sandbox_id:
-            labels[SANDBOX_ID_LABEL] = request.filter.pod_sandbox_id
-        found = await self._engine.list(labels)
-        return messages.ListContainersResponse(
-            containers=[
-                {
-                    **describe(container["Labels"]),
-                    "id": container["Id"],
-                    "pod_sandbox_id": container["Labels"][SANDBOX_ID_LABEL],
-                    "image": {"image": container["Image"]},
-                    "image_ref": container["ImageID"],
-                    "state": await self._read_state(container),
-                    "created_at": container["Created"] * 10**9,
-                }
-                for container in found
-                if request.filter.id in ("", container["Id"])
-            ]
-        )
+        return messages.ListContainersResponse(containers=await self._list(request.filter))
+
+    async def _list(self, wanted: Any) -> list[dict[str, Any]]:
+        found = [
+            {
+                **describe(container["Labels"]),
+                "id": container["Id"],
+                "pod_sandbox_id": container["Labels"][SANDBOX_ID_LABEL],
+                "image": {"image": container["Image"]},
+                "image_ref": container["ImageID"],
+                "image_id": container["ImageID"],
+                "state": await self._read_state(container),
+                "created_at": container["Created"] * 10**9,
+            }
+            for container in await self._engine.list({TYPE_LABEL: CONTAINER_TYPE, **wanted.label_selector})
+        ]
+        return select(wanted, found)
 
     async def _read_state(self, listed: dict[str, Any]) -> int:
         """Docker's list does not contain whether a container failed to start."""
@@ -123,12 +128,13 @@ class Containers:
         open_target(Path(container["Config"]["Labels"][LOG_PATH_LABEL]))
         return messages.ReopenContainerLogResponse()
 
+    async def ContainerStats(self, request: Any) -> Any:
+        container = await self._engine.inspect(request.container_id)
+        return messages.ContainerStatsResponse(stats=await asyncio.to_thread(self._read_usage, container))
+
     async def ListContainerStats(self, request: Any) -> Any:
-        listed = await self._engine.list({TYPE_LABEL: CONTAINER_TYPE})
-        running = [
-            container
-            async for container in self._engine.inspect_all(each for each in listed if each["State"] == "running")
-        ]
+        listed = [{"Id": c["id"]} for c in await self._list(request.filter) if c["state"] == cri.CONTAINER_RUNNING]
+        running = [container async for container in self._engine.inspect_all(listed)]
         stats = await asyncio.to_thread(lambda: [self._read_usage(container) for container in running])
         return messages.ListContainerStatsResponse(stats=stats)
 

@@ -13,6 +13,7 @@ from grpc import StatusCode
 from k8sfromscratch.component_base.grpc.server import Rejected
 from k8sfromscratch.linux.capabilities import has_all_capabilities
 from k8sfromscratch.node_interfaces.cri import cri_messages as cri
+from k8sfromscratch.node_interfaces.cri.requests import read_seccomp_type
 
 TYPE_LABEL = "io.kubernetes.docker.type"
 SANDBOX_TYPE, CONTAINER_TYPE = "podsandbox", "container"
@@ -20,6 +21,8 @@ SANDBOX_ID_LABEL = "io.kubernetes.sandbox.id"
 LOG_PATH_LABEL = "io.kubernetes.container.logpath"
 METADATA_LABEL = "io.kubernetes.docker.metadata"
 """CRI's metadata of the sandbox or container as JSON."""
+MOUNTS_LABEL = "io.kubernetes.docker.mounts"
+"""The field `mounts` of the container's status as JSON."""
 ANNOTATION_PREFIX = "annotation."
 """Prefix of the labels that contain annotations. Docker has no annotations."""
 
@@ -65,8 +68,11 @@ def build_sandbox(config: Any, image: str, handler: str) -> Body:
     }
 
 
-def build_container(config: Any, sandbox_config: Any, sandbox: Body) -> Body:
-    """`config` is a ContainerConfig, and `sandbox` what Docker returns for the sandbox's container."""
+def build_container(config: Any, sandbox_config: Any, sandbox: Body, mounts: list[Body]) -> Body:
+    """`config` is a ContainerConfig, and `sandbox` what Docker returns for the sandbox's container.
+
+    `mounts` are stored for the container's status.
+    """
     security, resources = config.linux.security_context, config.linux.resources
     namespaces, sandbox_id = security.namespace_options, sandbox["Id"]
     metadata = {"name": config.metadata.name, "attempt": config.metadata.attempt}
@@ -85,6 +91,7 @@ def build_container(config: Any, sandbox_config: Any, sandbox: Body) -> Body:
         "Labels": {
             **_labels(config, CONTAINER_TYPE, metadata),
             SANDBOX_ID_LABEL: sandbox_id,
+            MOUNTS_LABEL: json.dumps(mounts),
             LOG_PATH_LABEL: str(Path(sandbox_config.log_directory, config.log_path)) if config.log_path else "",
         },
         "HostConfig": {
@@ -168,7 +175,7 @@ def _mount(mount: Any) -> Body:
 
 def _security_options(security: Any) -> list[str]:
     options = []
-    if security.seccomp.profile_type == cri.PROFILE_TYPES["Unconfined"]:
+    if security.privileged or read_seccomp_type(security) == cri.PROFILE_TYPES["Unconfined"]:
         options.append("seccomp=unconfined")
     elif security.seccomp.profile_type == cri.PROFILE_TYPES["Localhost"]:
         options.append(f"seccomp={_read_profile(security.seccomp.localhost_ref)}")

@@ -12,6 +12,7 @@ from k8sfromscratch.components.cri_dockerd.docker_config import (
     ANNOTATION_PREFIX,
     LOG_PATH_LABEL,
     METADATA_LABEL,
+    MOUNTS_LABEL,
     SANDBOX_ID_LABEL,
     TYPE_LABEL,
 )
@@ -28,7 +29,7 @@ _STATES = {
     **dict.fromkeys(("exited", "dead", "removing"), cri.CONTAINER_EXITED),
 }
 """Docker's other states have a process: running, paused and restarting."""
-_OWN_LABELS = (TYPE_LABEL, METADATA_LABEL, SANDBOX_ID_LABEL, LOG_PATH_LABEL)
+_OWN_LABELS = (TYPE_LABEL, METADATA_LABEL, MOUNTS_LABEL, SANDBOX_ID_LABEL, LOG_PATH_LABEL)
 
 
 def convert_state(state: str) -> int:
@@ -67,6 +68,8 @@ def convert_status(container: Fields, image: Fields | None) -> Fields:
         "image": {"image": tags[0] if tags else container["Image"]},
         "image_ref": digests[0] if digests else container["Image"],
         "log_path": labels[LOG_PATH_LABEL],
+        "image_id": container["Image"],
+        "mounts": json.loads(labels.get(MOUNTS_LABEL, "[]")),
     }
     if state["Status"] == "created" and state["Error"]:
         return fields | {

@@ -1,5 +1,6 @@
 """CRI's methods for images."""
 
+import asyncio
 import json
 from typing import Any
 
@@ -7,13 +8,15 @@ from grpc import StatusCode
 
 from k8sfromscratch.component_base.grpc.server import Rejected
 from k8sfromscratch.components.cri_dockerd.docker_state import convert_image
-from k8sfromscratch.components.cri_dockerd.engine import Engine
+from k8sfromscratch.components.cri_dockerd.engine import Engine, ignored_if_missing
 from k8sfromscratch.node_interfaces.cri.cri_messages import messages
 
 
 class Images:
     def __init__(self, engine: Engine) -> None:
         self._engine = engine
+        self._removing = asyncio.Lock()
+        """Docker fails if two requests remove the same image at the same time."""
 
     async def ListImages(self, request: Any) -> Any:
         found = await self._engine.call(lambda client: client.images())
@@ -28,10 +31,13 @@ class Images:
         image = await self._engine.find_image(request.image.image)
         if image is None:
             return messages.ImageStatusResponse()
-        data = image["GraphDriver"]["Data"] or {}
-        layers = [data.get("UpperDir", ""), *data.get("LowerDir", "").split(":")]
-        info = {"layers": json.dumps([layer for layer in layers if layer])} if request.verbose else {}
+        info = {"layers": json.dumps(_list_layers(image))} if request.verbose else {}
         return messages.ImageStatusResponse(image=convert_image(image), info=info)
+
+    async def find_layers(self, name: str) -> tuple[str, list[str]] | None:
+        """Returns the id of an image and the directories of its layers, or None if it is missing."""
+        image = await self._engine.find_image(name)
+        return None if image is None else (image["Id"], _list_layers(image))
 
     async def PullImage(self, request: Any) -> Any:
         name = request.image.image
@@ -53,12 +59,18 @@ class Images:
 
     async def RemoveImage(self, request: Any) -> Any:
         """Removes all names of the image. Docker refuses if a container uses it."""
-        image = await self._engine.find_image(request.image.image)
-        names = (image["RepoTags"] or [image["Id"]]) if image else []
-
-        def remove(client: Any) -> None:
-            for name in names:
-                client.remove_image(name)
-
-        await self._engine.call(remove)
+        async with self._removing:
+            if image := await self._engine.find_image(request.image.image):
+                # The last tag of a repository takes its digests with it, and the last name the image.
+                for name in (*(image["RepoTags"] or ()), *(image["RepoDigests"] or ()), image["Id"]):
+                    await self._remove(name)
         return messages.RemoveImageResponse()
+
+    async def _remove(self, name: str) -> None:
+        with ignored_if_missing():
+            await self._engine.call(lambda client: client.remove_image(name))
+
+
+def _list_layers(image: dict[str, Any]) -> list[str]:
+    data = image["GraphDriver"]["Data"] or {}
+    return [layer for layer in (data.get("UpperDir", ""), *data.get("LowerDir", "").split(":")) if layer]

@@ -17,12 +17,15 @@ from k8sfromscratch.components.cri_dockerd.docker_state import describe, parse_t
 from k8sfromscratch.components.cri_dockerd.engine import Engine, ignored_if_missing
 from k8sfromscratch.node_interfaces.cri import cri_messages as cri
 from k8sfromscratch.node_interfaces.cri.cri_messages import messages
+from k8sfromscratch.node_interfaces.cri.image_mounts import ImageMounts
 from k8sfromscratch.node_interfaces.cri.pod_network import PodNetwork, build_resolv_conf, dial
+from k8sfromscratch.node_interfaces.cri.requests import select
 
 
 class Sandboxes:
-    def __init__(self, engine: Engine, network: PodNetwork, image: str) -> None:
+    def __init__(self, engine: Engine, network: PodNetwork, image_mounts: ImageMounts, image: str) -> None:
         self._engine, self._network, self._image = engine, network, image
+        self._image_mounts = image_mounts
 
     async def RunPodSandbox(self, request: Any) -> Any:
         config = request.config
@@ -73,22 +76,21 @@ class Sandboxes:
         members = await self._engine.list({SANDBOX_ID_LABEL: sandbox_id})
         for container_id in (*(member["Id"] for member in members), sandbox_id):
             await self._engine.remove(container_id)
+        await self._image_mounts.release(sandbox_id)
 
     async def ListPodSandbox(self, request: Any) -> Any:
         labels = {TYPE_LABEL: SANDBOX_TYPE, **request.filter.label_selector}
         found = await self._engine.list(labels)
-        return messages.ListPodSandboxResponse(
-            items=[
-                {
-                    **describe(sandbox["Labels"]),
-                    "id": sandbox["Id"],
-                    "state": self._state(sandbox["Id"], sandbox["State"], sandbox["HostConfig"]["NetworkMode"]),
-                    "created_at": sandbox["Created"] * 10**9,
-                }
-                for sandbox in found
-                if request.filter.id in ("", sandbox["Id"])
-            ]
+        items = (
+            {
+                **describe(sandbox["Labels"]),
+                "id": sandbox["Id"],
+                "state": self._state(sandbox["Id"], sandbox["State"], sandbox["HostConfig"]["NetworkMode"]),
+                "created_at": sandbox["Created"] * 10**9,
+            }
+            for sandbox in found
         )
+        return messages.ListPodSandboxResponse(items=select(request.filter, items))
 
     async def PodSandboxStatus(self, request: Any) -> Any:
         sandbox = await self._engine.inspect(request.pod_sandbox_id)

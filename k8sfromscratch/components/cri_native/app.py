@@ -16,8 +16,9 @@ from k8sfromscratch.components.cri_native.launcher import Launcher
 from k8sfromscratch.components.cri_native.records import Records
 from k8sfromscratch.components.cri_native.sandboxes import Sandboxes
 from k8sfromscratch.native_runtime.images import ImageStore
-from k8sfromscratch.node_interfaces.cri.cri_messages import messages
+from k8sfromscratch.node_interfaces.cri.cri_messages import CGROUP_DRIVERS, messages
 from k8sfromscratch.node_interfaces.cri.cri_services import list_services
+from k8sfromscratch.node_interfaces.cri.image_mounts import ImageMounts
 from k8sfromscratch.node_interfaces.cri.pod_network import PodNetwork
 from k8sfromscratch.node_interfaces.cri.streaming import Streaming
 
@@ -40,6 +41,9 @@ class Information:
             network = {"type": "NetworkReady", "status": False, "reason": "NetworkPluginNotReady", "message": message}
         return messages.StatusResponse(status={"conditions": [{"type": "RuntimeReady", "status": True}, network]})
 
+    async def RuntimeConfig(self, request: Any) -> Any:
+        return messages.RuntimeConfigResponse(linux={"cgroup_driver": CGROUP_DRIVERS["cgroupfs"]})
+
     async def UpdateRuntimeConfig(self, request: Any) -> Any:
         """Does nothing: flanneld writes the CNI configuration with the node's pod CIDR."""
         return messages.UpdateRuntimeConfigResponse()
@@ -54,11 +58,13 @@ async def run(flags: NativeFlags, env: Env) -> None:
         launcher = Launcher()
         stack.callback(launcher.close)
         records = await asyncio.to_thread(Records, root)
-        containers = Containers(records, launcher, store, flags.cdi_spec_dirs)
-        sandboxes = Sandboxes(records, launcher, network, containers)
+        images = Images(store, root)
+        image_mounts = ImageMounts(root / "image-mounts", images.find_layers)
+        containers = Containers(records, launcher, store, image_mounts, flags.cdi_spec_dirs)
+        sandboxes = Sandboxes(records, launcher, network, containers, image_mounts)
         commands = Commands(records, launcher)
         streaming = Streaming(commands, sandboxes.dial)
-        parts = (Information(network), sandboxes, containers, commands, streaming, Images(store, root))
+        parts = (Information(network), sandboxes, containers, commands, streaming, images)
         await streaming.start()
         stack.push_async_callback(streaming.close)
         endpoint = Path(flags.container_runtime_endpoint.removeprefix("unix://"))

@@ -25,6 +25,7 @@ from k8sfromscratch.native_runtime.specification import (
     Process,
 )
 from k8sfromscratch.node_interfaces.cri import cri_messages as cri
+from k8sfromscratch.node_interfaces.cri.requests import read_seccomp_type
 
 DEFAULT_GROUP = "/kfs"
 """The control group above those of pods for which the kubelet selects none."""
@@ -119,7 +120,7 @@ def _select_capabilities(security: Any) -> set[str]:
 
 
 def _read_seccomp(security: Any) -> str:
-    kind = security.seccomp.profile_type
+    kind = read_seccomp_type(security)
     if security.privileged or kind == cri.PROFILE_TYPES["Unconfined"]:
         return ""
     if kind == cri.PROFILE_TYPES["RuntimeDefault"]:

@@ -22,24 +22,35 @@ from k8sfromscratch.node_interfaces.cri import cri_messages as cri
 from k8sfromscratch.node_interfaces.cri.cdi_devices import add_cdi_devices
 from k8sfromscratch.node_interfaces.cri.container_usage import read_usage
 from k8sfromscratch.node_interfaces.cri.cri_messages import messages
+from k8sfromscratch.node_interfaces.cri.image_mounts import ImageMounts
+from k8sfromscratch.node_interfaces.cri.requests import check_container, describe_mounts, select
 
 EXIT_POLL_S = 0.01
 KILL_TIMEOUT_S = 60.0
 
 
 class Containers:
-    def __init__(self, records: Records, launcher: Launcher, store: ImageStore, cdi_directories: Sequence[str]) -> None:
+    def __init__(
+        self,
+        records: Records,
+        launcher: Launcher,
+        store: ImageStore,
+        image_mounts: ImageMounts,
+        cdi_directories: Sequence[str],
+    ) -> None:
         self._records, self._launcher, self._store = records, launcher, store
-        self._cdi_directories = cdi_directories
+        self._image_mounts, self._cdi_directories = image_mounts, cdi_directories
         self._groups = GroupReader()
 
     async def CreateContainer(self, request: Any) -> Any:
-        record = await asyncio.to_thread(self._create, request)
+        check_container(request.config)
+        sandbox = self._records.get(SANDBOXES, request.pod_sandbox_id)
+        await self._image_mounts.resolve(request.config, sandbox.id)
+        record = await asyncio.to_thread(self._create, request.config, request.sandbox_config, sandbox)
         return messages.CreateContainerResponse(container_id=record.id)
 
-    def _create(self, request: Any) -> RuntimeRecord:
-        config, pod = request.config, request.sandbox_config
-        sandbox = self._records.get(SANDBOXES, request.pod_sandbox_id)
+    def _create(self, config: Any, pod: Any, sandbox: RuntimeRecord) -> RuntimeRecord:
+        mounts = describe_mounts(config)  # without those of devices
         image = self._store.find(config.image.image)
         if image is None:
             raise Rejected(StatusCode.NOT_FOUND, f"image {config.image.image!r} not found")
@@ -61,6 +72,7 @@ class Containers:
                 image_id=image.id,
                 layers=image.layers,
                 log=container.log,
+                mounts=mounts,
                 stop_signal=image.config.get("StopSignal") or "SIGTERM",
             )
 
@@ -80,7 +92,8 @@ class Containers:
         return messages.StartContainerResponse()
 
     async def StopContainer(self, request: Any) -> Any:
-        await self.stop(self._records.get(CONTAINERS, request.container_id), request.timeout)
+        for container in self._records.find(CONTAINERS, request.container_id):
+            await self.stop(container, request.timeout)
         return messages.StopContainerResponse()
 
     async def stop(self, container: RuntimeRecord, grace_s: float) -> None:
@@ -97,7 +110,7 @@ class Containers:
             raise Rejected(StatusCode.DEADLINE_EXCEEDED, f"container {container.id!r} does not end after SIGKILL")
 
     async def RemoveContainer(self, request: Any) -> Any:
-        for container in self._records.list(CONTAINERS, request.container_id):
+        for container in self._records.find(CONTAINERS, request.container_id):
             await self.remove(container)
         return messages.RemoveContainerResponse()
 
@@ -106,23 +119,21 @@ class Containers:
         await asyncio.to_thread(self._records.delete, CONTAINERS, container.id)
 
     async def ListContainers(self, request: Any) -> Any:
-        wanted = request.filter
-        found = self._records.list(CONTAINERS, wanted.id, wanted.label_selector)
-        return messages.ListContainersResponse(
-            containers=[
-                {
-                    **_describe(container),
-                    "image": {"image": container.own["image"]},
-                    "pod_sandbox_id": container.own["sandbox_id"],
-                }
-                for container in found
-                if wanted.pod_sandbox_id in ("", container.own["sandbox_id"])
-            ]
+        return messages.ListContainersResponse(containers=self._list(request.filter))
+
+    def _list(self, wanted: Any) -> list[dict[str, Any]]:
+        found = self._records.list(CONTAINERS, wanted.label_selector)
+        return select(
+            wanted,
+            (
+                {**_describe(c), "image": {"image": c.own["image"]}, "pod_sandbox_id": c.own["sandbox_id"]}
+                for c in found
+            ),
         )
 
     async def ContainerStatus(self, request: Any) -> Any:
         container = self._records.get(CONTAINERS, request.container_id)
-        status = {**_describe(container), "log_path": container.own["log"]}
+        status = {**_describe(container), "log_path": container.own["log"], "mounts": container.own.get("mounts")}
         if container.running is not None:
             status["started_at"] = container.running.started_ns
         if end := container.exit:
@@ -163,8 +174,13 @@ class Containers:
             connection.close()
         return messages.ReopenContainerLogResponse()
 
+    async def ContainerStats(self, request: Any) -> Any:
+        container = self._records.get(CONTAINERS, request.container_id)
+        return messages.ContainerStatsResponse(stats=await asyncio.to_thread(self._read_usage, container))
+
     async def ListContainerStats(self, request: Any) -> Any:
-        running = [c for c in self._records.list(CONTAINERS) if c.read_state() == cri.CONTAINER_RUNNING]
+        listed = self._list(request.filter)
+        running = [self._records.get(CONTAINERS, c["id"]) for c in listed if c["state"] == cri.CONTAINER_RUNNING]
         stats = await asyncio.to_thread(lambda: [self._read_usage(container) for container in running])
         return messages.ListContainerStatsResponse(stats=stats)
 
@@ -182,6 +198,7 @@ def _describe(container: RuntimeRecord) -> dict[str, Any]:
         "created_at": container.created_ns,
         "image": {"image": container.own["image_name"]},
         "image_ref": container.own["image_ref"],
+        "image_id": container.own["image_id"],
     }
 
 

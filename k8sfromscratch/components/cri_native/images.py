@@ -33,9 +33,16 @@ class Images:
         image = await asyncio.to_thread(self._store.find, request.image.image)
         if image is None:
             return messages.ImageStatusResponse()
-        layers = [str(self._store.layer_path(layer)) for layer in image.layers]
-        info = {"layers": json.dumps(layers)} if request.verbose else {}
+        info = {"layers": json.dumps(self._list_layers(image))} if request.verbose else {}
         return messages.ImageStatusResponse(image=_convert(image), info=info)
+
+    async def find_layers(self, name: str) -> tuple[str, list[str]] | None:
+        """Returns the id of an image and the directories of its layers, or None if it is missing."""
+        image = await asyncio.to_thread(self._store.find, name)
+        return None if image is None else (image.id, self._list_layers(image))
+
+    def _list_layers(self, image: StoredImage) -> list[str]:
+        return [str(self._store.layer_path(layer)) for layer in image.layers]
 
     async def PullImage(self, request: Any) -> Any:
         credentials = Credentials(request.auth.username, request.auth.password) if request.HasField("auth") else None

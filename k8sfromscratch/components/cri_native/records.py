@@ -124,13 +124,13 @@ class Records:
             raise Rejected(StatusCode.NOT_FOUND, f"{kind.removesuffix('s')} {identity!r} not found")
         return record
 
-    def list(self, kind: str, identity: str = "", labels: Mapping[str, str] | None = None) -> list[RuntimeRecord]:
+    def find(self, kind: str, identity: str) -> Iterable[RuntimeRecord]:
+        """Returns the record with this id, or nothing: stopping and removing succeed also if it does not exist."""
+        return [self._records[kind][identity]] if identity in self._records[kind] else []
+
+    def list(self, kind: str, labels: Mapping[str, str] | None = None) -> list[RuntimeRecord]:
         wanted = (labels or {}).items()
-        return [
-            record
-            for record in self._records[kind].values()
-            if identity in ("", record.id) and wanted <= record.shared["labels"].items()
-        ]
+        return [record for record in self._records[kind].values() if wanted <= record.shared["labels"].items()]
 
     def members(self, sandbox_id: str) -> Iterable[RuntimeRecord]:
         """Returns the containers of a sandbox."""

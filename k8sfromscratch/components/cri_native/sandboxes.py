@@ -19,15 +19,25 @@ from k8sfromscratch.native_runtime.specification import Sandbox, encode
 from k8sfromscratch.native_runtime.tasks import CONFIG
 from k8sfromscratch.node_interfaces.cri import cri_messages as cri
 from k8sfromscratch.node_interfaces.cri.cri_messages import messages
+from k8sfromscratch.node_interfaces.cri.image_mounts import ImageMounts
 from k8sfromscratch.node_interfaces.cri.pod_network import PodNetwork, build_resolv_conf, dial
+from k8sfromscratch.node_interfaces.cri.requests import select
 
 HANDLERS = ("", "native")
 """The names that a RuntimeClass can select. They have the same effect."""
 
 
 class Sandboxes:
-    def __init__(self, records: Records, launcher: Launcher, network: PodNetwork, containers: Containers) -> None:
+    def __init__(
+        self,
+        records: Records,
+        launcher: Launcher,
+        network: PodNetwork,
+        containers: Containers,
+        image_mounts: ImageMounts,
+    ) -> None:
         self._records, self._launcher, self._network, self._containers = records, launcher, network, containers
+        self._image_mounts = image_mounts
 
     async def RunPodSandbox(self, request: Any) -> Any:
         config = request.config
@@ -73,7 +83,7 @@ class Sandboxes:
             )
 
     async def StopPodSandbox(self, request: Any) -> Any:
-        for sandbox in self._records.list(SANDBOXES, request.pod_sandbox_id):
+        for sandbox in self._records.find(SANDBOXES, request.pod_sandbox_id):
             await self._stop(sandbox)
         return messages.StopPodSandboxResponse()
 
@@ -89,7 +99,7 @@ class Sandboxes:
         await asyncio.to_thread(ControlGroup(sandbox.group).remove)
 
     async def RemovePodSandbox(self, request: Any) -> Any:
-        for sandbox in self._records.list(SANDBOXES, request.pod_sandbox_id):
+        for sandbox in self._records.find(SANDBOXES, request.pod_sandbox_id):
             await self._remove(sandbox)
         return messages.RemovePodSandboxResponse()
 
@@ -98,11 +108,12 @@ class Sandboxes:
         await self._stop(sandbox)
         for member in self._records.members(sandbox.id):
             await self._containers.remove(member)
+        await self._image_mounts.release(sandbox.id)
         await asyncio.to_thread(self._records.delete, SANDBOXES, sandbox.id)
 
     async def ListPodSandbox(self, request: Any) -> Any:
-        found = self._records.list(SANDBOXES, request.filter.id, request.filter.label_selector)
-        return messages.ListPodSandboxResponse(items=[self._describe(sandbox) for sandbox in found])
+        found = self._records.list(SANDBOXES, request.filter.label_selector)
+        return messages.ListPodSandboxResponse(items=select(request.filter, map(self._describe, found)))
 
     async def PodSandboxStatus(self, request: Any) -> Any:
         sandbox = self._records.get(SANDBOXES, request.pod_sandbox_id)

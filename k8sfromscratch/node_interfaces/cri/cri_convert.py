@@ -150,6 +150,7 @@ def _container_security(security: Security, namespaces: Namespaces, target_id: s
         "privileged": security.privileged,
         "namespace_options": namespace_options,
         "readonly_rootfs": security.readonly_rootfs,
+        "run_as_username": security.run_as_username,
         "no_new_privs": security.no_new_privileges,
         "masked_paths": () if is_unmasked else MASKED_PATHS,
         "readonly_paths": () if is_unmasked else READONLY_PATHS,

@@ -1,4 +1,4 @@
-"""Messages of CRI v1 that the kubelet uses: names, types and numbers of the fields in `runtime.v1`.
+"""Messages of CRI v1 that the kubelet and our runtimes use: names, types and numbers of the fields in `runtime.v1`.
 
 The field numbers define the wire format. protobuf ignores received fields that are missing here. Enumerations are
 defined as int32, which has the same wire format. The constants below are their values. Source: the Container Runtime
@@ -13,6 +13,7 @@ PROFILE_TYPES = {"RuntimeDefault": 0, "Unconfined": 1, "Localhost": 2}
 NAMESPACE_POD, NAMESPACE_CONTAINER, NAMESPACE_NODE, NAMESPACE_TARGET = 0, 1, 2, 3
 GROUPS_MERGE, GROUPS_STRICT = 0, 1
 SANDBOX_READY = 0
+CGROUP_DRIVERS = {"systemd": 0, "cgroupfs": 1}
 CONTAINER_CREATED, CONTAINER_RUNNING, CONTAINER_EXITED = 0, 1, 2
 
 _TEXT = """
@@ -33,6 +34,10 @@ message NetworkConfig { string pod_cidr = 1; }
 message RuntimeConfig { NetworkConfig network_config = 1; }
 message UpdateRuntimeConfigRequest { RuntimeConfig runtime_config = 1; }
 message UpdateRuntimeConfigResponse {}
+message RuntimeConfigRequest {}
+message LinuxRuntimeConfiguration { int32 cgroup_driver = 1; }
+message RuntimeConfigResponse { LinuxRuntimeConfiguration linux = 1; }
+message StateValue { int32 state = 1; }
 message Int64Value { int64 value = 1; }
 message UInt64Value { uint64 value = 1; }
 message KeyValue { string key = 1; string value = 2; }
@@ -89,14 +94,14 @@ message PodSandbox {
     string id = 1; PodSandboxMetadata metadata = 2; int32 state = 3; int64 created_at = 4;
     map<string, string> labels = 5; map<string, string> annotations = 6; string runtime_handler = 7;
 }
-message PodFilter { string id = 1; map<string, string> label_selector = 3; }
+message PodFilter { string id = 1; StateValue state = 2; map<string, string> label_selector = 3; }
 message ListPodSandboxRequest { PodFilter filter = 1; }
 message ListPodSandboxResponse { repeated PodSandbox items = 1; }
-message ImageSpec { string image = 1; }
+message ImageSpec { string image = 1; string image_ref = 20; }
 message Mount {
     string container_path = 1; string host_path = 2; bool readonly = 3; bool selinux_relabel = 4;
     int32 propagation = 5; repeated IDMapping uidMappings = 6; repeated IDMapping gidMappings = 7;
-    bool recursive_read_only = 8;
+    bool recursive_read_only = 8; ImageSpec image = 9; string image_sub_path = 10;
 }
 message LinuxContainerSecurityContext {
     Capability capabilities = 1; bool privileged = 2; NamespaceOption namespace_options = 3;
@@ -131,9 +136,11 @@ message RemoveContainerResponse {}
 message Container {
     string id = 1; string pod_sandbox_id = 2; ContainerMetadata metadata = 3; ImageSpec image = 4;
     string image_ref = 5; int32 state = 6; int64 created_at = 7; map<string, string> labels = 8;
-    map<string, string> annotations = 9;
+    map<string, string> annotations = 9; string image_id = 10;
 }
-message ContainerFilter { string id = 1; string pod_sandbox_id = 3; map<string, string> label_selector = 4; }
+message ContainerFilter {
+    string id = 1; StateValue state = 2; string pod_sandbox_id = 3; map<string, string> label_selector = 4;
+}
 message ListContainersRequest { ContainerFilter filter = 1; }
 message ListContainersResponse { repeated Container containers = 1; }
 message LinuxContainerUser { int64 uid = 1; int64 gid = 2; repeated int64 supplemental_groups = 3; }
@@ -142,7 +149,7 @@ message ContainerStatus {
     string id = 1; ContainerMetadata metadata = 2; int32 state = 3; int64 created_at = 4; int64 started_at = 5;
     int64 finished_at = 6; int32 exit_code = 7; ImageSpec image = 8; string image_ref = 9; string reason = 10;
     string message = 11; map<string, string> labels = 12; map<string, string> annotations = 13;
-    repeated Mount mounts = 14; string log_path = 15; ContainerUser user = 18;
+    repeated Mount mounts = 14; string log_path = 15; string image_id = 17; ContainerUser user = 18;
 }
 message ContainerStatusRequest { string container_id = 1; bool verbose = 2; }
 message ContainerStatusResponse { ContainerStatus status = 1; }
@@ -186,7 +193,8 @@ message ContainerStats {
     ContainerAttributes attributes = 1; CpuUsage cpu = 2; MemoryUsage memory = 3;
     FilesystemUsage writable_layer = 4;
 }
-message ListContainerStatsRequest {}
+message ContainerStatsFilter { string id = 1; string pod_sandbox_id = 2; map<string, string> label_selector = 3; }
+message ListContainerStatsRequest { ContainerStatsFilter filter = 1; }
 message ListContainerStatsResponse { repeated ContainerStats stats = 1; }
 message ContainerStatsRequest { string container_id = 1; }
 message ContainerStatsResponse { ContainerStats stats = 1; }

@@ -7,10 +7,10 @@ from k8sfromscratch.node_interfaces.cri.cri_messages import messages
 
 IMAGE_METHODS = ("ListImages", "ImageStatus", "PullImage", "RemoveImage", "ImageFsInfo")
 RUNTIME_METHODS = (
-    *("Version", "Status", "UpdateRuntimeConfig"),
+    *("Version", "Status", "RuntimeConfig", "UpdateRuntimeConfig"),
     *("RunPodSandbox", "StopPodSandbox", "RemovePodSandbox", "ListPodSandbox", "PodSandboxStatus"),
     *("CreateContainer", "StartContainer", "StopContainer", "RemoveContainer", "ListContainers", "ContainerStatus"),
-    *("UpdateContainerResources", "ReopenContainerLog", "ListContainerStats"),
+    *("UpdateContainerResources", "ReopenContainerLog", "ContainerStats", "ListContainerStats"),
     *("ExecSync", "Exec", "Attach", "PortForward"),
 )
 

@@ -157,6 +157,9 @@ def build_container_config(
 ) -> ContainerConfig:
     security = merge_security_contexts(pod, container, node)
     _check_user(pod, container, security, image_user)
+    if security.run_as_group is not None and security.run_as_user is None:  # runtimes reject a group without a user
+        uid = None if image_user.username else image_user.uid or 0
+        security = replace(security, run_as_user=uid, run_as_username=image_user.username)
     name = container["name"]
     return ContainerConfig(
         name=name,

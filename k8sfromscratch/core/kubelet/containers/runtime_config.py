@@ -63,6 +63,7 @@ class Security:
     seccomp: SeccompProfile = SeccompProfile("Unconfined")
     unmasked_proc: bool = False
     app_armor: AppArmorProfile | None = None
+    run_as_username: str = ""
 
 
 @dataclass(frozen=True, slots=True)
