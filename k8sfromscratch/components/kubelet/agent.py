@@ -3,6 +3,7 @@
 import asyncio
 import logging
 from contextlib import suppress
+from functools import partial
 
 from prometheus_client import CollectorRegistry
 
@@ -109,6 +110,7 @@ class _Kubelet:
         self._informers = Informers(client, env)
         self._events = EventRecorder(client, "kubelet", env, host=name)
         self._reporter = NodeReporter(client, env, runtime, options.node, options.root, register=options.register)
+        self._reporter.on_event = partial(self._events.event, self._node)
         self._handlers = Handlers(runtime)
         self._sources = Sources(client, env)
         self._node_pods = NodePods(
@@ -211,6 +213,7 @@ class _Kubelet:
             ),
             resolv_conf=options.resolv_conf,
             pods_root=options.root / "pods",
+            log_links=options.log_links,
             host_ips=options.node.ips,
             reporter=self._reporter,
             admission=Admission(self._node_pods, self._reporter, policy, self._events, self._resources),
@@ -240,6 +243,7 @@ class _Kubelet:
             raise
 
     async def _work(self) -> None:
+        self._events.event(self._node, "Normal", "Starting", "Starting kubelet.")
         self._resources.devices.load()
         self._claims.load()
         self._evictions.observe()  # before the first report of the node's conditions

@@ -74,6 +74,8 @@ class KubeletOptions:
     node_logs: NodeLogs = field(default_factory=NodeLogs)
     managers: ManagerSettings = field(default_factory=ManagerSettings)
     tracing: TracingConfiguration | None = None
+    log_links: Path | None = None
+    """The directory of the links to the logs of containers, or None for no links."""
 
 
 def _find_node_ips(flags: KubeletFlags) -> tuple[str, ...]:
@@ -125,6 +127,7 @@ def options_from(flags: KubeletFlags, now: datetime) -> KubeletOptions:
         root=root,
         dns=ClusterDns(tuple(flags.cluster_dns), flags.cluster_domain, machine.read_resolver(Path(flags.resolv_conf))),
         resolv_conf=Path(flags.resolv_conf),
+        log_links=Path("/var/log/containers"),
         address=flags.address,
         tls=tls,
         client_ca_file=flags.client_ca_file,

@@ -6,7 +6,7 @@ The kubelet writes the reason into the container's status, and details such as t
 from dataclasses import dataclass
 from datetime import timedelta
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, is_deleting
 from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.times import parse_optional_time
 from k8sfromscratch.core import objects
@@ -160,6 +160,12 @@ def _explain_end(subject: _Subject, status: Object, ended: Object) -> Explanatio
     for probe in ("liveness", "startup"):
         if f"failed {probe} probe" in killed and subject.container["name"] in killed:
             return _explain_probe(subject, probe, f"so the kubelet restarts it ({describe_count(restarts, 'restart')})")
+        # If the container does not start again, the event Killing does not name the probe.
+        is_stopped = killed == f"Stopping container {subject.container['name']}" and not is_deleting(subject.pod)
+        if is_stopped and subject.snapshot.last_message(subject.pod, "Unhealthy").lower().startswith(
+            f"{probe} probe failed"
+        ):
+            return _explain_probe(subject, probe, "so the kubelet has stopped it")
     if ended.get("reason") in ("StartError", "ContainerCannotRun"):
         return _explain_command(subject, messages)
     if code == 0:

@@ -200,6 +200,7 @@ async def cluster(containerd: PrivateContainerd, root: Path, **options: Any) -> 
             ClusterDns(("10.96.0.10",), "cluster.local"),
             root / "resolv.conf",
             root / "logs",
+            log_links=root / "links",
             **options,
         ),
         network,
@@ -241,7 +242,7 @@ async def _clean(made: Cluster) -> None:
 
 def _files(made: Cluster) -> list[Path]:
     pods = made.options.root / "pods"
-    return list(pods.iterdir()) if pods.exists() else []
+    return [*pods.glob("*"), *made.options.log_links.glob("*")]
 
 
 @pytest.fixture

@@ -5,8 +5,6 @@ import json
 import signal
 import sys
 from contextlib import asynccontextmanager
-from datetime import UTC, datetime
-from pathlib import Path
 
 import aiohttp
 
@@ -16,40 +14,11 @@ from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.component_base.http.server import serve
 from k8sfromscratch.component_base.tls import pki
-from k8sfromscratch.component_base.tls.contexts import TlsFiles
 from k8sfromscratch.components.apiserver.embedded import embedded
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK, UserInfo
+from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
 from k8sfromscratch.storage.local import LocalStorage
+from tests.support.programs.kubelet_files import TOKENS, write_certificate, write_kubeconfig
 from tests.support.programs.ports import free_port
-
-TOKENS = {"node-token": UserInfo("system:node:n1", ("system:nodes", "system:authenticated"))}
-
-
-def certificate(directory: Path) -> TlsFiles:
-    """Returns a self-signed certificate for the apiserver and the kubelet."""
-    key = pki.make_key()
-    made = pki.issue(
-        pki.Spec("127.0.0.1", ip_addresses=("127.0.0.1",), usages=("server",)), key, None, datetime.now(UTC)
-    )
-    files = TlsFiles(str(directory / "tls.crt"), str(directory / "tls.key"))
-    Path(files.cert_file).write_bytes(pki.certificate_pem(made))
-    Path(files.key_file).write_bytes(pki.key_pem(key))
-    return files
-
-
-def kubeconfig(directory: Path, tls: TlsFiles, port: int) -> Path:
-    cluster = {"server": f"https://127.0.0.1:{port}", "certificate-authority": tls.cert_file}
-    body = {
-        "apiVersion": "v1",
-        "kind": "Config",
-        "clusters": [{"name": "c", "cluster": cluster}],
-        "users": [{"name": "u", "user": {"token": "node-token"}}],
-        "contexts": [{"name": "x", "context": {"cluster": "c", "user": "u"}}],
-        "current-context": "x",
-    }
-    path = directory / "kubeconfig"
-    path.write_text(json.dumps(body))
-    return path
 
 
 @asynccontextmanager
@@ -97,7 +66,7 @@ def test_the_process_registers_the_node_runs_a_pod_and_stops_after_a_signal(cont
             SERVICE_ACCOUNTS,
             {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default", "namespace": "default"}},
         )
-        tls = certificate(tmp_path)
+        tls = write_certificate(tmp_path)
         server = await serve(api.handle, host="127.0.0.1", port=0, tls=tls)
         health = free_port()
         spans: list[dict] = []
@@ -122,7 +91,7 @@ def test_the_process_registers_the_node_runs_a_pod_and_stops_after_a_signal(cont
         }
         (tmp_path / "kubelet.yaml").write_text(json.dumps(configuration))
         flags = [
-            f"--kubeconfig={kubeconfig(tmp_path, tls, server.port)}",
+            f"--kubeconfig={write_kubeconfig(tmp_path, tls, server.port)}",
             f"--config={tmp_path / 'kubelet.yaml'}",
             "--hostname-override=n1",
             "--node-ip=127.0.0.1",
@@ -186,7 +155,7 @@ def test_the_process_registers_the_node_runs_a_pod_and_stops_after_a_signal(cont
 def test_configuration_errors_are_reported_in_one_line(tmp_path):
     async def main() -> None:
         needed = ["--tls-cert-file=c", "--tls-private-key-file=k", "--client-ca-file=ca", f"--root-dir={tmp_path}"]
-        config = kubeconfig(tmp_path, certificate(tmp_path), 1)
+        config = write_kubeconfig(tmp_path, write_certificate(tmp_path), 1)
         for flags, code, words in (
             ([], 2, b"--kubeconfig is required"),
             ([*needed, f"--kubeconfig={tmp_path}/none"], 1, b"none"),

@@ -8,7 +8,7 @@ import pytest
 
 from k8sfromscratch.api.registry import SECRETS
 from k8sfromscratch.core.kubelet.images.credential_providers import Provider
-from tests.components.kubelet.image_registry import serve_image
+from tests.support.runtimes.image_registry import serve_image
 
 UNAUTHORIZED = ("no basic auth credentials", "401 Unauthorized")
 """What a runtime reports if the registry requires credentials. Docker and containerd 2 use the first text."""

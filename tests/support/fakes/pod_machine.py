@@ -137,10 +137,10 @@ class PodMachine:
                 self.runtime = PodRuntime((*runtime.sandboxes, sandbox), runtime.containers)
             case StartContainer(name, sandbox_id, attempt):
                 self.log.append(f"start {name}" + (f" #{attempt}" if attempt else ""))
-                if attempt:
-                    self.backoff.note_restart(name, self.now)
                 body = find_container(self.pod, name)
                 assert body is not None
+                if attempt:
+                    self.backoff.note_restart(body, self.now)
                 fresh = Container(
                     f"{name}-{attempt}",
                     name,

@@ -122,6 +122,10 @@ class PrivateContainerd:
         """Marks an image that no registry provides, so that the kubelet does not delete it."""
         self._ctr("images", "label", reference, "io.cri-containerd.pinned=pinned")
 
+    def kill_sandbox(self, sandbox_id: str) -> None:
+        """Kills only the process that holds a pod's namespaces."""
+        self._ctr("tasks", "kill", "--signal=KILL", sandbox_id)
+
     def restart(self, while_stopped: Callable[[], object] = lambda: None) -> None:
         self._end()
         while_stopped()

@@ -62,7 +62,12 @@ class PodGroups:
         if not self._pods.bound.synced:
             return
         try:
+            is_first = ROOT not in self._applied
             await self._update()
+            if is_first:
+                self._events.event(
+                    self._node, "Normal", "NodeAllocatableEnforced", "Updated Node Allocatable limit across pods"
+                )
         except OSError as error:
             message = f'Failed to update Node Allocatable Limits ["kubepods"]: {error}'
             log.warning("%s", message)

@@ -8,10 +8,11 @@ object was deleted, it is created again.
 
 import asyncio
 import logging
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta
 from pathlib import Path
+from typing import Literal
 
 from k8sfromscratch.api.errors import AlreadyExists, ApiError, NotFound
 from k8sfromscratch.api.objects import Object, labels_of, spec_of, status_of
@@ -31,6 +32,7 @@ from k8sfromscratch.components.kubelet.node.node_object import (
     has_changed,
 )
 from k8sfromscratch.core.kubelet.devices.allocations import DeviceCount
+from k8sfromscratch.core.kubelet.node_events import list_node_events
 from k8sfromscratch.node_interfaces.cri.interface import Runtime, RuntimeFailure, RuntimeVersion
 
 log = logging.getLogger(__name__)
@@ -83,6 +85,10 @@ class NodeReporter:
         self.is_stopping = False
         """Whether the machine stops, so that the node accepts no pods. `refuse_pods` sets it."""
         self._changed = asyncio.Event()
+        self.on_event: Callable[[Literal["Normal", "Warning"], str, str], None] = lambda *_: None
+        """Called with the type, the reason and the message of each event about the node."""
+        self._known: Object | None = None
+        """The node after the last report."""
 
     async def run(self) -> None:
         async with asyncio.TaskGroup() as tasks:
@@ -180,7 +186,7 @@ class NodeReporter:
 
     async def _report(self, found: NodeFindings) -> None:
         now = self._env.clock.now()
-        node = await self._get_or_register(found, now)
+        node = stored = await self._get_or_register(found, now)
         old = node.get("status")
         status = build_node_status(self._settings, found, old, now)
         due = self._reported_at is None or now - self._reported_at >= timedelta(seconds=STATUS_REPORT_S)
@@ -193,7 +199,9 @@ class NodeReporter:
                 subresource="status",
             )
             self._reported_at = now
-        self.node = node
+        for event in list_node_events(self._known, stored, node):
+            self.on_event(*event)
+        self.node = self._known = node
         await self._note_pod_cidr(node)
 
     async def _get_or_register(self, found: NodeFindings, now: datetime) -> Object:

@@ -35,6 +35,7 @@ class Context:
     """Read for each sandbox, since the machine's name servers can change."""
     pods_root: Path
     """Contains the directory of each pod, by its UID."""
+    log_links: Path | None
     host_ips: tuple[str, ...]
     reporter: NodeReporter
     admission: Admission

@@ -13,10 +13,12 @@ import asyncio
 import logging
 from collections import Counter
 from collections.abc import Iterator, Mapping
+from pathlib import Path
 
 from k8sfromscratch.api.objects import Object, key_of
 from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.pods.static_pods import MIRROR_ANNOTATION, is_mirror_pod, is_static_pod
+from k8sfromscratch.components.kubelet.log_links import remove_lost_links
 from k8sfromscratch.components.kubelet.node.node_pods import NodePods
 from k8sfromscratch.components.kubelet.pods.context import Context
 from k8sfromscratch.components.kubelet.pods.manifests import Manifests
@@ -282,6 +284,11 @@ class Pods:
                         await self._context.volumes.remove_pod(uid)
                     except OSError as error:
                         log.warning("cannot remove the files of deleted pod %s: %s", uid, error)
+            if (links := self._context.log_links) is not None:
+                try:
+                    await asyncio.to_thread(remove_lost_links, links, Path(self._context.facts.log_root))
+                except OSError as error:
+                    log.warning("cannot remove old links in %s: %s", links, error)
 
 
 def _pod_from_identity(owner: PodIdentity) -> Object:

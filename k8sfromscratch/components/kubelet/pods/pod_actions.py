@@ -33,7 +33,7 @@ from k8sfromscratch.core.kubelet.containers.container_config import (
     place_resources,
 )
 from k8sfromscratch.core.kubelet.containers.environment import ConfigError
-from k8sfromscratch.core.kubelet.containers.names import build_hosts_file
+from k8sfromscratch.core.kubelet.containers.names import ClusterDns, build_hosts_file, describe_omitted_dns
 from k8sfromscratch.core.kubelet.containers.resources import container_resources, pod_limits
 from k8sfromscratch.core.kubelet.containers.runtime_config import ContainerConfig, SandboxConfig
 from k8sfromscratch.core.kubelet.containers.runtime_features import (
@@ -123,6 +123,8 @@ class PodActions:
             if spec.has_user_namespace(pod):
                 require_user_namespaces(await self._find_features(pod))
             config = self._sandbox_config(pod, attempt, self._find_runtime_class(pod))
+            for message in describe_omitted_dns(pod, self._read_dns()):
+                context.events.event(pod, "Warning", "DNSConfigForming", message)
             await context.groups.update()
             await context.groups.create_pod_group(pod, self.group_limits(pod))
             make_log_directory(Path(config.log_directory))
@@ -132,12 +134,14 @@ class PodActions:
             context.events.event(pod, "Warning", "FailedCreatePodSandBox", f"Failed to create pod sandbox: {error}")
             raise StepFailed(f"sandbox: {error}") from error
 
+    def _read_dns(self) -> ClusterDns:
+        return replace(self._context.facts.dns, host=machine.read_resolver(self._context.resolv_conf))
+
     def _sandbox_config(self, pod: Object, attempt: int, runtime_class: Object | None = None) -> SandboxConfig:
-        facts = self._context.facts
-        dns = replace(facts.dns, host=machine.read_resolver(self._context.resolv_conf))
+        facts = replace(self._context.facts, dns=self._read_dns())
         uid = pod["metadata"]["uid"]
         root_id = reserve_user_ids(self._context.pods_root, uid) if spec.has_user_namespace(pod) else None
-        config = build_sandbox_config(pod, attempt, replace(facts, dns=dns), runtime_class, root_id)
+        config = build_sandbox_config(pod, attempt, facts, runtime_class, root_id)
         group = self._context.groups.choose_group(pod)
         return replace(config, cgroup_parent=group.rpartition("/")[2] if is_slice(group) else group)
 
@@ -360,33 +364,25 @@ class PodActions:
 
     # Stopping and removing
 
-    async def stop_container(self, pod: Object, sandbox: Sandbox | None, action: StopContainer, *, again: bool) -> None:
-        """Runs the preStop hook and stops the container.
-
-        `again` is true if the container is already being stopped. Then this call only shortens the grace period and
-        does not run the hook.
-        """
-        context = self._context
-        grace_s = action.grace_s
+    async def prepare_stop(self, pod: Object, sandbox: Sandbox | None, action: StopContainer) -> None:
+        """Records that the container stops, and runs its preStop hook."""
+        self._event(pod, action.name, "Normal", "Killing", action.message)
         container = spec.find_container(pod, action.name)
-        if not again:
-            self._event(pod, action.name, "Normal", "Killing", action.message)
-            if container is not None and action.has_hook:
-                began = context.env.clock.monotonic()
-                await self._pre_stop(pod, container, action, sandbox)
-                grace_s = max(grace_s - (context.env.clock.monotonic() - began), GRACE_MIN_S)
-        try:
-            await context.runtime.stop_container(action.id, grace_s)
-        except RuntimeFailure as error:
-            context.events.event(pod, "Warning", "FailedKillPod", f"error killing container {action.name}: {error}")
-            raise StepFailed(f"container {action.name} was not stopped: {error}") from error
-
-    async def _pre_stop(self, pod: Object, container: Object, action: StopContainer, sandbox: Sandbox | None) -> None:
+        if container is None or not action.has_hook:
+            return
         answer = await self._hook("preStop", pod, container, action.id, sandbox, action.grace_s)
         if answer is not None and not answer.success:
-            name = container["name"]
-            log.warning("pod %s: preStop hook of container %s: %s", key_of(pod), name, answer.message)
-            self._event(pod, name, "Warning", "FailedPreStopHook", "PreStopHook failed")
+            log.warning("pod %s: preStop hook of container %s: %s", key_of(pod), action.name, answer.message)
+            self._event(pod, action.name, "Warning", "FailedPreStopHook", "PreStopHook failed")
+
+    async def stop_container(self, pod: Object, action: StopContainer, grace_s: float) -> None:
+        """Sends SIGTERM, and SIGKILL after `grace_s`, which is what the preStop hook has left."""
+        try:
+            await self._context.runtime.stop_container(action.id, max(grace_s, GRACE_MIN_S))
+        except RuntimeFailure as error:
+            message = f"error killing container {action.name}: {error}"
+            self._context.events.event(pod, "Warning", "FailedKillPod", message)
+            raise StepFailed(f"container {action.name} was not stopped: {error}") from error
 
     async def stop_sandbox(self, pod: Object, sandbox_id: str) -> None:
         try:

@@ -2,7 +2,7 @@
 
     API ─► update() ─┐                        ┌─► PodReporter: status, final deletion
     PLEG ─► poke() ──┼─► wake ─► _sync() ─────┼─► PodActions: create, start, remove; canceled if the pod must end
-    probes, timers ──┘   observe, then plan   └─► PodActions: stop; in separate tasks, since a grace period can be long
+    probes, timers ──┘   observe, then plan   └─► ContainerStops: hooks and signals, in separate tasks
 
 `core.kubelet.lifecycle.plan` decides about the actions. The worker stores only what it cannot observe: restart delays, failed steps
 and their next attempts, and containers that are being stopped. So after an unexpected exception, `pods` can replace it
@@ -20,7 +20,9 @@ from k8sfromscratch.api.objects import Object, key_of, status_of
 from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.pods.static_pods import is_static_pod
 from k8sfromscratch.components.kubelet.dra.drivers import ClaimFailed
+from k8sfromscratch.components.kubelet.log_links import LogLinks
 from k8sfromscratch.components.kubelet.pods.container_probes import ContainerProbes
+from k8sfromscratch.components.kubelet.pods.container_stops import ContainerStops
 from k8sfromscratch.components.kubelet.pods.context import Context
 from k8sfromscratch.components.kubelet.pods.pod_actions import STEP_RETRY_S, PodActions, StepFailed
 from k8sfromscratch.components.kubelet.pods.pod_network import wait_for_network
@@ -32,6 +34,7 @@ from k8sfromscratch.core.kubelet.containers.container_config import log_director
 from k8sfromscratch.core.kubelet.lifecycle.actions import (
     Action,
     CreateSandbox,
+    Notice,
     RemoveContainer,
     RemoveSandbox,
     ResizeContainer,
@@ -84,6 +87,7 @@ class PodWorker:
         self._uid = str(pod["metadata"]["uid"])
         self._actions = PodActions(context)
         self._observer = PodObserver(context, self._uid)
+        self._links = LogLinks(context.log_links)
         self._reporter = PodReporter(context)
         self._is_static = is_static_pod(pod)
         if not self._is_static:
@@ -91,9 +95,9 @@ class PodWorker:
         self.probes = ContainerProbes(context, self.poke)
         self._backoff = CrashBackoff()
         self._failures: dict[str, _Failure] = {}
-        self._delayed: dict[str, str] = {}
-        """The ids of containers whose delayed restart has an event, by name."""
-        self._stopping: dict[str, datetime] = {}
+        self._notices: tuple[Notice, ...] = ()
+        """Those of the last plan, which have their events."""
+        self._stops = ContainerStops(self._actions, context.env, self.poke)
         self._stopped: set[str] = set()
         self._resize_errors: dict[str, str] = {}
         self._limits: cgroups.GroupLimits | None = None
@@ -225,6 +229,8 @@ class PodWorker:
         """
         now = self._context.env.clock.now()
         self.runtime = await self._observer.observe(self._pod)
+        self._links.follow(self._pod, self.runtime.containers)
+        self._stops.forget_ended(self.runtime)
         if self._must_end.is_set():
             self._context.admission.skip(self._uid)
         elif not self._is_judged:
@@ -240,7 +246,7 @@ class PodWorker:
                 await self._resize_pod(self._allocated(), now)
         step = plan(self._allocated(), situation, self._backoff, now)
         self._note_ending(step, now)
-        self._note_delays(step)
+        self._record_notices(step)
         if not self._gone:
             await self._report(step, situation)
         acted = await self._act(step, tasks, now)
@@ -268,7 +274,7 @@ class PodWorker:
         return Situation(
             runtime=self.runtime,
             health=self.probes.health(),
-            stopping=self._stopping,
+            stopping=self._stops.due,
             stopped=frozenset(self._stopped),
             ending=self._ending,
             ending_since=self._ending_since,
@@ -282,27 +288,22 @@ class PodWorker:
         if self._ending_since is None and (self._gone or self._ending is not None or must_end(self._pod)):
             self._ending_since = now
 
-    def _note_delays(self, step: Plan) -> None:
-        """Emits an event for each container that waits because it has often failed, once for each of its runs."""
-        meta = self._pod["metadata"]
-        for name in step.waiting:
-            last = self.runtime.latest(name)
-            if last is not None and self._delayed.get(name) != last.id:
-                self._delayed[name] = last.id
-                pod = f"{meta['name']}_{meta['namespace']}({meta['uid']})"
-                message = f"Back-off restarting failed container {name} in pod {pod}"
-                path = spec.field_path(self._pod, name)
-                self._context.events.event(self._pod, "Warning", "BackOff", message, path)
+    def _record_notices(self, step: Plan) -> None:
+        for notice in step.notices:
+            if notice not in self._notices:
+                path = spec.field_path(self._pod, notice.container) if notice.container else ""
+                self._context.events.event(self._pod, notice.type, notice.reason, notice.message, path)
+        self._notices = step.notices
 
     async def _report(self, step: Plan, situation: Situation) -> None:
         """Reports the status.
 
-        After the end, releases the volumes and devices before the final report, after which the API may delete the pod. A CSI driver
-        can be slow, so the end is then reported twice.
+        After the end, releases the volumes and devices before the final report, after which the API may delete the pod. The phase
+        does not wait for that, since drivers can be slow. Only that of an evicted pod waits for its local files.
         """
         if step.ended:
             await self._stop_refresh()
-            if self._context.volumes.has_driver_volumes(self._uid):
+            if self._ending is None or self._context.volumes.has_driver_volumes(self._uid):
                 self._reporter.report(self._build_status(step, situation), final=False)
             await self._context.volumes.tear_down_volumes(self._uid)
             await self._context.claims.unprepare(self._uid)
@@ -346,7 +347,8 @@ class PodWorker:
         acted = False
         for action in step.actions:
             if isinstance(action, StopContainer):
-                self._stop_in_background(action, tasks, now)
+                self._observer.note(action.id, must_restart=action.restart)
+                self._stops.begin(self._pod, self.runtime, action, tasks)
                 continue
             name = _step_name(action)
             failure = self._failures.get(name)
@@ -358,6 +360,8 @@ class PodWorker:
             except StepFailed as error:
                 self._note_failure(name, error)
             acted = True
+        for stop in step.later_stops:
+            self._stops.prepare(self._pod, self.runtime, stop, tasks)
         return acted
 
     async def _perform_unless_ending(self, action: Action) -> None:
@@ -403,15 +407,15 @@ class PodWorker:
 
     async def _start_container(self, action: StartContainer) -> None:
         """Starts a container. A restart counts for the delay if the container was created, even if it did not start."""
-        made = True
+        made, pod = True, self._allocated()
         try:
-            await self._actions.start_container(self._allocated(), self.runtime, action)
+            await self._actions.start_container(pod, self.runtime, action)
         except StepFailed as error:
             made = error.waiting is not None and error.waiting.reason == "RunContainerError"
             raise
         finally:
             if made and action.attempt > 0:
-                self._backoff.note_restart(action.name, self._context.env.clock.now())
+                self._backoff.note_restart(spec.find_container(pod, action.name) or {}, self._context.env.clock.now())
 
     async def _resize_pod(self, pod: Object, now: datetime) -> None:
         """Sets the limits of the pod's cgroup, which apply to all its containers together, if they have changed."""
@@ -444,21 +448,6 @@ class PodWorker:
     async def _set_up_volumes(self, age_max_s: float) -> None:
         await self._actions.set_up_volumes(self._allocated(), age_max_s)
         self._volumes_due = self._context.env.clock.now() + timedelta(seconds=REFRESH_S)
-
-    def _stop_in_background(self, action: StopContainer, tasks: asyncio.TaskGroup, now: datetime) -> None:
-        again = action.id in self._stopping
-        self._stopping[action.id] = now + timedelta(seconds=action.grace_s)
-        self._observer.note(action.id, must_restart=action.restart)
-        tasks.create_task(self._stop(action, again))
-
-    async def _stop(self, action: StopContainer, again: bool) -> None:
-        try:
-            await self._actions.stop_container(self._pod, self.runtime.sandbox, action, again=again)
-        except StepFailed as error:
-            log.warning("pod %s: %s", key_of(self._pod), error)
-            await asyncio.sleep(STEP_RETRY_S)
-        self._stopping.pop(action.id, None)
-        self._wake.set()
 
     def _note_failure(self, name: str, error: StepFailed) -> None:
         log.warning("pod %s: %s", key_of(self._pod), error)

@@ -28,11 +28,15 @@ HOOK_USER_AGENT = USER_AGENT.replace("kube-probe", "kube-lifecycle")
 
 @dataclass(frozen=True, slots=True)
 class HandlerResult:
-    """The result of a handler. `message` contains the reason for a failure, and `warning` a doubt about a success."""
+    """The result of a handler. `message` contains the reason for a failure, and `warning` a doubt about a success.
+
+    `is_error` is true if the handler could not be executed. A hook has then failed, and a probe has no result.
+    """
 
     success: bool
     message: str = ""
     warning: str = ""
+    is_error: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,11 +98,10 @@ class Handlers:
             return None
         except RuntimeFailure as error:
             # A container that has just ended gives no result.
-            return None if "CONTAINER_EXITED" in str(error) else HandlerResult(False, str(error))
+            return None if "CONTAINER_EXITED" in str(error) else HandlerResult(False, str(error), is_error=True)
         if result.exit_code == 0:
             return HandlerResult(True)
-        output = (result.stdout + result.stderr)[:OUTPUT_BYTES_MAX].decode(errors="replace").rstrip("\n")
-        return HandlerResult(False, output or f'command "{" ".join(command)}" exited with {result.exit_code}')
+        return HandlerResult(False, (result.stdout + result.stderr)[:OUTPUT_BYTES_MAX].decode(errors="replace"))
 
     async def _http_get(
         self, action: Mapping[str, Any], target: Target, timeout_s: float, *, is_hook: bool
@@ -109,7 +112,7 @@ class Handlers:
         try:
             response = await fetch(self._http, _url(action, target), headers, timeout_s)
         except (NoResponse, ValueError) as error:
-            return HandlerResult(False, str(error))
+            return HandlerResult(False, str(error), is_error=isinstance(error, ValueError))
         if is_hook or 200 <= response.status < 300:
             return HandlerResult(True)
         if 300 <= response.status < 400:
@@ -121,7 +124,7 @@ class Handlers:
         try:
             port = port_number(target.container, action["port"])
         except ValueError as error:
-            return HandlerResult(False, str(error))
+            return HandlerResult(False, str(error), is_error=True)
         try:
             async with asyncio.timeout(timeout_s):
                 _, writer = await asyncio.open_connection(host, port)

@@ -84,6 +84,10 @@ class Prober:
         answer = await self._handlers.run(probe.handler, probe.action, self._target, probe.timeout_s)
         if answer is None:
             return
+        if answer.is_error:
+            problem = f"{probe.kind.capitalize()} probe errored and resulted in unknown state: {answer.message}"
+            self._warn("Unhealthy", problem)
+            return
         if not answer.success:
             self._warn("Unhealthy", f"{probe.kind.capitalize()} probe failed: {answer.message}")
         elif answer.warning:

@@ -89,6 +89,25 @@ def parse_resolv_conf(text: str) -> Dns:
 
 
 def build_pod_dns(pod: Object, cluster: ClusterDns) -> Dns:
+    """Returns the pod's DNS configuration, without the entries that exceed the limits of resolv.conf."""
+    wanted = _combine_dns(pod, cluster)
+    return Dns(wanted.servers[:SERVERS_MAX], _limit_searches(wanted.searches), wanted.options)
+
+
+def describe_omitted_dns(pod: Object, cluster: ClusterDns) -> list[str]:
+    """Returns a message for the event DNSConfigForming for each limit that the pod's DNS configuration exceeds."""
+    wanted, applied = _combine_dns(pod, cluster), build_pod_dns(pod, cluster)
+    return [
+        f"{limits} limits were exceeded, some {entries} have been omitted, the applied {line} line is: {' '.join(kept)}"
+        for limits, entries, line, kept, complete in (
+            ("Nameserver", "nameservers", "nameserver", applied.servers, wanted.servers),
+            ("Search Line", "search paths", "search", applied.searches, wanted.searches),
+        )
+        if kept != complete
+    ]
+
+
+def _combine_dns(pod: Object, cluster: ClusterDns) -> Dns:
     """Returns the DNS configuration for the pod's dnsPolicy, extended by its dnsConfig.
 
     ClusterFirst becomes Default if the cluster has no DNS server, or if the pod uses the host's network.
@@ -112,8 +131,8 @@ def build_pod_dns(pod: Object, cluster: ClusterDns) -> Dns:
         )
         base = Dns(cluster.servers, searches, DEFAULT_OPTIONS)
     extra = pod["spec"].get("dnsConfig") or {}
-    servers = _unique((*base.servers, *(extra.get("nameservers") or ())))[:SERVERS_MAX]
-    searches = _limit_searches(_unique((*base.searches, *(extra.get("searches") or ()))))
+    servers = _unique((*base.servers, *(extra.get("nameservers") or ())))
+    searches = _unique((*base.searches, *(extra.get("searches") or ())))
     return Dns(servers, searches, _options(base.options, extra.get("options") or []))
 
 

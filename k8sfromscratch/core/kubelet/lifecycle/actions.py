@@ -1,6 +1,22 @@
 """Actions that the kubelet executes for a pod. `core.kubelet.lifecycle.plan` decides about them."""
 
+from typing import Literal
+
 from k8sfromscratch.api.records import record
+
+
+@record
+class Notice:
+    """An event about the pod or its `container`. The kubelet records it once while successive plans contain it.
+
+    `cause` is the id of a sandbox or a container, so that the next one gets its own event.
+    """
+
+    cause: str
+    type: Literal["Normal", "Warning"]
+    reason: str
+    message: str
+    container: str = ""
 
 
 @record

@@ -19,6 +19,8 @@ _LOST = {
     "message": "The container could not be located when the pod was terminated",
 }
 
+_INITIALIZING = "PodInitializing"
+
 RESTARTING_ALL = Waiting("RestartingAllContainers", "The container is removed because RestartAllContainers in place")
 """The state of a container that a restart of all containers has stopped. Users search for upstream's message."""
 
@@ -119,9 +121,9 @@ def _container_state(pod: Object, container: Object, current: Container | None, 
     if current is None:
         if "terminated" in (old.get("state") or {}):
             return dict(old["state"])
-        if report.ended and "running" in (old.get("state") or {}):
+        if report.ended and ("running" in (old.get("state") or {}) or _had_its_turn(pod, container, old)):
             return {"terminated": dict(_LOST)}
-        default = Waiting("PodInitializing" if spec.init_containers(pod) else "ContainerCreating")
+        default = Waiting(_INITIALIZING if spec.init_containers(pod) else "ContainerCreating")
         return _waiting(waiting or default)
     if current.state is ContainerState.RUNNING:
         return {"running": {"startedAt": format_time(current.started_at or current.created_at)}}
@@ -138,6 +140,17 @@ def _container_state(pod: Object, container: Object, current: Container | None, 
     if current.state is ContainerState.UNKNOWN:
         return {"terminated": dict(_LOST) | {"containerID": f"{report.runtime_name}://{current.id}"}}
     return _waiting(waiting or Waiting("ContainerCreating"))
+
+
+def _had_its_turn(pod: Object, container: Object, old: Object) -> bool:
+    """Returns whether a container that has never run was not held back by an init container.
+
+    After the end of its pod, it counts as failed. Jobs can match its exit code.
+    """
+    init = [each["name"] for each in spec.init_containers(pod)]
+    if all(each["name"] != container["name"] for each in spec.regular_containers(pod)):
+        return init[:1] == [container["name"]]
+    return not init or (old.get("state") or {}).get("waiting", {}).get("reason", _INITIALIZING) != _INITIALIZING
 
 
 def _waiting(waiting: Waiting) -> Object:

@@ -23,7 +23,7 @@ Regular containers stop first, all at once. Then the sidecars stop one by one, i
 """
 
 from collections.abc import Mapping
-from dataclasses import field
+from dataclasses import field, replace
 from datetime import datetime, timedelta
 
 from k8sfromscratch.api.objects import Object, is_deleting, spec_of, status_of
@@ -33,6 +33,7 @@ from k8sfromscratch.api.times import parse_optional_time
 from k8sfromscratch.core.kubelet.lifecycle.actions import (
     Action,
     CreateSandbox,
+    Notice,
     RemoveContainer,
     RemoveSandbox,
     ResizeContainer,
@@ -46,6 +47,7 @@ from k8sfromscratch.core.kubelet.lifecycle.resize import find_change
 from k8sfromscratch.core.kubelet.lifecycle.restarts import (
     RestartOfAll,
     find_restart_of_all,
+    is_complete,
     is_restarted,
     is_restarting_all,
 )
@@ -85,7 +87,8 @@ class Plan:
     """The next actions for a pod.
 
     `wake_at` is when to plan again at the latest. `waiting` contains the containers that must not start yet, with the
-    reason. `ended` is true if no container of the pod runs or will run again.
+    reason. `ended` is true if no container of the pod runs or will run again. `later_stops` are those of
+    sidecars that wait for other containers. Their preStop hooks run at once.
     """
 
     actions: tuple[Action, ...] = ()
@@ -93,6 +96,8 @@ class Plan:
     waiting: Mapping[str, Waiting] = field(default_factory=dict)
     ending: Ending | None = None
     ended: bool = False
+    notices: tuple[Notice, ...] = ()
+    later_stops: tuple[StopContainer, ...] = ()
 
 
 def plan(pod: Object, situation: Situation, backoff: CrashBackoff, now: datetime) -> Plan:
@@ -103,7 +108,8 @@ def plan(pod: Object, situation: Situation, backoff: CrashBackoff, now: datetime
     if ending is not None or must_end(pod) or is_complete(pod, situation.runtime):
         return _end(pod, situation, now, ending)
     kept = _keep_running(pod, situation, backoff, now)
-    return Plan(kept.actions + _prune(situation.runtime, kept.actions), _earliest(kept.wake_at, deadline), kept.waiting)
+    actions = kept.actions + _prune(situation.runtime, kept.actions)
+    return replace(kept, actions=actions, wake_at=_earliest(kept.wake_at, deadline))
 
 
 def must_end(pod: Object) -> bool:
@@ -124,36 +130,13 @@ def find_ending(pod: Object, situation: Situation, now: datetime) -> tuple[Endin
     return None, deadline
 
 
-def is_complete(pod: Object, runtime: PodRuntime) -> bool:
-    """Returns whether all containers have ended and will not be restarted, so that the pod has succeeded or failed."""
-    restart = find_restart_of_all(pod, runtime)
-
-    def has_ended(container: Object) -> bool:
-        last = runtime.latest(container["name"])
-        if last is None or last.state is not ContainerState.EXITED or (restart is not None and restart.affects(last)):
-            return False
-        return not is_restarted(pod, container, last)
-
-    for container in spec.init_containers(pod):
-        last = runtime.latest(container["name"])
-        if last is not None and last.exit_code != 0 and has_ended(container):
-            return True
-    regular = spec.regular_containers(pod)
-    latest = [c for container in regular if (c := runtime.latest(container["name"])) is not None]
-    sandbox = runtime.sandbox
-    never_restarts = all(spec.container_policy(pod, container) == "Never" for container in regular)
-    if never_restarts and latest and sandbox is not None and not sandbox.ready:
-        return not any(c.alive for c in latest)
-    return bool(regular) and all(has_ended(container) for container in regular)
-
-
 # Ending
 
 
 def _end(pod: Object, situation: Situation, now: datetime, ending: Ending | None) -> Plan:
     alive = situation.runtime.alive()
     if alive:
-        return Plan(_stops(pod, alive, situation, now), ending=ending)
+        return replace(_stop_in_order(pod, alive, situation, now), ending=ending)
     sandboxes = tuple(StopSandbox(s.id) for s in situation.runtime.sandboxes if s.id not in situation.stopped)
     return Plan(sandboxes, ending=ending, ended=not sandboxes)
 
@@ -170,14 +153,18 @@ def _remove(pod: Object, situation: Situation, now: datetime) -> Plan:
     return Plan(orphans + removals, ended=not (orphans or removals))
 
 
-def _stops(pod: Object, alive: list[Container], situation: Situation, now: datetime) -> tuple[Action, ...]:
+def _stop_in_order(pod: Object, alive: list[Container], situation: Situation, now: datetime) -> Plan:
     since = situation.ending_since or now
     grace_s: float = spec.grace_s(pod)
     if situation.ending is not None and situation.ending.grace_s is not None:
         grace_s = min(grace_s, situation.ending.grace_s)
     due = max(since + timedelta(seconds=grace_s), now + timedelta(seconds=GRACE_MIN_S))
-    stops = [_stop(c, due, now, situation.stopping, f"Stopping container {c.name}") for c in _next_to_end(pod, alive)]
-    return tuple(s for s in stops if s is not None)
+    stops = [_stop(c, due, now, situation.stopping, f"Stopping container {c.name}") for c in alive]
+    first = {container.id for container in _next_to_end(pod, alive)}
+    return Plan(
+        tuple(stop for stop in stops if stop is not None and stop.id in first),
+        later_stops=tuple(stop for stop in stops if stop is not None and stop.id not in first),
+    )
 
 
 def _next_to_end(pod: Object, alive: list[Container]) -> list[Container]:
@@ -208,21 +195,22 @@ def _keep_running(pod: Object, situation: Situation, backoff: CrashBackoff, now:
     if sandbox is None:
         return Plan((CreateSandbox(0),))
     orphans = [c for c in runtime.alive() if c.sandbox_id != sandbox.id or not sandbox.ready]
+    lost = Notice(sandbox.id, "Normal", "SandboxChanged", "Pod sandbox changed, it will be killed and re-created.")
     if orphans:
-        return Plan(_stops(pod, orphans, situation, now))
+        return replace(_stop_in_order(pod, orphans, situation, now), notices=() if sandbox.ready else (lost,))
     if not sandbox.ready:
         old = tuple(StopSandbox(s.id) for s in runtime.sandboxes if s.id not in situation.stopped)
-        return Plan((*old, CreateSandbox(sandbox.attempt + 1)))
+        return Plan((*old, CreateSandbox(sandbox.attempt + 1)), notices=(lost,))
     restart = find_restart_of_all(pod, runtime)
     if restart is not None and (old_run := [c for c in runtime.alive() if restart.affects(c)]):
         return Plan(_stop_old_run(old_run, restart, situation))
     step = _ContainerPass(pod, situation, backoff, now, sandbox.id, restart)
     if restart is not None and is_restarting_all(pod, runtime) and step.is_delayed(restart.cause):
-        return Plan((), step.wake_at, step.waiting)
+        return Plan((), step.wake_at, step.waiting, notices=tuple(step.notices))
     step.start_ephemeral()
     if step.start_in_order():
         step.keep_regular()
-    return Plan(tuple(step.actions), step.wake_at, step.waiting)
+    return Plan(tuple(step.actions), step.wake_at, step.waiting, notices=tuple(step.notices))
 
 
 def _stop_old_run(containers: list[Container], restart: RestartOfAll, situation: Situation) -> tuple[Action, ...]:
@@ -247,6 +235,7 @@ class _ContainerPass:
         restart: RestartOfAll | None,
     ) -> None:
         self.actions: list[Action] = []
+        self.notices: list[Notice] = []
         self.waiting: dict[str, Waiting] = {}
         self.wake_at: datetime | None = None
         self._pod = pod
@@ -323,7 +312,7 @@ class _ContainerPass:
             message = f"Container {last.name} definition changed, will be restarted"
             restart = True
         elif health.failed:
-            message = health.failed
+            message = self._describe_failure(container, last, health.failed)
             grace_s = grace_s if health.failed_grace_s is None else health.failed_grace_s
         elif change == "restart":
             message = f"Container {last.name} resize requires restart"
@@ -336,19 +325,30 @@ class _ContainerPass:
             self.actions.append(StopContainer(last.id, last.name, (due - self._now).total_seconds(), message, restart))
         return False
 
+    def _describe_failure(self, container: Object, failed: Container, message: str) -> str:
+        """Returns the message for the stop after a failed probe. The last regular container ends the whole pod."""
+        if container in spec.sidecars(self._pod):
+            return message.replace("Container", "Init container", 1)
+        if spec.container_policy(self._pod, container) != "Never":
+            return f"{message}, will be restarted"
+        regular = {each["name"] for each in spec.regular_containers(self._pod)}
+        has_others = any(c.name in regular and c.id != failed.id for c in self._runtime.alive())
+        return message if has_others else f"Stopping container {failed.name}"
+
     def is_delayed(self, ended: Container) -> bool:
         """Returns whether an ended container must not start again yet, because it has often been restarted."""
         name = ended.name
-        due = self._backoff.until(name, ended.finished_at or ended.created_at, self._now)
+        container = spec.find_container(self._pod, name) or {}
+        due = self._backoff.until(container, ended.finished_at or ended.created_at, self._now)
         if due is None:
             return False
-        meta = self._pod["metadata"]
-        delay_s = round(self._backoff.delay_s(name, self._now))
+        pod = "{name}_{namespace}({uid})".format_map(self._pod["metadata"])
+        delay_s = round(self._backoff.delay_s(container, self._now))
         delay = f"{delay_s // 60}m{delay_s % 60}s" if delay_s >= 60 else f"{delay_s}s"
-        message = (
-            f"back-off {delay} restarting failed container={name} pod={meta['name']}_{meta['namespace']}({meta['uid']})"
-        )
+        message = f"back-off {delay} restarting failed container={name} pod={pod}"
         self.waiting[name] = Waiting("CrashLoopBackOff", message)
+        message = f"Back-off restarting failed container {name} in pod {pod}"
+        self.notices.append(Notice(ended.id, "Warning", "BackOff", message, name))
         self.wake_at = _earliest(self.wake_at, due)
         return True
 

@@ -131,13 +131,12 @@ class HealthTally:
     def health(self) -> Health:
         started = self._started()
         readiness = self.tallies.get("readiness")
+        ready = started and (readiness is None or readiness.verdict)
         for kind in ("startup", "liveness"):
             tally = self.tallies.get(kind)
             if tally is not None and tally.failed_for_good:
-                return Health(
-                    started, False, f"Container {self.name} failed {kind} probe, will be restarted", tally.probe.grace_s
-                )
-        return Health(started, started and (readiness is None or readiness.verdict))
+                return Health(started, ready, f"Container {self.name} failed {kind} probe", tally.probe.grace_s)
+        return Health(started, ready)
 
     def _started(self) -> bool:
         startup = self.tallies.get("startup")

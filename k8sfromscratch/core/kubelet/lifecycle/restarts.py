@@ -95,3 +95,29 @@ def awaits_restart(pod: Object, container: Object, runtime: PodRuntime) -> bool:
     """Returns whether a restart of all containers will start this one again."""
     restart, last = find_restart_of_all(pod, runtime), runtime.latest(container["name"])
     return restart is not None and last is not None and restart.affects(last)
+
+
+# The end of the pod
+
+
+def is_complete(pod: Object, runtime: PodRuntime) -> bool:
+    """Returns whether all containers have ended and will not be restarted, so that the pod has succeeded or failed."""
+    restart = find_restart_of_all(pod, runtime)
+
+    def has_ended(container: Object) -> bool:
+        last = runtime.latest(container["name"])
+        if last is None or last.state is not ContainerState.EXITED or (restart is not None and restart.affects(last)):
+            return False
+        return not is_restarted(pod, container, last)
+
+    for container in spec.init_containers(pod):
+        last = runtime.latest(container["name"])
+        if last is not None and last.exit_code != 0 and has_ended(container):
+            return True
+    regular = spec.regular_containers(pod)
+    latest = [c for container in regular if (c := runtime.latest(container["name"])) is not None]
+    sandbox = runtime.sandbox
+    never_restarts = all(spec.container_policy(pod, container) == "Never" for container in regular)
+    if never_restarts and latest and sandbox is not None and not sandbox.ready:
+        return not any(c.alive for c in latest)
+    return bool(regular) and all(has_ended(container) for container in regular)

@@ -9,7 +9,7 @@ from datetime import datetime
 from typing import Any
 
 from k8sfromscratch.api.conditions import conditions_by_type, conditions_of
-from k8sfromscratch.api.objects import Object, spec_of, status_of
+from k8sfromscratch.api.objects import Object, is_deleting, spec_of, status_of
 from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.pods.resources import compute_qos_class
 from k8sfromscratch.api.times import format_time
@@ -20,7 +20,7 @@ from k8sfromscratch.core.kubelet.lifecycle.container_status import (
 )
 from k8sfromscratch.core.kubelet.lifecycle.report import Report
 from k8sfromscratch.core.kubelet.lifecycle.resize import RESIZE_IN_PROGRESS, RESIZE_PENDING, is_resizing
-from k8sfromscratch.core.kubelet.lifecycle.restarts import can_restart_all, is_restarting_all, restarts_after
+from k8sfromscratch.core.kubelet.lifecycle.restarts import can_restart_all, is_complete, is_restarting_all
 from k8sfromscratch.core.kubelet.runtime_state import Ending
 
 OWNED_CONDITIONS = ("PodReadyToStartContainers", "Initialized", "Ready", "ContainersReady", "PodScheduled")
@@ -56,10 +56,13 @@ def build_pod_status(pod: Object, report: Report, now: datetime) -> Object:
         status["podIP"] = ips[0]
         status["podIPs"] = [{"ip": ip} for ip in ips]
     status["conditions"] = [
-        *_conditions(pod, phase, init, regular, report, ips, now),
-        *_restart_conditions(pod, phase, report, now),
-        *_disruption_conditions(pod, report.ending, now),
-        *_resize_conditions(pod, report, now),
+        condition if generation is None else condition | {"observedGeneration": generation}
+        for condition in (
+            *_conditions(pod, phase, init, regular, report, ips, now),
+            *_restart_conditions(pod, phase, report, now),
+            *_disruption_conditions(pod, report.ending, now),
+            *_resize_conditions(pod, report, now),
+        )
     ]
     status["containerStatuses"] = regular
     if of_pod := allocated_to(pod, report).get(""):
@@ -104,39 +107,20 @@ def _pod_ips(pod: Object, report: Report) -> list[str]:
 def _phase(pod: Object, init: list[Object], regular: list[Object], report: Report) -> str:
     """Returns Pending until each regular container has run, then Running until the pod has ended.
 
-    The restart policy and the exit codes decide about Succeeded and Failed.
+    Succeeded and Failed are final, and controllers take them as proof that nothing runs. So they follow only after
+    the sidecars and the sandbox have stopped too (KEP-753).
     """
     if spec.is_terminal(pod):
         return str(pod["status"]["phase"])
-    if report.ending is not None:
-        # The pod has failed, whatever the exit codes are. The phase Failed is final, so it is set only after the end.
+    if report.ending is not None:  # the pod has failed, whatever the exit codes are
         return "Failed" if report.ended else str(status_of(pod).get("phase") or "Pending")
     if report.ended:
         return "Succeeded" if regular and all(_exit_code(s) == 0 for s in regular) else "Failed"
-    if any(c.must_restart for c in report.runtime.containers):
-        return "Running"
-    return _living_phase(pod, init, regular)
-
-
-def _living_phase(pod: Object, init: list[Object], regular: list[Object]) -> str:
-    started = any(_exit_code(s) is not None or "running" in s["state"] for s in regular)
-    if not started and any(
-        _exit_code(s) not in (None, 0) and _has_ended(pod, c, s)
-        for s, c in zip(init, spec.init_containers(pod), strict=True)
-    ):
-        return "Failed"
-    if any(_exit_code(s) is None and "running" not in s["state"] for s in regular):
-        return "Pending"
-    if any("running" in s["state"] for s in regular):
-        return "Running"
-    if not all(_has_ended(pod, c, s) for s, c in zip(regular, spec.regular_containers(pod), strict=True)):
-        return "Running"
-    return "Succeeded" if all(_exit_code(s) == 0 for s in regular) else "Failed"
-
-
-def _has_ended(pod: Object, container: Object, status: Object) -> bool:
-    """Returns whether the container has ended and does not start again."""
-    return "terminated" in status["state"] and not restarts_after(pod, container, _exit_code(status) or 0)
+    is_initializing = any(  # also again, in a new sandbox
+        "running" in s["state"] and not spec.is_sidecar(c) for s, c in zip(init, spec.init_containers(pod), strict=True)
+    )
+    has_started = all(_exit_code(s) is not None or "running" in s["state"] for s in regular)
+    return "Running" if has_started and not is_initializing else "Pending"
 
 
 def _exit_code(status: Object) -> int | None:
@@ -156,7 +140,7 @@ def _conditions(
 ) -> list[Object]:
     sandbox = report.runtime.sandbox
     has_network = sandbox is not None and sandbox.ready and bool(ips)
-    containers = _containers_ready(pod, phase, init, regular)
+    containers = _containers_ready(pod, "Pending" if _is_deleted_early(pod, report) else phase, init, regular)
     wanted: dict[str, tuple[bool, str, str]] = {
         "PodReadyToStartContainers": (has_network and not report.ended, "", ""),
         "Initialized": _initialized(pod, phase, init, regular),
@@ -166,6 +150,12 @@ def _conditions(
     }
     old = conditions_by_type(conditions_of(pod))
     return [_condition(name, wanted[name], old.get(name), now) for name in OWNED_CONDITIONS]
+
+
+def _is_deleted_early(pod: Object, report: Report) -> bool:
+    """Returns whether the pod was deleted before all its containers had started. Its conditions then keep their reason."""
+    is_waiting = any(report.runtime.latest(c["name"]) is None for c in spec.regular_containers(pod))
+    return is_deleting(pod) and is_waiting and report.ending is None and not is_complete(pod, report.runtime)
 
 
 def _condition(name: str, wanted: tuple[bool, str, str], old: Object | None, now: datetime) -> Object:
@@ -213,14 +203,13 @@ def _resize_conditions(pod: Object, report: Report, now: datetime) -> list[Objec
     if is_resizing(report.runtime, allocated_to(pod, report), report.applied_to_pod):
         found[RESIZE_IN_PROGRESS] = ("Error", report.resize_error) if report.resize_error else ("", "")
     old = conditions_by_type(conditions_of(pod))
-    generation = {"observedGeneration": pod["metadata"].get("generation", 0)}
-    return [_condition(name, (True, *why), old.get(name), now) | generation for name, why in found.items()]
+    return [_condition(name, (True, *why), old.get(name), now) for name, why in found.items()]
 
 
 def _initialized(pod: Object, phase: str, init: list[Object], regular: list[Object]) -> tuple[bool, str, str]:
     if phase == "Succeeded":
         return True, "PodCompleted", ""
-    if any("waiting" not in s["state"] for s in regular):
+    if any("containerID" in s for s in regular):
         return True, "", ""
     missing = []
     for status, container in zip(init, spec.init_containers(pod), strict=True):

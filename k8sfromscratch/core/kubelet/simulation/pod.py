@@ -187,13 +187,13 @@ class SimulatedPod:
             self._waiting[name] = Waiting(behavior.start_error, "simulated by an annotation of the pod")
             self._problems["Failed"] = f"Error: {behavior.start_error}"
             return False
+        container = spec.find_container(self.pod, name) or {}
         if action.attempt == 0:
             startable_at = self._startable_at.setdefault(name, now + timedelta(seconds=behavior.start_s))
             if now < startable_at:
                 return False
         else:
-            self._backoff.note_restart(name, now)
-        container = spec.find_container(self.pod, name) or {}
+            self._backoff.note_restart(container, now)
         image = container.get("image", "")
         started = Container(
             id=f"{action.sandbox_id}-{name}-{action.attempt}",

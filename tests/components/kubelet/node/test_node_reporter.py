@@ -38,6 +38,7 @@ class Runtime:
         self.answer: RuntimeReadiness | RuntimeUnavailable = READY
         self.pod_cidrs: list[str] = []
         self.reporter: NodeReporter
+        self.events: list[str] = []
 
     async def version(self) -> RuntimeVersion:
         return RuntimeVersion("containerd", "1.6.20")
@@ -68,6 +69,7 @@ def reported(
         runtime = Runtime()
         runtime.answer = answer
         runtime.reporter = NodeReporter(client, env, runtime, settings, tmp_path, register=register)
+        runtime.reporter.on_event = lambda type, reason, message: runtime.events.append(reason)
         reporter = asyncio.create_task(runtime.reporter.run())
         await asyncio.sleep(2)
         await story(client, runtime, env)
@@ -350,3 +352,24 @@ def test_the_lease_is_renewed_despite_requests_that_hang(tmp_path):
         await server.stop()
 
     run_virtual(main)
+
+
+def test_changes_of_the_node_are_recorded_as_events(tmp_path) -> None:
+    async def story(client: Client, runtime: Runtime, env: Env) -> None:
+        async def take_events() -> list[str]:
+            await asyncio.sleep(30)
+            events, runtime.events = runtime.events, []
+            return events
+
+        assert await take_events() == ["NodeHasSufficientMemory", "NodeHasNoDiskPressure", "NodeHasSufficientPID"]
+        runtime.answer = READY
+        assert await take_events() == ["NodeReady"]
+        runtime.reporter.set_pressure(("DiskPressure",))
+        await client.patch(NODES, "n1", {"spec": {"unschedulable": True}})
+        assert await take_events() == ["NodeHasDiskPressure", "NodeNotSchedulable"]
+        await client.patch(NODES, "n1", {"status": {"nodeInfo": {"bootID": "earlier"}}}, subresource="status")
+        assert await take_events() == ["Rebooted"]
+        runtime.answer = NO_NETWORK
+        assert await take_events() == ["NodeNotReady"]
+
+    reported(story, tmp_path, answer=NO_NETWORK)

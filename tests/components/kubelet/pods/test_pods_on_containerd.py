@@ -32,9 +32,12 @@ def test_a_pod_runs_and_is_deleted(run_story):
         await cluster.event("web", "Started")
         assert {reason for reason, _ in await cluster.events("web")} == {"Pulled", "Created", "Started"}
         await cluster.logged("web", "hello\n")
+        link = cluster.options.log_links / f"web_default_app-{app['containerID'].partition('://')[2]}.log"
+        assert link.read_text().endswith(" stdout F hello\n")
         await cluster.client.delete(PODS, "web", "default")
         await cluster.gone("web")
         assert await cluster.event("web", "Killing") == "Stopping container app"
+        assert await cluster.event("n1", "Starting") == "Starting kubelet."
 
     run_story(story)
 

@@ -9,7 +9,7 @@ from k8sfromscratch.core.kubelet.images.garbage import GarbageLimits
 from k8sfromscratch.core.kubelet.pressure.thresholds import build_thresholds
 from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, make_layer, write_archive
 from tests.components.kubelet.conftest import FOREVER
-from tests.components.kubelet.image_registry import serve_image
+from tests.support.runtimes.image_registry import serve_image
 from tests.support.runtimes.private_containerd import BUSYBOX
 
 USE_MEMORY = "dd if=/dev/zero of=/dev/shm/file bs=1M count=40 2>/dev/null; echo ready; " + FOREVER

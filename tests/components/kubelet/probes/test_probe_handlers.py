@@ -48,10 +48,10 @@ def ask(handler: str, action: dict, *, runtime=None, timeout_s: float = 5, ports
     ("outcome", "answer"),
     [
         (ExecResult(b"", b"", 0), HandlerResult(True)),
-        (ExecResult(b"no\n", b"", 1), HandlerResult(False, "no")),
-        (ExecResult(b"", b"", 2), HandlerResult(False, 'command "x" exited with 2')),
+        (ExecResult(b"no\n", b"", 1), HandlerResult(False, "no\n")),
+        (ExecResult(b"", b"", 2), HandlerResult(False, "")),
         (RuntimeTimeout("deadline"), HandlerResult(False, 'command timed out: "x" timed out after 5s')),
-        (RuntimeFailure("executable file not found"), HandlerResult(False, "executable file not found")),
+        (RuntimeFailure("executable file not found"), HandlerResult(False, "executable file not found", is_error=True)),
         (RuntimeUnavailable("the runtime restarts"), None),
         (NotInRuntime("gone"), None),
     ],
@@ -183,8 +183,12 @@ def test_refused_connections(host: str, shown: str):
 
 
 def test_an_unknown_port_name():
-    assert ask("tcpSocket", {"port": "web"}) == HandlerResult(False, "container app has no port named 'web'")
-    assert ask("httpGet", {"port": "web"}) == HandlerResult(False, "container app has no port named 'web'")
+    assert ask("tcpSocket", {"port": "web"}) == HandlerResult(
+        False, "container app has no port named 'web'", is_error=True
+    )
+    assert ask("httpGet", {"port": "web"}) == HandlerResult(
+        False, "container app has no port named 'web'", is_error=True
+    )
 
 
 def test_sleep_and_unknown_handlers():

@@ -57,3 +57,29 @@ def test_a_container_is_ready_as_soon_as_its_startup_probe_succeeds() -> None:
         assert [name for _, name in program.calls].count("startup") == 4
 
     run_virtual(main)
+
+
+def test_a_probe_that_cannot_run_has_no_result() -> None:
+    class MissingProgram:
+        async def run(self, *_: object) -> HandlerResult:
+            return HandlerResult(False, "not found", is_error=True)
+
+    async def main(env: Env) -> None:
+        messages = list[str]()
+        prober = Prober(
+            Target({"name": "app", "livenessProbe": CONTAINER["livenessProbe"]}, "1", "10.244.0.2"),
+            Container("1", "app", "2", 0, ContainerState.RUNNING, env.clock.now(), env.clock.now()),
+            cast(Handlers, MissingProgram()),
+            env,
+            known=None,
+            changed=lambda: None,
+            warn=lambda _, message: messages.append(message),
+        )
+        async with asyncio.TaskGroup() as tasks:
+            prober.start(tasks)
+            await asyncio.sleep(45)
+            prober.stop()
+        assert messages == ["Liveness probe errored and resulted in unknown state: not found"] * 5
+        assert prober.health == Health()
+
+    run_virtual(main)

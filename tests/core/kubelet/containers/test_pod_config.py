@@ -205,7 +205,7 @@ def test_liveness_fails_after_its_threshold():
     tally.note("liveness", False, "refused")
     assert tally.health() == Health()
     tally.note("liveness", False, "refused")
-    assert tally.health() == Health(True, False, "Container app failed liveness probe, will be restarted", 4)
+    assert tally.health() == Health(True, True, "Container app failed liveness probe", 4)
 
 
 def test_other_probes_wait_for_the_startup_probe():
@@ -231,3 +231,11 @@ def test_ports_by_name():
     assert (port_number(container, "http"), port_number(container, 1), port_number(container, "9")) == (8080, 1, 9)
     with pytest.raises(ValueError, match="no port named 'x'"):
         port_number(container, "x")
+
+
+@pytest.mark.parametrize(
+    ("image_user", "user"), [(ImageUser(), (0, "")), (ImageUser(7), (7, "")), (ImageUser(None, "www"), (None, "www"))]
+)
+def test_a_group_without_a_user_gets_the_user_of_the_image(image_user, user):
+    security = _config({"securityContext": {"runAsGroup": 5}}, image_user).security
+    assert (security.run_as_user, security.run_as_username, security.run_as_group) == (*user, 5)

@@ -4,6 +4,7 @@ from k8sfromscratch.core.kubelet.containers.names import (
     ClusterDns,
     build_hosts_file,
     build_pod_dns,
+    describe_omitted_dns,
     host_name,
     parse_resolv_conf,
 )
@@ -86,6 +87,17 @@ def test_dns_policies(spec, servers):
 def test_dns_options_of_the_pod_replace_those_of_the_policy():
     options = [{"name": "ndots", "value": "2"}, {"name": "rotate"}]
     assert build_pod_dns(make_pod("app", dnsConfig={"options": options}), CLUSTER).options == ("ndots:2", "rotate")
+
+
+def test_omitted_name_servers_and_search_paths_are_described():
+    assert describe_omitted_dns(make_pod("app"), CLUSTER) == []
+    searches = [f"s{number}" for number in range(33)]
+    pod = make_pod("app", dnsPolicy="None", dnsConfig={"nameservers": [*"abcd"], "searches": searches})
+    assert describe_omitted_dns(pod, CLUSTER) == [
+        "Nameserver limits were exceeded, some nameservers have been omitted, the applied nameserver line is: a b c",
+        "Search Line limits were exceeded, some search paths have been omitted, the applied search line is: "
+        + " ".join(searches[:32]),
+    ]
 
 
 def test_resolv_conf():

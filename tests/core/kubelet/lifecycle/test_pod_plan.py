@@ -134,16 +134,16 @@ def test_the_policy_and_the_rules_of_a_container_have_priority(policy, own, exit
     machine = PodMachine(make_pod({"name": "app", **own}, restartPolicy=policy))
     machine.settle()
     machine.end("app", exit_code)
-    assert machine.status()["phase"] == ("Running" if restarted else "Succeeded" if exit_code == 0 else "Failed")
     assert machine.settle() == (["start app #1"] if restarted else ["stop sandbox s0"])
+    assert machine.status()["phase"] == ("Running" if restarted else "Succeeded" if exit_code == 0 else "Failed")
 
 
 def test_an_init_container_that_runs_only_once_can_fail_the_pod():
     machine = PodMachine(make_pod("app", init=({"name": "one", "restartPolicy": "Never"},)))
     machine.settle()
     machine.end("one", 1)
-    assert machine.status()["phase"] == "Failed"
     assert machine.settle() == ["stop sandbox s0"]
+    assert machine.status()["phase"] == "Failed"
 
 
 def test_a_rule_restarts_all_containers_from_the_first_init_container():
@@ -158,7 +158,7 @@ def test_a_rule_restarts_all_containers_from_the_first_init_container():
     assert _restarting(machine) == ("Running", "True", ["RestartingAllContainers", "running"])
     machine.sleep(1)
     assert machine.settle() == ["stop app 1s", "start one #1"]
-    assert _restarting(machine) == ("Running", "False", ["RestartingAllContainers", "RestartingAllContainers"])
+    assert _restarting(machine) == ("Pending", "False", ["RestartingAllContainers", "RestartingAllContainers"])
     machine.end("one")
     assert machine.settle() == ["start watcher #1", "start app #1"]
     assert _restarting(machine) == ("Running", "False", ["running", "running"])
@@ -216,7 +216,7 @@ def test_the_restart_delay_is_reset_after_a_long_run():
 def test_a_failed_probe_restarts_the_container_with_the_probes_grace_period():
     machine = PodMachine(make_pod("app"))
     machine.settle()
-    machine.health["app-0"] = Health(True, False, "Container app failed liveness probe, will be restarted", 7)
+    machine.health["app-0"] = Health(True, False, "Container app failed liveness probe", 7)
     assert machine.settle() == ["stop app 7s", "start app #1"]
 
 

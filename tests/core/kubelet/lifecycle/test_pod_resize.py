@@ -121,7 +121,7 @@ def test_a_container_that_fails_its_liveness_probe_restarts_although_it_exits_wi
     machine = PodMachine(make_pod("app", restartPolicy="OnFailure"))
     machine.settle()
     machine.exit_code = 0
-    machine.health["app-0"] = Health(failed="Container app failed liveness probe, will be restarted")
+    machine.health["app-0"] = Health(failed="Container app failed liveness probe")
     assert machine.settle()[:2] == ["stop app 30s", "start app #1"]
 
 

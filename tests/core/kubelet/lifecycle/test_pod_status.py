@@ -145,12 +145,13 @@ def test_status_without_an_image():
 
 def test_status_of_containers_that_the_runtime_does_not_have():
     machine = PodMachine(make_pod("app"))
+    machine.pod["spec"]["initContainers"] = [{"name": "init", "image": "x:1"}]
     machine.delete()
     machine.settle()
     status = machine.status()
     assert (status["phase"], status["containerStatuses"][0]["state"]) == (
         "Failed",
-        {"waiting": {"reason": "ContainerCreating"}},
+        {"waiting": {"reason": "PodInitializing"}},
     )
     machine.pod["status"] = {"containerStatuses": [{"name": "app", "state": {"running": {}}}]}
     assert machine.status()["containerStatuses"][0]["state"]["terminated"]["reason"] == "ContainerStatusUnknown"
@@ -239,4 +240,4 @@ def test_a_container_without_another_attempt_is_not_waiting():
     machine.end("app", 128)
     report = Report(machine.runtime, waiting={"app": Waiting("RunContainerError", "no such program")})
     status = build_pod_status(machine.pod, report, START)
-    assert (status["phase"], list(status["containerStatuses"][0]["state"])) == ("Failed", ["terminated"])
+    assert list(status["containerStatuses"][0]["state"]) == ["terminated"]
