@@ -139,6 +139,11 @@ _SLOW_TESTS = (
         {"KFS_HISTORIES": "10000"},
     ),
     Group(
+        "kubelet",
+        "Our kubelet beside the record of upstream's",
+        (Step("pod scenarios", (sys.executable, "-m", "tests.runners.pod_scenarios", "compare"), 3600),),
+    ),
+    Group(
         "checker",
         "etcd's members under faults",
         (run_pytest("3 rounds of 5 seeds", 7200, "tests/checker", "--timeout=7000"),),
