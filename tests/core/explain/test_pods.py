@@ -41,5 +41,6 @@ def test_a_failed_probe_is_the_cause_also_if_the_container_does_not_start_again(
         {"metadata": {**metadata, "name": reason}, "involvedObject": metadata, "reason": reason, "message": message}
         for reason, message in (("Unhealthy", "Liveness probe failed: refused"), ("Killing", "Stopping container app"))
     ]
-    answer = explain_pod(pod, Snapshot(datetime(2026, 1, 1, tzinfo=UTC), {NODES: [NODE], PODS: [pod], EVENTS: events}))
+    node = {**NODE, "status": {"conditions": [{"type": "Ready", "status": "True"}]}}
+    answer = explain_pod(pod, Snapshot(datetime(2026, 1, 1, tzinfo=UTC), {NODES: [node], PODS: [pod], EVENTS: events}))
     assert answer.cause == "The liveness probe of the container app fails, so the kubelet has stopped it."
