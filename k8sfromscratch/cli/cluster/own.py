@@ -5,6 +5,7 @@ import shlex
 import shutil
 from collections.abc import Mapping
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -60,9 +61,11 @@ class OwnCluster(ManagedCluster):
     def destroy(self, *, skips_unreachable: bool = False) -> int:
         self.check_host()
         directory = self.directory
-        self.outcome = self.build_pyinfra(options=[] if skips_unreachable else ["--fail-percent=0"]).run([RESET], {})
-        failures = self.outcome.failures
-        if self.outcome.status != 0 and not (skips_unreachable and all(each.phase == "Machine" for each in failures)):
+        pyinfra = self.build_pyinfra(options=[] if skips_unreachable else ["--fail-percent=0"])
+        self.outcome = replace(pyinfra, tolerates_unreachable=skips_unreachable).run([RESET], {})
+        # The keys stay unless each machine is clean or unreachable. A killed pyinfra reports neither.
+        unreachable = {each.host for each in self.outcome.failures if each.phase == "Machine"}
+        if self.outcome.status != 0 and not (skips_unreachable and unreachable >= set(self.machine_names)):
             return self.outcome.status
         # The directory can be one of the user's, with other files.
         for folder in (directory / "pki", self.home):
