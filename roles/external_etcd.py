@@ -27,7 +27,7 @@ from k8sfromscratch.roles.lib.cluster import get_setting, masters, node_of
 from k8sfromscratch.roles.lib.commands import File
 from k8sfromscratch.roles.lib.component import PYTHON
 from k8sfromscratch.roles.lib.plan import announce
-from k8sfromscratch.roles.lib.remote import StepFailed, once, run_on
+from k8sfromscratch.roles.lib.remote import StepFailed, once, run_on, run_on_all
 from k8sfromscratch.roles.lib.role import role, select_defaults
 from k8sfromscratch.roles.lib.services import UNIT_DIRECTORY
 from k8sfromscratch.roles.lib.tasks import DATA, EXTERNAL_ETCD
@@ -122,7 +122,7 @@ def _check_early() -> str | None:
 def _check() -> bool:
     """Returns False if no master has our Python. Raises StepFailed if the apiservers must not use the store."""
     setting = get_setting("external_etcd")
-    found: dict[Host, _Machine] = tasks.run_parallel(_read_machine, tasks.list_connected())
+    found: dict[Host, _Machine] = run_on_all(_read_machine, tasks.list_connected())
     connected = tasks.list_connected("masters")
     reader = next((each for each in connected if "python" in found[each].traits), None)
     if reader is None:

@@ -27,7 +27,7 @@ from k8sfromscratch.roles.lib import tasks
 from k8sfromscratch.roles.lib.cluster import get_setting, masters, node_of
 from k8sfromscratch.roles.lib.component import PYTHON
 from k8sfromscratch.roles.lib.lock import hold_lock
-from k8sfromscratch.roles.lib.remote import StepFailed, run_on
+from k8sfromscratch.roles.lib.remote import StepFailed, run_on, run_on_all
 from k8sfromscratch.roles.lib.role import role
 from k8sfromscratch.roles.lib.tasks import DEFAULTS
 from k8sfromscratch.roles.pki.copies import read_masters_keys
@@ -110,7 +110,7 @@ def _stop_apiservers(member: dict[str, Any]) -> None:
         raise StepFailed(f"a final backup stops all apiservers, but {', '.join(sorted(missing))} is not reached")
     if not member["has_quorum"]:
         raise StepFailed("a final backup must contain all writes, but etcd has no quorum")
-    tasks.run_parallel(lambda each: run_on(each, "systemctl --quiet disable --now kube-apiserver"), connected)
+    run_on_all(lambda each: run_on(each, "systemctl --quiet disable --now kube-apiserver"), connected)
 
 
 def _select_keys(master: Host, encryption: str) -> KeySet:

@@ -41,7 +41,7 @@ from k8sfromscratch.roles.lib.cluster import API_PORT, get_setting, masters, nod
 from k8sfromscratch.roles.lib.etcd_members import build_peer_url
 from k8sfromscratch.roles.lib.installed_code import RELEASES
 from k8sfromscratch.roles.lib.lock import hold_lock
-from k8sfromscratch.roles.lib.remote import StepFailed, run_on
+from k8sfromscratch.roles.lib.remote import StepFailed, run_on, run_on_all
 from k8sfromscratch.roles.lib.role import role
 from k8sfromscratch.roles.lib.services import UNIT_DIRECTORY
 from k8sfromscratch.roles.lib.tasks import (
@@ -96,7 +96,7 @@ def _restore(backup: Backup, may_replace_keys: bool, ignored: Sequence[str]) -> 
         bump=choose_bump(backup.revision, now),
         lost_nodes=lost_nodes,
     )
-    own_keys, copies = read_key_set(directory), tasks.run_parallel(read_masters_keys, connected)
+    own_keys, copies = read_key_set(directory), run_on_all(read_masters_keys, connected)
 
     def read_target(machine: Host) -> Target:
         name, is_master = node_of(machine).name, "masters" in machine.groups
@@ -109,7 +109,7 @@ def _restore(backup: Backup, may_replace_keys: bool, ignored: Sequence[str]) -> 
         free = run_on(machine, f"d={DATA}; [ -d $d ] || d=/var/lib; df -PB1 $d/ | tail -n 1").stdout.split()[-3]
         return Target(name, is_master, free_bytes=int(free), other_keys=other)
 
-    targets = [*tasks.run_parallel(read_target, list(inventory)).values()]
+    targets = [*run_on_all(read_target, list(inventory)).values()]
     targets.append(Target(str(directory), False, other_keys=list_other_keys(own_keys, backup.keys)))
     found = Restore(
         targets,
@@ -128,14 +128,14 @@ def _restore(backup: Backup, may_replace_keys: bool, ignored: Sequence[str]) -> 
     keys = select_restored_keys(backup.keys, [own_keys, *copies.values()])
 
     def on_masters(command: str) -> object:
-        return tasks.run_parallel(lambda each: run_on(each, f"{command} && sync {DATA}"), connected_masters)
+        return run_on_all(lambda each: run_on(each, f"{command} && sync {DATA}"), connected_masters)
 
     steps: dict[str, Callable[[], object]] = {
-        "stage data": lambda: tasks.run_parallel(partial(_stage, files=data.files), connected_masters),
+        "stage data": lambda: run_on_all(partial(_stage, files=data.files), connected_masters),
         "block deployments": lambda: on_masters(f"touch {UNFINISHED}"),
-        "stop": lambda: tasks.run_parallel(_stop, connected),
+        "stop": lambda: run_on_all(_stop, connected),
         "install keys": lambda: install_key_set(directory, keys),
-        "set aside": lambda: tasks.run_parallel(partial(_set_aside, aside, has_other_keys), connected),
+        "set aside": lambda: run_on_all(partial(_set_aside, aside, has_other_keys), connected),
         "use data": lambda: on_masters(f"mv -T {STAGED}/db {DATA}/db && rmdir {STAGED}"),
         "allow deployments": lambda: on_masters(f"rm {UNFINISHED}"),
     }
@@ -156,7 +156,7 @@ def _list_earlier_masters(backup: Backup, connected: list[Host]) -> set[str]:
     """Returns the addresses of masters that the backup, this host or a machine knows, and that the list lacks."""
     known = {*backup.manifest.masters.values(), *(each.address for each in read_known_machines() if each.was_master)}
     command = f"grep -hs -e --backends= {UNIT_DIRECTORY}/apiserver-balancer.service; true"
-    for result in tasks.run_parallel(lambda each: run_on(each, command), connected).values():
+    for result in run_on_all(lambda each: run_on(each, command), connected).values():
         known |= set(re.findall(r"\d+(?:\.\d+){3}", result.stdout))
     return known - {address for each in connected for address in (node_of(each).address, *node_of(each).ips)}
 
@@ -170,7 +170,7 @@ def _find_serving(addresses: set[str], connected: list[Host]) -> list[str]:
         f"command -v bash timeout >/dev/null || exit; for a in {shlex.join(sorted(addresses))}; do"
         f" for p in {' '.join(map(str, PORTS))}; do ( {probe} ) & done; done; wait"
     )
-    results = tasks.run_parallel(lambda each: run_on(each, command), connected)
+    results = run_on_all(lambda each: run_on(each, command), connected)
     return sorted({address for result in results.values() for address in result.stdout.split()})
 
 

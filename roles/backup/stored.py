@@ -15,7 +15,7 @@ from k8sfromscratch.provisioning.notices import notify
 from k8sfromscratch.roles.backup import SERVICE
 from k8sfromscratch.roles.lib import tasks
 from k8sfromscratch.roles.lib.cluster import get_setting, node_of
-from k8sfromscratch.roles.lib.remote import run_on
+from k8sfromscratch.roles.lib.remote import run_on, run_on_all
 from k8sfromscratch.roles.lib.role import role
 from k8sfromscratch.roles.lib.tasks import DEFAULTS
 
@@ -33,7 +33,7 @@ def _report(fetch: str, directory: Path) -> None:
     if setting["destination"].startswith("s3://"):
         found = list_bucket(setting)
     else:
-        listed = tasks.run_parallel(partial(_list_directory, path=setting["destination"]), connected)
+        listed = run_on_all(partial(_list_directory, path=setting["destination"]), connected)
         found = {name: each for files in listed.values() for name, each in files.items()}
     for line in report_stored(found, host.data.cluster_name, fetch, directory):
         notify(line)

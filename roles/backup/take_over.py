@@ -18,7 +18,7 @@ from k8sfromscratch.roles.lib import tasks
 from k8sfromscratch.roles.lib.cluster import node_of
 from k8sfromscratch.roles.lib.files import write_on_control_host
 from k8sfromscratch.roles.lib.lock import hold_lock
-from k8sfromscratch.roles.lib.remote import StepFailed
+from k8sfromscratch.roles.lib.remote import StepFailed, run_on_all
 from k8sfromscratch.roles.lib.role import role
 from k8sfromscratch.roles.lib.tasks import DEFAULTS
 from k8sfromscratch.roles.pki import REMOTE, administrators_kubeconfig
@@ -36,7 +36,7 @@ def take_over(backup: str = "", identity: str = "") -> None:
 
 def _take_over(backup: str, identity: str) -> None:
     directory, connected = Path(host.data.pki_directory), tasks.list_connected("masters")
-    copies = [keys for keys in tasks.run_parallel(read_masters_keys, connected).values() if keys]
+    copies = [keys for keys in run_on_all(read_masters_keys, connected).values() if keys]
     if len({keys.cluster for keys in copies}) > 1:
         raise StepFailed("the masters belong to different clusters: correct the list of masters")
     keys = _read_backup(backup, identity, copies) if backup else select_newest(copies)

@@ -5,10 +5,11 @@
 
 import shlex
 import threading
-from collections.abc import Callable, Generator, Iterator
+from collections.abc import Callable, Generator, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Any
 
+import gevent
 from paramiko import SSHException
 from pyinfra.api import FunctionCommand, Host, StringCommand, operation
 from pyinfra.context import ctx_host, host, state
@@ -101,3 +102,20 @@ def run_once(function: Callable[[], object]) -> Iterator[str]:
 def build_failure(problem: str) -> str:
     """Returns a command that fails with this message."""
     return f"printf '%s\\n' {shlex.quote(problem)} >&2; exit 1"
+
+
+def run_on_all(function: Callable[[Host], Any], machines: Iterable[Host]) -> dict[Host, Any]:
+    """Calls the function for all machines at once. Raises the first StepFailed, after all calls have ended."""
+
+    def call(machine: Host) -> Any:
+        try:
+            return function(machine)
+        except StepFailed as error:
+            return error
+
+    running = {each: gevent.spawn(call, each) for each in machines}
+    results = {each: greenlet.get() for each, greenlet in running.items()}
+    for result in results.values():
+        if isinstance(result, StepFailed):
+            raise result
+    return results

@@ -12,7 +12,6 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import IO, Any
 
-import gevent
 from pyinfra.api import Host
 from pyinfra.context import host, inventory, state
 
@@ -55,23 +54,6 @@ def run_task(name: str, function: Callable[[], None]) -> None:
 def list_connected(group: str = "") -> list[Host]:
     found = [each for each in inventory if each in state.active_hosts and not is_absent(each)]
     return [each for each in found if not group or group in each.groups]
-
-
-def run_parallel(function: Callable[[Host], Any], machines: list[Host]) -> dict[Host, Any]:
-    """Returns the result for each machine. Raises the first StepFailed, after all calls have ended."""
-
-    def call(machine: Host) -> Any:
-        try:
-            return function(machine)
-        except StepFailed as error:
-            return error
-
-    running = {each: gevent.spawn(call, each) for each in machines}
-    results = {each: greenlet.get() for each, greenlet in running.items()}
-    for result in results.values():
-        if isinstance(result, StepFailed):
-            raise result
-    return results
 
 
 def describe_cluster() -> dict[str, Any]:

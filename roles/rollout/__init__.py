@@ -21,7 +21,7 @@ from k8sfromscratch.roles.lib.component import PYTHON
 from k8sfromscratch.roles.lib.installed_code import Installed, change_release
 from k8sfromscratch.roles.lib.pending import forget_pending, get_pending, is_rolling
 from k8sfromscratch.roles.lib.plan import announce, note
-from k8sfromscratch.roles.lib.remote import StepFailed, once, run_on, run_once
+from k8sfromscratch.roles.lib.remote import StepFailed, once, run_on, run_on_all, run_once
 from k8sfromscratch.roles.lib.role import role
 from k8sfromscratch.roles.lib.services import DROP_INS, STOPPED
 from k8sfromscratch.roles.rollout.machines import (
@@ -31,7 +31,6 @@ from k8sfromscratch.roles.rollout.machines import (
     read_histories,
     roll_back,
     roll_forward,
-    run_on_all,
     wait_until_healthy,
 )
 

@@ -3,10 +3,9 @@
 `core.lifecycle.rollout` decides the order, and whether a step is safe. All functions raise StepFailed.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 
-import gevent
 from pyinfra import logger
 from pyinfra.api import Host
 from pyinfra.context import inventory, state
@@ -16,7 +15,7 @@ from k8sfromscratch.roles.lib.cluster import is_absent, masters, node_of
 from k8sfromscratch.roles.lib.installed_code import Installed, change_release, read_release
 from k8sfromscratch.roles.lib.nodes import drain, refuse_unmanaged_pods, uncordon
 from k8sfromscratch.roles.lib.pending import Check, get_pending
-from k8sfromscratch.roles.lib.remote import StepFailed, run_on
+from k8sfromscratch.roles.lib.remote import StepFailed, run_on, run_on_all
 from k8sfromscratch.roles.lib.services import POLL_S, probe
 from k8sfromscratch.roles.pki import REMOTE
 
@@ -44,22 +43,6 @@ def list_machines() -> list[Host]:
 
 def is_master(machine: Host) -> bool:
     return "masters" in machine.groups
-
-
-def run_on_all(function: Callable[[Host], object], machines: Iterable[Host]) -> list:
-    """Calls the function for all machines at once, and returns the results. Raises the first StepFailed."""
-
-    def attempt(machine: Host) -> object:
-        try:
-            return function(machine)
-        except StepFailed as error:
-            return error
-
-    results = [greenlet.get() for greenlet in [gevent.spawn(attempt, machine) for machine in machines]]
-    for result in results:
-        if isinstance(result, StepFailed):
-            raise result
-    return results
 
 
 def wait_until_healthy(machine: Host, checks: Sequence[Check]) -> None:
@@ -149,8 +132,8 @@ def roll_forward() -> None:
 
 def read_histories() -> dict[str, tuple[Host, Installed, History]]:
     """Reads all machines of this run. The keys are the names of their nodes, in the order of an upgrade."""
-    machines, found = list_machines(), {}
-    for machine, installed in zip(machines, run_on_all(read_release, machines), strict=True):
+    found = {}
+    for machine, installed in run_on_all(read_release, list_machines()).items():
         history = History(
             is_master(machine),
             installed.current,

@@ -34,7 +34,7 @@ from k8sfromscratch.provisioning.notices import notify
 from k8sfromscratch.roles.lib import tasks
 from k8sfromscratch.roles.lib.cluster import node_of
 from k8sfromscratch.roles.lib.component import PYTHON
-from k8sfromscratch.roles.lib.remote import StepFailed, run_on
+from k8sfromscratch.roles.lib.remote import StepFailed, run_on, run_on_all
 from k8sfromscratch.roles.lib.role import role
 from k8sfromscratch.roles.pki.copies import read_masters_keys
 
@@ -97,10 +97,10 @@ def _collect(file: Path, logs: str) -> None:
     texts = {"cluster.yaml": _read_cluster_file()}
     for log in Path(logs).glob("*.log") if logs else ():
         texts[f"deployments/{log.name}"] = log.read_text(errors="replace")
-    for machine, parts in tasks.run_parallel(_read_machine, connected).items():
+    for machine, parts in run_on_all(_read_machine, connected).items():
         secrets += [line.strip("\"'").encode() for line in parts.pop("secrets", "").splitlines()]
         texts |= {f"{node_of(machine).name}/{name}": text for name, text in parts.items()}
-    states = tasks.run_parallel(_read_cluster, tasks.list_connected("masters"))
+    states = run_on_all(_read_cluster, tasks.list_connected("masters"))
     for master, state in states.items():
         problems += [f"{node_of(master).name}: {problem}" for problem in state["problems"]]
         secrets += map(base64.b64decode, state["secrets"] or ())
