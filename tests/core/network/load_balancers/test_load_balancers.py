@@ -50,7 +50,9 @@ def announceable(one, *slices, node=NODE):
 
 def test_other_texts_in_the_status_are_not_announced():
     status = {"loadBalancer": {"ingress": [{"ip": "text"}, {"hostname": "a.example"}, {"ip": "192.0.2.10"}]}}
-    assert announceable({**service("Cluster"), "status": status}, slice_on("b")) == ["192.0.2.10"]
+    assert announceable({**service("Cluster"), "status": service("Cluster")["status"] | status}, slice_on("b")) == [
+        "192.0.2.10"
+    ]
 
 
 def test_every_node_may_announce_an_address_with_the_policy_cluster():
