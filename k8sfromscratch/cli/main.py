@@ -30,6 +30,8 @@ COMMANDS = {
     ),
     "console": ("console", "open a web console for the cluster in the browser"),
     "up": ("up", "run a cluster in one process, with simulated nodes or with real containers"),
+    "connect": ("develop.connect", "run a local program that can resolve and reach the cluster's Services and pods"),
+    "intercept": ("develop.intercept", "send the traffic of a Service to a local program"),
     "image": ("image", "copy container images to the lab and to `kfs up --runtime native`, and list them"),
     "run": ("run", "run a program in a container, without a container daemon; needs root"),
     "envtest": (

@@ -81,6 +81,10 @@ class Client:
         if is_metadata_only:
             self._list_headers = {**self._headers, "Accept": _METADATA.format("PartialObjectMetadataList")}
 
+    @property
+    def transport(self) -> Transport:
+        return self._transport
+
     def for_metadata(self) -> "Client":
         """Returns a client with the same connection that reads only the metadata of objects."""
         return Client(self._transport, user_agent=self._headers["User-Agent"], is_metadata_only=True, slots=self._slots)

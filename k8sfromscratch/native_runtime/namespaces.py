@@ -6,6 +6,7 @@
     uts      its own host name
     ipc      its own shared memory, semaphores and message queues
     cgroup   its own root of the control groups
+    user     its own numbers of users, and all capabilities for the namespaces that it creates later
 
 `unshare` moves this process to new namespaces, and `join` to those of another process. Both change `pid` only for the
 children of this process, so a fork follows. The children have other process numbers, so that they need open descriptors
@@ -25,6 +26,7 @@ FLAGS = {
     "cgroup": 0x02000000,
     "uts": 0x04000000,
     "ipc": 0x08000000,
+    "user": 0x10000000,
     "pid": 0x20000000,
     "net": 0x40000000,
 }

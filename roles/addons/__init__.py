@@ -79,6 +79,7 @@ def addons() -> None:
         "metrics": render("manifests/metrics.yaml.j2"),
         "service-sla": render("manifests/service-sla.yaml"),
         "monitoring": build_monitoring(prometheus),
+        "agent": render("manifests/agent.yaml.j2", image=image, python=PYTHON),
     }
     for switch, is_on in read_setting("addons"):
         if not is_on:

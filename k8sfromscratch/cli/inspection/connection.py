@@ -4,9 +4,10 @@ import argparse
 import asyncio
 import re
 import sys
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Coroutine
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from typing import Any
 
 from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.resource import Resource
@@ -45,6 +46,7 @@ class Connection:
 
 def with_connection(
     command: Callable[[Connection, argparse.Namespace], Awaitable[int]],
+    run_loop: Callable[[Coroutine[Any, Any, int]], int] = asyncio.run,
 ) -> Callable[[argparse.Namespace], int]:
     """Decorates a command's `run`: connects to the cluster of `options.add_namespace`, and prints errors with a remedy."""
 
@@ -59,7 +61,7 @@ def with_connection(
     def run(arguments: argparse.Namespace) -> int:
         raise_on_signals()
         try:
-            return asyncio.run(connect(arguments))
+            return run_loop(connect(arguments))
         except (ApiError, TransportError, Fatal, InspectionError) as error:
             print(f"kfs: {describe_error(error)}", file=sys.stderr)
             return 1

@@ -1,0 +1,89 @@
+"""The name server in a program's private network. The cluster answers for its domain, and this computer for the rest."""
+
+import asyncio
+import contextlib
+import socket
+from collections.abc import Awaitable
+from pathlib import Path
+
+from k8sfromscratch.cli.develop.agent.streams import Stream, Tasks, Tcp, dial, listen
+from k8sfromscratch.cli.develop.session import Session
+from k8sfromscratch.component_base.dns_exchange import exchange_by_udp
+from k8sfromscratch.core.dns import message
+from k8sfromscratch.core.dns.forwarding import Upstream
+from k8sfromscratch.core.dns.names import is_below, parse_name
+from k8sfromscratch.core.dns.records import FormatError
+from k8sfromscratch.core.kubelet.containers.names import parse_resolv_conf
+
+EXCHANGE_TIMEOUT_S = 3.0
+"""For each server. The C library repeats its question after 5 s."""
+
+
+class NameServer:
+    """`searches` are the search domains of the cluster, and then those of this computer."""
+
+    def __init__(self, session: Session, tasks: Tasks, resolv_conf: Path = Path("/etc/resolv.conf")) -> None:
+        self._session, self._tasks = session, tasks
+        self._domain = parse_name(session.searches[-1])
+        own = parse_resolv_conf(resolv_conf.read_text() if resolv_conf.exists() else "")
+        self._own_servers = own.servers or ("127.0.0.1",)
+        self.searches = [*session.searches, *own.searches]
+
+    async def listen(self, stack: contextlib.AsyncExitStack, udp: socket.socket, tcp: socket.socket) -> None:
+        async def answer(packet: bytes, client: object) -> None:
+            transport.sendto(await self._answer(packet, is_tcp=False), client)  # type: ignore[arg-type]
+
+        class Receiver(asyncio.DatagramProtocol):
+            def datagram_received(_, data: bytes, addr: object) -> None:
+                self._tasks.start(answer(data, addr))
+
+        transport, _ = await asyncio.get_running_loop().create_datagram_endpoint(Receiver, sock=udp)
+        stack.callback(transport.close)
+        stack.callback((await listen(self._tasks, self._serve_tcp, sock=tcp)).close)
+
+    async def _serve_tcp(self, client: Tcp) -> None:
+        received = bytearray()
+        while packet := await _read_packet(client, received):
+            await _write_packet(client, await self._answer(packet, is_tcp=True))
+
+    async def _answer(self, packet: bytes, *, is_tcp: bool) -> bytes:
+        try:
+            query = message.parse_query(packet)
+        except FormatError as error:
+            return message.build_error(error.ident or 0, error.rcode)
+        size_max = message.TCP_SIZE_BYTES if is_tcp else query.udp_size_bytes
+        if is_below(query.name, self._domain):
+            with contextlib.suppress(OSError, FormatError):
+                response = await _exchange(self._session.dial_in_cluster(self._session.name_server, 53), packet)
+                return message.build_answer(query, message.parse_answer(response, query), size_max)
+        else:
+            for server in self._own_servers:
+                with contextlib.suppress(OSError):
+                    if is_tcp:
+                        return await _exchange(dial(server, 53), packet)
+                    return await asyncio.wait_for(exchange_by_udp(Upstream(server), packet), EXCHANGE_TIMEOUT_S)
+        return message.build_answer(query, message.Answer(message.SERVFAIL, authoritative=False), size_max)
+
+
+async def _exchange(dialing: Awaitable[Stream], packet: bytes) -> bytes:
+    async with asyncio.timeout(EXCHANGE_TIMEOUT_S):
+        with contextlib.closing(await dialing) as server:
+            await _write_packet(server, packet)
+            if response := await _read_packet(server, bytearray()):
+                return response
+    raise ConnectionResetError("the name server has closed the connection")
+
+
+async def _write_packet(stream: Stream, packet: bytes) -> None:
+    await stream.write(len(packet).to_bytes(2) + packet)
+
+
+async def _read_packet(stream: Stream, received: bytearray) -> bytes:
+    """Returns no bytes at the end of the stream. `received` keeps the start of the next packet."""
+    while len(received) < (end := 2 + int.from_bytes(received[:2])):
+        if not (data := await stream.read()):
+            return b""
+        received += data
+    packet = bytes(received[2:end])
+    del received[:end]
+    return packet
