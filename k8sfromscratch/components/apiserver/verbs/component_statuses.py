@@ -51,7 +51,8 @@ async def find_port_problem(port: int) -> str | None:
     url = f"https://127.0.0.1:{port}/healthz"
     try:
         async with (
-            aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=_TIMEOUT_S)) as session,
+            asyncio.timeout(_TIMEOUT_S),
+            aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=None)) as session,
             session.get(url, ssl=False, allow_redirects=False) as response,
         ):
             return None if response.status == 200 else f"HTTP probe failed with statuscode: {response.status}"
