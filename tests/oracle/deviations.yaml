@@ -6,7 +6,10 @@
 
 - why: "Later release: FailedScheduling has no words about claims if the pod has none"
   words:
-    - ' no new claims to deallocate,|(?<=\.) not found(?="|$)'
+    - ' no new claims to deallocate,'
+- why: "Later release: FailedScheduling reports on preemption also if a claim is missing or unbound"
+  words:
+    - '(?<=(?:" not found|olumeClaims)\.) (not found|preemption: [^"]*)'
 - why: "Later release: autoscalers have a generation, the condition ScaledToZero, and other words for a shared selector"
   differs:
     - 'hpa/\S+ \.(metadata.generation|status.observedGeneration|status.conditions.ScaledToZero)'
@@ -20,10 +23,19 @@
 - why: "Later release: a suspended Job loses its startTime"
   differs:
     - '^job-.* .status.startTime: "<time>" \| -'
+- why: "Later release: a Parallel StatefulSet first replaces its unavailable old pods (pull request 137666 of Kubernetes)"
+  differs:
+    - '^sts-parallel-min-ready \[(then|order)'
+- why: "Later release: a StatefulSet with OnDelete completes its update (pull request 136833 of Kubernetes)"
+  differs:
+    - '^sts-on-delete .*status.current(Revision|Replicas)'
+- why: "Later release: the events of a StatefulSet begin with a capital letter"
+  words:
+    - '(?<=FailedCreate: )[cC](?=reate Pod)'
 
 - why: "Timing: routine events come late, are merged, or describe other intermediate steps"
   differs:
-    - 'event \w+: \w+ Normal (Successful\w+|ScalingReplicaSet|Completed|SawCompletedJob|NoPods|Suspended|Resumed|WaitFor\w+|FailedBinding)'
+    - 'event \w+: \w+ Normal (Successful\w+|ScalingReplicaSet|Completed|SawCompletedJob|NoPods|Suspended|Resumed|WaitFor\w+|FailedBinding|ExternalProvisioning)'
     - 'combined from similar|FailedUpdateStatus|^pv\S+ \[events\] event .*storageclass.* not found'
     - '^(?!sched)\S+ \[events\] event \w+: Pod Warning FailedScheduling'
     - '^sched-(random-pre|no-nodes|spread-min|messages)\S* \[events\]'
@@ -33,6 +45,9 @@
 - why: "Timing: ports and taints have another order"
   differs:
     - '^svc-(named|order-of)-ports .*ports\[|^node-goes-silent .*spec.taints'
+- why: "Timing: an event names an arbitrary one of a pod's budgets"
+  words:
+    - '(?<=Chose )"\S+" (?=arbitrarily)'
 
 - why: "Choice: DaemonSets and their pods have no template generation, which only releases before 1.16 used"
   differs:
@@ -59,31 +74,6 @@
 - why: "Upstream's flaw: a single pod must match all terms of a pod affinity"
   differs:
     - '^sched-affinity-to-two-pods'
-
-- why: "Fault: a DaemonSet keeps one more unused revision"
+- why: "Upstream's flaw: a CronJob with an irregular schedule can skip its last missed run"
   differs:
-    - '^ds-on-delete .*rev/\S+ count: 0 \| 1'
-- why: "Fault: a terminating pod of a DaemonSet is not counted"
-  differs:
-    - '^ds-terminating-pod .*ds/d .status'
-- why: "Fault: a budget that cannot be computed has another observedGeneration"
-  differs:
-    - '^pdb-over-job.*observedGeneration'
-- why: "Fault: FailedScheduling lacks the part about preemption, names the taint, and has older words for some filters"
-  words:
-    - '(?<=\.) preemption: [^"]*'
-    - '(?<=untolerated taint)( \{[^}]*\}|\(s\))'
-  differs:
-    - '^sched-(node-affinity|volumes) \[(field|wrong-zone|second|events)\]'
-- why: "Fault: fields and labels are missing"
-  differs:
-    - 'pod/\S+ \.status(.conditions.\w+)?.observedGeneration: \d+ \| -'
-    - 'pod/\S+ .metadata.generateName: "\w-" \| -'
-    - 'rev/\S+ .metadata.labels.(controller.kubernetes.io/hash|controller-revision-hash)'
-    - 'sts/\S+ .status.collisionCount: 0 \| -'
-    - 'job/\S+ .metadata.labels.(batch.kubernetes.io/)?(controller-uid|job-name): \S+ \| -'
-    - '(deploy|rs)/\S+ .status.terminatingReplicas: \d+ \| -'
-- why: "Fault: events are missing, extra or have other words"
-  differs:
-    - 'event .*(RemovingNode|Cancelling deletion|MissingJob|SucceededDaemonPod|RecreatingFailedPod|UnmanagedPods)'
-    - 'event .*(MultiplePodDisruptionBudgets|TooManyMissedTimes|Warning FailedCreate)'
+    - '^cron-day-of-month-or-week \[jobs\] value: (\["a-\d+", "b-\d+", )("d-.*\]) \| \1"c-\d+", \2'

@@ -122,9 +122,14 @@ async def deploy_min_ready(trial: Trial):
 @scenario()
 async def deploy_deadline(trial: Trial):
     await trial.workload("deploy", "d", 2, progressDeadlineSeconds=8)
-    await change(trial, "bad2")
+    await trial.settle()
+    await trial.set_image("deploy", "d", "bad2")
+    await trial.settle()
     await trial.record("late", "deploy", wait_s=10)
-    await change(trial, {"paused": True}, {"paused": False}, "v1")
+    await change(trial, {"paused": True})
+    await trial.set("deploy", "d", paused=False)
+    await trial.record("late again", "deploy", wait_s=12)
+    await change(trial, "v1")
 
 
 @scenario()

@@ -117,7 +117,7 @@ async def job_delay_after_removed_pod(trial: Trial):
     await trial.job()
     await trial.settle()
     name = trial.pods()[0]
-    await trial.report(name, code=1)
+    await trial.report(name, code=1, age_s=-LONG_AGO_S)  # in the future, so that the delay outlasts a slow recording
     await trial.delete("pod", name)
     await trial.settle(3)
     trial.note("pods some seconds after the failure", len(trial.pods()))

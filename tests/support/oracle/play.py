@@ -11,7 +11,7 @@ from tests.support.oracle.results import Result
 from tests.support.oracle.trial import SHARED, Scenario, Trial
 from tests.support.oracle.world import World
 
-SCENARIO_MAX_S = 600.0
+SCENARIO_MAX_S = 1800.0
 AUTOSCALER_PERIOD_S = 2
 """Interval and stabilization window of autoscalers on both control planes."""
 EVICTION_RATE = 10

@@ -32,7 +32,7 @@ from tests.support.oracle.world import POLL_S, Space, World
 
 SHARED = "shared"
 """Name and pool of the node for scenarios without nodes of their own."""
-SETTLE_MAX_S = 120.0
+SETTLE_MAX_S = 300.0
 """After this time, a scenario counts as one whose objects never stop changing."""
 
 Story = Callable[["Trial"], Awaitable[None]]

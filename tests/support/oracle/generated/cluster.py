@@ -40,7 +40,7 @@ def generate_service(rng: Random) -> Case:
         ]
         actions.append(rng.choice(choices))
     # The node goes last, because its pods are collected after a time.
-    actions += rng.choice([[["delete", "svc", "s"]], [["delete", "node", "n1"], ["touch", "svc"]]])
+    actions += rng.choice([[["delete", "svc", "s"]], [["delete_node", "n1"]]])
     return Case("ep slice", actions)
 
 
@@ -55,6 +55,7 @@ def generate_mirroring(rng: Random) -> Case:
     skip = "endpointslice.kubernetes.io/skip-mirror"
     service = ["add", "svc", "s", {"spec": {"ports": [{"port": 80}]}}]
     actions: list[Action] = rng.sample([service, ["add", "ep", "s", {"subsets": choose_subsets()}]], 2)
+    has_selector = False
     for _ in range(STEPS // 2):
         choices: list[Action] = [
             ["patch", "ep", "s", {"subsets": choose_subsets()}],
@@ -62,7 +63,10 @@ def generate_mirroring(rng: Random) -> Case:
             ["set", "svc", "s", {"selector": rng.choice([_SELECTOR, None])}],
             ["delete", rng.choice(["svc", "ep"]), "s"],
         ]
-        actions.append(rng.choice(choices))
+        action = rng.choice(choices)
+        has_selector = bool(action[-1]["selector"]) if action[0] == "set" else has_selector
+        if not (has_selector and action[0] == "patch"):  # ours repairs such Endpoints at once, and upstream's later
+            actions.append(action)
     return Case("ep slice", actions)
 
 

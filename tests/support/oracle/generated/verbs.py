@@ -109,6 +109,11 @@ async def change_node(trial: Trial, nth: int, taints: Sequence[str] = (), is_exc
         await touch(trial, "ds")
 
 
+async def delete_node(trial: Trial, name: str) -> None:
+    await trial.delete("node", name)
+    await touch(trial, "svc")
+
+
 async def touch(trial: Trial, kind: str) -> None:
     """Makes a controller process its objects again. Upstream's do not watch everything on which a status depends."""
     await trial.settle()

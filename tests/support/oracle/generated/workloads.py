@@ -94,9 +94,11 @@ def generate_replica_set(rng: Random) -> Case:
 
 
 def generate_stateful_set(rng: Random) -> Case:
+    """Leaves out updates of Parallel sets and the strategy OnDelete, whose rules have changed after 1.34."""
+
     def choose_strategy() -> Object:
-        partition = {"type": "RollingUpdate", "rollingUpdate": {"partition": rng.choice([0, 0, 1, 2])}}
-        return partition if rng.random() < 0.8 else {"type": "OnDelete", "rollingUpdate": None}
+        partition = rng.choice([0, 0, 1, 2])
+        return {"type": "RollingUpdate", "rollingUpdate": {"partition": partition if rng.random() < 0.8 else 9}}
 
     def choose_retention() -> Object:
         return choose_fields(rng, whenScaled=["Retain", "Delete"], whenDeleted=["Retain", "Delete"])
@@ -119,7 +121,8 @@ def generate_stateful_set(rng: Random) -> Case:
         if has_claims:
             others.append(["set", "sts", "w", {"persistentVolumeClaimRetentionPolicy": choose_retention()}])
         actions.append(_change_workload(rng, "sts", *others))
-    return Case("sts rev pvc", actions)
+    is_parallel = "podManagementPolicy" in spec
+    return Case("sts rev pvc", [action for action in actions if not (is_parallel and action[0] == "set_image")])
 
 
 def generate_daemon_set(rng: Random) -> Case:
