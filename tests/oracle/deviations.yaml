@@ -77,3 +77,6 @@
 - why: "Upstream's flaw: a CronJob with an irregular schedule can skip its last missed run"
   differs:
     - '^cron-day-of-month-or-week \[jobs\] value: (\["a-\d+", "b-\d+", )("d-.*\]) \| \1"c-\d+", \2'
+- why: "Upstream's flaw: a mirrored EndpointSlice loses its generateName in an update"
+  differs:
+    - '^ep-.* slice/\S+ .metadata.generateName: - \| "s-"'

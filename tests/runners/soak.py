@@ -144,6 +144,11 @@ _SLOW_TESTS = (
         (Step("pod scenarios", (sys.executable, "-m", "tests.runners.pod_scenarios", "compare"), 3600),),
     ),
     Group(
+        "oracle",
+        "Controllers and scheduler beside upstream's",
+        (Step("2,000 generated scenarios", (sys.executable, "-m", "tests.runners.oracle", "generate"), 14400),),
+    ),
+    Group(
         "checker",
         "etcd's members under faults",
         (run_pytest("3 rounds of 5 seeds", 7200, "tests/checker", "--timeout=7000"),),

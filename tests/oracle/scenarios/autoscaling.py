@@ -78,8 +78,15 @@ async def hpa_no_request(trial: Trial):
 
 @hpa
 async def hpa_missing_pod_metrics(trial: Trial):
-    trial.usage = lambda pod: None if pod["metadata"]["name"] in trial.pods()[:2] else {"c": {"cpu": "5m"}}
-    await start(trial, 6, [cpu()])
+    await trial.workload("deploy", "d", 6, pod={"containers": [container(cpu="100m")], "meta": OLD})
+    await trial.settle()
+    silent = trial.pods()[:2]
+    for name in silent:  # they must survive the scaling
+        await trial.patch("pod", name, metadata={"annotations": {"controller.kubernetes.io/pod-deletion-cost": "9"}})
+    trial.usage = lambda pod: None if pod["metadata"]["name"] in silent else {"c": {"cpu": "5m"}}
+    await trial.settle()
+    target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "d"}
+    await trial.add("hpa", "h", {"scaleTargetRef": target, "maxReplicas": 10, "metrics": [cpu()]})
     await record(trial, "two pods without metrics")
 
 

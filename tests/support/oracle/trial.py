@@ -52,9 +52,9 @@ class Scenario:
     """Its result contains the events."""
 
 
-def scenario(*, name: str = "", **options: Any) -> Callable[[Story], Scenario]:
-    """Returns a decorator that turns the function `job_completes` into the scenario `job-completes`."""
-    return lambda story: Scenario(name or story.__name__.replace("_", "-"), story, **options)
+def scenario(**options: Any) -> Callable[[Story], Scenario]:
+    """Returns a decorator that turns a function into a scenario. Its name is the function's, with hyphens."""
+    return lambda story: Scenario(story.__name__.replace("_", "-"), story, **options)
 
 
 class Trial(Space):
@@ -166,7 +166,8 @@ class Trial(Space):
         }
 
     async def pod(self, name: str, image: str = "v1", on: str | None = None, **more: Any) -> None:
-        template = self.template(image, **more | ({"nodeName": self.own(on)} if on else {}))
+        more |= {"nodeName": self.own(on)} if on else {}
+        template = self.template(image, **more)
         await self.add("pod", name, template["spec"], template["metadata"])
 
     async def workload(

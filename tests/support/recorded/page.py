@@ -9,6 +9,7 @@ from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path
 
+from tests.support.oracle.differences import Judge
 from tests.support.recorded import corpus, mutations
 from tests.support.recorded.corpus import Scenario
 from tests.support.recorded.deviations import Deviations
@@ -46,6 +47,16 @@ compare the status, and the reason and field of each cause. `tests/recorded/muta
 | reason | objects |
 |---|---|
 """
+_CONTROLLERS = """
+## Controllers and scheduler
+
+The tests also run the scenarios of `tests/oracle/scenarios` with our controllers and our scheduler. They compare objects,
+events and the order of pods with the recorded results of upstream 1.34.3. `tests/oracle/deviations.yaml` contains the
+differences:
+
+| kind | difference |
+|---|---|
+"""
 _SECTIONS = (
     ("Gap: ", "## Missing behavior"),
     ("Choice: ", "## Deliberate differences"),
@@ -72,7 +83,9 @@ def page(scenarios: Sequence[Scenario], deviations: Deviations) -> str:
     text += "".join(f"| {_sentence(one.why)} |\n" for one in deviations.wordings)
     text += _MUTATIONS.format(count=len(mutations.list_mutations()))
     invalid = Deviations.load(mutations.DEVIATIONS).rows
-    return text + "".join(f"| {_sentence(row.why)} | {len(row.where)} |\n" for row in invalid)
+    text += "".join(f"| {_sentence(row.why)} | {len(row.where)} |\n" for row in invalid)
+    reasons = (row.why.partition(": ") for row in Judge.load().deviations)
+    return text + _CONTROLLERS + "".join(f"| {kind} | {_sentence(why)} |\n" for kind, _, why in reasons)
 
 
 def _sentence(why: str) -> str:

@@ -197,7 +197,9 @@ def _update_conditions(
     """Returns the updated conditions, and the events that report the change."""
     conditions = conditions_of(job)
     if verdict is None:
-        return (conditions, []) if is_deleting(job) else _update_suspended(job, conditions, now)
+        # After a success, a work queue is not suspended. It completes as soon as it has no active pod.
+        is_ending = is_deleting(job) or (spec_of(job).get("completions") is None and progress.count > 0)
+        return (conditions, []) if is_ending else _update_suspended(job, conditions, now)
     conditions = with_condition(conditions, verdict)
     if progress.tally.uncounted or any(job_pods.is_tracked(pod) or not is_terminal(pod) for pod in pods):
         return conditions, []

@@ -48,7 +48,7 @@ def generate_job(rng: Random) -> Case:
 
 def _choose_failure_rules(rng: Random, has_limit_per_index: bool) -> list[Object]:
     actions = ["Ignore", "Count", "FailJob", *(["FailIndex"] if has_limit_per_index else [])]
-    conditions = [
+    conditions: list[Object] = [
         {"onExitCodes": {"operator": "In", "values": [3]}},
         {"onExitCodes": {"operator": "NotIn", "values": [1, 143]}},
         {"onPodConditions": [{"type": "DisruptionTarget"}]},

@@ -57,7 +57,8 @@ def generate_deployment(rng: Random) -> Case:
     def choose_strategy() -> Object:
         if rng.random() < 0.2:
             return {"type": "Recreate", "rollingUpdate": None}
-        return rng.choice([rolling(rng.choice([1, 2, "30%", "100%"]), rng.choice([0, 1, "40%"])), rolling(0, 1)])
+        limits = choose_fields(rng, surge=[1, 2, "30%", "100%"], unavailable=[0, 1, "40%"])
+        return rng.choice([rolling(**limits), rolling(0, 1)])
 
     actions: list[Action] = [
         ["workload", "deploy", "w", rng.randint(0, 4), {"pod": BOUND, "strategy": choose_strategy()}]
@@ -104,7 +105,7 @@ def generate_stateful_set(rng: Random) -> Case:
         return choose_fields(rng, whenScaled=["Retain", "Delete"], whenDeleted=["Retain", "Delete"])
 
     claim = {"accessModes": ["ReadWriteOnce"], "storageClassName": "", "resources": {"requests": {"storage": "1Gi"}}}
-    spec = {"pod": BOUND, "updateStrategy": choose_strategy()}
+    spec: Object = {"pod": BOUND, "updateStrategy": choose_strategy()}
     spec |= choose_fields(rng, podManagementPolicy=[None, "Parallel"], ordinals=[None, None, None, {"start": 1}])
     has_claims = rng.random() < 0.3
     if has_claims:
@@ -133,7 +134,7 @@ def generate_daemon_set(rng: Random) -> Case:
         )
 
     unreachable = {"key": "node.kubernetes.io/unreachable", "operator": "Exists", "effect": "NoExecute"}
-    tolerations = [None, None, [{"key": "k", "operator": "Exists", "effect": "NoExecute"}]]
+    tolerations: list[list[Object] | None] = [None, None, [{"key": "k", "operator": "Exists", "effect": "NoExecute"}]]
     tolerations.append([{**unreachable, "tolerationSeconds": 30}])
     pod = choose_fields(rng, tolerations=tolerations, hostNetwork=[None, None, True])
     actions: list[Action] = [["nodes", rng.randint(1, 3)]]
