@@ -72,7 +72,7 @@ class Judge:
         if theirs.label != ours.label:
             yield f"step: {theirs.label} {theirs.value} | {ours.label} {ours.value}"
             return
-        yield from self._compare_values("value", json.dumps(theirs.value), json.dumps(ours.value))
+        yield from self._compare_values("value", _format(theirs.value), _format(ours.value))
         for key in sorted(theirs.objects | ours.objects):
             left, right = theirs.objects.get(key, []), ours.objects.get(key, [])
             yield from self._compare_values(f"{key} count", str(len(left)), str(len(right)))
@@ -117,8 +117,12 @@ def _flatten(value: Any, path: str) -> Iterator[tuple[str, str]]:
             yield from _flatten(each, f"{path}.{key}")
     elif isinstance(value, list) and value and isinstance(value[0], dict):
         if path.endswith(_UNORDERED):
-            value = sorted(value, key=lambda each: json.dumps(each, sort_keys=True))
+            value = sorted(value, key=_format)
         for index, each in enumerate(value):
             yield from _flatten(each, f"{path}[{index}]")
     else:
-        yield path, json.dumps(value)
+        yield path, _format(value)
+
+
+def _format(value: Any) -> str:
+    return json.dumps(value, sort_keys=True)
