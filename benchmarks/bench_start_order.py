@@ -14,10 +14,8 @@ import re
 import statistics
 import sys
 import time
-from contextlib import aclosing
 
 from k8sfromscratch import Cluster
-from k8sfromscratch.api.registry import ENDPOINT_SLICES, PODS
 from k8sfromscratch.core.pods.needs import NEEDS, is_waiting
 
 RELEASE_MAX_S = 0.2
@@ -27,24 +25,23 @@ FEATURES = re.compile(r"/(needs|start_order|config_history|config_copies|workloa
 POD = {"containers": [{"name": "app", "image": "app"}]}
 
 
-async def measure_release_s(cluster, name: str) -> float:
+async def measure_release_s(cluster, name: str) -> tuple[float, float]:
+    """Returns the elapsed time, and the processor time of the whole cluster."""
     service = {"apiVersion": "v1", "kind": "Service", "metadata": {"name": name}, "spec": {"ports": [{"port": 80}]}}
     metadata = {"name": name, "annotations": {NEEDS: f"service/{name}"}}
-    _, pod = await cluster.apply([service, {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": POD}])
+    await cluster.apply([service, {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": POD}])
     await asyncio.sleep(0.2)
     endpoints = {
+        "apiVersion": "discovery.k8s.io/v1",
+        "kind": "EndpointSlice",
         "metadata": {"name": name, "namespace": "default", "labels": {"kubernetes.io/service-name": name}},
         "addressType": "IPv4",
         "endpoints": [{"addresses": ["192.0.2.1"]}],
     }
-    started_s = time.perf_counter()
-    await cluster.client.create(ENDPOINT_SLICES, endpoints)
-    changes = cluster.client.watch(PODS, "default", resource_version=pod["metadata"]["resourceVersion"])
-    async with aclosing(changes):
-        async for change in changes:
-            if change.object["metadata"].get("name") == name and not is_waiting(change.object):
-                break
-    return time.perf_counter() - started_s
+    started_s, used_s = time.perf_counter(), time.process_time()
+    await cluster.apply(endpoints)
+    await cluster.wait_for(f"pod/{name}", lambda pod: not is_waiting(pod))
+    return time.perf_counter() - started_s, time.process_time() - used_s
 
 
 async def measure_share(cluster, pods: int) -> float:
@@ -78,9 +75,11 @@ async def main() -> int:
     async with Cluster(nodes=3) as cluster:
         await cluster.wait_for("serviceaccount/default")
         share = await measure_share(cluster, pods)
-        times_s = [await measure_release_s(cluster, f"need-{number}") for number in range(ROUNDS)]
+        results = [await measure_release_s(cluster, f"need-{number}") for number in range(ROUNDS)]
+    times_s, used_s = zip(*results, strict=True)
     median_s = statistics.median(times_s)
     print(f"release: median {median_s * 1000:.1f} ms, longest {max(times_s) * 1000:.1f} ms, goal ≤ {RELEASE_MAX_S:g} s")
+    print(f"processor time of a release: median {statistics.median(used_s) * 1000:.1f} ms")
     print(f"share of all calls for {pods} pods without annotations: {share:.2%}, goal ≤ {SHARE_MAX:.0%}")
     return 0 if median_s <= RELEASE_MAX_S and share <= SHARE_MAX else 1
 

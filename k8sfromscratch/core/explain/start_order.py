@@ -46,12 +46,16 @@ def explain_needs(resource: Resource, obj: Object, snapshot: Snapshot, explain: 
     if not namespace:
         return None
     known, graph = _index(snapshot, namespace)
-    wait = next((each for each in graph.find_waits(resource.group_resource, obj) if each.unmet or each.problem), None)
-    if wait is None:
+    waits = graph.find_waits(resource.group_resource, obj)
+    if not waits:
         return None
     if resource == SERVICES and check_need(Need(SERVICES.plural, name, "", ""), known).state is State.MET:
         return None
     subject = f"{resource.kind} {name} waits"
+    wait = next((each for each in waits if each.unmet or each.problem), None)
+    if wait is None:
+        cause = f"{subject}, although all its needs are met."
+        return Explanation(cause, "Wait for some seconds, then check kube-controller-manager.")
     if wait.problem:
         return Explanation(
             f"{subject}, because {wait.problem}.", "Run `kubectl describe` for the pod and its workload."

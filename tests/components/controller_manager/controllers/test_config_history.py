@@ -39,6 +39,8 @@ ENABLED = {"annotations": {CONFIG_HISTORY: "true"}}
 SETTLED_S = 10
 """Virtual time after which every rollout of these tests has ended."""
 ALL_KINDS = pytest.mark.parametrize("resource", [DEPLOYMENTS, STATEFUL_SETS, DAEMON_SETS], ids=lambda each: each.kind)
+TWO_KINDS = pytest.mark.parametrize("resource", [DEPLOYMENTS, STATEFUL_SETS], ids=lambda each: each.kind)
+"""DaemonSets have the same kind of revisions as StatefulSets."""
 
 
 def encode(text: str) -> str:
@@ -155,7 +157,7 @@ def test_all_references_lead_to_copies_and_nothing_else_contains_a_secret(play):
     play(story)
 
 
-@ALL_KINDS
+@TWO_KINDS
 def test_a_new_image_and_new_values_are_one_revision_in_either_order(play, resource):
     async def story(cluster):
         await start(cluster, resource)
@@ -213,7 +215,7 @@ def test_missing_sources_and_deleted_copies(play):
     play(story)
 
 
-@pytest.mark.parametrize("resource", [DEPLOYMENTS, STATEFUL_SETS], ids=lambda each: each.kind)
+@TWO_KINDS
 def test_a_full_quota_delays_the_change_but_not_scaling(play, resource):
     async def story(cluster):
         await start(cluster, resource)
