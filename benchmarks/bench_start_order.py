@@ -14,9 +14,11 @@ import re
 import statistics
 import sys
 import time
+from typing import Any
 
 from k8sfromscratch import Cluster
 from k8sfromscratch.core.pods.needs import NEEDS, is_waiting
+from k8sfromscratch.embedded.python_api import AsyncCluster
 
 RELEASE_MAX_S = 0.2
 SHARE_MAX = 0.01
@@ -25,7 +27,7 @@ FEATURES = re.compile(r"/(needs|start_order|config_history|config_copies|workloa
 POD = {"containers": [{"name": "app", "image": "app"}]}
 
 
-async def measure_release_s(cluster, name: str) -> tuple[float, float]:
+async def measure_release_s(cluster: AsyncCluster, name: str) -> tuple[float, float]:
     """Returns the elapsed time, and the processor time of the whole cluster."""
     service = {"apiVersion": "v1", "kind": "Service", "metadata": {"name": name}, "spec": {"ports": [{"port": 80}]}}
     metadata = {"name": name, "annotations": {NEEDS: f"service/{name}"}}
@@ -44,7 +46,7 @@ async def measure_release_s(cluster, name: str) -> tuple[float, float]:
     return time.perf_counter() - started_s, time.process_time() - used_s
 
 
-async def measure_share(cluster, pods: int) -> float:
+async def measure_share(cluster: AsyncCluster, pods: int) -> float:
     labels = {"app": "plain"}
     spec = {
         "replicas": pods,
@@ -59,10 +61,10 @@ async def measure_share(cluster, pods: int) -> float:
             "deployment/plain", lambda obj: obj["status"].get("readyReplicas") == pods, timeout_s=300
         )
 
-    def is_feature(entry) -> bool:
+    def is_feature(entry: Any) -> bool:
         return bool(FEATURES.search(getattr(entry.code, "co_filename", "")))
 
-    entries = profile.getstats()
+    entries: list[Any] = profile.getstats()
     own = [entry for entry in entries if is_feature(entry)]
     called = [call for entry in own for call in entry.calls or () if not is_feature(call)]
     return sum(entry.callcount for entry in (*own, *called)) / sum(entry.callcount for entry in entries)

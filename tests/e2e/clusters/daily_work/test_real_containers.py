@@ -13,6 +13,7 @@ import pytest
 from k8sfromscratch.native_runtime.images import ImageStore
 from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, write_archive
 from k8sfromscratch.provisioning.paths import ROOT
+from k8sfromscratch.provisioning.sections.nodes import MASTER_ROLE
 from tests.e2e.clusters.conftest import Clusters, run
 from tests.e2e.clusters.waiting import wait_until
 from tests.e2e.lab.workloads import IMAGE
@@ -50,6 +51,7 @@ def target(
     if request.param == "lab":
         cluster = clusters.lab()
         cluster.apply()
+        cluster.kubectl("taint", "node", "master-1", f"{MASTER_ROLE}-")  # the only machine must run the pods
         yield [], str(cluster.kubeconfig)
     else:
         with run_native(tmp_path_factory.mktemp("native")) as running:
