@@ -56,7 +56,7 @@ OWNER = UserInfo("system:kube-controller-manager", ("system:authenticated",))
 @dataclass(frozen=True)
 class World:
     controller: Client
-    owner: Client
+    admin: Client
     network: FaultyTransport
     """Network of the controller manager's own client."""
 
@@ -75,7 +75,7 @@ def play(story: Callable[[World], Awaitable[None]]) -> None:
             await story(
                 World(
                     Client(AccountTransport(DirectTransport(server.handle, None), owner, ACCOUNT, env.clock)),
-                    owner,
+                    Client(DirectTransport(server.handle, LOOPBACK)),
                     network,
                 )
             )
@@ -117,10 +117,10 @@ def test_a_token_is_renewed_before_it_expires() -> None:
 def test_a_new_token_is_requested_after_the_account_was_deleted() -> None:
     async def story(world: World) -> None:
         await world.controller.list(DEPLOYMENTS)
-        await world.owner.delete(SERVICE_ACCOUNTS, ACCOUNT, NAMESPACE)
+        await world.admin.delete(SERVICE_ACCOUNTS, ACCOUNT, NAMESPACE)
         await asyncio.sleep(60)  # the apiserver caches valid tokens for some seconds
         await world.controller.list(DEPLOYMENTS)
-        assert (await world.owner.get(SERVICE_ACCOUNTS, ACCOUNT, NAMESPACE))["metadata"]["name"] == ACCOUNT
+        assert (await world.admin.get(SERVICE_ACCOUNTS, ACCOUNT, NAMESPACE))["metadata"]["name"] == ACCOUNT
 
     play(story)
 
