@@ -15,9 +15,9 @@
 - reason: Since 1.35, upstream ends on a machine with cgroup v1 by default. We support both versions.
   upstream: Warning CgroupV1
 - reason: >-
-    Upstream removes the earlier runs of init containers and of deleted pods, and 1.34 then loses their last state.
+    Upstream removes the earlier runs of init containers and of ended pods, and 1.34 then loses their last state.
     With the gate RestartAllContainersOnContainerExits, later releases keep it (pkg/kubelet/kubelet_pods.go).
-  both: '^gone: \w+\.lastState=|: (init|side)\.lastState='
+  both: '^(gone|phase Succeeded): \w+\.lastState=|: (init|side)\.lastState='
 - reason: Our messages about a probe that cannot run omit gRPC's status code.
   upstream: 'rpc error: code = Unknown desc = '
   replacement: ''
@@ -27,3 +27,8 @@
 - reason: A slow machine notices the second exit only after its delay of 10 s.
   scenarios: [init-crash-loop]
   both: Warning BackOff
+- reason: Since 1.35, a resize has an event at its start too, and both events name the generation (KEP-1287).
+  ours: Normal ResizeStarted
+- reason: The same.
+  ours: ',"generation":\d+'
+  replacement: ''

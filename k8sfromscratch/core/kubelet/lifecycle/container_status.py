@@ -19,6 +19,8 @@ _LOST = {
     "message": "The container could not be located when the pod was terminated",
 }
 
+_NEVER = "1970-01-01T00:00:00Z"
+"""The start time of a container that failed to start."""
 _INITIALIZING = "PodInitializing"
 
 RESTARTING_ALL = Waiting("RestartingAllContainers", "The container is removed because RestartAllContainers in place")
@@ -167,8 +169,7 @@ def _terminated(container: Container, runtime_name: str) -> Object:
     }
     if container.message:
         body["message"] = container.message
-    if container.started_at is not None:
-        body["startedAt"] = format_time(container.started_at)
+    body["startedAt"] = _NEVER if container.started_at is None else format_time(container.started_at)
     if container.finished_at is not None:
         body["finishedAt"] = format_time(container.finished_at)
     body["containerID"] = f"{runtime_name}://{container.id}"

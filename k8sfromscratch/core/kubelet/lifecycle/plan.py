@@ -47,6 +47,7 @@ from k8sfromscratch.core.kubelet.lifecycle.resize import find_change
 from k8sfromscratch.core.kubelet.lifecycle.restarts import (
     RestartOfAll,
     find_restart_of_all,
+    has_lost_last_sandbox,
     is_complete,
     is_restarted,
     is_restarting_all,
@@ -197,7 +198,8 @@ def _keep_running(pod: Object, situation: Situation, backoff: CrashBackoff, now:
     orphans = [c for c in runtime.alive() if c.sandbox_id != sandbox.id or not sandbox.ready]
     lost = Notice(sandbox.id, "Normal", "SandboxChanged", "Pod sandbox changed, it will be killed and re-created.")
     if orphans:
-        return replace(_stop_in_order(pod, orphans, situation, now), notices=() if sandbox.ready else (lost,))
+        is_replaced = not sandbox.ready and not has_lost_last_sandbox(pod, runtime)
+        return replace(_stop_in_order(pod, orphans, situation, now), notices=(lost,) if is_replaced else ())
     if not sandbox.ready:
         old = tuple(StopSandbox(s.id) for s in runtime.sandboxes if s.id not in situation.stopped)
         return Plan((*old, CreateSandbox(sandbox.attempt + 1)), notices=(lost,))

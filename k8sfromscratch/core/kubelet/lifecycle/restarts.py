@@ -115,9 +115,14 @@ def is_complete(pod: Object, runtime: PodRuntime) -> bool:
         if last is not None and last.exit_code != 0 and has_ended(container):
             return True
     regular = spec.regular_containers(pod)
-    latest = [c for container in regular if (c := runtime.latest(container["name"])) is not None]
-    sandbox = runtime.sandbox
-    never_restarts = all(spec.container_policy(pod, container) == "Never" for container in regular)
-    if never_restarts and latest and sandbox is not None and not sandbox.ready:
-        return not any(c.alive for c in latest)
+    if has_lost_last_sandbox(pod, runtime):
+        return not any(last.alive for c in regular if (last := runtime.latest(c["name"])))
     return bool(regular) and all(has_ended(container) for container in regular)
+
+
+def has_lost_last_sandbox(pod: Object, runtime: PodRuntime) -> bool:
+    """Returns whether the sandbox has ended and gets no successor, because containers must not run twice."""
+    regular, sandbox = spec.regular_containers(pod), runtime.sandbox
+    never_restarts = all(spec.container_policy(pod, container) == "Never" for container in regular)
+    has_begun = any(runtime.latest(container["name"]) for container in regular)
+    return never_restarts and has_begun and sandbox is not None and not sandbox.ready

@@ -1,5 +1,7 @@
 """What the kubelet does and reports if containers fail or pods end. The values are those of upstream's kubelet."""
 
+from dataclasses import replace
+
 import pytest
 
 from k8sfromscratch.api.conditions import conditions_by_type
@@ -88,6 +90,22 @@ def test_a_sidecar_that_fails_its_probe_is_called_an_init_container():
     machine.settle()
     machine.health["side-0"] = Health(failed="Container side failed liveness probe")
     assert [stop.message for stop in machine.plan().actions] == ["Init container side failed liveness probe"]
+
+
+@pytest.mark.parametrize(("policy", "reasons"), [("Always", ["SandboxChanged"]), ("Never", [])])
+def test_only_a_sandbox_that_is_replaced_is_announced(policy, reasons):
+    machine = PodMachine(make_pod("app", restartPolicy=policy))
+    machine.settle()
+    machine.runtime = replace(machine.runtime, sandboxes=(replace(machine.runtime.sandbox, ready=False),))
+    assert [notice.reason for notice in machine.plan().notices] == reasons
+
+
+def test_a_container_that_failed_to_start_has_the_start_time_zero():
+    machine = PodMachine(make_pod("app", restartPolicy="Never"))
+    machine.settle()
+    machine.end("app", 128)
+    machine.runtime = replace(machine.runtime, containers=(replace(machine.runtime.latest("app"), started_at=None),))
+    assert machine.status()["containerStatuses"][0]["state"]["terminated"]["startedAt"] == "1970-01-01T00:00:00Z"
 
 
 def test_conditions_name_the_generation_that_they_describe():
