@@ -1,9 +1,9 @@
 """Clusters of `kfs up --name`, each of which is one process. Their homes are next to those of clusters on machines.
 
-    clusters/NAME/up.lock   locked as long as the process runs; contains its pid
-                  up.json   the runtime, and the flags with which `kfs cluster start` runs `kfs up` again
-                  up.log    the warnings of a process in the background
-                  …         the cluster's data directory, with admin.kubeconfig
+    clusters/NAME/process.lock   locked as long as the process runs; contains its pid
+                  up.json        the runtime, and the flags with which `kfs cluster start` runs `kfs up` again
+                  up.log         the warnings of a process in the background
+                  …              the cluster's data directory, with admin.kubeconfig
 
 `kfs up` imports this module at its start, so the module uses only the standard library.
 """
@@ -26,7 +26,8 @@ from k8sfromscratch.provisioning.errors import LabError, SpecError
 from k8sfromscratch.provisioning.paths import CLUSTERS_DIR
 from k8sfromscratch.provisioning.permissions import ensure_private_directory, write_private
 
-LOCK = "up.lock"
+LOCK = "process.lock"
+"""It identifies a cluster of `kfs up`, so it must differ from the `up.lock` in the home of every lab."""
 NAME = re.compile(r"[a-z0-9][-a-z0-9]{0,31}")
 """The home contains a Unix socket, whose path has at most 107 bytes."""
 POLL_S = 0.02

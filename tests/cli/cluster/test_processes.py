@@ -21,7 +21,7 @@ from tests.cli.cluster.test_subcommands import OTHER, pretend_applied
 @pytest.fixture(autouse=True)
 def end_processes(user: User) -> Iterator[None]:
     yield
-    for lock in user.clusters.glob("*/up.lock"):
+    for lock in user.clusters.glob("*/process.lock"):
         user.kfs("stop", f"--name={lock.parent.name}")
 
 
