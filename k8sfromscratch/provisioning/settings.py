@@ -112,6 +112,9 @@ class ClusterSettings(ComponentFlags):
     nodes: Annotated[dict[str, NodeSettings], FROM_YAML] = Field(
         {}, description="`labels`, `taints` and flags of single nodes, by the node's name"
     )
+    kubeadm_join: bool = Field(
+        False, description="accept bootstrap tokens, and publish what `kubeadm join` of a worker needs"
+    )
     api_address: OptionalHost = Field(
         "",
         description="IP address or DNS name of the API in the kubeconfig; by default `api_virtual_address` or the first master",

@@ -6,6 +6,7 @@ not depend on any object. The administrator's kubeconfig is written on the contr
 upgrade leaves the previous one, which still works.
 """
 
+import base64
 import json
 from collections.abc import Generator, Sequence
 from functools import cache
@@ -18,18 +19,20 @@ from pyinfra.api.facts import FactBase
 from pyinfra.api.operation import operation
 from pyinfra.context import host, inventory, state
 
+from k8sfromscratch import KUBERNETES_VERSION
 from k8sfromscratch.components.dns.config import build_corefile
+from k8sfromscratch.core.network.families import format_host
 from k8sfromscratch.roles.addons.apply import KUBECONFIG, REMOVED, build_node_patch, is_removed, read_manifests
 from k8sfromscratch.roles.addons.gateway_api import build_definitions
 from k8sfromscratch.roles.lib.artifacts import get_artifacts
-from k8sfromscratch.roles.lib.cluster import get_setting, is_monitored, masters, node_of
+from k8sfromscratch.roles.lib.cluster import API_PORT, get_setting, is_monitored, masters, node_of
 from k8sfromscratch.roles.lib.commands import File
 from k8sfromscratch.roles.lib.component import PYTHON
 from k8sfromscratch.roles.lib.files import control_host_file, files, render
 from k8sfromscratch.roles.lib.plan import announce
 from k8sfromscratch.roles.lib.role import role, select_defaults
 from k8sfromscratch.roles.lib.settings import list_labels, list_taints, read_setting
-from k8sfromscratch.roles.pki import administrators_kubeconfig, kubeconfig
+from k8sfromscratch.roles.pki import administrators_kubeconfig, authority, kubeconfig
 
 ADMINISTRATOR = "/etc/kubernetes/admin.conf"
 CLUSTER = "cluster"
@@ -44,14 +47,21 @@ _PROGRAM = Path(__file__).with_name("apply.py").read_text()
     "Add-ons",
     data_defaults=select_defaults(
         "addons",
+        "api_address",
+        "cgroup_driver",
         "cluster_domain",
+        "cluster_name",
         "dns_address",
+        "kubeadm_join",
         "load_balancer_addresses",
         "monitoring",
         "monitoring_disk_gb",
         "node_labels",
         "node_taints",
         "nodes",
+        "pod_cidr",
+        "service_cidr",
+        "swap",
     ),
 )
 def addons() -> None:
@@ -80,6 +90,7 @@ def addons() -> None:
         "service-sla": render("manifests/service-sla.yaml"),
         "monitoring": build_monitoring(prometheus),
         "agent": render("manifests/agent.yaml.j2", image=image, python=PYTHON),
+        "kubeadm": _build_kubeadm(),
     }
     for switch, is_on in read_setting("addons"):
         if not is_on:
@@ -113,6 +124,20 @@ def build_removal(text: str) -> str:
         metadata["annotations"] = metadata.get("annotations", {}) | {REMOVED: "true"}
         removals.append({"apiVersion": manifest["apiVersion"], "kind": manifest["kind"], "metadata": metadata})
     return yaml.safe_dump_all(removals)
+
+
+def _build_kubeadm() -> str:
+    """Returns the objects for `kubeadm join`, or their removal."""
+    text = render(
+        "manifests/kubeadm.yaml.j2",
+        name=host.data.cluster_name,
+        version=KUBERNETES_VERSION,
+        endpoint=format_host(host.data.api_address, API_PORT),
+        authority=base64.b64encode(authority().content.encode()).decode(),
+        dns_address=host.data.dns_address,
+        **{name: get_setting(name) for name in ("cgroup_driver", "cluster_domain", "pod_cidr", "service_cidr", "swap")},
+    )
+    return text if read_setting("kubeadm_join") else build_removal(text)
 
 
 def build_monitoring(image: str) -> str:

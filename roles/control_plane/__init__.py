@@ -36,6 +36,7 @@ from k8sfromscratch.roles.pki import REMOTE, authority, kubeconfig, signing_auth
         "controller_manager_flags",
         "external_etcd",
         "history_minutes",
+        "kubeadm_join",
         "metrics_address",
         "monitoring",
         "node_monitor_grace_period_s",

@@ -12,6 +12,7 @@ from k8sfromscratch.roles import external_etcd
 from k8sfromscratch.roles.lib.cluster import get_setting, is_monitored, masters, node_of
 from k8sfromscratch.roles.lib.commands import File
 from k8sfromscratch.roles.lib.files import render
+from k8sfromscratch.roles.lib.settings import read_setting
 from k8sfromscratch.roles.pki import (
     REMOTE,
     certificate,
@@ -71,6 +72,7 @@ def apiserver_argv() -> list[str]:
         tls_private_key_file=f"{REMOTE}/apiserver.key",
         client_ca_file=f"{REMOTE}/trusted-ca.crt",
         authorization_mode=["Node", "RBAC"],
+        enable_bootstrap_token_auth=read_setting("kubeadm_join"),
         enable_admission_plugins=["NodeRestriction"],
         kubelet_certificate_authority=f"{REMOTE}/trusted-ca.crt",
         kubelet_client_certificate=f"{REMOTE}/apiserver-kubelet-client.crt",
@@ -122,6 +124,7 @@ def _etcd_servers() -> list[str]:
 def controller_manager_argv(config: File) -> list[str]:
     return ControllerManagerFlags(
         kubeconfig=config.path,
+        controllers=["*", *(("bootstrapsigner", "tokencleaner") if read_setting("kubeadm_join") else ())],
         allocate_node_cidrs=True,
         cluster_cidr=host.data.pod_cidr.split(","),
         service_cluster_ip_range=host.data.service_cidr.split(","),

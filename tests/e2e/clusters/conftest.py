@@ -99,9 +99,10 @@ class Machines:
 
     def ssh(self, machine: str, command: str, **options: Any) -> str:
         """Runs a shell command as root, and returns its output."""
-        return run(
-            Access(self.addresses[machine], self.key, self.known_hosts, self.user).argv(command), **options
-        ).stdout
+        return run(self.access(machine).argv(command), **options).stdout
+
+    def access(self, machine: str) -> Access:
+        return Access(self.addresses[machine], self.key, self.known_hosts, self.user)
 
 
 class Cluster:

@@ -94,7 +94,7 @@ def _describe_events(events: list[Object]) -> Iterator[tuple[int, list[str]]]:
 
 def _flatten(obj: Object) -> dict[str, Any]:
     """Returns the fields of the first two levels by their paths. Omits empty ones."""
-    fields = {}
+    fields: dict[str, Any] = {}
     for part, value in obj.items():
         fields |= {f"{part}.{key}": child for key, child in value.items()} if isinstance(value, dict) else {part: value}
     fields |= {name: "deletionTimestamp" in name for name in _VOLATILE if name in fields}

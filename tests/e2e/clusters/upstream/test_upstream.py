@@ -1,0 +1,136 @@
+"""A worker joins with kubeadm and runs upstream's kubelet and kube-proxy, with the commands of the guide.
+
+KFS_UPSTREAM_PROGRAMS names the folder of the programs. Without it, the tests install them with micromamba.
+"""
+
+import os
+import shlex
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+import yaml
+
+from k8sfromscratch.provisioning import kubectl
+from tests.e2e.clusters.conftest import Cluster, Clusters, Machines, run
+from tests.e2e.clusters.guides import Guide
+from tests.e2e.clusters.waiting import wait_until
+
+PACKAGES = ("kubernetes-server=1.34.3", "kubernetes-node=1.34.3")
+PREPARE_CONTAINER = """
+ln -sf /dev/null /dev/kmsg
+for each in kernel/panic=10 kernel/panic_on_oops=1 vm/overcommit_memory=1; do
+    file=$(mktemp -p /run) && echo ${each#*=} >$file && mount --bind $file /proc/sys/${each%=*}
+done
+"""
+"""Upstream's kubelet needs the kernel's log and these values, which a container cannot change."""
+INSTALL_KUBELET = """
+cat >/etc/systemd/system/kubelet.service <<'END'
+[Service]
+EnvironmentFile=-/var/lib/kubelet/kubeadm-flags.env
+ExecStart=/usr/local/bin/kubelet --bootstrap-kubeconfig=/etc/kubernetes/bootstrap-kubelet.conf \\
+    --kubeconfig=/etc/kubernetes/kubelet.conf --config=/var/lib/kubelet/config.yaml $KUBELET_KUBEADM_ARGS \\
+    --eviction-hard=memory.available<100Mi --image-gc-high-threshold=100
+Restart=always
+END
+printf '#!/bin/sh\\nexec /usr/local/bin/kubeadm "$@" --ignore-preflight-errors=SystemVerification\\n' >/usr/local/sbin/kubeadm
+chmod +x /usr/local/sbin/kubeadm
+sysctl -w net.ipv4.ip_forward=1 net.bridge.bridge-nf-call-iptables=1
+"""
+"""What upstream's packages and its guide to the installation do. kubeadm cannot read the configuration of this kernel."""
+
+
+@dataclass
+class Lab:
+    cluster: Cluster
+    machines: Machines
+    programs: Path
+
+    def follow(self, word: str, **variables: str) -> None:
+        machines, folder = self.machines, self.cluster.file.parent / "bin"
+        folder.mkdir(exist_ok=True)
+        options = shlex.join(("-i", str(machines.key), f"-oUserKnownHostsFile={machines.known_hosts}"))
+        (folder / "ssh").write_text(f'#!/bin/sh\nexec /usr/bin/ssh {options} "$@"\n')
+        (folder / "ssh").chmod(0o755)
+        Guide("upstream.md").follow(
+            self.cluster,
+            word,
+            PATH=os.pathsep.join((str(folder), str(kubectl.ensure().parent), os.environ["PATH"])),
+            KUBECONFIG=str(self.cluster.kubeconfig),
+            PROGRAMS=str(self.programs),
+            MASTER=f"root@{machines.addresses['master-1']}",
+            WORKER=f"root@{machines.addresses['worker-1']}",
+            **variables,
+        )
+
+    def check_workloads(self, namespace: str) -> None:
+        """A pod on the worker writes to a volume. A pod on each node reads the file through a Service and the DNS."""
+        cluster = self.cluster
+        cluster.kubectl("create", "namespace", namespace)
+        cluster.kubectl("apply", "-n", namespace, "--filename=-", stdin=yaml.safe_dump_all(build_workloads(namespace)))
+        cluster.kubectl("wait", "-n", namespace, "--for=condition=Complete", "jobs", "--all", "--timeout=600s")
+        for node in self.machines.addresses:
+            assert cluster.kubectl("logs", "-n", namespace, f"job/{node}").splitlines()[-1] == namespace
+
+
+def build_workloads(text: str) -> list[dict[str, object]]:
+    def build_pod(node: str, script: str, **container: object) -> dict[str, object]:
+        base = {"name": "c", "image": "busybox", "imagePullPolicy": "Never", "command": ["sh", "-c", script]}
+        placement = {"nodeSelector": {"kubernetes.io/hostname": node}, "tolerations": [{"operator": "Exists"}]}
+        return {"containers": [base | container], "restartPolicy": "Never", **placement}
+
+    def build(version: str, kind: str, name: str, spec: dict[str, object]) -> dict[str, object]:
+        return {"apiVersion": version, "kind": kind, "metadata": {"name": name, "labels": {"app": name}}, "spec": spec}
+
+    mounts = [{"name": "data", "mountPath": "/data"}]
+    server = build_pod("worker-1", f"echo {text} >/data/index.html && httpd -f -h /data", volumeMounts=mounts)
+    claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Mi"}}}
+    fetch = "until wget -q -T 5 -O - http://web; do sleep 2; done"
+    return [
+        build("v1", "PersistentVolumeClaim", "data", claim),
+        build(
+            "v1", "Pod", "web", server | {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]}
+        ),
+        build("v1", "Service", "web", {"selector": {"app": "web"}, "ports": [{"port": 80}]}),
+        *(
+            build("batch/v1", "Job", node, {"template": {"spec": build_pod(node, fetch)}})
+            for node in ("master-1", "worker-1")
+        ),
+    ]
+
+
+@pytest.fixture(scope="module")
+def lab(clusters: Clusters, needs: Callable[..., None], tmp_path_factory: pytest.TempPathFactory) -> Lab:
+    if not (programs := os.environ.get("KFS_UPSTREAM_PROGRAMS")):
+        needs("micromamba")
+        prefix = tmp_path_factory.mktemp("upstream") / "environment"
+        run(["micromamba", "create", "--yes", f"--prefix={prefix}", "--channel=conda-forge", *PACKAGES])
+        programs = str(prefix / "bin")
+    machines = clusters.boot(workers=1)
+    for machine in machines.addresses:
+        machines.ssh(machine, "sh -e", stdin=PREPARE_CONTAINER)
+    addons = {"ingress": False, "gateway_api": False, "service_sla": False, "metrics": False}
+    return Lab(clusters.own(machines, workers=[], kubeadm_join=True, addons=addons), machines, Path(programs))
+
+
+def test_a_worker_joins_with_kubeadm(lab: Lab) -> None:
+    cluster = lab.cluster
+    cluster.apply()
+    assert cluster.kubectl("get", "componentstatuses", "--no-headers").split().count("Healthy") == 3
+    worker = shlex.join(lab.machines.access("worker-1").argv("tar -x -C /usr/local/bin"))
+    run(["sh", "-c", f"tar -c kubeadm kubelet kube-proxy | {worker}"], cwd=lab.programs)
+    lab.machines.ssh("worker-1", "sh -e", stdin=INSTALL_KUBELET)
+    for word in ("images export", "token create", "start flanneld"):
+        lab.follow(word)
+
+    def find_requests() -> list[str]:
+        selector = "--field-selector=spec.signerName=kubernetes.io/kubelet-serving"
+        return [request["metadata"]["name"] for request in cluster.get("csr", selector)["items"]]
+
+    wait_until(find_requests)
+    for request in find_requests():
+        lab.follow("certificate approve", REQUEST=request)
+    lab.check_workloads("joined")
+    assert cluster.get("node", "worker-1")["status"]["nodeInfo"]["kubeletVersion"].startswith("v1.34.3")
+    assert cluster.apply()["changes"] == []
