@@ -16,7 +16,7 @@ from prometheus_client import CollectorRegistry
 from k8sfromscratch.api.objects import Object, is_deleting, spec_of
 from k8sfromscratch.api.times import format_micro_time
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.component_base.http.messages import Handler, Request, Response
+from k8sfromscratch.component_base.http.messages import Handler, Request, Response, Upgrade
 from k8sfromscratch.component_base.telemetry.health import health_handler
 
 REMOVAL_TAINT = "ToBeDeletedByClusterAutoscaler"
@@ -50,7 +50,7 @@ class ProxyHealth:
         checks = {"rules": lambda: None if self.is_up_to_date else "the last update of the rules failed"}
         common = health_handler(registry, checks)
 
-        async def handle(request: Request) -> Response:
+        async def handle(request: Request) -> Response | Upgrade:
             if request.path == "/proxyMode":
                 return Response(200, mode.encode(), "text/plain; charset=utf-8", dict(_HEADERS))
             return await common(request)

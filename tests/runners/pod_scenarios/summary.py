@@ -96,4 +96,5 @@ def list_differences(upstream: list[str], ours: list[str], rules: list[Object], 
                     sides[side] = [re.sub(pattern, rule["replacement"], line) for line in lines]
                 else:
                     sides[side] = [line for line in lines if not re.search(pattern, line)]
-    return [line for line in difflib.unified_diff(*sides.values(), n=0) if line[:2] not in ("--", "++", "@@")]
+    first, second = sides.values()
+    return [line for line in difflib.unified_diff(first, second, n=0) if line[:2] not in ("--", "++", "@@")]

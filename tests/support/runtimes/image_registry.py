@@ -4,6 +4,7 @@ import tarfile
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
+from typing import IO, cast
 
 from aiohttp import web
 
@@ -15,7 +16,7 @@ async def serve_image(archive: Path, password: str = "") -> AsyncIterator[str]:
     """Serves the image of an OCI archive under every name. Yields the address. `password` is `NAME:PASSWORD` in base64."""
     with tarfile.open(archive) as tar:
         blobs = {
-            "sha256:" + name.rsplit("/", 1)[1]: tar.extractfile(name).read()
+            "sha256:" + name.rsplit("/", 1)[1]: cast("IO[bytes]", tar.extractfile(name)).read()
             for name in tar.getnames()
             if name.startswith("blobs/sha256/")
         }

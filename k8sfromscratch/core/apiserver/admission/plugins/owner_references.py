@@ -56,7 +56,7 @@ class OwnerReferencesPermissionEnforcement(Plugin):
                 self._check_blocking(request, reference, view)
 
     def _check_blocking(self, request: AdmissionRequest, reference: Object, view: View) -> None:
-        """A user who may set all finalizers can also name a kind that the apiserver does not serve yet."""
+        """With the permission to set all finalizers, a user can name a kind that is not served yet."""
         any_owner = Attributes(request.user, "update", "", "*", "*", "*", "finalizers", "*")
         if self._allows(any_owner, view):
             return
