@@ -248,7 +248,7 @@ def _build_copy(resource: Resource, workload: Object, source: Source, original: 
         "namespace": objects.namespace(workload),
         "labels": {COPY_FOR: objects.uid(workload)},
         "annotations": {COPY_OF: source.name, LATEST: "true"},
-        "ownerReferences": [objects.controller_reference(resource, workload)],
+        "ownerReferences": [{**objects.controller_reference(resource, workload), "blockOwnerDeletion": False}],
     }
     return {"apiVersion": "v1", "kind": source.kind, "metadata": metadata, "immutable": True, **read_values(original)}
 
