@@ -21,7 +21,6 @@ from pyinfra.context import host, inventory, state
 
 from k8sfromscratch import KUBERNETES_VERSION
 from k8sfromscratch.components.dns.config import build_corefile
-from k8sfromscratch.core.network.families import format_host
 from k8sfromscratch.roles.addons.apply import KUBECONFIG, REMOVED, build_node_patch, is_removed, read_manifests
 from k8sfromscratch.roles.addons.gateway_api import build_definitions
 from k8sfromscratch.roles.lib.artifacts import get_artifacts
@@ -128,11 +127,12 @@ def build_removal(text: str) -> str:
 
 def _build_kubeadm() -> str:
     """Returns the objects for `kubeadm join`, or their removal."""
+    address = host.data.api_address
     text = render(
         "manifests/kubeadm.yaml.j2",
         name=host.data.cluster_name,
         version=KUBERNETES_VERSION,
-        endpoint=format_host(host.data.api_address, API_PORT),
+        endpoint=f"[{address}]:{API_PORT}" if ":" in address else f"{address}:{API_PORT}",
         authority=base64.b64encode(authority().content.encode()).decode(),
         dns_address=host.data.dns_address,
         **{name: get_setting(name) for name in ("cgroup_driver", "cluster_domain", "pod_cidr", "service_cidr", "swap")},
