@@ -11,12 +11,12 @@ import tempfile
 from pathlib import Path
 
 import orjson
-from record_objects import Recorder
 
 from tests.support.recorded import generated
 from tests.support.recorded.generated import path_of
 from tests.support.recorded.mutations import ACCEPTED, VERDICTS, digest, list_mutations, read_verdict
 from tests.support.recorded.upstream import run_upstream
+from tools.record_objects import Recorder
 
 
 def main(messages_file: str = "") -> None:

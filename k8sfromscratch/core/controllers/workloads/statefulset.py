@@ -77,7 +77,7 @@ def plan(
         steps = (
             *claimed.steps,
             *history.steps,
-            *_repair_pods(stateful_set, pods, claims),
+            *_repair_pods(stateful_set, pods, claims, now),
             *_next_steps(stateful_set, pods, claims, history, current, now),
         )
         in_use = {*map(_revision_name, pods.values()), objects.name(current)}
@@ -103,13 +103,21 @@ def _list_ordinals(stateful_set: Object) -> range:
     return range(start, start + spec_of(stateful_set).get("replicas", 1))
 
 
-def _repair_pods(stateful_set: Object, pods: Mapping[int, Object], claims: Mapping[str, Object]) -> list[Step]:
-    """Restores the labels of the wanted pods, and the owners of their claims."""
-    wanted, has_claims = _list_ordinals(stateful_set), bool(spec_of(stateful_set).get("volumeClaimTemplates"))
+def _repair_pods(
+    stateful_set: Object, pods: Mapping[int, Object], claims: Mapping[str, Object], now: datetime
+) -> list[Step]:
+    """Restores the labels of the wanted pods, and the owners of their claims. An ordered set restores the labels only
+    of the pods before the first unavailable one.
+    """
+    spec = spec_of(stateful_set)
+    wanted, has_claims = _list_ordinals(stateful_set), bool(spec.get("volumeClaimTemplates"))
+    end = wanted.stop if spec.get("podManagementPolicy") == "Parallel" else wanted.start
+    while end in pods and objects.is_pod_available(pods[end], spec.get("minReadySeconds", 0), now):
+        end += 1
     steps: list[Step] = []
     for index, pod in pods.items():
         if index in wanted:
-            steps += restore_labels(stateful_set, index, pod) if objects.is_pod_active(pod) else []
+            steps += restore_labels(stateful_set, index, pod) if index < end and objects.is_pod_active(pod) else []
             steps += assign_claims(stateful_set, index, pod, claims, is_surplus=False) if has_claims else []
     return steps
 

@@ -6,7 +6,7 @@ from k8sfromscratch.api.objects import Object
 from tests.support.oracle.generated.case import Action, Case
 from tests.support.oracle.generated.workloads import BOUND, STEPS, choose_fields, disturb_pod
 from tests.support.oracle.objects import HOST, ZONE, container
-from tests.support.oracle.placement import near, skew, term
+from tests.support.oracle.placement import GPU, gpus, near, skew, term
 
 _SELECTOR = {"app": "a"}
 
@@ -175,9 +175,7 @@ def generate_placements(rng: Random) -> Case:
         return skew(rng.choice([HOST, ZONE]), 1, rng.choice("aab"), rng.random() < 0.75, **fields)
 
     nodes = ["n1", "n2", "n3"]
-    actions: list[Action] = [
-        ["nodes", 3, ["za", rng.choice(["za", "zb"]), rng.choice(["zb", "zc", None])], {"cpu": "2"}]
-    ]
+    actions: list[Action] = [["nodes", 3, ["za", rng.choice(["za", "zb"]), rng.choice(["zb", "zc", None])], {GPU: "2"}]]
     actions += [["hold", True]] if rng.random() < 0.5 else []
     for step in range(STEPS + 1):
         pod = choose_fields(
@@ -186,7 +184,7 @@ def generate_placements(rng: Random) -> Case:
             labels=[{"version": "1"}, {"version": "2"}],
             affinity=[None, None, choose_affinity()],
             topologySpreadConstraints=[None, [choose_constraint()], [choose_constraint()]],
-            containers=[None, None, [container(cpu="900m")]],
+            containers=[None, None, gpus(1)],  # not CPUs, whose score for balance has changed after 1.34
             tolerations=[None, None, [{"key": "k", "operator": "Exists"}]],
         )
         choices: list[Action] = [
