@@ -202,10 +202,9 @@ expected:
     updateStrategy: {type: RollingUpdate}
     template: {spec: {dnsPolicy: ClusterFirst, restartPolicy: Always, schedulerName: default-scheduler, securityContext: {}, terminationGracePeriodSeconds: 30}}
 ---
-name: a job gets the labels of its pods
+name: a job gets its labels later, with the generated ones of its pods
 given: {apiVersion: batch/v1, kind: Job, spec: {template: {metadata: {labels: {a: b}}, spec: {restartPolicy: Never}}}}
 expected:
-  metadata: {labels: {a: b}}
   spec:
     backoffLimit: 6
     completionMode: NonIndexed

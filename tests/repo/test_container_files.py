@@ -30,7 +30,10 @@ PLAIN_PATHS = {
 }
 """Modules that never touch a file that a container can change."""
 
-TRUSTED = {"_root(path, _LOG)", "_root(pod_directory, _POD)", "self._root", "self._directory", "pods_root", "host_path"}
+TRUSTED = {
+    *("_root(path, _LOG)", "_root(pod_directory, _POD)", "self._root", "self._directory", "pods_root", "host_path"),
+    *("links", "log_root"),
+}
 """Arguments of `Directory.at`, which follows links: no container can change a name in these paths."""
 
 MODULES = {"glob", "shutil", "tempfile"}

@@ -58,8 +58,9 @@ def remove_lost_links(links: Path, log_root: Path) -> None:
 
     A log itself is missing during its rotation, so only a missing directory counts.
     """
-    with Directory.at(links, make_mode=0o755) as directory:
+    with Directory.at(links, make_mode=0o755) as directory, Directory.at(log_root, make_mode=0o755) as logs:
+        pods = set(logs.entries())
         for name in directory.entries():
             target = Path(directory.link_target(name) or "")
-            if target.is_relative_to(log_root) and not target.parent.exists():
+            if log_root in target.parents and target.relative_to(log_root).parts[0] not in pods:
                 directory.delete(name)
