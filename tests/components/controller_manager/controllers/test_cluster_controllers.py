@@ -124,6 +124,23 @@ def test_endpoints_of_users_are_mirrored_into_slices(play):
     play(story)
 
 
+@pytest.mark.parametrize("name", [{}, {"name": "http"}])
+def test_two_backends_at_one_address_are_mirrored(play, name):
+    """A slice cannot contain two ports with the same name."""
+
+    async def story(cluster):
+        await cluster.apply(SERVICES, "db", {"ports": [{**name, "port": 80}]})
+        subsets = [{"addresses": [{"ip": "192.0.2.1"}], "ports": [{**name, "port": port}]} for port in (8080, 8081)]
+        await cluster.apply(ENDPOINTS, "db", subsets=subsets)
+        await cluster.until(lambda: has_both(cluster))
+
+    async def has_both(cluster):
+        slices = await cluster.every(ENDPOINT_SLICES, labels="kubernetes.io/service-name=db")
+        return sorted(port["port"] for one in slices for port in one["ports"]) == [8080, 8081]
+
+    play(story)
+
+
 # Nodes.
 
 
