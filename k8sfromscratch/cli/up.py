@@ -238,7 +238,7 @@ def _register(named: "ProcessCluster", arguments: argparse.Namespace, nodes: int
     try:
         contexts.refresh_contexts(named)
         if arguments.merge:
-            line = f"The current context of {contexts.merge_context(named)} is {named.context}."
+            line = contexts.describe_merge(named, contexts.merge_context(named))
     except (LabError, OSError) as error:
         print(f"kfs: the cluster runs, but your kubeconfig is unchanged: {error}", file=sys.stderr)
     return [line, *([f"To end it: kfs cluster stop --name {named.name}"] if arguments.detach else [])]

@@ -20,11 +20,22 @@ LISTS = ("clusters", "users", "contexts")
 
 
 def list_user_files(cluster: AnyCluster) -> list[Path]:
-    """Returns the files in $KUBECONFIG without the cluster's own, or ~/.kube/config."""
-    named = [Path(name).resolve() for name in os.environ.get("KUBECONFIG", "").split(os.pathsep) if name]
-    return [file for file in named if file != cluster.kubeconfig.resolve()] or [
+    """Returns the files in $KUBECONFIG without the administrator's kubeconfig of any cluster, or ~/.kube/config.
+
+    Commands for that cluster use the current context of its file, so they would reach another cluster after a merge.
+    """
+    own = cluster.kubeconfig.resolve()
+
+    def is_of_a_cluster(file: Path) -> bool:
+        return file == own or (file.name == own.name and file.with_name("pki").is_dir())
+
+    return [file for file in _list_named_files() if not is_of_a_cluster(file)] or [
         (Path.home() / ".kube/config").resolve()
     ]
+
+
+def _list_named_files() -> list[Path]:
+    return [Path(name).resolve() for name in os.environ.get("KUBECONFIG", "").split(os.pathsep) if name]
 
 
 def list_merged_files(cluster: AnyCluster) -> list[Path]:
@@ -42,6 +53,14 @@ def merge_context(cluster: AnyCluster) -> Path:
     file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     write_private(file, yaml.safe_dump(config))
     return file
+
+
+def describe_merge(cluster: AnyCluster, file: Path) -> str:
+    """Returns the result of `merge_context` for the user, with a remedy if kubectl still reads another file first."""
+    text = f"The current context of {file} is {cluster.context}."
+    if _list_named_files()[:1] in ([], [file], [cluster.kubeconfig.resolve()]):
+        return text
+    return f"{text} KUBECONFIG still selects another cluster. Run: export KUBECONFIG={file}"
 
 
 def refresh_contexts(cluster: AnyCluster) -> None:

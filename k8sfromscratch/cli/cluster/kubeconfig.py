@@ -25,8 +25,8 @@ def run(arguments: argparse.Namespace) -> int:
     file = cluster.require_kubeconfig()
     contexts.refresh_contexts(cluster)
     if arguments.merge:
-        merged, context = contexts.merge_context(cluster), cluster.context
-        result, text = {"kubeconfig": str(merged), "context": context}, f"The current context of {merged} is {context}."
+        merged = contexts.merge_context(cluster)
+        result, text = {"kubeconfig": str(merged), "context": cluster.context}, contexts.describe_merge(cluster, merged)
     elif arguments.path:
         result, text = {"kubeconfig": str(file)}, str(file)
     else:

@@ -121,7 +121,9 @@ class ProcessCluster:
         if self.is_running():
             return
         words = ["up", f"--name={self.name}", "--detach", *self.read_record().get("flags", ())]
-        done = subprocess.run([sys.executable, "-m", "k8sfromscratch.cli", *words], capture_output=True, text=True)
+        # Without -P, Python would import a file of the user's project, such as secrets.py, instead of its own module.
+        command = [sys.executable, "-P", "-m", "k8sfromscratch.cli", *words]
+        done = subprocess.run(command, capture_output=True, text=True)
         if done.returncode != 0:
             raise LabError(done.stderr.strip().removeprefix("kfs: "))
 

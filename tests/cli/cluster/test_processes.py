@@ -59,6 +59,7 @@ def test_a_cluster_runs_in_the_background_until_it_is_destroyed(user: User) -> N
     user.kfs("stop", "--name=shop")
     assert read_states(user) == {"shop": ("stopped", 2)}
     assert "--runtime=simulated" in user.run("up", "--name=shop", "--runtime=native", status=2).stderr
+    (user.home / "uvloop.py").write_text("raise SystemExit('a module of the working directory was imported')")
     with socket.socket() as taken:
         with suppress(OSError):  # another test has taken it
             taken.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -70,6 +71,18 @@ def test_a_cluster_runs_in_the_background_until_it_is_destroyed(user: User) -> N
     user.kfs("destroy", "--name=shop", "--yes")
     assert list(user.clusters.iterdir()) == []
     assert yaml.safe_load(merged.read_text())["contexts"] == OTHER["contexts"]
+
+
+def test_a_merge_does_not_change_the_exported_kubeconfig_of_another_cluster(user: User) -> None:
+    pretend_applied(user)
+    exported = user.clusters / "first" / "admin.kubeconfig"
+    exported.with_name("pki").mkdir(parents=True)
+    exported.write_text(yaml.safe_dump(OTHER))
+    user.environment["KUBECONFIG"] = str(exported)
+    merged = (user.home / ".kube/config").resolve()
+    assert f"export KUBECONFIG={merged}" in user.kfs("kubeconfig", "--merge").stdout
+    assert yaml.safe_load(exported.read_text()) == OTHER
+    assert yaml.safe_load(merged.read_text())["current-context"] == "kfs-mine"
 
 
 def test_a_failed_start_in_the_background_is_reported_and_leaves_nothing(user: User) -> None:
