@@ -12,7 +12,7 @@ from k8sfromscratch.api.times import format_time
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.store.catalog import Catalog
 from k8sfromscratch.components.apiserver.store.objects import Store, Write
-from k8sfromscratch.components.apiserver.verbs.strategies import COUNTS_GENERATION
+from k8sfromscratch.components.apiserver.verbs.generation import COUNTS_GENERATION
 from k8sfromscratch.core.patch import managed_fields
 from k8sfromscratch.core.patch.managed_fields import Manager
 

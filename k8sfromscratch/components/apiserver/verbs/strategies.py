@@ -16,45 +16,9 @@ from k8sfromscratch.api.pods.label_keys import apply_label_keys
 from k8sfromscratch.api.pods.resources import compute_qos_class
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.schema.decode import find_schema
+from k8sfromscratch.components.apiserver.verbs.generation import COUNTS_GENERATION, count_generation
 from k8sfromscratch.core.apiserver.services.needs import keep_allocated
 from k8sfromscratch.core.patch.values import copy_object
-
-COUNTS_GENERATION = frozenset(
-    {
-        "pods",
-        "podtemplates",
-        "replicationcontrollers",
-        "deployments.apps",
-        "replicasets.apps",
-        "statefulsets.apps",
-        "daemonsets.apps",
-        "jobs.batch",
-        "cronjobs.batch",
-        "horizontalpodautoscalers.autoscaling",
-        "ingresses.networking.k8s.io",
-        "ingressclasses.networking.k8s.io",
-        "networkpolicies.networking.k8s.io",
-        "poddisruptionbudgets.policy",
-        "priorityclasses.scheduling.k8s.io",
-        "customresourcedefinitions.apiextensions.k8s.io",
-        "validatingwebhookconfigurations.admissionregistration.k8s.io",
-        "mutatingwebhookconfigurations.admissionregistration.k8s.io",
-        "mutatingadmissionpolicies.admissionregistration.k8s.io",
-        "mutatingadmissionpolicybindings.admissionregistration.k8s.io",
-        "validatingadmissionpolicies.admissionregistration.k8s.io",
-        "validatingadmissionpolicybindings.admissionregistration.k8s.io",
-        "flowschemas.flowcontrol.apiserver.k8s.io",
-        "prioritylevelconfigurations.flowcontrol.apiserver.k8s.io",
-        "endpointslices.discovery.k8s.io",
-        "deviceclasses.resource.k8s.io",
-        "resourceslices.resource.k8s.io",
-        "devicetaintrules.resource.k8s.io",
-    }
-)
-"""Kinds whose metadata.generation counts the changes of the desired state."""
-
-_COUNTED_METADATA = {"deployments.apps": "annotations", "endpointslices.discovery.k8s.io": "labels"}
-"""Metadata whose change also raises the generation, unless the request is for a subresource."""
 
 _INITIAL_STATUS: dict[str, Object] = {
     "namespaces": {"phase": "Active"},
@@ -142,13 +106,7 @@ def prepare_for_update(resource: Resource, obj: Object, old: Object, subresource
         _DATED[name](obj, old, now)
     if subresource in ("status", "approval") and name in _ON_STATUS:
         _ON_STATUS[name](obj, old, now)
-    if name in COUNTS_GENERATION or resource.custom:
-        generation = old["metadata"].get("generation", 1)
-        status_field = () if "status" in resource.subresources else ("status",)
-        is_changed = _select_desired_state(obj, *status_field) != _select_desired_state(old, *status_field)
-        if not subresource and (field := _COUNTED_METADATA.get(name)):
-            is_changed |= (obj["metadata"].get(field) or {}) != (old["metadata"].get(field) or {})
-        obj["metadata"]["generation"] = generation + is_changed
+    count_generation(resource, obj, old, subresource)
 
 
 def keep_system_metadata(obj: Object, old: Object) -> None:
@@ -179,15 +137,6 @@ def _update_status_only(obj: Object, old: Object) -> None:
     obj.pop("status", None)
     if status is not None:
         obj["status"] = status
-
-
-def _select_desired_state(obj: Object, *also: str) -> Object:
-    """Returns the desired state. `also` contains `status` if the kind has no subresource for it."""
-    return {
-        key: value
-        for key, value in obj.items()
-        if key not in ("metadata", "status", "apiVersion", "kind") or key in also
-    }
 
 
 def _copy_field(obj: Object, old: Object, key: str) -> None:

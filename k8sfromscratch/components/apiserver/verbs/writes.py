@@ -28,6 +28,7 @@ from k8sfromscratch.components.apiserver.store.entries import Entry
 from k8sfromscratch.components.apiserver.store.feed import Feed
 from k8sfromscratch.components.apiserver.store.objects import Delete, Outcome, Store, Write
 from k8sfromscratch.components.apiserver.verbs import strategies
+from k8sfromscratch.components.apiserver.verbs.generation import count_generation
 from k8sfromscratch.components.apiserver.verbs.object_decoder import ObjectDecoder
 from k8sfromscratch.components.apiserver.verbs.ownership import Owners, check_applied, check_manager, check_options
 from k8sfromscratch.components.apiserver.verbs.patches import APPLY_PATCH, build_patcher
@@ -309,6 +310,8 @@ class Writes:
             self._set_review_fields(request, call)
             await self._admission.mutate(request)
             obj = _get_admitted_object(request)
+            if not call.info.subresource:  # admission may have changed the spec, or restored it
+                count_generation(served.stored, obj, old, "")
             if owners is None:
                 self._owners.set_for_update(call, obj, old)
             else:
