@@ -296,7 +296,7 @@ def select(arguments: argparse.Namespace, *, as_applied: bool = False) -> Manage
     """
     from k8sfromscratch.cli.cluster import sources
 
-    source = sources.find_by_name(arguments.name) if arguments.name else sources.read(arguments.file)
+    source = sources.read(arguments.file) if arguments.name is None else sources.find_by_name(arguments.name)
     name = sources.read_name(source)
     point_to(name)
     require_provisioner()
