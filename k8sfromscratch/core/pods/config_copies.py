@@ -11,12 +11,13 @@ The references in the template never change, so the template still matches the u
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-from k8sfromscratch.api.objects import Object, annotations_of
+from k8sfromscratch.api.objects import Object, annotations_of, metadata_of, spec_of
 from k8sfromscratch.api.registry import CONFIG_MAPS, DAEMON_SETS, DEPLOYMENTS, SECRETS, STATEFUL_SETS
 from k8sfromscratch.core.pods.references import list_config_references
 
 CONFIG_HISTORY = "k8sfromscratch.io/config-history"
 COPIES = "k8sfromscratch.io/config-copies"
+SEAL = "k8sfromscratch.io/config-seal"
 COPY_FOR = "k8sfromscratch.io/copy-for"
 """Label of a copy: the uid of its workload."""
 COPY_OF = "k8sfromscratch.io/copy-of"
@@ -54,6 +55,19 @@ def read_copies(template: Mapping[str, Any]) -> dict[Source, str]:
 
 def format_copies(copies: Mapping[Source, str]) -> str:
     return ",".join(f"{source.kind}/{source.name}={copy}" for source, copy in sorted(copies.items()))
+
+
+def keep_copies(workload: Object, old: Object) -> None:
+    """Restores the controller's annotations in the template if an update has removed them.
+
+    `kubectl replace` removes them, and so does each `kubectl apply` of a template with an empty `annotations:`. An
+    unchanged manifest would then roll out the values that a rollback has just replaced.
+    """
+    template, before = spec_of(workload).get("template"), annotations_of(spec_of(old).get("template") or {})
+    if template and has_history(workload) and COPIES in before and COPIES not in annotations_of(template):
+        annotations = annotations_of(template) | {key: before[key] for key in (COPIES, SEAL) if key in before}
+        metadata = {**metadata_of(template), "annotations": annotations}
+        workload["spec"] = {**workload["spec"], "template": {**template, "metadata": metadata}}
 
 
 def use_copies(pod: Object) -> None:

@@ -35,6 +35,7 @@ from k8sfromscratch.core.pods.config_copies import (
     COPIES,
     COPY_FOR,
     COPY_OF,
+    SEAL,
     Source,
     format_copies,
     has_history,
@@ -42,7 +43,6 @@ from k8sfromscratch.core.pods.config_copies import (
 )
 from k8sfromscratch.core.pods.references import list_config_references
 
-SEAL = "k8sfromscratch.io/config-seal"
 LATEST = "k8sfromscratch.io/latest-copy"
 
 SETTLE_S = 2.0

@@ -120,6 +120,19 @@ def test_a_change_is_rolled_out_and_undone_and_copies_end_with_their_revisions(p
     play(story)
 
 
+def test_an_update_that_omits_the_annotations_of_the_template_keeps_a_rollback(play):
+    async def story(cluster):
+        await start(cluster)
+        await change(cluster, CONFIG_MAPS, {"data": {"color": "green"}})
+        await undo(cluster)
+        generation = (await cluster.get(DEPLOYMENTS, "web"))["metadata"]["generation"]
+        await change(cluster, DEPLOYMENTS, {"spec": {"template": {"metadata": {"annotations": None}}}})
+        assert await read_values(cluster) == {"red"}
+        assert (await cluster.get(DEPLOYMENTS, "web"))["metadata"]["generation"] == generation
+
+    play(story)
+
+
 def test_all_references_lead_to_copies_and_nothing_else_contains_a_secret(play):
     async def story(cluster):
         key = {"name": "web", "key": "color"}

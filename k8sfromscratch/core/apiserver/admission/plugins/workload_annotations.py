@@ -27,6 +27,7 @@ from k8sfromscratch.core.pods.config_copies import (
     COPY_OF,
     WORKLOADS,
     has_history,
+    keep_copies,
 )
 from k8sfromscratch.core.pods.needs import NEEDS, InvalidNeeds, add_gate, has_needs, parse_needs
 from k8sfromscratch.core.pods.references import list_config_references
@@ -107,12 +108,16 @@ class StartOrder(Plugin):
 
 
 class ConfigHistory(Plugin):
-    """Checks the annotation of the configuration history, and the rights of users that write copies."""
+    """Checks the annotation of the configuration history and the rights to its copies, and keeps these in an update."""
 
     name = "ConfigHistory"
 
     def __init__(self, authorize: Authorize) -> None:
         self._authorize = authorize
+
+    def mutate(self, request: AdmissionRequest, view: View) -> None:
+        if request.obj is not None and request.old is not None and request.resource in WORKLOADS:
+            keep_copies(request.obj, request.old)
 
     def validate(self, request: AdmissionRequest, view: View) -> None:
         obj, resource = request.obj, request.resource
