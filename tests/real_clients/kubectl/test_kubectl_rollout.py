@@ -97,7 +97,8 @@ def test_a_paused_deployment_is_updated_after_resume(live: Kubectl) -> None:
         "can't", "cannot"
     )
     assert "cannot rollback a paused deployment" in live.fails("rollout", "undo", "deployment/web")
-    live("wait", "deployment/web", "--for=jsonpath={.status.observedGeneration}=5", "--timeout=30s")
+    generation = live("get", "deployment/web", "--output=jsonpath={.metadata.generation}")
+    live("wait", "deployment/web", f"--for=jsonpath={{.status.observedGeneration}}={generation}", "--timeout=30s")
     assert images(live) == {"nginx:2"}
     live("rollout", "resume", "deployment/web")
     live("rollout", "status", "deployment/web", "--timeout=30s")
