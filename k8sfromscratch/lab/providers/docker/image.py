@@ -60,8 +60,15 @@ def ensure(client: DockerClient, debian: str, runtime: str) -> None:
 def read_sources(client: DockerClient) -> str:
     """Returns the files of apt in Debian's official image, which Docker pulls. Raises CommandFailed."""
     with daemon.explained(f"find Debian's mirror in the image {OFFICIAL}, and {mirror.VARIABLE} is not set"):
-        command = ["sh", "-c", mirror.PRINT_SOURCES]
-        return str(client.containers.run(OFFICIAL, command, remove=True, network_mode="none").decode())
+        output = client.containers.run(
+            OFFICIAL,
+            [mirror.PRINT_SOURCES],
+            entrypoint=["/bin/sh", "-c"],
+            remove=True,
+            network_mode="none",
+            log_config={"type": "json-file"},  # with other drivers, the library returns no output
+        )
+        return str(output.decode())
 
 
 def _build(client: DockerClient, debian: str, runtime: str) -> None:
