@@ -8,7 +8,6 @@ import copy
 import json
 import os
 import re
-import shutil
 import subprocess
 import sys
 import tarfile
@@ -20,11 +19,10 @@ from pathlib import Path
 import yaml
 
 from k8sfromscratch.core.lifecycle.backups import STEPS
-from k8sfromscratch.provisioning.paths import CACHE_DIR
-from tests.conftest import skip_or_fail
 from tests.e2e.clusters.conftest import Cluster, Clusters, Machines, run
 from tests.e2e.clusters.guides import Guide
 from tests.e2e.lab.workloads import IMAGE
+from tests.support.programs import conda
 from tests.support.programs.ports import free_port
 
 PASSWORD, S3_SECRET = "p4ss/of the+database", "the-secret-of-the-bucket"
@@ -101,11 +99,7 @@ def on_another_computer(cluster: Cluster, state: Path) -> Cluster:
 @contextmanager
 def serve_bucket(address: str, folder: Path) -> Iterator[str]:
     """Runs MinIO with the bucket `backups`, and yields its URL. Debian has no server for S3, but conda-forge has."""
-    program = CACHE_DIR / "minio/bin/minio"
-    if not program.exists():
-        if shutil.which("micromamba") is None:
-            skip_or_fail("the program 'micromamba'")
-        run(["micromamba", "create", "-qy", f"--prefix={program.parents[1]}", "--channel=conda-forge", "minio-server"])
+    program = conda.install("minio", "minio-server") / "minio"
     (folder / "backups").mkdir(parents=True)
     variables = {"MINIO_ROOT_USER": "cluster", "MINIO_ROOT_PASSWORD": S3_SECRET, "MINIO_BROWSER": "off"}
     endpoint = f"{address}:{free_port()}"

@@ -7,7 +7,6 @@ cache. etcd must be in PATH.
 import asyncio
 import json
 import os
-import shutil
 import subprocess
 import tempfile
 from collections import defaultdict
@@ -28,6 +27,7 @@ from tests.support.oracle.play import AUTOSCALER_PERIOD_S, EVICTION_RATE, Player
 from tests.support.oracle.results import Result
 from tests.support.oracle.trial import Scenario
 from tests.support.oracle.world import Space, World
+from tests.support.programs import conda
 from tests.support.recorded.upstream import run_upstream
 
 VERSION = "1.34.3"
@@ -44,15 +44,7 @@ def find_programs() -> Path:
     """Returns the folder with kube-apiserver, kube-controller-manager and kube-scheduler. Installs them if needed."""
     if given := os.environ.get("KFS_UPSTREAM_BIN"):
         return Path(given)
-    prefix = CACHE_DIR / f"kubernetes-server-{VERSION}"
-    if not (prefix / "bin" / "kube-scheduler").exists():
-        if shutil.which("micromamba") is None:
-            raise SystemExit(f"install micromamba, or set KFS_UPSTREAM_BIN to a folder with Kubernetes {VERSION}")
-        package = f"kubernetes-server={VERSION}"
-        subprocess.run(
-            ["micromamba", "create", "-qy", f"--prefix={prefix}", "--channel=conda-forge", package], check=True
-        )
-    return prefix / "bin"
+    return conda.install(f"kubernetes-server-{VERSION}", f"kubernetes-server={VERSION}")
 
 
 def run_theirs(scenarios: Sequence[Scenario], parallel: int, patience: float) -> dict[str, Result]:

@@ -1,11 +1,10 @@
 """A worker joins with kubeadm and runs upstream's kubelet and kube-proxy, with the commands of the guide.
 
-KFS_UPSTREAM_PROGRAMS names the folder of the programs. Without it, the tests install them with micromamba.
+KFS_UPSTREAM_BIN names the folder of the programs. Without it, the tests install them with micromamba.
 """
 
 import os
 import shlex
-from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -16,6 +15,7 @@ from k8sfromscratch.provisioning import kubectl
 from tests.e2e.clusters.conftest import Cluster, Clusters, Machines, run
 from tests.e2e.clusters.guides import Guide
 from tests.e2e.clusters.waiting import wait_until
+from tests.support.programs import conda
 
 PACKAGES = ("kubernetes-server=1.34.3", "kubernetes-node=1.34.3")
 PREPARE_CONTAINER = """
@@ -101,12 +101,8 @@ def build_workloads(text: str) -> list[dict[str, object]]:
 
 
 @pytest.fixture(scope="module")
-def lab(clusters: Clusters, needs: Callable[..., None], tmp_path_factory: pytest.TempPathFactory) -> Lab:
-    if not (programs := os.environ.get("KFS_UPSTREAM_PROGRAMS")):
-        needs("micromamba")
-        prefix = tmp_path_factory.mktemp("upstream") / "environment"
-        run(["micromamba", "create", "--yes", f"--prefix={prefix}", "--channel=conda-forge", *PACKAGES])
-        programs = str(prefix / "bin")
+def lab(clusters: Clusters) -> Lab:
+    programs = os.environ.get("KFS_UPSTREAM_BIN") or conda.install("-".join(PACKAGES).replace("=", "-"), *PACKAGES)
     machines = clusters.boot(workers=1)
     for machine in machines.addresses:
         machines.ssh(machine, "sh -e", stdin=PREPARE_CONTAINER)
