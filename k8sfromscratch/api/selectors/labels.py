@@ -213,3 +213,19 @@ def compare_numbers(value: str | None, operator: str, bounds: Iterable[str]) -> 
 
 def _invalid(text: str, why: str) -> BadRequest:
     return BadRequest(f"unable to parse requirement: {why} (in {text!r})")
+
+
+def format_go_selector(selector: Mapping[str, Any] | None) -> str:
+    """Formats a LabelSelector like Go's `%+v`, which upstream's events contain."""
+    if selector is None:
+        return "nil"
+    labels = "".join(f"{key}: {value}," for key, value in sorted((selector.get("matchLabels") or {}).items()))
+    expressions = "".join(
+        f"LabelSelectorRequirement{{Key:{each['key']},Operator:{each['operator']},"
+        f"Values:[{' '.join(each.get('values') or ())}],}},"
+        for each in selector.get("matchExpressions") or ()
+    )
+    return (
+        f"&LabelSelector{{MatchLabels:map[string]string{{{labels}}},"
+        f"MatchExpressions:[]LabelSelectorRequirement{{{expressions}}},}}"
+    )

@@ -6,11 +6,11 @@ spec.metrics[i]  +  answer of the metrics API  ─►  Proposal: replicas, and s
 
 from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
-from typing import Any
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.quantity import format_milli, parse_milli
 from k8sfromscratch.api.records import record
+from k8sfromscratch.api.selectors.labels import format_go_selector
 from k8sfromscratch.core.controllers.autoscaling import samples, totals
 from k8sfromscratch.core.controllers.autoscaling.pod_usage import (
     AverageGoal,
@@ -179,19 +179,3 @@ def _require(answer: Answer) -> Object:
 
 def _format(value_m: int, resource: str = "") -> str:
     return format_milli(value_m, "BinarySI" if resource == "memory" else "DecimalSI")
-
-
-def format_go_selector(selector: Mapping[str, Any] | None) -> str:
-    """Formats a metric's LabelSelector like Go's `%+v`, which events of autoscalers contain."""
-    if selector is None:
-        return "nil"
-    labels = "".join(f"{key}: {value}," for key, value in sorted((selector.get("matchLabels") or {}).items()))
-    expressions = "".join(
-        f"LabelSelectorRequirement{{Key:{each['key']},Operator:{each['operator']},"
-        f"Values:[{' '.join(each.get('values') or ())}],}},"
-        for each in selector.get("matchExpressions") or ()
-    )
-    return (
-        f"&LabelSelector{{MatchLabels:map[string]string{{{labels}}},"
-        f"MatchExpressions:[]LabelSelectorRequirement{{{expressions}}},}}"
-    )

@@ -20,6 +20,7 @@ from k8sfromscratch.api.conditions import build_pod_condition, condition_of, con
 from k8sfromscratch.api.objects import Object, controller_of, is_deleting, key_of, spec_of, status_of
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import POD_DISRUPTION_BUDGETS, PODS
+from k8sfromscratch.api.selectors.labels import format_go_selector
 from k8sfromscratch.api.times import format_time, parse_time, seconds_until
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.plan import NOTHING, Emit, Plan, Step, Update, earliest
@@ -60,7 +61,7 @@ def plan(budget: Object | None, pods: Sequence[Object], scales: Scales, now: dat
         events.append(Emit(budget, "Normal", "NoPods", "No matching pods found"))
     if needs_scales(budget) and any(controller_of(pod) is None for pod in pods):
         text = (
-            f"Pods selected by this PodDisruptionBudget (selector: {_format_selector(objects.selector(budget))}) were"
+            f"Pods selected by this PodDisruptionBudget (selector: {format_go_selector(objects.selector(budget))}) were"
             " found to be unmanaged. As a result, the status of the PDB cannot be calculated correctly, which may result"
             ' in undefined behavior. To account for these pods please set ".spec.minAvailable" field of the PDB to an'
             " integer value."
@@ -158,20 +159,6 @@ def _find_disrupted_pods(
             text = f"Pod was expected by PDB {key_of(budget)} to be deleted but it wasn't"
             events.append(Emit(pod, "Warning", "NotDeleted", text))
     return kept, recheck_in_s, events
-
-
-def _format_selector(selector: Object) -> str:
-    """Formats a LabelSelector in Go's notation, which upstream's event contains."""
-    labels = "".join(f"{key}: {value}," for key, value in sorted((selector.get("matchLabels") or {}).items()))
-    expressions = "".join(
-        f"LabelSelectorRequirement{{Key:{each['key']},Operator:{each['operator']},"
-        f"Values:[{' '.join(each.get('values') or ())}],}},"
-        for each in selector.get("matchExpressions") or ()
-    )
-    return (
-        f"&LabelSelector{{MatchLabels:map[string]string{{{labels}}},"
-        f"MatchExpressions:[]LabelSelectorRequirement{{{expressions}}},}}"
-    )
 
 
 def _condition(status: Object, value: str, reason: str, message: str, now: datetime) -> Object:

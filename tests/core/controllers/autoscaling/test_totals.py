@@ -2,7 +2,8 @@
 
 import pytest
 
-from k8sfromscratch.core.controllers.autoscaling.proposals import InvalidMetric, Workload, format_go_selector, propose
+from k8sfromscratch.api.selectors.labels import format_go_selector
+from k8sfromscratch.core.controllers.autoscaling.proposals import InvalidMetric, Workload, propose
 from k8sfromscratch.core.controllers.autoscaling.types import MetricUnavailable, Settings, Tolerances
 
 QUEUE = {"name": "queue_length", "selector": {"matchLabels": {"queue": "work"}}}
