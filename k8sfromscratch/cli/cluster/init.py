@@ -21,7 +21,9 @@ EXAMPLE_ADDRESSES = {"masters": "192.0.2.11", "workers": "192.0.2.21,192.0.2.22"
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("-f", "--file", type=Path, default=Path(selection.FILE_NAME), help="(default: %(default)s)")
-    parser.add_argument("--name", help="name of the cluster (default: kfs, with a number if that exists)")
+    parser.add_argument(
+        "--name", type=selection.parse_name, help="name of the cluster (default: kfs, with a number if that exists)"
+    )
     parser.add_argument(
         "--provider",
         help="what the machines are: docker, nspawn, libvirt, vagrant, or ssh for your own (default: ssh if --masters"

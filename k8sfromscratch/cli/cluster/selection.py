@@ -223,7 +223,14 @@ def add_cluster_arguments(parser: argparse.ArgumentParser) -> None:
     group = parser.add_mutually_exclusive_group()
     file = group.add_argument("-f", "--file", type=Path, help=f"the cluster file (default: {FILE_NAME})")
     file.complete = {"bash": "_shtab_compgen_files", "zsh": "_files", "tcsh": "f"}  # type: ignore[attr-defined]
-    group.add_argument("--name", help="a cluster of `kfs cluster list`, instead of a file")
+    group.add_argument("--name", type=parse_name, help="a cluster of `kfs cluster list`, instead of a file")
+
+
+def parse_name(text: str) -> str:
+    """Rejects an empty `--name`. It comes from a shell variable that is not set, and must not select the default."""
+    if not text:
+        raise argparse.ArgumentTypeError("the name is empty")
+    return text
 
 
 def add_limit(parser: argparse.ArgumentParser) -> None:

@@ -146,7 +146,8 @@ def test_destroy_asks_about_the_machines_of_both_the_file_and_its_last_copy(user
 
 def test_an_empty_name_does_not_select_the_file_in_the_directory(user: User) -> None:
     pretend_applied(user)
-    assert "there is no cluster ''" in user.kfs("destroy", "--name=", "--yes", status=2).stderr
+    for command in (("destroy", "--yes"), ("init",), ("restore", "backup.age"), ("snapshot", "restore", "first")):
+        assert "--name: the name is empty" in user.kfs(*command, "--name=", status=2).stderr
 
 
 def test_own_machines_cannot_be_stopped(user: User) -> None:
