@@ -164,6 +164,7 @@ def masters(tmp_path: Path) -> Iterator[Processes]:
         box.stop()
 
 
+@pytest.mark.timeout(900)
 def test_masters_join_are_replaced_move_and_leave(masters: Processes) -> None:
     masters.add(1)
     assert masters.deploy() == ["start"]
@@ -207,7 +208,9 @@ def test_masters_join_are_replaced_move_and_leave(masters: Processes) -> None:
         Action.PROMOTE,
     ]
     assert masters.deploy() == ["discard", *JOIN]
-    assert 2 in masters.connect(masters.boxes[leader]).call("KV/Range", KEY), "the response contains the key"
+    # The member rejects this request until it has applied its own promotion.
+    response = until(lambda: masters.connect(masters.boxes[leader]).call("KV/Range", KEY), "a response")
+    assert 2 in response, "the response contains the key"
 
 
 def test_a_new_cluster_is_created_once(masters: Processes) -> None:

@@ -16,6 +16,7 @@ from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.embedded.python_api.threaded import BlockingCluster
 from k8sfromscratch.roles.lib import node_program
 from k8sfromscratch.roles.lib.node_program import Api, Drain, Refused, is_ready, run
+from tests.support.programs.etcd_cluster import until
 
 WEB = """
 apiVersion: apps/v1
@@ -80,8 +81,10 @@ def test_the_pods_of_a_controller_leave_one_at_a_time(running: Running) -> None:
     node_program.cordon(running.api, running.first)
     assert sum("waits for the replacement" in line for line in Drain(running.api, [running.first]).advance()) == 1
     run(running.api, ["drain", "120", running.first])
-    running.cluster.wait_for("deployment/web", lambda web: web.get("status", {}).get("readyReplicas") == 2)
-    assert [pod["spec"]["nodeName"] for pod in running.api.list(PODS) if is_ready(pod)] == [running.second] * 2
+    until(
+        lambda: [pod["spec"]["nodeName"] for pod in running.api.list(PODS) if is_ready(pod)] == [running.second] * 2,
+        "both pods are ready on the second node",
+    )
     assert running.is_cordoned(running.first)
 
 
