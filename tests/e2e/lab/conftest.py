@@ -7,6 +7,7 @@ The tests run in any order. Fixtures undo what a test changes outside its namesp
 """
 
 import copy
+import http.client
 import json
 import os
 import re
@@ -52,6 +53,18 @@ def accepts(address: str, port: int) -> bool:
     except OSError:
         return False
     return True
+
+
+def is_routed(check: Callable[[], bool]) -> bool:
+    """Returns whether a check of the ingress controller succeeds 20 times in a row. The check must open a new connection.
+
+    The controller's pods load a configuration at different times. Before that, a connection can fail or get the default
+    certificate.
+    """
+    try:
+        return all(check() for _ in range(20))
+    except (OSError, http.client.HTTPException):
+        return False
 
 
 def in_url(address: str) -> str:

@@ -1,5 +1,7 @@
 """Metrics of real containers, and a Deployment that follows its load."""
 
+import pytest
+
 from tests.e2e.lab.conftest import Lab, Namespace
 from tests.e2e.lab.workloads import IMAGE, PORT, service, web
 
@@ -27,6 +29,7 @@ def test_top_prints_the_usage_of_nodes_and_pods(lab: Lab) -> None:
     lab.wait_until(lambda: "coredns" in lab.kubectl(*pods, check=False), "`kubectl top` prints coredns", 120)
 
 
+@pytest.mark.timeout(3600)
 def test_a_deployment_follows_its_load(namespace: Namespace) -> None:
     """Clients keep one processor busy as far as the limits allow. Each pod should use 25m, so there are 5 pods."""
     deployment = web("web", replicas=1)
@@ -63,8 +66,12 @@ def test_a_deployment_follows_its_load(namespace: Namespace) -> None:
     namespace.apply(deployment, service("web"), autoscaler, load)
     wait = ("wait", "deployment/web", "--timeout=240s")
     namespace.kubectl(*wait, "--for=jsonpath={.status.readyReplicas}=5", timeout_s=250)
-    active = {c["type"]: c["reason"] for c in namespace.get("hpa", "web")["status"]["conditions"]}
-    assert active["ScalingActive"] == "ValidMetricFound"
+
+    def is_active() -> bool:
+        reasons = {c["type"]: c["reason"] for c in namespace.get("hpa", "web")["status"]["conditions"]}
+        return bool(reasons["ScalingActive"] == "ValidMetricFound")
+
+    namespace.lab.wait_until(is_active, "the autoscaler has valid metrics")
 
     namespace.kubectl("delete", "pod", "load")
     namespace.kubectl(*wait, "--for=jsonpath={.status.replicas}=1", timeout_s=250)

@@ -6,7 +6,7 @@ import pytest
 
 from tests.e2e.lab.conftest import Lab, Namespace
 from tests.e2e.lab.workloads import service, web
-from tests.support.checks.metric_series import check_series
+from tests.support.checks.metric_series import Problems, check_series
 
 MASTERS = {
     "kube-apiserver": "https://127.0.0.1:6443/metrics",
@@ -66,14 +66,22 @@ def read(lab: Lab, machine: str, url: str, token: str) -> str:
     return lab.ssh(machine, f"python3 -c {shlex.quote(READ)} {url} {token}")
 
 
+def wait_for_series(lab: Lab, job: str, machines: list[str], url: str, token: str) -> None:
+    """Waits until one of the machines serves all series. Some get their first sample after the pods are ready."""
+
+    def find_problems() -> Problems:
+        return min((check_series(job, read(lab, machine, url, token)) for machine in machines), key=len)
+
+    if problems := find_problems():
+        lab.wait_until(lambda: not find_problems(), f"{job} corrects {problems}")
+
+
 @pytest.mark.parametrize("job", MASTERS)
 def test_series_of_masters(lab: Lab, token: str, job: str) -> None:
     """Only the leaders of the controller managers and schedulers have samples."""
-    problems = [check_series(job, read(lab, master, MASTERS[job], token)) for master in lab.masters]
-    assert min(problems, key=len) == {}
+    wait_for_series(lab, job, lab.masters, MASTERS[job], token)
 
 
 @pytest.mark.parametrize("job", WORKERS)
 def test_series_of_workers(lab: Lab, token: str, job: str) -> None:
-    problems = [check_series(job, read(lab, worker, WORKERS[job], token)) for worker in lab.workers]
-    assert min(problems, key=len) == {}
+    wait_for_series(lab, job, lab.workers, WORKERS[job], token)

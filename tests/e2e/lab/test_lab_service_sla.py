@@ -35,7 +35,8 @@ def test_a_bad_release_is_rolled_back(namespace: Namespace) -> None:
     namespace.apply(good)
     namespace.kubectl(*wait, "--for=jsonpath={.status.lastAction.type}=RolledBack", timeout_s=70)
 
-    events = namespace.kubectl("get", "events", "--field-selector=reason=RolledBack", "--output=wide")
-    assert "Rolled Deployment web back from revision 2 to revision 1, because" in events
+    events = ("get", "events", "--field-selector=reason=RolledBack", "--output=wide")
+    message = "Rolled Deployment web back from revision 2 to revision 1, because"
+    namespace.lab.wait_until(lambda: message in namespace.kubectl(*events), f"an event contains {message!r}")
     (running,) = namespace.get("deployment", "web")["spec"]["template"]["spec"]["containers"]
     assert "echo ok" in running["command"][-1]

@@ -38,3 +38,5 @@ def test_services_that_stand_still_are_restarted_and_log_their_stack(lab: Lab) -
 
     apiserver_is_ready(lab)
     lab.kubectl("wait", "nodes", "--all", "--for=condition=Ready", "--timeout=120s", timeout_s=130)
+    for worker in lab.workers:
+        lab.start_worker(worker)  # waits until the node has no taints, because the next test may need all workers

@@ -1,11 +1,12 @@
 """Gateway API: this host reaches an application through a Gateway with its own address, as the documentation shows."""
 
 import http.client
+from contextlib import closing
 from pathlib import Path
 
 import yaml
 
-from tests.e2e.lab.conftest import Lab, Namespace, accepts, in_url
+from tests.e2e.lab.conftest import Lab, Namespace, accepts, in_url, is_routed
 from tests.e2e.lab.workloads import service, web
 
 HOST = "web.example"
@@ -14,13 +15,11 @@ PAGE = Path(__file__).parents[4] / "docs/howto/network/gateway_api.md"
 
 def fetch(address: str, **headers: str) -> tuple[int, str]:
     """Returns the status, and the name of the pod that answered."""
-    connection = http.client.HTTPConnection(in_url(address), timeout=30)
     named = {name.replace("_", "-"): value for name, value in headers.items()}
-    connection.request("GET", "/", headers={"Host": HOST, **named})
-    answer = connection.getresponse()
-    body = answer.read().decode().strip()
-    connection.close()
-    return answer.status, body
+    with closing(http.client.HTTPConnection(in_url(address), timeout=30)) as connection:
+        connection.request("GET", "/", headers={"Host": HOST, **named})
+        answer = connection.getresponse()
+        return answer.status, answer.read().decode().strip()
 
 
 def test_a_gateway_has_an_address_and_routes_requests(lab: Lab, namespace: Namespace) -> None:
@@ -32,8 +31,11 @@ def test_a_gateway_has_an_address_and_routes_requests(lab: Lab, namespace: Names
     namespace.kubectl("wait", "gateway/front", "--for=condition=Programmed", "--timeout=60s", timeout_s=70)
     address = namespace.kubectl("get", "gateway/front", "-o", "jsonpath={.status.addresses[0].value}")
     lab.wait_until(lambda: accepts(address, 80), "the address is announced")
-    lab.wait_until(lambda: fetch(address, X_Preview="yes")[0] == 200, "the preview answers")
-    lab.wait_until(lambda: fetch(address)[1].startswith("web-"), "the main release answers")
+    lab.wait_until(
+        lambda: is_routed(lambda: fetch(address, X_Preview="yes")[0] == fetch(address)[0] == 200),
+        "the preview and the main release answer",
+        120,
+    )
     assert fetch(address, X_Preview="yes")[1].startswith("next-")
     assert {fetch(address)[1].partition("-")[0] for _ in range(200)} == {"web", "next"}
     namespace.kubectl("delete", "gateway/front")

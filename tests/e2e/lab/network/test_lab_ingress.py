@@ -7,12 +7,13 @@ import ssl
 import subprocess
 from collections import Counter
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from tests.e2e.lab.conftest import Lab, Namespace, accepts, in_url
+from tests.e2e.lab.conftest import Lab, Namespace, accepts, in_url, is_routed
 from tests.e2e.lab.workloads import service, web
 
 HOST = "web.example"
@@ -73,11 +74,15 @@ def connection(
     namespace.kubectl("wait", "ingress/main", f"--for=jsonpath={address}", "--timeout=60s", timeout_s=70)
     found = namespace.kubectl("get", "ingress/main", "-o", f"jsonpath={address}")
     lab.wait_until(lambda: accepts(found, 443), "the address is announced")
-    opened = NamedConnection(found, ssl.create_default_context(cafile=str(certificate)))
-    lab.wait_until(lambda: fetch(opened).startswith("main-"), "the main release answers")
-    lab.wait_until(lambda: fetch(opened, X_Canary="always").startswith("next-"), "the canary answers")
-    yield opened
-    opened.close()
+    context = ssl.create_default_context(cafile=str(certificate))
+
+    def has_both_releases() -> bool:
+        with closing(NamedConnection(found, context)) as new:
+            return [fetch(new, X_Canary=value).partition("-")[0] for value in ("never", "always")] == ["main", "next"]
+
+    lab.wait_until(lambda: is_routed(has_both_releases), "the main release and the canary answer", 120)
+    with closing(NamedConnection(found, context)) as opened:
+        yield opened
 
 
 def fetch(connection: NamedConnection, **headers: str) -> str:

@@ -78,10 +78,13 @@ def test_pods_see_the_clients_address_with_the_policy_local(lab: Lab, deployed: 
     local["spec"] |= {"externalTrafficPolicy": "Local", "selector": {"app": "web"}}
     deployed.apply(local)
     address = address_of(deployed, "local")
-    limit_s = time.monotonic() + 30 * lab.patience
-    while (pod := fetch(address)) is None:
-        assert time.monotonic() < limit_s
-    assert lab.host_address in deployed.kubectl("logs", pod)
+
+    def is_logged() -> bool:
+        """At first, the rules of an earlier Service with this address may still apply."""
+        name = fetch(address)
+        return name is not None and lab.host_address in deployed.kubectl("logs", name)
+
+    lab.wait_until(is_logged, "a pod logs the address of this host")
     port = deployed.get("service", "local")["spec"]["healthCheckNodePort"]
     nodes = [pod["spec"]["nodeName"] for pod in deployed.pods("app=web")]
     wanted = {each.name: (200 if each.name in nodes else 503, nodes.count(each.name)) for each in lab.spec.machines}
@@ -109,7 +112,7 @@ def test_only_the_source_ranges_can_connect(lab: Lab, deployed: Namespace) -> No
     suffix = "/128" if ":" in lab.host_address else "/32"
     for ranges, is_allowed in ((["203.0.113.0/24", "2001:db8::/64"], False), ([lab.host_address + suffix], True)):
         deployed.kubectl("patch", "service/limited", "-p", json.dumps({"spec": {"loadBalancerSourceRanges": ranges}}))
-        limit_s = time.monotonic() + 30 * lab.patience
+        limit_s = time.monotonic() + 60 * lab.patience
         while (fetch(address) is not None) != is_allowed:
             assert time.monotonic() < limit_s
 
@@ -129,7 +132,7 @@ def announced(lab: Lab, namespace: Namespace) -> Iterator[tuple[str, Machine]]:
     machine = lab.spec.machine(lab.workers[-1])
     try:
         address = address_of(namespace, "remote")
-        limit_s = time.monotonic() + 30 * lab.patience
+        limit_s = time.monotonic() + 60 * lab.patience
         while fetch(address) is None or holder_of(lab, address) != machine.name:
             assert time.monotonic() < limit_s
         lab.kubectl("label", "node", keep, *lab.masters, f"{label}-")

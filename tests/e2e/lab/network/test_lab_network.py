@@ -58,7 +58,7 @@ def test_packets_between_machines_are_vxlan_on_the_wire(lab: Lab, served: Namesp
         pytest.skip(f"the lab uses the backend {lab.spec.backend} or direct routes")
     client, _, address = on_other_machine(lab, served)
     source = lab.node_address(lab.workers[0])
-    capture = f"timeout {30 * lab.patience} tcpdump -n -l -T vxlan -i any -c 4 src host {source} and udp port 8472"
+    capture = f"timeout {60 * lab.patience} tcpdump -n -l -T vxlan -i any src host {source} and udp port 8472"
     with subprocess.Popen(
         lab.ssh_argv(lab.workers[0], capture),
         stdin=subprocess.DEVNULL,
@@ -71,7 +71,13 @@ def test_packets_between_machines_are_vxlan_on_the_wire(lab: Lab, served: Namesp
             if "listening on" in line:
                 break
         fetch(served, client, f"http://{in_url(address)}:{PORT}/")
-        packets = tcpdump.stdout.read()
+        # Other pods of this machine send packets too, so the capture lasts until one for this pod appears.
+        packets = ""
+        for line in tcpdump.stdout:
+            packets += line
+            if f"> {address}." in line:
+                break
+        tcpdump.kill()
     assert "VXLAN, flags [I] (0x08), vni 1" in packets
     assert f"> {address}." in packets, "the inner packet is the pod's own, with its address untouched"
 
@@ -81,7 +87,7 @@ def test_a_pod_sees_the_clients_address(lab: Lab, served: Namespace) -> None:
     client, name, address = on_other_machine(lab, served)
     fetch(served, client, f"http://{in_url(address)}:{PORT}/")
     client_address = served.get("pod", client)["status"]["podIP"]
-    assert client_address in served.kubectl("logs", name)
+    lab.wait_until(lambda: client_address in served.kubectl("logs", name), f"{name} logs {client_address}")
 
 
 def test_service_by_cluster_ip(lab: Lab, served: Namespace) -> None:

@@ -27,6 +27,7 @@ def worker(lab: Lab, namespace: Namespace) -> Iterator[str]:
     namespace.delete_all("poddisruptionbudgets")
     lab.kubectl("uncordon", name)
     lab.kubectl("annotate", "node", name, f"{CORDONED}-")
+    lab.start_worker(name)  # waits until a controller has removed the taint of the cordon
     # A drain also evicts the pods of add-ons, which the next test may need.
     lab.kubectl("--namespace=kube-system", "rollout", "status", "deployment", "--timeout=120s", timeout_s=130)
 

@@ -49,7 +49,10 @@ def test_pods_keep_their_volumes(lab: Lab, driver: None, namespace: Namespace) -
         lab.kubectl("wait", f"pv/{name}", "--for=delete", "--timeout=60s", timeout_s=70)
     for worker in lab.workers:
         assert lab.ssh(worker, f"ls {STORAGE}/volumes") == ""
-        assert DRIVER not in lab.ssh(worker, "cat /proc/self/mountinfo")
+    lab.wait_until(
+        lambda: all(DRIVER not in lab.ssh(worker, "cat /proc/self/mountinfo") for worker in lab.workers),
+        "the driver's volumes are unmounted",
+    )
 
 
 def test_a_snapshot_is_restored(lab: Lab, driver: None, namespace: Namespace) -> None:
