@@ -125,19 +125,24 @@ class Cluster:
         while time.monotonic() < end:
             for name, process in self.processes.items():
                 if process.poll() is not None:
-                    raise AssertionError(f"{name} ended: {(self.folder / f'{name}.log').read_text()}")
+                    raise AssertionError(f"{name} ended: {self.read_log(name)}")
             try:
                 with urllib.request.urlopen(f"https://127.0.0.1:{self.port}/readyz", context=context, timeout=5):
                     return
             except (urllib.error.URLError, OSError):
                 with contextlib.suppress(subprocess.TimeoutExpired):
                     process.wait(0.05)  # the last process can also end instead of becoming ready
-        raise AssertionError(f"not ready: {(self.folder / 'apiserver.log').read_text()}")
+        raise AssertionError(f"not ready: {self.read_log('apiserver')}")
 
-    def stop(self) -> None:
-        for process in reversed(self.processes.values()):
+    def read_log(self, name: str) -> str:
+        return (self.folder / f"{name}.log").read_text()
+
+    def stop(self, *names: str) -> None:
+        """Stops these processes, or all."""
+        stopping = [self.processes.pop(name) for name in list(self.processes) if name in names or not names]
+        for process in reversed(stopping):
             process.terminate()
-        for process in self.processes.values():
+        for process in stopping:
             try:
                 process.wait(15)
             except subprocess.TimeoutExpired:

@@ -31,6 +31,10 @@ class PodReporter:
         self._published: Object | None = None
         self._status: Object | None = None
         self._final = False
+        self._deleted_uid = ""
+        """The pod whose final DELETE has succeeded. A grace period of 0 does not prove this: the apiserver stores it
+        before it removes the pod, and can fail in between.
+        """
         self._wake = asyncio.Event()
 
     def update(self, pod: Object) -> None:
@@ -74,10 +78,11 @@ class PodReporter:
                 self._published = await self._context.client.patch(
                     PODS, meta["name"], patch, meta["namespace"], patch_type="strategic", subresource="status"
                 )
-            if self._final and is_deleting(pod) and meta.get("deletionGracePeriodSeconds") != 0:
+            if self._final and is_deleting(pod) and meta["uid"] != self._deleted_uid:
                 await self._context.client.delete(
                     PODS, meta["name"], meta["namespace"], uid=meta["uid"], grace_period_s=0
                 )
+                self._deleted_uid = meta["uid"]
         except NotFound:
             log.debug("pod %s/%s is gone already", meta["namespace"], meta["name"])
         except Conflict as error:

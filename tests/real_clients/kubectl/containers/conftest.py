@@ -3,50 +3,61 @@
 There are no controllers, so tests bind pods to the node.
 """
 
+import time
 from collections.abc import Callable, Iterator
-from dataclasses import replace
 from typing import Any
 
 import pytest
 
-from k8sfromscratch.api.registry import PODS
+from k8sfromscratch.api.registry import NODES, PODS
 from tests.support.programs.kubectl import Kubectl
 from tests.support.runtimes.private_containerd import PROGRAMS
 from tests.support.runtimes.private_runtimes import make_runtime
 
 FOREVER = "trap 'exit 0' TERM; sleep 1000 & wait"
 NODE = "machine"
+NODE_TIMEOUT_S = 180
+"""More than the default grace period of a pod, and than the time after which the kubelet repeats a call that hangs."""
+POLL_S = 0.1
+LOG_END_CHARACTERS = 4000
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def node(needs: Callable[..., None], request: pytest.FixtureRequest) -> Iterator[str]:
-    """The name of the node, which is ready."""
+    """The name of the node, which is ready.
+
+    The node ends with the file, because other files use the same cluster, and one of them kills its processes.
+    """
     needs(*PROGRAMS, "kubectl", root=True)
     cluster, admin = request.getfixturevalue("cluster"), request.getfixturevalue("admin")
     daemon = make_runtime()
+
+    def list_pods() -> list[Any]:
+        return list(admin.ask(f"{PODS.path()}?fieldSelector=spec.nodeName={NODE}")["items"])
+
+    def has_port() -> bool:
+        nodes = admin.ask(f"{NODES.path()}?fieldSelector=metadata.name={NODE}")["items"]
+        return any(each["status"].get("daemonEndpoints", {}).get("kubeletEndpoint", {}).get("Port") for each in nodes)
+
+    def wait_until(is_reached: Callable[[], bool], problem: str) -> None:
+        end_s = time.monotonic() + NODE_TIMEOUT_S
+        while not is_reached():
+            if time.monotonic() > end_s:
+                logs = {"containerd": daemon.log} | {name: cluster.read_log(name) for name in cluster.processes}
+                ends = "".join(f"\n{name}:\n{log[-LOG_END_CHARACTERS:]}" for name, log in logs.items())
+                pytest.fail(f"{problem} after {NODE_TIMEOUT_S} s; pods: {list_pods()}{ends}", pytrace=False)
+            time.sleep(POLL_S)
+
     try:
         daemon.start()
         cluster.start_kubelet(daemon.endpoint)
-        with admin.start(
-            "get",
-            "nodes",
-            "--watch",
-            "-o",
-            "jsonpath={.metadata.name} {.status.daemonEndpoints.kubeletEndpoint.Port}{'\\n'}",
-        ) as nodes:
-            next(line for line in iter(nodes.line, "") if line.startswith(f"{NODE} ") and line.split()[1:])
+        wait_until(has_port, "the kubelet has not registered")
         yield NODE
-        everywhere = replace(admin, namespace="")
-        everywhere(
-            "wait",
-            "pods",
-            "--all-namespaces",
-            f"--field-selector=spec.nodeName={NODE}",
-            "--for=delete",
-            "--timeout=30s",
-        )
+        wait_until(lambda: not list_pods(), "the kubelet has not removed its pods")
     finally:
+        cluster.stop("kubelet")
         daemon.stop()
+        admin.ask(f"{NODES.path()}?fieldSelector=metadata.name={NODE}", method="DELETE")
 
 
 @pytest.fixture
