@@ -35,7 +35,8 @@ BACKENDS = ("memory", "durable", "our etcd", "upstream etcd")
 
 
 @asynccontextmanager
-async def served(argv: list[str], port: int) -> AsyncIterator[RemoteStorage]:
+async def served(argv: list[str], port: int) -> AsyncIterator[tuple[RemoteStorage, int]]:
+    """Runs etcd. Yields a client and the id of the process."""
     process = await asyncio.create_subprocess_exec(*argv, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     storage = RemoteStorage([f"http://127.0.0.1:{port}"])
     try:
@@ -46,7 +47,7 @@ async def served(argv: list[str], port: int) -> AsyncIterator[RemoteStorage]:
                     break
                 except Unavailable:
                     assert process.returncode is None, f"{argv} ended"
-        yield storage
+        yield storage, process.pid
     finally:
         await storage.close()
         if process.returncode is None:
@@ -84,7 +85,8 @@ async def opened(backend: str, folder: Path) -> AsyncIterator[Storage]:
                 peer,
             ]
             argv += ["--initial-advertise-peer-urls", peer, "--initial-cluster", f"default={peer}"]
-            yield await stack.enter_async_context(served(argv, port))
+            storage, _ = await stack.enter_async_context(served(argv, port))
+            yield storage
 
 
 @pytest.fixture(
@@ -411,11 +413,9 @@ def test_acknowledged_writes_survive_sigkill(tmp_path: Path) -> None:
             "--listen-peer-urls",
             "http://127.0.0.1:0",
         ]
-        async with served(argv_kill := argv, port) as storage:
-            assert argv_kill
+        async with served(argv, port) as (storage, pid):
             held = {kv.key: kv.value for kv in (await storage.range(RangeOp(b"\0", b"\0"))).kvs}
             assert {key: held.get(key) for key in acknowledged} == acknowledged
-            process = _listener(port)
 
             async def writer(name: int) -> None:
                 for step in range(10_000):
@@ -427,27 +427,10 @@ def test_acknowledged_writes_survive_sigkill(tmp_path: Path) -> None:
                         return
                     acknowledged[key] = value
                     if step == 40 and name == 0:
-                        os.kill(process, signal.SIGKILL)
+                        os.kill(pid, signal.SIGKILL)
 
             await asyncio.gather(*(writer(name) for name in range(8)))
 
     acknowledged: dict[bytes, bytes] = {}
     for number in range(3):
         asyncio.run(round_of_writes(number, acknowledged))
-
-
-def _listener(port: int) -> int:
-    """Returns the ID of the process that listens on a port."""
-    wanted = f"{port:04X}"
-    inodes = {
-        line.split()[9]
-        for line in Path("/proc/net/tcp").read_text().splitlines()[1:]
-        if line.split()[1].endswith(":" + wanted) and line.split()[3] == "0A"
-    }
-    for link in Path("/proc").glob("[0-9]*/fd/*"):
-        try:
-            if link.readlink().name in {f"socket:[{inode}]" for inode in inodes}:
-                return int(link.parts[2])
-        except OSError:
-            continue
-    raise AssertionError(f"no process listens on {port}")

@@ -3,7 +3,7 @@
 import asyncio
 import subprocess
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -231,7 +231,8 @@ async def _registered(client: Client) -> bool:
 async def _clean(made: Cluster) -> None:
     """Deletes all pods regularly, so that each test also covers the end of its pods."""
     for pod in (await made.client.list(PODS))["items"]:
-        await made.client.delete(PODS, pod["metadata"]["name"], "default")
+        with suppress(NotFound):  # the test has deleted it, and it has ended just now
+            await made.client.delete(PODS, pod["metadata"]["name"], "default")
 
     async def empty() -> bool:
         left = (await made.client.list(PODS))["items"], await made.runtime.list_sandboxes(), _files(made)

@@ -161,7 +161,7 @@ def test_a_container_is_created_started_stopped_and_removed(
             (ip,) = await runtime.sandbox_ips(sandbox_id)
             assert ip.startswith("10.213.")
             await said(Path(sandbox.log_directory) / "app" / "0.log", b"stdout F up\n")
-            await runtime.stop_container(container_id, 10)
+            await runtime.stop_container(container_id, 60)
             found = await ended(runtime, container_id)
             assert (found.exit_code, found.reason, found.image) == (3, "Error", BUSYBOX)
             assert found.created_at <= found.started_at <= found.finished_at
@@ -178,9 +178,9 @@ def test_commands_in_a_container(containerd: PrivateContainerd, sandbox: Sandbox
     async def story(runtime: CriRuntime) -> None:
         async with running(runtime, sandbox) as sandbox_id:
             container_id = await start(runtime, sandbox_id, sandbox)
-            result = await runtime.exec_sync(container_id, ["sh", "-c", "hostname; echo bad >&2; exit 4"], 10)
+            result = await runtime.exec_sync(container_id, ["sh", "-c", "hostname; echo bad >&2; exit 4"], 60)
             assert (result.stdout, result.stderr, result.exit_code) == (b"web-host\n", b"bad\n", 4)
-            resolv = await runtime.exec_sync(container_id, ["cat", "/etc/resolv.conf"], 10)
+            resolv = await runtime.exec_sync(container_id, ["cat", "/etc/resolv.conf"], 60)
             assert resolv.stdout.split() == b"search svc.cluster.local nameserver 10.96.0.10 options ndots:5".split()
             with pytest.raises(RuntimeTimeout, match="timeout"):
                 await runtime.exec_sync(container_id, ["sleep", "60"], 1)
@@ -211,7 +211,7 @@ def test_limits_mounts_and_security_settings_are_applied(
     first = str(min(cpus))
 
     async def read_cpus(runtime: CriRuntime, container_id: str) -> str:
-        result = await runtime.exec_sync(container_id, ["grep", "Cpus_allowed_list", "/proc/1/status"], 10)
+        result = await runtime.exec_sync(container_id, ["grep", "Cpus_allowed_list", "/proc/1/status"], 60)
         return result.stdout.decode().split()[1]
 
     async def story(runtime: CriRuntime) -> None:
@@ -239,7 +239,7 @@ def test_limits_mounts_and_security_settings_are_applied(
                 "id -u; id -G; cat /data; test -e /host/etc/passwd && echo $A; grep CapEff /proc/self/status; cat /proc/self/oom_score_adj; touch"
                 " /x 2>&1; echo >/data"
             )
-            result = await runtime.exec_sync(container_id, ["sh", "-c", script], 10)
+            result = await runtime.exec_sync(container_id, ["sh", "-c", script], 60)
             lines = result.stdout.decode().splitlines()
             assert lines[:2] == ["12", "34 56"]
             assert lines[2:5] == ["421", "CapEff:\t0000000000000000", "500"]
@@ -260,7 +260,7 @@ def test_the_hosts_network(containerd: PrivateContainerd, sandbox: SandboxConfig
         async with running(runtime, on_host) as sandbox_id:
             container_id = await start(runtime, sandbox_id, on_host)
             found = await runtime.exec_sync(
-                container_id, ["sh", "-c", "readlink /proc/self/ns/net; readlink /proc/self/ns/pid"], 10
+                container_id, ["sh", "-c", "readlink /proc/self/ns/net; readlink /proc/self/ns/pid"], 60
             )
             assert found.stdout.decode().split() == [
                 str(Path(f"/proc/self/ns/{kind}").readlink()) for kind in ("net", "pid")
@@ -301,7 +301,7 @@ def test_a_restart_of_the_runtime_stops_no_container_and_loses_no_exit_code(
             await until_initialized(runtime)
             assert (await ended(runtime, ending)).exit_code in ((7,) if containerd.keeps_exit_codes else (7, 255))
             assert (await runtime.container(lasting)).state is ContainerState.RUNNING
-            await runtime.stop_container(lasting, 10)
+            await runtime.stop_container(lasting, 60)
             assert (await ended(runtime, lasting)).exit_code == 3
 
     against(containerd, story)

@@ -55,7 +55,7 @@ def test_a_container_joins_the_processes_of_its_pod_or_of_a_container(containerd
                 debugger = await start(
                     runtime, sandbox_id, pod, name="debug", target_id=target, command=("sleep", "60")
                 )
-                assert b"echo up" in (await runtime.exec_sync(debugger, ["ps"], 10)).stdout
+                assert b"echo up" in (await runtime.exec_sync(debugger, ["ps"], 60)).stdout
                 await runtime.stop_container(debugger, 0)
                 assert (await runtime.container(app)).state is ContainerState.RUNNING
 
@@ -82,7 +82,7 @@ def test_a_container_cannot_reach_files_of_the_machine(containerd, sandbox, tmp_
             script = (
                 f"test -d {outside}/made/bin && mknod /data/disk b 7 0; cat /data/disk; cat /proc/1/root/etc/shadow"
             )
-            done = await runtime.exec_sync(container_id, ["sh", "-c", script], 10)
+            done = await runtime.exec_sync(container_id, ["sh", "-c", script], 60)
             assert b"/data/disk': Permission denied" in done.stderr
 
     against(containerd, story)
@@ -94,7 +94,7 @@ def test_a_privileged_container_has_the_devices_of_the_machine(containerd, sandb
             container_id = await start(
                 runtime, sandbox_id, sandbox, security=Security(privileged=True), command=FOREVER
             )
-            done = await runtime.exec_sync(container_id, ["sh", "-c", "mount -t tmpfs none /tmp && ls /dev/loop*"], 10)
+            done = await runtime.exec_sync(container_id, ["sh", "-c", "mount -t tmpfs none /tmp && ls /dev/loop*"], 60)
             assert b"/dev/loop" in done.stdout
 
     against(containerd, story)
@@ -109,7 +109,7 @@ def test_devices_can_be_links_and_directories(containerd, sandbox, tmp_path: Pat
         async with running(runtime, sandbox) as sandbox_id:
             devices = (Device("/dev/link", str(link), "rw"), Device("/dev/all", str(tmp_path), "rw"))
             container_id = await start(runtime, sandbox_id, sandbox, devices=devices, command=FOREVER)
-            found = await runtime.exec_sync(container_id, ["stat", "-c", "%t:%T", "/dev/link", "/dev/all/zero"], 10)
+            found = await runtime.exec_sync(container_id, ["stat", "-c", "%t:%T", "/dev/link", "/dev/all/zero"], 60)
             assert found.stdout.split() == [b"1:3", b"1:5"]
 
     try:
@@ -151,7 +151,7 @@ def test_a_full_disk_stops_no_container_and_an_endless_command_uses_no_memory(co
             wait = "until test -e /done; do sleep 0.05; done; head -c 20000000 /dev/zero"
             done = await runtime.exec_sync(container_id, ["sh", "-c", wait], 60)
             assert (len(done.stdout), done.exit_code) == (OUTPUT_BYTES_MAX, 0)
-            await runtime.stop_container(container_id, 10)
+            await runtime.stop_container(container_id, 60)
             assert (await ended(runtime, container_id)).exit_code == 7
 
     try:

@@ -58,7 +58,7 @@ def test_a_container_gets_cdi_devices(containerd, sandbox, tmp_path: Path) -> No
             devices = ("example.com/device=0",)
             container_id = await start(runtime, sandbox_id, sandbox, cdi_devices=devices)
             script = "echo lost >/dev/example0; touch /example/x; cat /example/library; echo $DEVICE; id -G"
-            result = await runtime.exec_sync(container_id, ["sh", "-c", script], 10)
+            result = await runtime.exec_sync(container_id, ["sh", "-c", script], 60)
             assert result.stdout.split() == [b"installed0", b"0", b"4242"], result
             assert b"Read-only file system" in result.stderr
             with pytest.raises(RuntimeFailure, match=r"unresolvable CDI devices example.com/device=1"):

@@ -6,6 +6,7 @@ everything that it has created: containers, network namespaces and mounts.
 """
 
 import asyncio
+import contextlib
 import errno
 import os
 import shutil
@@ -14,6 +15,7 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from k8sfromscratch.linux.kernel_tables import read_mounts
@@ -87,6 +89,16 @@ def _claim_subnet() -> tuple[str, socket.socket]:
     raise RuntimeError("all subnets of 10.213.0.0/16 are in use: `ip route` lists those of killed tests")
 
 
+def _mount_namespace_directory(name: str) -> None:
+    """Makes /run/netns a mount point before a pod has a network namespace there.
+
+    The first `ip netns add` after a boot mounts this directory on itself. If a parallel test does this later, the mounts
+    of running pods exist twice, and the runtime can never remove the hidden ones.
+    """
+    for verb in ("add", "delete"):
+        subprocess.run(["ip", "netns", verb, name], check=True)
+
+
 class PrivateContainerd:
     """Call `start`, use `endpoint`, and call `stop`. `restart` keeps the containers running, as an update of containerd
     does.
@@ -103,6 +115,7 @@ class PrivateContainerd:
         self._process: subprocess.Popen[bytes] | None = None
 
     def start(self) -> None:
+        _mount_namespace_directory(self.base.name)
         (self.base / "cni").mkdir()
         (self.base / "cni" / "10-test.conflist").write_text(_NETWORK.format(base=self.base, subnet=self.subnet))
         (self.base / "config.toml").write_text(
@@ -114,6 +127,21 @@ class PrivateContainerd:
         for reference, config in ((PAUSE, pause), (BUSYBOX, ImageConfig(cmd=["sh"]))):
             write_archive(self.base / "image.tar", reference, [layer], config)
             self.load_image(self.base / "image.tar")
+        with ThreadPoolExecutor(1) as thread:  # the caller's thread may run an event loop
+            thread.submit(asyncio.run, self._wait_for_images(PAUSE, BUSYBOX)).result()
+
+    async def _wait_for_images(self, *references: str) -> None:
+        """Waits until the CRI server answers and knows the images. That of containerd learns of them by events."""
+        runtime = CriRuntime(self.endpoint)
+        try:
+            async with asyncio.timeout(START_TIMEOUT_S):
+                while True:
+                    with contextlib.suppress(RuntimeFailure):
+                        if all([await runtime.image(reference) for reference in references]):
+                            return
+                    await asyncio.sleep(0.05)
+        finally:
+            await runtime.close()
 
     def load_image(self, archive: Path) -> None:
         self._ctr("images", "import", str(archive))

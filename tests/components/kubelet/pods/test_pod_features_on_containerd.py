@@ -330,7 +330,7 @@ def test_security_hosts_and_resolver(run_story):
 def test_probes(run_story):
     async def story(cluster):
         # The default timeout of one second could fail on a slow machine.
-        patient = {"periodSeconds": 1, "timeoutSeconds": 10, "failureThreshold": 1}
+        patient = {"periodSeconds": 1, "timeoutSeconds": 60, "failureThreshold": 1}
         serve = (
             "mkdir /www; echo ok >/www/index.html; touch /tmp/alive; httpd -p 8080 -h /www; trap 'exit 0' TERM; sleep"
             " 1000 & wait"

@@ -31,7 +31,10 @@ async def logged(cluster, text):
     """Waits until the only container of the node has written this."""
 
     async def look():
-        logs = [path.read_text() for path in cluster.options.log_root.glob("default_web-n1_*/app/0.log")]
+        try:
+            logs = [path.read_text() for path in cluster.options.log_root.glob("default_web-n1_*/app/0.log")]
+        except FileNotFoundError:  # a thread of the kubelet deletes the log of the previous pod
+            return False
         return len(logs) == 1 and f" {text}\n" in logs[0]
 
     await cluster.until(look)
