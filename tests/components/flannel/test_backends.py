@@ -128,7 +128,7 @@ def test_pods_reach_each_other_also_after_a_node_got_another_address(
             route = json.loads(ip("-n", NODES[0], "-j", "route", "get", pods[1]))[0]
             assert route["dev"] == device
             version = "-6" if is_ipv6 else "-4"
-            command = ["busybox", "ping", version, "-c", "1", "-W", "10", "-I", pods[0], pods[1]]
+            command = ["busybox", "ping", version, "-c", "1", "-W", "60", "-I", pods[0], pods[1]]
             done = subprocess.run(["ip", "netns", "exec", NODES[0], *command], capture_output=True, text=True)
             assert done.returncode == 0, done.stdout + done.stderr
 

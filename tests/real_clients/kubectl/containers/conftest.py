@@ -3,22 +3,19 @@
 There are no controllers, so tests bind pods to the node.
 """
 
-import time
 from collections.abc import Callable, Iterator
 from typing import Any
 
 import pytest
 
 from k8sfromscratch.api.registry import NODES, PODS
+from tests.support.programs.etcd_cluster import until
 from tests.support.programs.kubectl import Kubectl
 from tests.support.runtimes.private_containerd import PROGRAMS
 from tests.support.runtimes.private_runtimes import make_runtime
 
 FOREVER = "trap 'exit 0' TERM; sleep 1000 & wait"
 NODE = "machine"
-NODE_TIMEOUT_S = 180
-"""More than the default grace period of a pod, and than the time after which the kubelet repeats a call that hangs."""
-POLL_S = 0.1
 LOG_END_CHARACTERS = 4000
 
 
@@ -39,21 +36,20 @@ def node(needs: Callable[..., None], request: pytest.FixtureRequest) -> Iterator
         nodes = admin.ask(f"{NODES.path()}?fieldSelector=metadata.name={NODE}")["items"]
         return any(each["status"].get("daemonEndpoints", {}).get("kubeletEndpoint", {}).get("Port") for each in nodes)
 
-    def wait_until(is_reached: Callable[[], bool], problem: str) -> None:
-        end_s = time.monotonic() + NODE_TIMEOUT_S
-        while not is_reached():
-            if time.monotonic() > end_s:
-                logs = {"containerd": daemon.log} | {name: cluster.read_log(name) for name in cluster.processes}
-                ends = "".join(f"\n{name}:\n{log[-LOG_END_CHARACTERS:]}" for name, log in logs.items())
-                pytest.fail(f"{problem} after {NODE_TIMEOUT_S} s; pods: {list_pods()}{ends}", pytrace=False)
-            time.sleep(POLL_S)
+    def wait_until(is_reached: Callable[[], bool], what: str) -> None:
+        try:
+            until(is_reached, what)
+        except AssertionError as error:
+            logs = {"containerd": daemon.log} | {name: cluster.read_log(name) for name in cluster.processes}
+            ends = "".join(f"\n{name}:\n{log[-LOG_END_CHARACTERS:]}" for name, log in logs.items())
+            pytest.fail(f"{error}\npods: {list_pods()}{ends}", pytrace=False)
 
     try:
         daemon.start()
         cluster.start_kubelet(daemon.endpoint)
-        wait_until(has_port, "the kubelet has not registered")
+        wait_until(has_port, "the kubelet registers")
         yield NODE
-        wait_until(lambda: not list_pods(), "the kubelet has not removed its pods")
+        wait_until(lambda: not list_pods(), "the kubelet removes its pods")
     finally:
         cluster.stop("kubelet")
         daemon.stop()
