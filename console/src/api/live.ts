@@ -138,9 +138,8 @@ function follow(path: string, source: Source): () => void {
   function fail(error: unknown) {
     if (isStopped) return;
     if (!(error instanceof ApiError)) throw error;
-    const isRefused = error.status >= 400 && error.status < 500 && error.status !== 429;
-    noteAnswer(source, isRefused);
-    if (isRefused) source.publish({ isLoading: false, error });
+    noteAnswer(source, error.isRefusal);
+    if (error.isRefusal) source.publish({ isLoading: false, error });
     else restart();
   }
 

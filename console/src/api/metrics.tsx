@@ -69,7 +69,7 @@ async function fetchSamples(plural: Measured, namespace = ""): Promise<Sample[] 
       return { name, namespace, labels, ...sumUsage(parsed) };
     });
   } catch (error) {
-    // The connection can also end in the middle of an answer.
+    // Another metrics server can return an unexpected content.
     return error instanceof ApiError ? error : new ApiError(0, String(error));
   }
 }

@@ -7,7 +7,7 @@
  * website can finish a sign-in here.
  */
 
-import { type Session, read, storeSession } from "./session";
+import { type Session, read, send, storeSession } from "./session";
 
 interface Attempt {
   attempt: string;
@@ -26,12 +26,12 @@ export interface Issuer {
 }
 
 export async function fetchIssuer(): Promise<Issuer> {
-  return read(await fetch("/console/openid/issuer"));
+  return read(await send("/console/openid/issuer"));
 }
 
 /** Leaves this page for that of the provider. Throws ApiError. */
 export async function openProvider(): Promise<void> {
-  const { attempt, url } = await read(await fetch("/console/openid/begin", { method: "POST" }));
+  const { attempt, url } = await read(await send("/console/openid/begin", { method: "POST" }));
   const kept: Attempt = { attempt, place: location.hash };
   sessionStorage.setItem(STORED, JSON.stringify(kept));
   location.assign(url);
@@ -45,6 +45,6 @@ export async function signInWithProvider(): Promise<void> {
   sessionStorage.removeItem(STORED);
   // The history must not contain the code.
   history.replaceState(null, "", `/${place}`);
-  const session: Session = await read(await fetch("/console/openid/finish", { method: "POST", body: attempt + answer }));
+  const session: Session = await read(await send("/console/openid/finish", { method: "POST", body: attempt + answer }));
   storeSession(session);
 }

@@ -27,9 +27,18 @@ export class ApiError extends Error {
   ) {
     super(message);
   }
+
+  /** True if repeating the request does not help. */
+  get isRefusal(): boolean {
+    return this.status >= 400 && this.status < 500 && this.status !== 429;
+  }
 }
 
 const STORED = "kfs-session";
+const NO_ANSWER = "`kfs console` does not answer. Start it again in your terminal.";
+/** Chromium fails requests when an address of the machine changes, for example at the start of a container. */
+const ATTEMPTS_MAX = 4;
+const RETRY_MS = 250;
 
 let session: Session | null = null;
 let onSignOut: (message: string) => void = () => {};
@@ -52,14 +61,15 @@ export async function signInWithAddress(): Promise<void> {
   if (!key) return;
   history.replaceState(null, "", "/");
   storeSession(null);
-  storeSession(await read(await fetch("/console/session", { method: "POST", body: key })));
+  // The key works once, so a repeated request does no harm.
+  storeSession(await read(await send("/console/session", { method: "POST", body: key }, true)));
 }
 
 /** Signs in as the user of a token. Throws ApiError if the cluster rejects it. */
 export async function signInWithToken(token: string): Promise<void> {
   const headers = { Authorization: `Bearer ${token}` };
   // The answer contains the user's name, which every user may read.
-  await read(await fetch(REVIEW_PATH, { method: "POST", headers: { ...headers, ...JSON_BODY }, body: REVIEW }));
+  await read(await send(REVIEW_PATH, { method: "POST", headers: { ...headers, ...JSON_BODY }, body: REVIEW }, true));
   storeSession({ token, server: session?.server ?? "", namespace: "default" });
 }
 
@@ -90,17 +100,24 @@ export async function request(path: string, options: Options = {}): Promise<any>
   const headers: Record<string, string> = { Authorization: `Bearer ${session?.token}` };
   headers.Accept = options.accept ?? "application/json";
   if (options.body !== undefined) headers["Content-Type"] = options.contentType ?? "application/json";
-  let response: Response;
-  try {
-    response = await fetch(path, { method: options.method ?? "GET", headers, body: options.body });
-  } catch {
-    throw new ApiError(0, "`kfs console` does not answer. Start it again in your terminal.");
-  }
+  const response = await send(path, { method: options.method, headers, body: options.body });
   // A late answer to the request of an earlier session must not end the present one.
   if (response.status === 401 && session && session === sender) {
     signOut("The cluster no longer accepts your credentials. Sign in again.");
   }
   return read(response);
+}
+
+/** Like `fetch`, but repeats a request that changes nothing if its connection fails. Throws ApiError. */
+export async function send(path: string, init: RequestInit = {}, isRepeatable = !init.method): Promise<Response> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await fetch(path, init);
+    } catch {
+      if (!isRepeatable || attempt === ATTEMPTS_MAX) throw new ApiError(0, NO_ANSWER);
+    }
+    await new Promise((resume) => setTimeout(resume, RETRY_MS));
+  }
 }
 
 /** Sends a JSON merge patch, and returns the changed object. Throws ApiError. */
@@ -129,7 +146,9 @@ export function storeSession(changed: Session | null) {
 
 /** Returns the content of an answer. Throws ApiError. */
 export async function read(response: Response): Promise<any> {
-  const text = await response.text();
+  const text = await response.text().catch(() => {
+    throw new ApiError(0, NO_ANSWER);
+  });
   const isJson = response.headers.get("Content-Type")?.includes("json");
   const content = isJson && text ? JSON.parse(text) : text;
   if (response.ok) return content;

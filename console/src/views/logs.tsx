@@ -87,7 +87,11 @@ function followLog(path: string, setLines: (lines: string[]) => void, setState: 
     let isWaiting = false;
     const decoder = new TextDecoder();
     socket = openSocket(`${path}&follow=true`, ["binary.k8s.io"]);
-    setState("following");
+    let isOpen = false;
+    socket.onopen = () => {
+      isOpen = true;
+      setState("following");
+    };
     socket.onmessage = ({ data }: MessageEvent<ArrayBuffer>) => {
       text += decoder.decode(data, { stream: true });
       if (isWaiting) return;
@@ -100,7 +104,10 @@ function followLog(path: string, setLines: (lines: string[]) => void, setState: 
       });
     };
     socket.onclose = () => {
-      if (!isStopped) setState("The log has ended.");
+      if (isStopped) return;
+      setState(isOpen ? "The log has ended." : "Waiting for the log …");
+      // For a pod without a node, the ordinary request succeeds and the WebSocket does not open.
+      if (!isOpen) timer = window.setTimeout(open, RETRY_MS);
     };
   }
 

@@ -88,7 +88,9 @@ function runCommand(path: string, place: HTMLElement, setState: (state: string) 
     cleanups.push(() => observer.disconnect());
   }
 
-  start();
+  start().catch((error: Error) => {
+    if (!isStopped) setState(`The terminal cannot start. Load the page again. ${error.message}`);
+  });
   return () => {
     isStopped = true;
     for (const cleanup of cleanups) cleanup();

@@ -3,10 +3,12 @@
 import { useEffect, useState } from "preact/hooks";
 import { type ResourceType, findKind } from "../api/discovery";
 import { type KubeObject, controllerOf } from "../api/objects";
-import { request } from "../api/session";
+import { type ApiError, request } from "../api/session";
 import { useCluster } from "../cluster";
 import { linkRemedy } from "../remedy";
 import { DEPLOYMENTS, linkToObject } from "../route";
+
+const RETRY_MS = 2000;
 
 interface Explanation {
   cause: string;
@@ -22,12 +24,21 @@ export function Why({ type, object }: { type: ResourceType; object: KubeObject }
   useEffect(() => {
     let isCurrent = true;
     const query = new URLSearchParams({ target: `${type.plural}/${name}`, namespace });
-    request(`/console/why?${query}`).then(
-      (answered) => isCurrent && setAnswer(answered),
-      () => isCurrent && setAnswer(null),
-    );
+    let timer = 0;
+    function ask() {
+      request(`/console/why?${query}`).then(
+        (answered) => isCurrent && setAnswer(answered),
+        ({ isRefusal }: ApiError) => {
+          if (!isCurrent) return;
+          setAnswer(null);
+          if (!isRefusal) timer = window.setTimeout(ask, RETRY_MS);
+        },
+      );
+    }
+    ask();
     return () => {
       isCurrent = false;
+      window.clearTimeout(timer);
     };
   }, [state]);
   if (!answer) return null;

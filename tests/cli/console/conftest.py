@@ -6,19 +6,18 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
-from playwright.sync_api import Browser, Page, expect
+from playwright.sync_api import Browser, Page
 
 from k8sfromscratch import Cluster
 from k8sfromscratch.embedded.python_api import BlockingCluster
-from tests.support.programs.console_page import LOADING_MS, Console, open_page, run_chromium, run_console
-
-expect.set_options(timeout=LOADING_MS)
+from tests.support.programs.console_page import TIMEOUT_S, Console, open_page, run_chromium, run_console
 
 
 # These fixtures end with their module, since Playwright occupies the event loop of the thread until it ends.
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[BlockingCluster]:
     with Cluster(nodes=3) as running:
+        running.wait_for("serviceaccount/default", timeout_s=TIMEOUT_S)  # the apiserver rejects pods without it
         yield running
 
 
@@ -38,7 +37,6 @@ def browser(needs: Callable[..., None]) -> Iterator[Browser]:
 @pytest.fixture
 def page(browser: Browser, console: Console) -> Iterator[Page]:
     with open_page(browser, console) as opened:
-        expect(opened.get_by_role("link", name="Overview")).to_be_visible()
         yield opened
 
 

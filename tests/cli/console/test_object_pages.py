@@ -8,9 +8,9 @@ from playwright.sync_api import Locator, Page, expect
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.core.kubelet.simulation.behavior import PREFIX
 from k8sfromscratch.embedded.python_api import BlockingCluster
-from tests.cli.console.test_page import deployment, go, take_screenshot
+from tests.cli.console.test_page import deployment, take_screenshot
+from tests.support.programs.console_page import TIMEOUT_S, activate, go
 
-TIMEOUT_S = 120
 IMAGE = "registry.example.com/shop/storefront"
 BROKEN_WORDS = """() => {
   const broken = [], texts = document.createTreeWalker(document.querySelector(".summary"), NodeFilter.SHOW_TEXT);
@@ -93,7 +93,7 @@ def test_a_deployment_returns_to_a_revision(page: Page, cluster: BlockingCluster
     page.reload()
     expect(panel(page, "Containers")).to_contain_text(f"{IMAGE}:2")
     expect(panel(page, "Processor")).to_contain_text(re.compile(r"Processor\d+m"))
-    page.get_by_role("button", name="Roll back to revision 1").click()
+    activate(page.get_by_role("button", name="Roll back to revision 1"))
     confirm(page, "Roll back")
     expect(panel(page, "Revisions").get_by_role("row").filter(has_text="current")).to_contain_text(f"3{IMAGE}:1")
     assert cluster.get("deployment/storefront")["spec"]["template"] == templates[0]
@@ -153,5 +153,5 @@ def test_a_remedy_links_to_the_log_of_the_failed_container(page: Page, cluster: 
     link = page.locator(".why").get_by_role("link", name="Logs of crashing")
     expect(link).to_be_visible()
     expect(page.locator(".why")).not_to_contain_text("kubectl")
-    link.click()
+    activate(link)
     expect(page.get_by_label("Log", exact=True)).to_have_text("no database\n")

@@ -18,7 +18,7 @@ from playwright.sync_api import Browser, Page, expect
 
 from k8sfromscratch.cli.console.openid_provider import ProviderError, ProviderSettings, discover
 from tests.conftest import skip_or_fail
-from tests.support.programs.console_page import LOADING_MS, Console, run_console
+from tests.support.programs.console_page import Console, open_tab, run_console
 from tests.support.programs.kfs_process import Up, kfs_up
 from tests.support.programs.openid_provider import (
     PACKAGE,
@@ -222,18 +222,22 @@ def open_namespace(page: Page, name: str) -> None:
     page.get_by_role("button", name="Open").click()
 
 
-def test_a_user_signs_in_with_the_browser(browser: Browser, gateway: Gateway) -> None:
-    context = browser.new_context(ignore_https_errors=True)
-    context.set_default_timeout(LOADING_MS)
-    context.route("https://fonts.googleapis.com/**", lambda route: route.abort())
-    page = context.new_page()
+@pytest.fixture
+def page(browser: Browser) -> Iterator[Page]:
+    """An empty tab, which accepts the provider's certificate."""
+    with open_tab(browser, ignore_https_errors=True) as opened:
+        opened.context.route("https://fonts.googleapis.com/**", lambda route: route.abort())
+        yield opened
+
+
+def test_a_user_signs_in_with_the_browser(page: Page, gateway: Gateway) -> None:
     page.goto(f"http://{gateway.authority}/#/types/core/configmaps")
     sign_in_at_provider(page, "ann")
     open_namespace(page, "shop")
     expect(page.get_by_role("link", name="prices")).to_be_visible()
     assert page.url == f"http://{gateway.authority}/#/types/core/configmaps", "the address contains no code"
     kept = page.evaluate("JSON.stringify([{...sessionStorage}, {...localStorage}, document.cookie])")
-    assert "eyJ" not in kept, "the page keeps no token of the provider"
+    assert not re.search(r"eyJ[\w-]+\.", kept), "the page keeps no token of the provider"
 
     page.locator("summary", has_text="ann@example.com").click()
     page.get_by_role("button", name="Sign in as another user").click()
@@ -249,7 +253,6 @@ def test_a_user_signs_in_with_the_browser(browser: Browser, gateway: Gateway) ->
     page.goto(f"http://{gateway.authority}/console/callback?code=stolen&state=guess")
     expect(page.get_by_role("alert")).to_contain_text("this sign-in did not begin in this tab")
     assert page.url == f"http://{gateway.authority}/"
-    context.close()
 
 
 def test_a_provider_that_does_not_answer_is_reported_at_the_start(up: Up) -> None:

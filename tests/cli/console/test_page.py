@@ -16,7 +16,7 @@ from playwright.sync_api import Page, expect
 
 from k8sfromscratch.core.kubelet.simulation.behavior import PREFIX
 from k8sfromscratch.embedded.python_api import BlockingCluster, Faults
-from tests.support.programs.console_page import LOADING_MS, Console
+from tests.support.programs.console_page import LOADING_MS, TIMEOUT_S, Console, activate, go
 
 POLL_MS = 50
 NO_OTHER_FAULTS = dict.fromkeys(
@@ -36,10 +36,6 @@ def deployment(name: str, namespace: str = "default", replicas: int = 2, **annot
             "template": {"metadata": metadata, "spec": {"containers": [{"name": "app", "image": "nginx"}]}},
         },
     }
-
-
-def go(page: Page, place: str) -> None:
-    page.evaluate("place => { location.hash = place }", place)
 
 
 def wait_until(page: Page, expression: str) -> None:
@@ -101,11 +97,11 @@ def test_changes_of_other_clients_appear(page: Page, cluster: BlockingCluster, s
     topology = page.get_by_role("region", name="Topology")
     expect(topology.get_by_role("link", name="shop-")).to_have_count(4)
     expect(topology.get_by_role("button", name="shop")).to_contain_text("4 pods")
-    topology.get_by_role("button", name="shop").click()
+    activate(topology.get_by_role("button", name="shop"))
     expect(page.locator(".pod.chosen")).to_have_count(4)
     expect(page.get_by_text("ImagePullBackOff", exact=True)).to_be_visible()
     take_screenshot(page, screenshots, "overview")
-    page.locator(".panel").get_by_role("link", name="broken-").first.click()
+    activate(page.locator(".panel").get_by_role("link", name="broken-").first)
     expect(page.get_by_text("Remedy:")).to_be_visible()
     take_screenshot(page, screenshots, "why")
     cluster.delete("deployment/broken")
@@ -116,7 +112,7 @@ def test_the_editor_shows_the_servers_error_at_its_line(
     page: Page, cluster: BlockingCluster, screenshots: Path | None
 ) -> None:
     cluster.apply(deployment("edited"))
-    cluster.wait_for("deployment/edited", "Available")
+    cluster.wait_for("deployment/edited", "Available", timeout_s=TIMEOUT_S)
     go(page, "/types/apps/deployments/default/edited/yaml")
     edit(page, "replicas: 2", "replicas: -2")
     text = page.get_by_role("textbox", name="YAML").input_value()
@@ -134,7 +130,7 @@ def test_the_editor_shows_the_servers_error_at_its_line(
 
 def test_edits_of_two_users_are_combined(page: Page, cluster: BlockingCluster) -> None:
     cluster.apply(deployment("shared"))
-    cluster.wait_for("deployment/shared", "Available")
+    cluster.wait_for("deployment/shared", "Available", timeout_s=TIMEOUT_S)
     go(page, "/types/apps/deployments/default/shared/yaml")
     save = page.get_by_role("button", name="Save")
     edit(page, "image: nginx", "image: nginx:2")
@@ -182,7 +178,7 @@ def test_a_corrected_text_creates_the_remaining_objects(page: Page) -> None:
     editor.fill(f"{DEFINITION}---\n{config_map % 'corrected'}")
     create.click()
     expect(page.get_by_role("heading", name="gadgets.shop.example")).to_be_visible()
-    page.get_by_role("link", name="Gadgets").click()
+    page.get_by_role("link", name="Gadgets", exact=True).click()
     expect(page.get_by_text("The cluster contains no gadgets.")).to_be_visible()
 
 
@@ -195,6 +191,7 @@ def test_logs_and_terminal(page: Page, cluster: BlockingCluster) -> None:
         "spec": {"containers": [{"name": "app", "image": "busybox"}]},
     }
     cluster.apply(pod)
+    cluster.wait_for("pod/tool", "Ready", timeout_s=TIMEOUT_S)
     go(page, "/types/core/pods/default/tool/logs")
     expect(page.get_by_label("Log", exact=True)).to_have_text("first\n")
     annotations[f"{PREFIX}logs"] = "first\nsecond\n"
@@ -278,7 +275,7 @@ def test_a_new_address_signs_in_an_open_page(page: Page, console: Console) -> No
 
 def test_create_starts_with_a_valid_example_of_the_type(page: Page, cluster: BlockingCluster) -> None:
     cluster.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "examples"}})
-    cluster.wait_for("serviceaccount/default", namespace="examples")
+    cluster.wait_for("serviceaccount/default", namespace="examples", timeout_s=TIMEOUT_S)
     page.get_by_label("Namespace").select_option("examples")
     types = ("core/pods", "apps/statefulsets", "apps/daemonsets", "batch/jobs", "batch/cronjobs", "core/services")
     others = ("networking.k8s.io/ingresses", "core/persistentvolumeclaims", "core/configmaps", "core/secrets")

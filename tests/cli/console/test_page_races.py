@@ -1,11 +1,14 @@
 """The page with a fast user and a slow cluster. Each test forces the order of events that a busy machine causes."""
 
 import re
+from collections.abc import Callable
 
 from playwright.sync_api import Page, Route, expect
 
+from k8sfromscratch.core.kubelet.simulation.behavior import PREFIX
 from k8sfromscratch.embedded.python_api import BlockingCluster
-from tests.cli.console.test_page import DEFINITION, POLL_MS, edit, go
+from tests.cli.console.test_page import DEFINITION, POLL_MS, edit
+from tests.support.programs.console_page import Console, go
 
 WHEN_SHOWN = """
 new MutationObserver((_, observer) => {
@@ -26,12 +29,44 @@ def silence_watches(page: Page) -> None:
     page.reload()
 
 
+def fail_once(page: Page, pattern: str, fail: Callable[[Route], None]) -> None:
+    failures = [fail]
+    page.route(pattern, lambda route: failures.pop()(route) if failures else route.continue_())
+
+
 def test_a_link_works_as_soon_as_it_exists(page: Page) -> None:
     # A click has the same effect, but the browser chooses the moment of its event.
     follow = "history.pushState(null, '', '#/types/apps/deployments'); dispatchEvent(new Event('hashchange'))"
     page.add_init_script(WHEN_SHOWN % ("nav a", follow))
     page.reload()
     expect(page.get_by_role("heading", name="Deployments", level=1)).to_be_visible()
+
+
+def test_the_sign_in_survives_an_aborted_request(page: Page, console: Console) -> None:
+    page.goto("about:blank")
+    fail_once(page, "**/console/session", lambda route: route.abort())
+    page.goto(console.take_address())
+    expect(page.get_by_role("link", name="Overview")).to_be_visible()
+
+
+def test_the_explanation_survives_a_failed_request(page: Page, cluster: BlockingCluster) -> None:
+    cluster.apply(
+        {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "why"}, "spec": {"ports": [{"port": 80}]}}
+    )
+    fail_once(page, "**/console/why?*", lambda route: route.fulfill(status=503, body="restarting"))
+    go(page, "/types/core/services/default/why")
+    expect(page.get_by_role("heading", name="Why?", exact=True)).to_be_visible()
+
+
+def test_the_log_appears_when_the_pod_gets_its_node(page: Page, cluster: BlockingCluster) -> None:
+    metadata = {"name": "gated", "annotations": {f"{PREFIX}logs": "started\n"}}
+    spec = {"containers": [{"name": "app", "image": "busybox"}]}
+    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
+    cluster.apply(pod | {"spec": spec | {"schedulingGates": [{"name": "later"}]}})
+    go(page, "/types/core/pods/default/gated/logs")
+    expect(page.get_by_text("Waiting for the log")).to_be_visible()
+    cluster.apply(pod)
+    expect(page.get_by_label("Log", exact=True)).to_have_text("started\n")
 
 
 def test_the_line_of_a_problem_is_selected_before_the_user_can_type(page: Page) -> None:
@@ -131,5 +166,5 @@ def test_a_new_type_gets_its_link_although_the_cluster_serves_it_late(page: Page
     go(page, "/create")
     page.get_by_role("textbox", name="YAML").fill(DEFINITION)
     page.get_by_role("button", name="Create").click()
-    expect(page.get_by_role("link", name="Gadgets")).to_be_visible()
+    expect(page.get_by_role("link", name="Gadgets", exact=True)).to_be_visible()
     page.unroute_all(behavior="ignoreErrors")

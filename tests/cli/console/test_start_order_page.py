@@ -4,6 +4,7 @@ from playwright.sync_api import Page, expect
 
 from k8sfromscratch.embedded.python_api import BlockingCluster
 from tests.cli.inspection.test_why_annotations import add_service
+from tests.support.programs.console_page import activate
 
 
 def test_the_drawing_shows_the_order_and_follows_changes(cluster: BlockingCluster, page: Page) -> None:
@@ -24,5 +25,5 @@ def test_the_drawing_shows_the_order_and_follows_changes(cluster: BlockingCluste
     expect(page.locator(".start-order .arrow")).to_have_count(6)
 
     add_service(cluster, "db", "")
-    page.get_by_role("link", name="service/api: has a ready endpoint").click()
+    activate(page.get_by_role("link", name="service/api: has a ready endpoint"))
     expect(page.get_by_role("heading", name="api", exact=True)).to_be_visible()

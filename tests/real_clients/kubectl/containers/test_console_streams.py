@@ -6,14 +6,13 @@ from collections.abc import Callable
 from playwright.sync_api import expect
 
 from tests.real_clients.kubectl.containers.conftest import Containers
-from tests.support.programs.console_page import LOADING_MS, open_page, run_chromium, run_console
+from tests.support.programs.console_page import go, open_page, run_chromium, run_console
 
 COUNT = "i=0; while sleep 0.1; do i=$((i+1)); echo line $i; done"
 
 
 def test_the_console_follows_a_log_and_opens_a_shell(newest: Containers, needs: Callable[..., None]) -> None:
     needs("chromium")
-    expect.set_options(timeout=LOADING_MS)
     kubectl = newest.kubectl
     newest.pod("web", COUNT)
     with (
@@ -21,7 +20,7 @@ def test_the_console_follows_a_log_and_opens_a_shell(newest: Containers, needs: 
         run_chromium(shutil.which("chromium")) as browser,
         open_page(browser, console) as page,
     ):
-        page.evaluate("place => { location.hash = place }", f"/types/core/pods/{kubectl.namespace}/web/logs")
+        go(page, f"/types/core/pods/{kubectl.namespace}/web/logs")
         expect(page.get_by_label("Log", exact=True)).to_contain_text("line 1\nline 2\n")
         number = page.get_by_label("Log", exact=True).inner_text().count("line")
         expect(page.get_by_label("Log", exact=True)).to_contain_text(f"line {number + 5}\n")
