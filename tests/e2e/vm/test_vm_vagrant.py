@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.lab.providers.libvirt.box import Box
+from k8sfromscratch.lab.providers.libvirt.box import POOL, Box
 from k8sfromscratch.provisioning.paths import ROOT
 from tests.support.programs import libvirtd
 from tests.support.programs.libvirtd import virsh
@@ -56,21 +56,21 @@ def environment(
             yield given
         finally:
             vagrant(given, "destroy", "-f", check=False)
-            _remove_what_is_new(before)
+            _remove_box_disk(built_box, before)
         assert libvirtd.things() == before
 
 
-def _remove_what_is_new(before: dict[str, set[str]]) -> None:
+def _remove_box_disk(box: Box, before: dict[str, set[str]]) -> None:
     """Removes the box's disk from libvirt's pool, where Vagrant keeps it for further machines, and the pool if the test
-    created it.
+    created it. Other new objects stay, because the host's user may have created them meanwhile.
     """
     now = libvirtd.things()
     for volume in now["volumes"] - before["volumes"]:
-        pool, _, name = volume.partition("/")
-        virsh("vol-delete", "--pool", pool, name)
-    for pool in now["pools"] - before["pools"]:
-        virsh("pool-destroy", pool)
-        virsh("pool-undefine", pool)
+        if volume.startswith(f"{POOL}/{box.name}"):
+            virsh("vol-delete", "--pool", POOL, volume.partition("/")[2])
+    if POOL in now["pools"] - before["pools"]:
+        virsh("pool-destroy", POOL)
+        virsh("pool-undefine", POOL)
 
 
 def vagrant(environment: dict[str, str], *words: str, check: bool = True) -> str:
