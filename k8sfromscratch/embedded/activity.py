@@ -26,7 +26,7 @@ class Activity:
     """Counts the requests of all clients. An open watch does not count as a running request."""
 
     def __init__(self, is_notifying: Callable[[], bool]) -> None:
-        """`is_notifying` returns whether watchers will receive events after a short delay."""
+        """`is_notifying` returns whether watchers will receive events after a short delay, or long work continues."""
         self._is_notifying = is_notifying
         self._running = self._started = 0
 

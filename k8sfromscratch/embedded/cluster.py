@@ -15,6 +15,7 @@ from k8sfromscratch.client import Client, DirectTransport
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Handler
 from k8sfromscratch.component_base.http.server import Server, serve
+from k8sfromscratch.component_base.long_work import has_long_work
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.component_base.tls.contexts import client_context
 from k8sfromscratch.components.apiserver.embedded import embedded
@@ -121,7 +122,7 @@ async def _cluster(settings: Settings, env: Env) -> AsyncIterator[Running]:
             ),
         )
         caches = apiserver.catalog.caches
-        activity = Activity(lambda: any(cache.is_waking for cache in caches.values()))
+        activity = Activity(lambda: has_long_work() or any(cache.is_waking for cache in caches.values()))
         handle = activity.counting(apiserver.handle)
         injector = FaultInjector(storage, apiserver.catalog)
         address = f"https://{format_host(reachable, listener.port)}"
