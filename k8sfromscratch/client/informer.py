@@ -242,6 +242,11 @@ class Informers:
         self._known: dict[tuple[Resource, str | None, str, str], Informer] = {}
         self._tasks: Supervisor | None = None
 
+    @property
+    def client(self) -> Client:
+        """The client that fills the caches. It may list each of their resources."""
+        return self._client
+
     def get(
         self,
         res: Resource,

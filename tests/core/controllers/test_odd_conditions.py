@@ -36,11 +36,16 @@ def test_the_node_lifecycle_controller_marks_a_silent_node_as_unknown(make):
         make.changed(make.pod("a"), conditions=[{}, {"type": "Ready", "status": "True"}]),
     )
     (update,) = node_lifecycle.plan(
-        node, Health("", "", make.later(-60), make.now), [pod], [node], make.now, Monitoring()
+        node, Health("", "", make.later(-60), make.now), [pod], node_lifecycle.Zones([node]), make.now, Monitoring()
     ).steps
     assert {c.get("type"): c.get("status") for c in update.object["status"]["conditions"]}["Ready"] == "Unknown"
     marked = node_lifecycle.plan(
-        update.object, Health("", "", make.later(-60), make.now), [pod], [node], make.now, Monitoring()
+        update.object,
+        Health("", "", make.later(-60), make.now),
+        [pod],
+        node_lifecycle.Zones([node]),
+        make.now,
+        Monitoring(),
     )
     assert len(marked.steps) == 2
     assert taints.desired_taints(node, evict=None, now=make.now) == []

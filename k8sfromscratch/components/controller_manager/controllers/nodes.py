@@ -1,41 +1,97 @@
 """Controllers of nodes: health, eviction and cleanup of pods, pod ranges, and cache times of kubelets."""
 
-from collections.abc import Iterable
+import asyncio
+import logging
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from datetime import datetime, timedelta
 
-from k8sfromscratch.api.errors import NotFound
+from k8sfromscratch.api.errors import ApiError, NotFound
 from k8sfromscratch.api.objects import Object, key_of, spec_of
 from k8sfromscratch.api.registry import LEASES, NODES, PODS
+from k8sfromscratch.client import TransportError
 from k8sfromscratch.components.controller_manager.controller import BY_NODE, Context, Controller, Trigger, own_key
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.nodes import node_ipam, node_lifecycle, node_ttl, pod_gc, taint_eviction, taints
 from k8sfromscratch.core.controllers.plan import Emit, Plan
 
+log = logging.getLogger(__name__)
+
 LEASE_NAMESPACE = "kube-node-lease"
 EVERYTHING = "all"
 """The key for plans that cover all objects at once."""
+NODE = "node:"
+"""Precedes the name of a missing node in the keys of the pod garbage collector."""
+LEASE_READ_S = 5.0
+"""If the apiserver needs longer for one Lease, kubelets cannot renew theirs reliably either."""
+
+BY_GC_STATE = "gc-state"
+WITHOUT_RANGE = "without-range"
+
+
+class _Heartbeats:
+    """Measures how long each node has been silent. A missing or overloaded apiserver must not look like failed nodes:
+
+    silent for half the grace period    read the node's Lease from the apiserver; one node per monitor period
+    silent for the whole grace period   read its Lease from the apiserver, because the cache may be behind
+    such a read fails                   the grace period of all nodes starts again
+    """
+
+    def __init__(self, context: Context) -> None:
+        self.leases = context.informers.get(LEASES, namespace=LEASE_NAMESPACE)
+        self.health: dict[str, node_lifecycle.Health] = {}
+        self._client, self._clock, self._options = (
+            context.informers.client,
+            context.env.clock,
+            context.options.monitoring,
+        )
+        self._outage_at: datetime | None = None
+        self._next_read_s = 0.0
+
+    async def check(self, node: Object, now: datetime) -> None:
+        """Updates the node's entry in `health`."""
+        name = objects.name(node)
+        self._observe(node, self.leases.store.get(f"{LEASE_NAMESPACE}/{name}"), now)
+        share = 0.5 if self._clock.monotonic() >= self._next_read_s else 1.0
+        if not node_lifecycle.is_silent(node, self.health[name], now, self._options, share=share):
+            return
+        self._next_read_s = self._clock.monotonic() + self._options.monitor_period_s
+        try:
+            async with asyncio.timeout(LEASE_READ_S):
+                # Upstream's roles allow the controller manager to list these Leases, but not to get one.
+                listed = await self._client.list(LEASES, LEASE_NAMESPACE, field_selector=f"metadata.name={name}")
+        except (ApiError, TransportError, TimeoutError) as error:
+            log.warning("all nodes get a new grace period: reading the Lease %s: %s", name, str(error) or "no response")
+            self._outage_at, listed = self._clock.now(), {"items": []}
+        self._observe(node, next(iter(listed["items"]), None), now)
+
+    def _observe(self, node: Object, lease: Object | None, now: datetime) -> None:
+        observed = node_lifecycle.observe(self.health.get(objects.name(node)), node, lease, now)
+        self.health[objects.name(node)] = node_lifecycle.excuse(observed, self._outage_at)
 
 
 def node_lifecycle_controller(context: Context) -> Controller:
     """Checks every node once per `--node-monitor-period`, since a lease that is *not* renewed causes no event."""
     nodes, pods = context.informer(NODES), context.informer(PODS)
-    leases = context.informers.get(LEASES, namespace=LEASE_NAMESPACE)
-    health: dict[str, node_lifecycle.Health] = {}
+    heartbeats, zones = _Heartbeats(context), node_lifecycle.Zones()
+    nodes.add_handler(zones.replace)
     references: dict[str, Object] = {}
     """The known nodes, for the event about their removal."""
+
+    def list_pods(node_name: str) -> Iterator[Object]:
+        """Reads the pods only if the plan needs them."""
+        yield from pods.store.by_index(BY_NODE, node_name)
 
     async def plan(key: str, now: datetime) -> Plan:
         node = nodes.store.get(key)
         if node is None:
-            health.pop(key, None)
+            heartbeats.health.pop(key, None)
             removed, text = references.pop(key, None), f"Node {key} event: Removing Node {key} from Controller"
             return Plan((Emit(removed, "Normal", "RemovingNode", text),) if removed is not None else ())
-        is_new, references[key] = key not in health, node
-        health[key] = node_lifecycle.observe(health.get(key), node, leases.store.get(f"{LEASE_NAMESPACE}/{key}"), now)
-        result = node_lifecycle.plan(
-            node, health[key], pods.store.by_index(BY_NODE, key), nodes.store.list(), now, context.options.monitoring
-        )
+        is_new, references[key] = key not in references, node
+        await heartbeats.check(node, now)
+        health = heartbeats.health[key]
+        result = node_lifecycle.plan(node, health, list_pods(key), zones, now, context.options.monitoring)
         if is_new:
             event = Emit(node, "Normal", "RegisteredNode", f"Node {key} event: Registered Node {key} in Controller")
             result = Plan((event, *result.steps), result.conclude, result.requeue_after_s)
@@ -49,7 +105,12 @@ def node_lifecycle_controller(context: Context) -> Controller:
 
     triggers = (Trigger(nodes, own_key), Trigger(pods, keys_of_pod))
     return Controller(
-        "node-lifecycle-controller", plan, triggers, reads=(leases,), event_source="node-controller", serial=True
+        "node-lifecycle-controller",
+        plan,
+        triggers,
+        reads=(heartbeats.leases,),
+        event_source="node-controller",
+        serial=True,
     )
 
 
@@ -90,23 +151,32 @@ def taint_eviction_controller(context: Context) -> Controller:
 
 def pod_gc_controller(context: Context) -> Controller:
     nodes, pods = context.informer(NODES), context.informer(PODS)
-    missing: dict[str, datetime] = {}
+    pods.store.add_indexers({BY_GC_STATE: lambda pod: (state,) if (state := pod_gc.find_state(pod)) else ()})
+    missing_since: dict[str, datetime] = {}
 
     async def plan(key: str, now: datetime) -> Plan:
-        present = {objects.name(node): node for node in nodes.store.list()}
-        all_pods = pods.store.list()
-        node_names = {spec_of(pod).get("nodeName", "") for pod in all_pods} - {""}
-        for name in [name for name in missing if name in present or name not in node_names]:
-            del missing[name]
-        for name in node_names - present.keys():
-            missing.setdefault(name, now)
-        overdue = sorted(
-            name for name, since in missing.items() if now - since >= timedelta(seconds=pod_gc.QUARANTINE_S)
+        return plan_periodic(now) if key == EVERYTHING else await plan_missing(key.removeprefix(NODE), now)
+
+    def plan_periodic(now: datetime) -> Plan:
+        threshold, found = (
+            context.options.terminated_pod_threshold,
+            pods.store.by_index(BY_GC_STATE, pod_gc.TERMINATING),
         )
-        gone = {name for name in overdue if not await exists(name)}
-        threshold = context.options.terminated_pod_threshold
-        result = pod_gc.plan(all_pods, present, gone, now, terminated_threshold=threshold)
-        return replace(result, is_routine=not missing and not result.steps)
+        names = {spec_of(pod).get("nodeName", "") for pod in found}
+        present = {name: node for name in names if (node := nodes.store.get(name)) is not None}
+        if 0 < threshold < len(found) + pods.store.count(BY_GC_STATE, pod_gc.FINISHED):
+            found += pods.store.by_index(BY_GC_STATE, pod_gc.FINISHED)
+        result = pod_gc.plan(found, present, (), now, terminated_threshold=threshold)
+        return replace(result, is_routine=not result.steps)
+
+    async def plan_missing(name: str, now: datetime) -> Plan:
+        if nodes.store.get(name) is not None or not pods.store.count(BY_NODE, name):
+            missing_since.pop(name, None)
+            return Plan()
+        left_s = pod_gc.QUARANTINE_S - (now - missing_since.setdefault(name, now)).total_seconds()
+        if left_s > 0 or await exists(name):
+            return Plan(requeue_after_s=left_s if left_s > 0 else pod_gc.PERIOD_S)
+        return pod_gc.plan(pods.store.by_index(BY_NODE, name), {}, {name}, now, terminated_threshold=0)
 
     async def exists(name: str) -> bool:
         try:
@@ -115,20 +185,28 @@ def pod_gc_controller(context: Context) -> Controller:
             return False
         return True
 
-    def keys_of_removed(old: Object | None, new: Object | None) -> Iterable[str]:
-        return (EVERYTHING,) if new is None else ()
+    def keys_of_node(old: Object | None, new: Object | None) -> Iterable[str]:
+        """Returns a node that was removed, or that is no longer missing."""
+        name = objects.name(new or old or {})
+        return (NODE + name,) if new is None or name in missing_since else ()
 
-    triggers = (Trigger(nodes, keys_of_removed),)
-    return Controller(
-        "pod-garbage-collector-controller", plan, triggers, reads=(pods,), first_keys=(EVERYTHING,), serial=True
-    )
+    def keys_of_pod(old: Object | None, new: Object | None) -> Iterable[str]:
+        name = spec_of(new or old or {}).get("nodeName")
+        return (NODE + name,) if name and nodes.store.get(name) is None else ()
+
+    triggers = (Trigger(nodes, keys_of_node), Trigger(pods, keys_of_pod))
+    return Controller("pod-garbage-collector-controller", plan, triggers, first_keys=(EVERYTHING,), serial=True)
 
 
 def node_ipam_controller(context: Context) -> Controller:
     nodes = context.informer(NODES)
+    nodes.store.add_indexers({WITHOUT_RANGE: lambda node: ("",) if node_ipam.is_waiting(node) else ()})
+    pools = [node_ipam.FreeRanges(pool, context.options.service_ranges) for pool in context.options.pools]
+    for pool in pools:
+        nodes.add_handler(pool.replace)
 
     async def plan(key: str, now: datetime) -> Plan:
-        return node_ipam.plan(nodes.store.list(), context.options.pools, context.options.service_ranges)
+        return node_ipam.plan(nodes.store.by_index(WITHOUT_RANGE, ""), pools)
 
     def keys_of(old: Object | None, new: Object | None) -> Iterable[str]:
         """Triggers a plan for a node without a range, and for a removed node, whose range is free."""

@@ -1,10 +1,11 @@
 """Node IPAM: assigns each node a pod CIDR from the cluster's range.
 
-One plan covers all nodes, since their ranges must not overlap. Each node gets the lowest free range, so ranges of
-removed nodes are used again.
+One plan covers all nodes without a range, since their ranges must not overlap. Each node gets the lowest free range, so
+ranges of removed nodes are used again.
 """
 
-from collections.abc import Iterator, Sequence
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
 from ipaddress import IPv4Network, IPv6Network, ip_network
 
 from k8sfromscratch.api.objects import Object, is_deleting, spec_of
@@ -31,20 +32,87 @@ class Pool:
                 f" {longest}"
             )
 
-    def ranges(self) -> Iterator[Network]:
-        yield from self.cidr.subnets(new_prefix=self.node_mask_size)
+    def build_range(self, number: int) -> Network:
+        """Returns one of the ranges for nodes. The first has the number 0."""
+        first = self.cidr.network_address + (number << self._host_bits)
+        return ip_network((first, self.node_mask_size))
+
+    def find_numbers(self, network: Network) -> range:
+        """Returns the numbers of the ranges that overlap with a network."""
+        if network.version != self.cidr.version or not network.overlaps(self.cidr):
+            return range(0)
+        start = int(self.cidr[0])
+        first, last = max(int(network[0]), start), min(int(network[-1]), int(self.cidr[-1]))
+        return range((first - start) >> self._host_bits, ((last - start) >> self._host_bits) + 1)
+
+    @property
+    def _host_bits(self) -> int:
+        return self.cidr.max_prefixlen - self.node_mask_size
 
 
-def plan(nodes: Sequence[Object], pools: Sequence[Pool], reserved: Sequence[Network] = ()) -> Plan:
-    """Returns the patches that assign pod CIDRs.
+class FreeRanges:
+    """The ranges of a pool that no node has. Finding the lowest one does not depend on the number of nodes.
 
-    `reserved` ranges, such as the Services', must not overlap with them.
+        number    0  1  2  3  4  5
+        in use    x  .  x  x  .  x      _released = {1}, _next = 4
+
+    Invariant: each free number below `_next` is in `_released`.
     """
-    used = [ip_network(cidr, strict=False) for node in nodes for cidr in _assigned_cidrs(node)]
-    waiting = objects.sort_by_age(node for node in nodes if not _assigned_cidrs(node) and not is_deleting(node))
-    if not waiting:
-        return Plan()
-    free_ranges = [_free_ranges(pool, used, reserved) for pool in pools]
+
+    def __init__(self, pool: Pool, reserved: Iterable[Network] = ()) -> None:
+        """`reserved` ranges, such as the Services', must not overlap with those of nodes."""
+        self._pool, self._end = pool, pool.find_numbers(pool.cidr).stop
+        self._singles = Counter[int]()
+        self._spans = Counter(pool.find_numbers(network) for network in reserved)
+        """Reserved networks, and those of nodes that cover several ranges."""
+        self._released: set[int] = set()
+        self._next = 0
+
+    def replace(self, old: Object | None, new: Object | None) -> None:
+        """Records the ranges of a new, changed or deleted node."""
+        before, after = _assigned_cidrs(old or {}), _assigned_cidrs(new or {})
+        for cidrs, difference in ((after, 1), (before, -1)) if before != after else ():
+            for cidr in cidrs:
+                self._count(self._pool.find_numbers(ip_network(cidr, strict=False)), difference)
+
+    def __iter__(self) -> Iterator[Network]:
+        """Yields the free ranges in ascending order."""
+        self._released = {number for number in self._released if self._skip_used(number) == number}
+        yield from map(self._pool.build_range, sorted(self._released))
+        number = self._next = self._skip_used(self._next)
+        while number < self._end:
+            yield self._pool.build_range(number)
+            number = self._skip_used(number + 1)
+
+    def _count(self, numbers: range, difference: int) -> None:
+        if numbers.stop - numbers.start == 1:
+            self._singles[numbers.start] += difference
+            if not self._singles[numbers.start]:
+                del self._singles[numbers.start]
+                self._released |= {numbers.start} if numbers.start < self._next else set()
+        elif numbers:
+            self._spans += Counter({numbers: difference})
+            self._released, self._next = set(), 0
+
+    def _skip_used(self, number: int) -> int:
+        """Returns the first free number from this one on."""
+        while True:
+            if number in self._singles:
+                number += 1
+            elif span := next((span for span in self._spans if number in span), None):
+                number = span.stop
+            else:
+                return number
+
+
+def is_waiting(node: Object) -> bool:
+    return not _assigned_cidrs(node) and not is_deleting(node)
+
+
+def plan(nodes: Iterable[Object], pools: Sequence[FreeRanges]) -> Plan:
+    """Returns the patches that assign pod CIDRs to those of the nodes that wait for one."""
+    waiting = objects.sort_by_age(filter(is_waiting, nodes))
+    free_ranges = [iter(pool) for pool in pools]
     steps: list[Step] = []
     for node in waiting:
         cidrs = [next(ranges, None) for ranges in free_ranges]
@@ -62,17 +130,3 @@ def plan(nodes: Sequence[Object], pools: Sequence[Pool], reserved: Sequence[Netw
 def _assigned_cidrs(node: Object) -> list[str]:
     spec = spec_of(node)
     return spec.get("podCIDRs") or ([spec["podCIDR"]] if spec.get("podCIDR") else [])
-
-
-def _free_ranges(pool: Pool, used: Sequence[Network], reserved: Sequence[Network]) -> Iterator[Network]:
-    """Yields the free ranges.
-
-    Compares ranges of the pool's own size by a set lookup, and only the others one by one.
-    """
-    same_size = {network for network in used if network.prefixlen == pool.node_mask_size}
-    others = [
-        network for network in [*used, *reserved] if network.version == pool.cidr.version and network not in same_size
-    ]
-    for candidate in pool.ranges():
-        if candidate not in same_size and not any(candidate.overlaps(other) for other in others):
-            yield candidate

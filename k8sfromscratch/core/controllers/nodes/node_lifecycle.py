@@ -2,8 +2,8 @@
 
 A kubelet renews its Lease and posts its status. The controller stores when it last saw a change of either one, by its
 own clock. So wrong clocks of nodes do not matter, and after a restart each node gets a full grace period. Time in which the
-controller itself was paused does not count. `Health` stores these times. `observe` returns its next value, and the
-caller keeps it.
+controller itself was paused does not count. After an outage of the apiserver, each node gets a full grace period, too.
+`Health` stores these times. `observe` returns its next value, and the caller keeps it.
 
     lease renewed ──> healthy ──(no change in the grace period)──> Ready=Unknown ──> NoSchedule taint
                                                        ──(at the zone's rate)──> NoExecute taint
@@ -12,14 +12,15 @@ The rate of NoExecute taints depends on the share of failed nodes in the zone. I
 probably the controller's own network, and it evicts no pods. `taint_eviction` deletes the pods.
 """
 
-from collections.abc import Sequence
-from dataclasses import replace
+from bisect import bisect_left, bisect_right, insort
+from collections.abc import Iterable
+from dataclasses import field, replace
 from datetime import datetime, timedelta
 from enum import Enum
 
 from k8sfromscratch.api.conditions import condition_of, conditions_of, find_condition, is_condition_true, with_condition
 from k8sfromscratch.api.objects import Object, is_deleting, labels_of, spec_of, status_of
-from k8sfromscratch.api.records import record
+from k8sfromscratch.api.records import mutable_record, record
 from k8sfromscratch.api.registry import NODES, PODS
 from k8sfromscratch.api.times import format_time, parse_optional_time, parse_time, seconds_until
 from k8sfromscratch.core import objects
@@ -49,6 +50,8 @@ class Health:
     renewed: str
     probed_at: datetime
     checked_at: datetime
+    renewed_before: str = ""
+    """The previous value of `renewed`. A cache can still contain it after the apiserver has returned a newer one."""
 
 
 class ZoneState(Enum):
@@ -70,34 +73,44 @@ def observe(previous: Health | None, node: Object, lease: Object | None, now: da
     if previous is None:
         probed_at = now if ready is not None else (parse_optional_time(objects.created_at(node)) or now)
         return Health(heartbeat, renewed, probed_at, now)
-    if heartbeat != previous.heartbeat or (renewed and renewed != previous.renewed):
-        return Health(heartbeat, renewed or previous.renewed, now, now)
+    if heartbeat != previous.heartbeat or (renewed and renewed not in (previous.renewed, previous.renewed_before)):
+        return Health(heartbeat, renewed or previous.renewed, now, now, previous.renewed)
     paused = max(now - previous.checked_at - timedelta(seconds=GAP_MAX_S), timedelta(0))
     return replace(previous, heartbeat=heartbeat, probed_at=previous.probed_at + paused, checked_at=now)
+
+
+def excuse(health: Health, outage_at: datetime | None) -> Health:
+    """Starts the grace period again at the last time at which the apiserver did not respond."""
+    return replace(health, probed_at=outage_at) if outage_at is not None and outage_at > health.probed_at else health
+
+
+def is_silent(node: Object, health: Health, now: datetime, options: Monitoring, *, share: float = 1.0) -> bool:
+    """Returns whether this share of the grace period has passed, and the node's conditions do not show it yet."""
+    return (now - health.probed_at).total_seconds() >= share * _grace_s(node, options) and any(
+        (condition_of(node, kind) or {"status": ""})["status"] != "Unknown" for kind in _CONDITIONS
+    )
+
+
+def _grace_s(node: Object, options: Monitoring) -> float:
+    return options.grace_period_s if condition_of(node, "Ready") is not None else options.startup_grace_period_s
 
 
 def plan(
     node: Object | None,
     health: Health | None,
-    pods: Sequence[Object],
-    nodes: Sequence[Object],
+    pods: Iterable[Object],
+    zones: "Zones",
     now: datetime,
     options: Monitoring,
 ) -> Plan:
-    """Returns the next steps for a node.
-
-    `pods` are the pods on it. `nodes` are all nodes; they determine the zone's state.
-    """
+    """Returns the next steps for a node. `pods` are the pods on it. `zones` counts all nodes, including this one."""
     if node is None or health is None or is_deleting(node):
         return NOTHING
-    ready = condition_of(node, "Ready")
-    grace_s = options.grace_period_s if ready is not None else options.startup_grace_period_s
-    stale_in_s = seconds_until(health.probed_at + timedelta(seconds=grace_s), now)
-    if stale_in_s <= 0 and any(
-        (condition_of(node, kind) or {"status": ""})["status"] != "Unknown" for kind in _CONDITIONS
-    ):
+    if is_silent(node, health, now, options):
         return Plan(_set_conditions_unknown(node, now))
-    allowed_in_s = eviction_allowed_in_s(node, nodes, now, options)
+    ready = condition_of(node, "Ready")
+    stale_in_s = seconds_until(health.probed_at + timedelta(seconds=_grace_s(node, options)), now)
+    allowed_in_s = eviction_allowed_in_s(node, zones, now, options) if taints.ready_taint(node) is not None else 0.0
     evict = False if allowed_in_s is None else True if allowed_in_s <= 0 else None
     steps: list[Step] = []
     wanted = taints.desired_taints(node, evict=evict, now=now)
@@ -178,36 +191,78 @@ def zone_of(node: Object) -> tuple[str, str]:
     return labels.get("topology.kubernetes.io/region", ""), labels.get("topology.kubernetes.io/zone", "")
 
 
-def judge_zone(nodes: Sequence[Object], options: Monitoring) -> ZoneState:
-    unready = sum(not _is_ready(node) for node in nodes)
-    if unready and unready == len(nodes):
+@mutable_record
+class Zone:
+    """The numbers of a zone's nodes."""
+
+    size: int = 0
+    unready: int = 0
+    tainted_at: list[str] = field(default_factory=list)
+    """When nodes got their NoExecute taint, in ascending order."""
+
+
+class Zones:
+    """Counts the nodes of each zone, so that the plan of one node does not read the others."""
+
+    def __init__(self, nodes: Iterable[Object] = ()) -> None:
+        self.ready = 0
+        """The number of ready nodes in all zones."""
+        self._zones: dict[tuple[str, str], Zone] = {}
+        for node in nodes:
+            self.replace(None, node)
+
+    def find(self, node: Object) -> Zone:
+        return self._zones.get(zone_of(node)) or Zone()
+
+    def replace(self, old: Object | None, new: Object | None) -> None:
+        """Counts a new, changed or deleted node."""
+        if new is not None:
+            self._count(new, 1)
+        if old is not None:
+            self._count(old, -1)
+
+    def _count(self, node: Object, difference: int) -> None:
+        zone = self._zones.setdefault(zone_of(node), Zone())
+        zone.size += difference
+        if _is_ready(node):
+            self.ready += difference
+        else:
+            zone.unready += difference
+        since = taints.evicting_since(node)
+        if since and difference > 0:
+            insort(zone.tainted_at, since)
+        elif since:
+            del zone.tainted_at[bisect_left(zone.tainted_at, since)]
+        if not zone.size:
+            del self._zones[zone_of(node)]
+
+
+def judge_zone(zone: Zone, options: Monitoring) -> ZoneState:
+    if zone.unready and zone.unready == zone.size:
         return ZoneState.FULL_DISRUPTION
-    if unready > 2 and unready / len(nodes) >= options.unhealthy_zone_threshold:
+    if zone.unready > 2 and zone.unready / zone.size >= options.unhealthy_zone_threshold:
         return ZoneState.PARTIAL_DISRUPTION
     return ZoneState.NORMAL
 
 
-def eviction_allowed_in_s(node: Object, nodes: Sequence[Object], now: datetime, options: Monitoring) -> float | None:
+def eviction_allowed_in_s(node: Object, zones: Zones, now: datetime, options: Monitoring) -> float | None:
     """Returns the seconds until the node may get the NoExecute taint, or None while the zones' state forbids it.
 
     The nodes of a zone get the taint one after another.
     """
-    zones: dict[tuple[str, str], list[Object]] = {}
-    for other in nodes:
-        zones.setdefault(zone_of(other), []).append(other)
-    if all(judge_zone(members, options) is ZoneState.FULL_DISRUPTION for members in zones.values()):
+    if not zones.ready:
         return None
     if taints.evicting_since(node) is not None:
         return 0.0
-    members = zones.get(zone_of(node), [node])
-    rate = options.eviction_rate
-    if judge_zone(members, options) is ZoneState.PARTIAL_DISRUPTION:
-        rate = options.secondary_eviction_rate if len(members) > options.large_cluster_size_threshold else 0.0
+    zone, rate = zones.find(node), options.eviction_rate
+    if judge_zone(zone, options) is ZoneState.PARTIAL_DISRUPTION:
+        rate = options.secondary_eviction_rate if zone.size > options.large_cluster_size_threshold else 0.0
     if rate <= 0:
         return options.monitor_period_s
     # A kubelet can register its node with any time. The minute allows for the clocks of several masters.
     latest = format_time(now + timedelta(minutes=1))
-    last = max((since for other in members if (since := taints.evicting_since(other) or "") <= latest), default="")
+    count = bisect_right(zone.tainted_at, latest)
+    last = zone.tainted_at[count - 1] if count else ""
     return max(seconds_until(parse_time(last) + timedelta(seconds=1 / rate), now), 0.0) if last else 0.0
 
 

@@ -21,6 +21,8 @@ PERIOD_S = 20.0
 QUARANTINE_S = 40.0
 """How long a node must be missing before its pods are deleted. It may be created again with the same name."""
 
+FINISHED, TERMINATING = "finished", "terminating"
+
 
 def plan(
     pods: Sequence[Object],
@@ -55,6 +57,11 @@ def plan(
         return Plan(requeue_after_s=PERIOD_S)
     # A request that always fails for one pod must not prevent those for the pods of other namespaces.
     return Plan((Together(tuple(patches)),), lambda _: (Together(tuple(deletions)),), requeue_after_s=PERIOD_S)
+
+
+def find_state(pod: Object) -> str:
+    """Returns FINISHED, TERMINATING, or an empty string for a pod that `plan` deletes only if its node is gone."""
+    return TERMINATING if is_deleting(pod) else FINISHED if is_terminal(pod) else ""
 
 
 def _is_stuck(pod: Object, nodes: Mapping[str, Object]) -> bool:

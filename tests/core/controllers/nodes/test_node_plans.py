@@ -1,11 +1,14 @@
 """Nodes: health, taints, eviction of pods, and pod CIDRs."""
 
+import itertools
 from ipaddress import ip_network
 
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
 from k8sfromscratch.core.controllers.nodes import node_ipam, node_lifecycle, pod_gc, taint_eviction, taints
-from k8sfromscratch.core.controllers.nodes.node_lifecycle import Monitoring, ZoneState
+from k8sfromscratch.core.controllers.nodes.node_lifecycle import Monitoring, Zones, ZoneState
 from k8sfromscratch.core.controllers.plan import Delete, Emit, Patch, Together, Update
 from k8sfromscratch.core.pods.tolerations import find_tolerations
 
@@ -18,7 +21,7 @@ def lease(renewed):
 
 def plan(make, node, *, silent_s=0.0, pods=(), others=(), after_s=0.0):
     health = node_lifecycle.Health("", "", make.later(after_s - silent_s), make.later(after_s))
-    return node_lifecycle.plan(node, health, pods, [node, *others], make.later(after_s), OPTIONS)
+    return node_lifecycle.plan(node, health, pods, Zones([node, *others]), make.later(after_s), OPTIONS)
 
 
 def test_health_changes_only_with_a_new_heartbeat_or_lease(make):
@@ -130,7 +133,9 @@ def test_no_pods_are_evicted_if_all_nodes_are_unreachable(make):
 def test_a_taint_from_the_future_does_not_delay_other_nodes(make, time):
     other = make.node("n2", ready="False", taints=[{"key": taints.NOT_READY, "effect": "NoExecute", "timeAdded": time}])
     ready = [make.node(f"ok{i}") for i in range(5)]
-    assert node_lifecycle.eviction_allowed_in_s(make.node(ready="Unknown"), [other, *ready], make.now, OPTIONS) == 0
+    assert (
+        node_lifecycle.eviction_allowed_in_s(make.node(ready="Unknown"), Zones([other, *ready]), make.now, OPTIONS) == 0
+    )
 
 
 def test_nodes_of_a_zone_get_taints_one_after_another(make):
@@ -141,7 +146,10 @@ def test_nodes_of_a_zone_get_taints_one_after_another(make):
     result = plan(make, make.node(ready="Unknown"), others=[earlier, *ready])
     (patch,) = result.steps
     assert [t["effect"] for t in patch.patch["spec"]["taints"]] == ["NoSchedule"]
-    assert node_lifecycle.eviction_allowed_in_s(make.node(ready="Unknown"), [earlier, *ready], make.now, OPTIONS) == 6
+    assert (
+        node_lifecycle.eviction_allowed_in_s(make.node(ready="Unknown"), Zones([earlier, *ready]), make.now, OPTIONS)
+        == 6
+    )
 
 
 @pytest.mark.parametrize(
@@ -156,7 +164,7 @@ def test_nodes_of_a_zone_get_taints_one_after_another(make):
 )
 def test_states_of_zones(make, ready, lost, state):
     nodes = [make.node(f"r{i}") for i in range(ready)] + [make.node(f"l{i}", ready="Unknown") for i in range(lost)]
-    assert node_lifecycle.judge_zone(nodes, OPTIONS) is state
+    assert node_lifecycle.judge_zone(Zones(nodes).find(nodes[0]), OPTIONS) is state
 
 
 UNREACHABLE = {"key": taints.UNREACHABLE, "effect": "NoExecute"}
@@ -251,28 +259,54 @@ def cidrs(result):
     return {s.name: s.patch["spec"]["podCIDR"] for s in result.steps if isinstance(s, Patch)}
 
 
+def assign(nodes, pools, reserved=()):
+    free = [node_ipam.FreeRanges(pool, reserved) for pool in pools]
+    for ranges, node in itertools.product(free, nodes):
+        ranges.replace(None, node)
+    return node_ipam.plan(nodes, free)
+
+
+CIDRS = [
+    *(f"10.0.{number}.0/24" for number in range(8)),
+    "10.0.2.0/23",
+    "10.0.5.128/25",
+    "10.0.0.0/8",
+    "10.9.0.0/24",
+    "fd00::/64",
+]
+
+
+@given(st.lists(st.tuples(st.integers(0, 5), st.sampled_from([None, *CIDRS])), max_size=20))
+def test_free_ranges_follow_the_nodes(changes):
+    pool, reserved = node_ipam.Pool(ip_network("10.0.0.0/21"), 24), ip_network("10.0.6.0/25")
+    free, nodes = node_ipam.FreeRanges(pool, [reserved]), {}
+    for name, cidr in changes:
+        old, nodes[name] = nodes.get(name), cidr and {"spec": {"podCIDR": cidr}}
+        free.replace(old, nodes[name])
+        used = [reserved, *(ip_network(node["spec"]["podCIDR"]) for node in nodes.values() if node)]
+        assert list(free) == [each for each in pool.cidr.subnets(3) if not any(map(each.overlaps, used))]
+
+
 def test_each_node_gets_its_own_range(make):
     pool = node_ipam.Pool(ip_network("10.244.0.0/16"), 24)
     has = make.node("has", podCIDR="10.244.1.0/24", podCIDRs=["10.244.1.0/24"])
-    result = node_ipam.plan(
-        [make.node("b", age_s=10) if i else make.node("a", age_s=20) for i in range(2)] + [has], [pool]
-    )
+    result = assign([make.node("b", age_s=10) if i else make.node("a", age_s=20) for i in range(2)] + [has], [pool])
     assert result.steps[0].name == "a"
-    result = node_ipam.plan([make.node("a"), make.node("b"), has], [pool])
+    result = assign([make.node("a"), make.node("b"), has], [pool])
     assert cidrs(result) == {"a": "10.244.0.0/24", "b": "10.244.2.0/24"}
-    assert node_ipam.plan([has], [pool]).steps == ()
+    assert assign([has], [pool]).steps == ()
 
 
 def test_service_ranges_are_excluded_and_an_exhausted_range_is_reported(make):
     pool = node_ipam.Pool(ip_network("10.0.0.0/22"), 24)
-    result = node_ipam.plan([make.node(f"n{i}") for i in range(4)], [pool], [ip_network("10.0.1.0/25")])
+    result = assign([make.node(f"n{i}") for i in range(4)], [pool], [ip_network("10.0.1.0/25")])
     assert cidrs(result) == {"n0": "10.0.0.0/24", "n1": "10.0.2.0/24", "n2": "10.0.3.0/24"}
     assert [s.reason for s in result.steps if isinstance(s, Emit)] == ["CIDRNotAvailable"]
 
 
 def test_dual_stack_ranges(make):
     pools = [node_ipam.Pool(ip_network("10.244.0.0/16"), 24), node_ipam.Pool(ip_network("fd00::/48"), 64)]
-    (patch,) = node_ipam.plan([make.node("a")], pools).steps
+    (patch,) = assign([make.node("a")], pools).steps
     assert patch.patch["spec"] == {"podCIDR": "10.244.0.0/24", "podCIDRs": ["10.244.0.0/24", "fd00::/64"]}
 
 
