@@ -29,6 +29,7 @@ from k8sfromscratch.api.errors import ApiError, Forbidden, Gone, NotFound
 from k8sfromscratch.api.objects import Object, key_of
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client.rest import Client
+from k8sfromscratch.client.shared_parts import SharedParts
 from k8sfromscratch.client.store import IndexFunction, Store
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
@@ -69,6 +70,9 @@ and resource version.
 class Informer:
     """Follows one resource. If it `may_be_missing` and the apiserver does not serve it, the store is empty and counts as
     synced until the kind appears.
+
+    With `shared_parts`, the store is compact: its objects share equal parts, and have no `metadata.managedFields`. The
+    apiserver keeps the stored ones if an update contains none.
     """
 
     def __init__(
@@ -83,12 +87,13 @@ class Informer:
         indexers: Mapping[str, IndexFunction] | None = None,
         transform: Transform | None = None,
         may_be_missing: bool = False,
+        shared_parts: SharedParts | None = None,
     ) -> None:
         self.resource = res
         self.store = Store(indexers)
         self._client, self._env, self._namespace = client, env, namespace
         self._labels, self._fields, self._transform = label_selector, field_selector, transform
-        self._may_be_missing = may_be_missing
+        self._may_be_missing, self._shared_parts = may_be_missing, shared_parts
         self._handlers: list[Handler] = []
         self._synced = asyncio.Event()
         self.resource_version = ""
@@ -170,13 +175,14 @@ class Informer:
 
     async def _list(self) -> None:
         listed = await self._client.list(
-            self.resource, self._namespace, label_selector=self._labels, field_selector=self._fields
+            self.resource,
+            self._namespace,
+            label_selector=self._labels,
+            field_selector=self._fields,
+            transform=self._prepare,
         )
-        kind, version = self.resource.kind, self.resource.api_version
         fresh = set()
         for item in listed["items"]:
-            item.setdefault("kind", kind)
-            item.setdefault("apiVersion", version)
             fresh.add(key_of(item))
             self._put(item)
         for key in [k for k in self.store.keys() if k not in fresh]:  # noqa: SIM118
@@ -198,16 +204,23 @@ class Informer:
             async with asyncio.timeout(timeout_s + WATCH_GRACE_S), aclosing(events):
                 async for event in events:
                     if event.type in ("ADDED", "MODIFIED"):
-                        self._put(event.object)
+                        self._put(self._prepare(event.object))
                     elif event.type == "DELETED":
                         self._notify(self.store.remove(key_of(event.object)), None)
                     self.resource_version = event.object["metadata"]["resourceVersion"]
         except TimeoutError as error:
             raise TransportError(f"the server did not end the watch after {timeout_s} s") from error
 
+    def _prepare(self, obj: Object) -> Object:
+        """Converts an item of a list, or the object of an event, to the form that the store keeps."""
+        obj.setdefault("kind", self.resource.kind)
+        obj.setdefault("apiVersion", self.resource.api_version)
+        if self._shared_parts is not None:
+            obj["metadata"].pop("managedFields", None)
+            self._shared_parts.share(obj, self.store.get(key_of(obj)))
+        return obj if self._transform is None else self._transform(obj)
+
     def _put(self, obj: Object) -> None:
-        if self._transform is not None:
-            obj = self._transform(obj)
         old = self.store.get(key_of(obj))
         if old is None or old["metadata"].get("resourceVersion") != obj["metadata"].get("resourceVersion"):
             self.store.set(obj)
@@ -234,11 +247,15 @@ class Informer:
 
 class Informers:
     """Informers that several users share: there is one for each resource, namespace and selector. Their tasks run
-    while `run` runs. For `allows_missing_kinds`, see `may_be_missing` of Informer.
+    while `run` runs. For `allows_missing_kinds`, see `may_be_missing` of Informer. For `is_compact`, see its
+    `shared_parts`; it is for components that cache all pods of a cluster.
     """
 
-    def __init__(self, client: Client, env: Env, *, allows_missing_kinds: bool = False) -> None:
+    def __init__(
+        self, client: Client, env: Env, *, allows_missing_kinds: bool = False, is_compact: bool = False
+    ) -> None:
         self._client, self._env, self._allows_missing_kinds = client, env, allows_missing_kinds
+        self._shared_parts = SharedParts() if is_compact else None
         self._known: dict[tuple[Resource, str | None, str, str], Informer] = {}
         self._tasks: Supervisor | None = None
 
@@ -271,6 +288,7 @@ class Informers:
                 indexers=indexers,
                 transform=transform,
                 may_be_missing=self._allows_missing_kinds,
+                shared_parts=self._shared_parts,
             )
             if self._tasks is not None:
                 self._start(informer)

@@ -120,27 +120,32 @@ class Client:
         resource_version: str | None = None,
         is_exact: bool = False,
         limit: int | None = None,
+        transform: Callable[[Object], Object] | None = None,
     ) -> Object:
         """Returns the complete List. With `limit`, returns one page; `metadata.continue` is set if there are more.
 
         With `is_exact`, returns the objects as they were at `resource_version`. Raises Gone if it is too old.
+        `transform` replaces each item when its page arrives, so that a large list never needs its full memory.
         """
         base = _selectors(label_selector, field_selector)
         first = base if resource_version is None else [*base, ("resourceVersion", resource_version)]
         if is_exact:
             first = [*first, ("resourceVersionMatch", "Exact")]
-        path = _path(res, namespace)
-        page = await self._list(path, [*first, ("limit", str(limit or PAGE_SIZE))])
-        result = page
-        result["items"] = result.get("items") or []
+
+        async def read_page(query: Query) -> Object:
+            page = await self._call("GET", _path(res, namespace), query, headers=self._list_headers)
+            items = page.get("items") or []
+            return page | {"items": items if transform is None else [*map(transform, items)]}
+
+        result = page = await read_page([*first, ("limit", str(limit or PAGE_SIZE))])
         if limit is not None:
             return result
         while token := (page["metadata"] or {}).get("continue"):
             try:
-                page = await self._list(path, [*base, ("limit", str(PAGE_SIZE)), ("continue", token)])
-            except Gone:
-                return await self._whole_list(path, base)
-            result["items"] += page.get("items") or []
+                page = await read_page([*base, ("limit", str(PAGE_SIZE)), ("continue", token)])
+            except Gone:  # the snapshot of the pages has expired. client-go's pager also lists everything at once then.
+                return await read_page(base)
+            result["items"] += page["items"]
             result["metadata"] = page["metadata"]
         return result
 
@@ -287,17 +292,6 @@ class Client:
 
     async def close(self) -> None:
         await self._transport.close()
-
-    async def _whole_list(self, path: str, base: Sequence[tuple[str, str]]) -> Object:
-        """Lists everything in one request, because the snapshot of the pages has expired. client-go's pager does the
-        same.
-        """
-        result = await self._list(path, base)
-        result["items"] = result.get("items") or []
-        return result
-
-    async def _list(self, path: str, query: Query) -> Object:
-        return await self._call("GET", path, query, headers=self._list_headers)
 
     async def _call(
         self,

@@ -70,7 +70,7 @@ async def run_controllers(
 
     `client` fills the shared caches. The controllers use it, too, if `client_of` is None.
     """
-    informers, shared = Informers(client, env, allows_missing_kinds=True), dict[str, Informer]()
+    informers, shared = Informers(client, env, allows_missing_kinds=True, is_compact=True), dict[str, Informer]()
     registry = registry if registry is not None else CollectorRegistry()
     metrics = WorkQueueMetrics(registry)
     runners = []

@@ -39,7 +39,7 @@ async def run_scheduler(
 ) -> None:
     """Schedules pods until canceled."""
     options = options or SchedulerOptions()
-    informers = Informers(client, env, allows_missing_kinds=True)
+    informers = Informers(client, env, allows_missing_kinds=True, is_compact=True)
     recorders = {profile.name: EventRecorder(client, profile.name, env) for profile in options.profiles}
     metrics = SchedulerMetrics(registry if registry is not None else CollectorRegistry())
     scheduler = Scheduler(client, informers, env, recorders, metrics, options)

@@ -25,6 +25,7 @@ from k8sfromscratch.components.kubelet.simulated.usage import SimulatedUsage
 from k8sfromscratch.components.scheduler.app import run_scheduler
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK, UserInfo
 from k8sfromscratch.storage.local import LocalStorage
+from tests.support.faults.cache_guard import guard_cached_objects
 from tests.support.faults.virtual import run_virtual
 
 POLL_S = 0.05
@@ -188,7 +189,8 @@ def play() -> Callable[..., None]:
             finally:
                 await server.stop()
 
-        run_virtual(main, seed)
+        with guard_cached_objects():
+            run_virtual(main, seed)
 
     return run
 
