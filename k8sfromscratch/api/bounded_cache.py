@@ -68,6 +68,11 @@ def cached(bytes_max: int = BYTES_MAX) -> Callable[[Callable[P, V]], Callable[P,
     return decorate
 
 
+def shrink(encoded: bytes) -> bytes:
+    """Returns a copy of a result of `orjson.dumps`, for callers that keep it. The original occupies at least 4 KiB."""
+    return bytes(memoryview(encoded))
+
+
 def _measure(key: object, *, is_in_record: bool = False) -> int:
     """Returns the length of the texts in a key, also of those in tuples and in one level of records.
 

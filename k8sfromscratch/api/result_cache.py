@@ -10,7 +10,7 @@ from typing import Any, Generic, TypeVar
 
 import orjson
 
-from k8sfromscratch.api.bounded_cache import BoundedCache
+from k8sfromscratch.api.bounded_cache import BoundedCache, shrink
 
 TOTAL_BYTES_MAX = 2 * 1024**2
 """The size of all cached values of a function. This is enough for a thousand pod templates."""
@@ -38,5 +38,5 @@ class ResultCache(Generic[T]):
             return cached
         result = self._function(value, detail)
         if len(key[0]) <= BYTES_MAX and self._keep(result):
-            self._known.put(key, result)
+            self._known.put((shrink(key[0]), detail), result)
         return result

@@ -31,6 +31,8 @@ class Store:
         self._indexers: dict[str, IndexFunction] = dict(indexers or {})
         self._indexes: dict[str, dict[str, dict[str, None]]] = {name: {} for name in self._indexers}
         self._places: dict[str, Places] = {}
+        self._shared: dict[tuple[str, str], tuple[str, str]] = {}
+        """One instance of each place that contains an object. A pod is in ten places, and its siblings in the same."""
 
     def get(self, key: str) -> Object | None:
         return self._objects.get(key)
@@ -91,10 +93,10 @@ class Store:
             held = self._indexes[name][value]
             del held[key]
             if not held:
-                del self._indexes[name][value]
+                del self._indexes[name][value], self._shared[name, value]
         for name, value in places:
             self._indexes[name].setdefault(value, {})[key] = None
         if places:
-            self._places[key] = places
+            self._places[key] = tuple([self._shared.setdefault(place, place) for place in places])
         else:
             del self._places[key]

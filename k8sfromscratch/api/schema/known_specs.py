@@ -11,7 +11,7 @@ from typing import Any
 
 import orjson
 
-from k8sfromscratch.api.bounded_cache import BoundedCache
+from k8sfromscratch.api.bounded_cache import BoundedCache, shrink
 from k8sfromscratch.api.result_cache import BYTES_MAX
 
 TOTAL_BYTES_MAX = 2 * 1024**2
@@ -32,7 +32,7 @@ class KnownSpecs:
         if not 0 < len(key) <= BYTES_MAX:
             return
         encoded = orjson.dumps(completed)
-        self._completed.put(key, encoded, len(encoded))
+        self._completed.put(shrink(key), shrink(encoded), len(encoded))
 
 
 def encode_spec(obj: Any) -> bytes:

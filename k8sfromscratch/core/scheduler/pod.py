@@ -11,6 +11,7 @@ from typing import Any, TypeAlias
 
 import orjson
 
+from k8sfromscratch.api.bounded_cache import shrink
 from k8sfromscratch.api.objects import Object, status_of
 from k8sfromscratch.api.pods.label_keys import read_selector
 from k8sfromscratch.api.pods.resources import build_reserved_spec
@@ -167,7 +168,7 @@ def read_pod(obj: Object, profile: Profile = DEFAULT_PROFILE) -> PodInfo:
         gated=bool(spec.get("schedulingGates")) or None in resource_claims.values(),
         preemption_policy=spec.get("preemptionPolicy") or "PreemptLowerPriority",
         group=(namespace, tuple(sorted(labels.items()))),
-        template=orjson.dumps(template, option=orjson.OPT_SORT_KEYS),
+        template=shrink(orjson.dumps(template, option=orjson.OPT_SORT_KEYS)),
         is_deleting=bool(meta.get("deletionTimestamp")),
         profile=profile,
     )

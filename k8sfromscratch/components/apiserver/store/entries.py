@@ -13,6 +13,7 @@ from typing import Any
 
 import orjson
 
+from k8sfromscratch.api.bounded_cache import shrink
 from k8sfromscratch.api.encoding.json_body import DEPTH_MAX
 from k8sfromscratch.api.encoding.protobuf_encode import encode_content
 from k8sfromscratch.api.errors import BadRequest
@@ -40,7 +41,7 @@ def encode(obj: Object) -> bytes:
     others = [key for key in obj if key not in _HEAD_KEYS]
     if not others or min(others) > "metadata":
         # All other keys sort after `metadata`. Most kinds have only `spec` and `status`.
-        return _dump({**obj, "metadata": metadata})
+        return shrink(_dump({**obj, "metadata": metadata}))  # a store in memory keeps the result
     head = b'{"apiVersion":%b,"kind":%b,"metadata":%b' % (_dump(obj["apiVersion"]), _dump(obj["kind"]), _dump(metadata))
     return head + b"," + _dump({key: obj[key] for key in others})[1:]
 
