@@ -12,10 +12,11 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
+from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.api.errors import NotFound
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.records import record
-from k8sfromscratch.api.registry import CUSTOM_RESOURCE_DEFINITIONS
+from k8sfromscratch.api.registry import CUSTOM_RESOURCE_DEFINITIONS, PODS
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.components.apiserver.store import field_labels, keys
 from k8sfromscratch.components.apiserver.store.cache import Cursor, ResourceCache, WindowPassed
@@ -24,6 +25,9 @@ from k8sfromscratch.core.apiserver.authz.view import Delta
 
 if TYPE_CHECKING:
     from k8sfromscratch.core.apiserver.custom.version import CustomVersion
+
+DECODED_PODS_BYTES_MAX = 1024**2
+"""The JSON of the pods that stay decoded: about 150 of them. A decoded pod needs six times the memory of its JSON."""
 
 
 class Conversion(Protocol):
@@ -163,15 +167,25 @@ class CacheView:
 
     def __init__(self, catalog: Catalog) -> None:
         self._catalog = catalog
+        self._recent_pods = BoundedCache[Entry, Object](DECODED_PODS_BYTES_MAX)
 
     def get(self, resource: Resource, name: str, namespace: str | None = None) -> Object | None:
         served = self._catalog.get(resource)
         entry = served.cache.get(served.key(name, namespace or ""))
-        return None if entry is None else entry.shared()
+        return None if entry is None else self._decode(resource, entry)
 
     def list(self, resource: Resource, namespace: str | None = None) -> list[Object]:
         cache = self._catalog.get(resource).cache
-        return [entry.shared() for entry in cache.entries(namespace)] if len(cache) else []
+        return [self._decode(resource, entry) for entry in cache.entries(namespace)] if len(cache) else []
+
+    def _decode(self, resource: Resource, entry: Entry) -> Object:
+        """Returns the shared object. Only recent pods stay decoded, because the token of each pod needs it once."""
+        if resource is not PODS:
+            return entry.shared()
+        pod = self._recent_pods.get(entry)
+        if pod is None:
+            self._recent_pods.put(entry, pod := entry.decode(), len(entry.raw))
+        return pod
 
     def find_resource(self, api_version: str, kind: str) -> Resource | None:
         resources = (served.resource for served in self._catalog)
@@ -193,6 +207,6 @@ class CacheView:
                 return Delta(
                     cursor,
                     False,
-                    [(event.entry.key, None if event.type == "DELETED" else event.entry.decode()) for event in events],
+                    ((event.entry.key, None if event.type == "DELETED" else event.entry.decode()) for event in events),
                 )
-        return Delta(cache.cursor_now(), True, [(entry.key, entry.decode()) for entry in cache.entries()])
+        return Delta(cache.cursor_now(), True, ((entry.key, entry.decode()) for entry in cache.entries()))

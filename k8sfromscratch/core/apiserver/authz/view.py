@@ -4,7 +4,7 @@ Authorizers keep their own indexes, such as bindings by subject. Before a decisi
 If it has changed, they get the changed objects from `delta` instead of rebuilding the index.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Protocol
 
 from k8sfromscratch.api.objects import Object
@@ -18,12 +18,13 @@ class Delta:
 
     `changed` contains keys (`namespace/name` or `name`) with the object, or with None if it was deleted. If a key
     occurs twice, the later entry applies. If `reset` is true, `changed` contains all objects and replaces the previous
-    ones. The next delta begins at `mark`.
+    ones. The next delta begins at `mark`. `changed` can be read once: it decodes one object at a time, because all pods
+    of a large cluster would need gigabytes.
     """
 
     mark: object
     reset: bool
-    changed: Sequence[tuple[str, Object | None]]
+    changed: Iterable[tuple[str, Object | None]]
 
 
 class CachedView(Protocol):
