@@ -19,6 +19,8 @@ if TYPE_CHECKING:
     from k8sfromscratch.cli.cluster.processes import ProcessCluster
 
 DEFAULT_NAME = "default"
+NODES_MAX = 5000
+"""The official limit of Kubernetes."""
 STARTED = time.monotonic()
 """Approximate start time of the process."""
 
@@ -252,6 +254,6 @@ def _address(text: str) -> str:
 
 
 def _count(text: str) -> int:
-    if not text.isdigit() or not 0 <= int(text) <= 256:
-        raise argparse.ArgumentTypeError(f"{text!r} is not a number of nodes from 0 to 256")
+    if not text.isdigit() or not 0 <= int(text) <= NODES_MAX:
+        raise argparse.ArgumentTypeError(f"{text!r} is not a number of nodes from 0 to {NODES_MAX}")
     return int(text)

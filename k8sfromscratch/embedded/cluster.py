@@ -23,6 +23,7 @@ from k8sfromscratch.components.apiserver.nodes.kubelet import Kubelets
 from k8sfromscratch.components.apiserver.verbs.component_statuses import SAME_PROCESS
 from k8sfromscratch.components.kubelet.pods.disconnected import DisconnectedNodes
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.core.kubelet.simulation.addresses import find_pod_network
 from k8sfromscratch.core.network.families import format_host
 from k8sfromscratch.core.telemetry.metrics.objects import GROUP, VERSIONS
 from k8sfromscratch.embedded.activity import Activity
@@ -33,7 +34,7 @@ from k8sfromscratch.embedded.late_imports import import_workers
 from k8sfromscratch.embedded.ports import ApiPort, KubeletPort
 from k8sfromscratch.embedded.running import Running
 from k8sfromscratch.embedded.system_workloads import create_system_workloads
-from k8sfromscratch.embedded.workers import SIMULATED_PODS, direct_client, run_workers
+from k8sfromscratch.embedded.workers import direct_client, run_workers
 from k8sfromscratch.storage.interface import Storage
 from k8sfromscratch.storage.local import LocalStorage
 
@@ -113,7 +114,7 @@ async def _cluster(settings: Settings, env: Env) -> AsyncIterator[Running]:
             port=listener.port,
             client_cas=pki.read_certificates(Path(keys.ca_files.cert_file)),
             authentication_config=settings.authentication_config,
-            simulated_pods=SIMULATED_PODS if is_simulated else None,
+            simulated_pods=find_pod_network(settings.nodes) if is_simulated else None,
             components=SAME_PROCESS,
             extensions=metrics if is_simulated else None,
             kubelets=Kubelets(

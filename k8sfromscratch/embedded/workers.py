@@ -1,7 +1,6 @@
 """The components that are clients of an embedded apiserver: controllers, scheduler, simulated nodes and volumes."""
 
 import asyncio
-from ipaddress import IPv4Network
 from typing import TYPE_CHECKING
 
 from k8sfromscratch.api.volume_fields import LOCAL_PROVISIONER
@@ -14,8 +13,6 @@ from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
 
 if TYPE_CHECKING:
     from k8sfromscratch.components.scheduler.loop import SchedulerOptions
-
-SIMULATED_PODS = IPv4Network("10.244.0.0/14")
 
 
 def direct_client(handler: Handler, agent: str) -> Client:
@@ -55,9 +52,7 @@ async def run_workers(
     agents = ("kubelet", "kube-controller-manager", "kube-scheduler", LOCAL_PROVISIONER)
     kubelets, controllers, scheduling, provisioner = (direct_client(handler, agent) for agent in agents)
     async with asyncio.TaskGroup() as tasks:
-        simulated = run_simulated_nodes(
-            kubelets, env, count=nodes, pod_cidr=str(SIMULATED_PODS), disconnected=disconnected
-        )
+        simulated = run_simulated_nodes(kubelets, env, count=nodes, disconnected=disconnected)
         tasks.create_task(simulated, name="nodes")
         tasks.create_task(run_controllers(controllers, env, options), name="controllers")
         tasks.create_task(run_scheduler(scheduling, env, scheduler), name="scheduler")

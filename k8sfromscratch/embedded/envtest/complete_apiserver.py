@@ -28,9 +28,10 @@ async def run(flags: ApiServerFlags, env: Env) -> None:
     from k8sfromscratch.component_base.tls.contexts import client_context
     from k8sfromscratch.components.apiserver.app import running
     from k8sfromscratch.components.apiserver.nodes.kubelet import Kubelets
+    from k8sfromscratch.core.kubelet.simulation.addresses import find_pod_network
     from k8sfromscratch.embedded.keys import Keys
     from k8sfromscratch.embedded.ports import KubeletPort
-    from k8sfromscratch.embedded.workers import SIMULATED_PODS, run_workers
+    from k8sfromscratch.embedded.workers import run_workers
 
     with temporary_folder() as folder:
         keys = Keys.ensure(folder, LOCALHOST)
@@ -43,7 +44,7 @@ async def run(flags: ApiServerFlags, env: Env) -> None:
         )
         try:
             async with (
-                running(flags, env, simulated_pods=SIMULATED_PODS, kubelets=kubelets) as apiserver,
+                running(flags, env, simulated_pods=find_pod_network(1), kubelets=kubelets) as apiserver,
                 asyncio.TaskGroup() as tasks,
             ):
                 kubelet_port.handler = apiserver.handle

@@ -1,20 +1,26 @@
 """Simulated nodes with the real apiserver, on virtual time."""
 
 import asyncio
+from collections import Counter
 from collections.abc import Awaitable, Callable
+from ipaddress import IPv4Network
 
+import orjson
 import pytest
 
 from k8sfromscratch.api.registry import LEASES, NODES, PODS
 from k8sfromscratch.api.times import parse_time
 from k8sfromscratch.client import Client, DirectTransport
 from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.messages import Response
 from k8sfromscratch.components.apiserver.bootstrap import hooks as bootstrap
 from k8sfromscratch.components.apiserver.server import ApiServer, ApiServerOptions
 from k8sfromscratch.components.kubelet.simulated.kubelet import run_simulated_nodes
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
+from k8sfromscratch.core.kubelet.simulation.addresses import find_pod_network, list_pod_ranges
 from k8sfromscratch.core.kubelet.simulation.behavior import PREFIX
 from k8sfromscratch.storage.local import LocalStorage
+from tests.support.faults.cache_guard import guard_cached_objects
 from tests.support.faults.virtual import run_virtual
 
 Story = Callable[[Client, Env], Awaitable[object]]
@@ -33,7 +39,8 @@ def simulate(story: Story, *, count: int = 2) -> object:
         await server.stop()
         return told
 
-    return run_virtual(main)
+    with guard_cached_objects():
+        return run_virtual(main)
 
 
 def pod(name: str, node: str = "node-1", *, annotations: dict | None = None, **spec) -> dict:
@@ -177,6 +184,33 @@ def test_hundreds_of_nodes_behave_the_same_in_each_run():
         return simulate(story, count=300)
 
     assert run() == run()
+
+
+def test_the_leases_of_many_nodes_stay_fresh_if_each_request_is_slow():
+    async def main(env):
+        renewals = Counter()
+
+        async def handle(request):
+            if "/leases" not in request.path:
+                await asyncio.sleep(3600)
+            await asyncio.sleep(0.15)
+            renewals[orjson.loads(request.body)["metadata"]["name"]] += 1
+            return Response(200, request.body)
+
+        nodes = asyncio.create_task(run_simulated_nodes(Client(DirectTransport(handle, LOOPBACK)), env, count=300))
+        await asyncio.sleep(35)
+        nodes.cancel()
+        await asyncio.gather(nodes, return_exceptions=True)
+        assert len(renewals) == 300 and min(renewals.values()) >= 3
+
+    run_virtual(main)
+
+
+def test_5000_nodes_have_separate_ranges_and_keep_those_of_a_smaller_cluster():
+    ranges, network = list_pod_ranges(5000), find_pod_network(5000)
+    assert len(set(ranges)) == 5000 and all(each.subnet_of(network) for each in ranges)
+    assert ranges[:1024] == list_pod_ranges(1024) == list(IPv4Network("10.244.0.0/14").subnets(new_prefix=24))
+    assert find_pod_network(1024) == IPv4Network("10.244.0.0/14")
 
 
 def test_a_range_that_is_too_small_is_rejected():

@@ -1,6 +1,6 @@
 """Simulated nodes: they register, renew their leases, and report pods as running without containers.
 
-`kfs up` and simulations use them: one process runs hundreds of nodes, with one informer for all pods and a few tasks.
+`kfs up` and simulations use them: one process runs thousands of nodes, with one informer for all pods and a few tasks.
 On a virtual-time loop, a run is deterministic.
 
     informer ─► queue ─► core.kubelet.simulation.SimulatedPod.step ─► status patch; the next step is due at its `wake_at`
@@ -12,6 +12,7 @@ import asyncio
 import heapq
 import ipaddress
 import logging
+import math
 from dataclasses import field, replace
 from datetime import datetime
 
@@ -33,6 +34,7 @@ from k8sfromscratch.core.kubelet.lifecycle.report import Report
 from k8sfromscratch.core.kubelet.lifecycle.resize import desired_resources
 from k8sfromscratch.core.kubelet.lifecycle.status import build_pod_status
 from k8sfromscratch.core.kubelet.lifecycle.status_patch import build_status_patch
+from k8sfromscratch.core.kubelet.simulation.addresses import list_pod_ranges
 from k8sfromscratch.core.kubelet.simulation.behavior import PREFIX
 from k8sfromscratch.core.kubelet.simulation.pod import SimulatedPod
 
@@ -44,6 +46,8 @@ LEASE_DURATION_S = 40
 LEASE_RENEWAL_S = 10.0
 RETRY_S = 1.0
 LEASE_NAMESPACE = "kube-node-lease"
+LEASES_PER_TASK = 50
+"""A task renews one lease at a time. Its leases stay valid as long as a request takes less than 0.8 s."""
 
 WORKERS = 4
 """Tasks that handle pods: enough to keep an apiserver in the same process busy."""
@@ -61,17 +65,18 @@ async def run_simulated_nodes(
     *,
     count: int,
     name_prefix: str = "node",
-    pod_cidr: str = "10.244.0.0/14",
+    pod_cidr: str | None = None,
     disconnected: DisconnectedNodes | None = None,
 ) -> None:
-    """Runs the nodes PREFIX-1 to PREFIX-count until canceled. Each gets a /24 of `pod_cidr` for its pods."""
-    ranges = ipaddress.ip_network(pod_cidr).subnets(new_prefix=24)
+    """Runs the nodes PREFIX-1 to PREFIX-count until canceled. Raises ValueError if their addresses do not suffice.
+
+    Each gets a /24 for its pods, from `pod_cidr` or from `core.kubelet.simulation.addresses.find_pod_network`.
+    """
+    ranges = list_pod_ranges(count, None if pod_cidr is None else ipaddress.IPv4Network(pod_cidr))
     nodes = [
-        _Node(name, f"172.18.{i // 250}.{i % 250 + 2}", ipaddress.IPv4Network(str(r)))
-        for i, (name, r) in enumerate(zip(simulated_node_names(count, name_prefix), ranges, strict=False))
+        _Node(name, f"172.18.{i // 250}.{i % 250 + 2}", pod_range)
+        for i, (name, pod_range) in enumerate(zip(simulated_node_names(count, name_prefix), ranges, strict=True))
     ]
-    if len(nodes) < count:
-        raise ValueError(f"{pod_cidr} holds {len(nodes)} ranges of 256 addresses, too few for {count} nodes")
     await SimulatedNodes(client, env, nodes, disconnected or DisconnectedNodes(env.clock)).run()
 
 
@@ -111,7 +116,7 @@ class SimulatedNodes:
         self._disconnected = disconnected
         disconnected.on_return = self._on_return
         self._events = EventRecorder(client, "kubelet", env)
-        self._informers = Informers(client, env)
+        self._informers = Informers(client, env, is_compact=True)
         self._pods: Informer = self._informers.get(PODS, field_selector="spec.nodeName!=")
         self._node_objects: Informer = self._informers.get(NODES)
         self._pod_worker = KeyWorker("simulated pods", env, self._sync_pod, tasks=WORKERS, expected=(ValueError,))
@@ -125,7 +130,9 @@ class SimulatedNodes:
             tasks.create_task(self._informers.run())
             tasks.create_task(self._events.run())
             tasks.create_task(self._node_worker.run())
-            tasks.create_task(self._renew_leases())
+            numbered, task_count = list(enumerate(self._nodes)), math.ceil(len(self._nodes) / LEASES_PER_TASK)
+            for first in range(task_count):
+                tasks.create_task(self._renew_leases(numbered[first::task_count]))
             await self._informers.wait_synced()
             self._keep_addresses()
             self._pods.add_handler(self._on_pod)
@@ -181,14 +188,14 @@ class SimulatedNodes:
             status = node_object(node.name, node.ip, str(node.range), self._env.clock.now())["status"]
             await self._client.patch(NODES, name, {"status": status}, patch_type="strategic", subresource="status")
 
-    async def _renew_leases(self) -> None:
-        """Renews the lease of each node every LEASE_RENEWAL_S. All leases are created at once and later renewed at evenly
-        spread times.
+    async def _renew_leases(self, numbered: list[tuple[int, str]]) -> None:
+        """Renews the leases of some nodes, each a number and a name, every LEASE_RENEWAL_S. All leases are created at once
+        and later renewed at evenly spread times.
         """
         held: dict[str, Object] = {}
-        clock, spread_s = self._env.clock, LEASE_RENEWAL_S / max(len(self._nodes), 1)
-        due = [(0.0, number, name) for number, name in enumerate(self._nodes)]
-        while due:
+        clock, spread_s = self._env.clock, LEASE_RENEWAL_S / len(self._nodes)
+        due = [(0.0, number, name) for number, name in numbered]
+        while True:
             due_s, number, name = due[0]
             if due_s > clock.monotonic():
                 await self._env.sleep(due_s - clock.monotonic(), is_routine=True)
