@@ -27,6 +27,7 @@ from measuring import Figures, Wanted, cpu_s, figure, medians_of, process, rss_m
 from k8sfromscratch.api.objects import Object, status_of
 from k8sfromscratch.api.registry import DEPLOYMENTS, NAMESPACES, NODES, SERVICES
 from k8sfromscratch.client import Client, client_from_kubeconfig
+from k8sfromscratch.client.transport import Query
 from k8sfromscratch.component_base import memory
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.kubelet.simulated.kubelet import run_simulated_nodes
@@ -37,7 +38,7 @@ WITHIN_S = 3600.0
 POLL_S = 2.0
 SETTLE_S = 8.0
 IDLE_S = 20.0
-LISTS = {
+LISTS: dict[str, tuple[Query, str]] = {
     "table": ((), "application/json;as=Table;v=v1;g=meta.k8s.io"),
     "field": ((("fieldSelector", "status.phase=Failed"),), "application/json"),
     "protobuf": ((), "application/vnd.kubernetes.protobuf"),

@@ -12,6 +12,7 @@ Only the table of recent parts has references besides the objects, and its size 
 frees the parts of deleted objects.
 """
 
+from collections.abc import Iterable
 from typing import Any
 
 import orjson
@@ -45,6 +46,8 @@ class SharedParts:
             return  # orjson decodes deeper objects than it encodes. The object is complete, and keeps its own parts.
 
     def _share_children(self, parent: Any, previous: Any, levels: int) -> None:
+        children: Iterable[tuple[Any, Any]]
+        before: dict[Any, Any]
         if type(parent) is dict:
             children, before = parent.items(), previous if type(previous) is dict else {}
         else:
