@@ -15,6 +15,9 @@ from typing import Any, ClassVar
 
 from k8sfromscratch.api.records import record
 
+CAUSES_MAX, CAUSES_CHARS_MAX = 1000, 256 * 1024
+"""An error lists no further causes after so many, or after this length. A body can have a million invalid fields."""
+
 
 @record
 class Cause:
@@ -184,7 +187,16 @@ def invalid(kind: str, name: str, group: str, causes: Sequence[Cause]) -> Invali
     Pod "x" is invalid: spec.nodeName: Forbidden: …
     Pod "x" is invalid: [spec.nodeName: Forbidden: …, spec.containers: Required value]
     """
-    texts = [f"{cause.field}: {cause.message}" if cause.field else cause.message for cause in causes]
+    texts: list[str] = []
+    left_chars = CAUSES_CHARS_MAX
+    for cause in causes[:CAUSES_MAX]:
+        texts.append(f"{cause.field}: {cause.message}" if cause.field else cause.message)
+        left_chars -= len(texts[-1])
+        if left_chars <= 0:
+            break
+    if omitted := len(causes) - len(texts):
+        causes = causes[: len(texts)]
+        texts.append(f"and {omitted} more")
     text = texts[0] if len(texts) == 1 else "[" + ", ".join(texts) + "]"
     details = {
         "name": name,

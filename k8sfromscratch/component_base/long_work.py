@@ -39,6 +39,7 @@ INLINE_BYTES_MAX = 24 * 1024
 THREADS_MAX = 3
 """More threads would not be faster, because one runs at a time. They keep short calls from waiting for long ones."""
 
+S = TypeVar("S")
 T = TypeVar("T")
 P = ParamSpec("P")
 
@@ -98,6 +99,17 @@ async def collect(results: Iterable[T | None]) -> list[T]:
         if pace.is_due():
             await pace.pause()
     return collected
+
+
+async def map_sized(function: Callable[[S], T], items: Iterable[S], measure: Callable[[S], int]) -> list[T]:
+    """Applies a function to each item like `run_sized`, and pauses between the items. `measure` returns their bytes."""
+    pace = Pace()
+    results: list[T] = []
+    for item in items:
+        results.append(function(item) if measure(item) <= INLINE_BYTES_MAX else await offload(function, item))
+        if pace.is_due():
+            await pace.pause()
+    return results
 
 
 async def run_sized(size_bytes: int, function: Callable[P, T], /, *arguments: P.args, **named: P.kwargs) -> T:

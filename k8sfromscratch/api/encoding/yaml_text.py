@@ -11,7 +11,7 @@ constant has double quotes. Source: goyaml.v2's encode.go and sorter.go.
 
 import re
 import string
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 import yaml
@@ -30,6 +30,27 @@ _UNLIMITED = 2**31 - 1
 def to_yaml(value: Any) -> bytes:
     text: str = yaml.dump(value, Dumper=_Dumper, allow_unicode=True, width=_UNLIMITED)
     return text.encode()
+
+
+def to_yaml_item(value: Any) -> bytes:
+    """Returns the lines of one item of a list, for `join_yaml`."""
+    return _remove_end(to_yaml([value]))
+
+
+def join_yaml(head: Mapping[str, Any], member: str, items: Sequence[bytes]) -> bytes:
+    """Returns the text of `head` with an additional member: the list of `items`, which `to_yaml_item` has written."""
+    parts: list[bytes] = []
+    for key in sorted([*head, member], key=_order):
+        if key == member and items:
+            parts += (f"{member}:\n".encode(), *items)
+        else:
+            parts.append(_remove_end(to_yaml({key: head.get(key, [])})))
+    return b"".join(parts)
+
+
+def _remove_end(text: bytes) -> bytes:
+    """Removes the mark for the end of the document, which follows a last text that ends with empty lines."""
+    return text[:-4] if text.endswith(b"\n...\n") else text
 
 
 class _Dumper(yaml.CSafeDumper):

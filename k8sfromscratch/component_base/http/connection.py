@@ -29,6 +29,7 @@ from k8sfromscratch.component_base.http.answer import answer, error_response
 from k8sfromscratch.component_base.http.listening import read_client_address
 from k8sfromscratch.component_base.http.messages import Handler, Request, Response, Upgrade
 from k8sfromscratch.component_base.http.sockets import watch_peer
+from k8sfromscratch.component_base.long_work import Pace
 
 log = logging.getLogger(__name__)
 
@@ -389,9 +390,11 @@ class HttpConnection(asyncio.Protocol):
                 await close()
 
     async def _write_large(self, data: bytes) -> None:
-        view = memoryview(data)
+        view, pace = memoryview(data), Pace()
         for start in range(0, len(data), SLICE_BYTES):
-            if self._is_write_paused:
+            if pace.is_due():
+                await pace.pause()
+            if self._is_write_paused or self._lost:
                 await self._wait_writable()
             self._transport.write(view[start : start + SLICE_BYTES])
 

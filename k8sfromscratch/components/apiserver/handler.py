@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from k8sfromscratch.api import errors, warnings
 from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.component_base.http.messages import Request, Response, Upgrade
+from k8sfromscratch.component_base.long_work import set_owner
 from k8sfromscratch.component_base.telemetry.tracing import end_step, measure, recording
 from k8sfromscratch.components.apiserver.aggregation.proxy import Aggregation
 from k8sfromscratch.components.apiserver.published.paths import Paths
@@ -29,6 +30,7 @@ from k8sfromscratch.components.apiserver.requests.request_metrics import build_k
 from k8sfromscratch.components.apiserver.requests.terminations import Overloaded, TimeLimitExceeded
 from k8sfromscratch.components.apiserver.requests.tracer import RequestTracer
 from k8sfromscratch.components.apiserver.requests.warning_header import format_warnings
+from k8sfromscratch.components.apiserver.requests.work_size import estimate_work
 from k8sfromscratch.components.apiserver.store.catalog import Catalog, Served
 from k8sfromscratch.components.apiserver.store.feed import Feed
 from k8sfromscratch.components.apiserver.verbs.routes import Routes
@@ -91,14 +93,14 @@ class RequestHandler:
         except errors.ApiError as error:
             if isinstance(error, Overloaded | TimeLimitExceeded):
                 self.metrics.requests.terminate(kind, error.http_code)
-            response = responses.finish(responses.from_error(error, request), request)
+            response = await responses.finish(responses.from_error(error, request), request)
         except Exception as error:
             # Only the log contains the details, because they can be confidential.
             log.exception("%s %s failed", request.method, request.path)
             if request.record is not None:
                 request.record.failed(error)
             unknown = errors.InternalError("an error on the server has prevented the request from succeeding")
-            response = responses.finish(responses.from_error(unknown, request), request)
+            response = await responses.finish(responses.from_error(unknown, request), request)
         if isinstance(response, Response):
             response.headers.update(request.answer_headers)
             response.headers.setdefault("Cache-Control", responses.NOT_CACHED)
@@ -112,6 +114,7 @@ class RequestHandler:
         """Authenticates the client, applies the limits of its flow, and returns the response. Raises ApiError."""
         user = await self.access.authenticate(request, info)
         end_step("authentication")
+        set_owner(_find_owner(user))
         flow = self.flow_control.classify(info, user)
         request.answer_headers = flow.headers
         if is_long_running(info):
@@ -144,7 +147,7 @@ class RequestHandler:
                 return await self.aggregation.proxy(request, user, remote)
             # OpenAPI documents are never indented: they are large, and only programs read them.
             finish = responses.compress if info.path.startswith("/openapi/") else responses.finish
-            return finish(await self.paths.respond(request, user), request)
+            return await finish(await self.paths.respond(request, user), request)
         if not self.feed.is_synced:
             raise errors.ServiceUnavailable("the server is starting: its caches are not filled yet", retry_after_s=1)
         try:
@@ -168,6 +171,8 @@ class RequestHandler:
         if served.custom is None and "beta" not in served.resource.version:
             endpoint = Endpoint.COLLECTION if info.verb in ("list", "watch") else Endpoint.RESOURCE
         call = Call(request, info, user, served, negotiation.choose_output(request, endpoint))
+        if info.verb in _CHANGING:
+            call.work_bytes = estimate_work(call)
         deprecation = warnings.find_deprecation(served.resource) if served.custom is None else served.custom.deprecation
         if deprecation:
             call.warnings.append(deprecation)
@@ -181,7 +186,12 @@ class RequestHandler:
             return response
         if call.warnings:
             response.headers["Warning"] = format_warnings(call.warnings)
-        return responses.finish(response, request)
+        return await responses.finish(response, request)
+
+
+def _find_owner(user: UserInfo) -> str:
+    """Returns the owner of a request's long work. A tenant can create service accounts, so those of a namespace are one."""
+    return user.name.rpartition(":")[0] if user.name.startswith("system:serviceaccount:") else user.name
 
 
 def _log_request(request: Request, response: Response, duration_s: float) -> None:

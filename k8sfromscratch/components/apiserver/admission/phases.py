@@ -10,10 +10,11 @@ A plugin can reject a request because a cache is out of date, for example if the
 run again after the caches have been updated. The decision of a webhook is final.
 """
 
-from collections.abc import Callable, Collection, Sequence
-from typing import TYPE_CHECKING, Any, Protocol
+from collections.abc import Collection, Sequence
+from typing import TYPE_CHECKING, Any, Literal, Protocol
 
 from k8sfromscratch.api import errors
+from k8sfromscratch.component_base.long_work import INLINE_BYTES_MAX, run_sized
 from k8sfromscratch.component_base.telemetry.tracing import measure
 from k8sfromscratch.components.apiserver.admission.on_demand import OnDemand
 from k8sfromscratch.components.apiserver.requests.call import Call
@@ -21,6 +22,7 @@ from k8sfromscratch.components.apiserver.store.feed import Feed
 from k8sfromscratch.core.apiserver.admission.chain import (
     MUTATING_ADMISSION_POLICY,
     MUTATING_ADMISSION_WEBHOOK,
+    THREAD_SAFE,
     VALIDATING_ADMISSION_POLICY,
     VALIDATING_ADMISSION_WEBHOOK,
     Chain,
@@ -43,7 +45,7 @@ class AsyncValidator(Protocol):
 
 
 class Admission:
-    """Runs the phases. Without webhooks and policies, admission never waits and adds almost no time to a write."""
+    """Runs the phases. Without webhooks and policies, admission adds almost no time to a small write."""
 
     def __init__(
         self,
@@ -80,12 +82,12 @@ class Admission:
             await self._validate(request)
 
     async def _mutate(self, request: AdmissionRequest) -> None:
-        await self._run_plugins(self._chain.mutate, request)
+        await self._run_plugins("mutate", request)
         policies = None if self._mutating_policies is None else self._mutating_policies.find(request)
         rounds = None if policies is None else await policies.mutate(request)
 
         async def again() -> None:
-            await self._run_plugins(self._chain.mutate, request)
+            await self._run_plugins("mutate", request)
             if policies is not None and rounds is not None:
                 await policies.mutate_again(request, rounds)
 
@@ -96,7 +98,7 @@ class Admission:
             await again()
 
     async def _validate(self, request: AdmissionRequest) -> None:
-        await self._run_plugins(self._chain.validate, request)
+        await self._run_plugins("validate", request)
         if self._policies is not None and (policies := self._policies.find(request)) is not None:
             await policies.validate(request)
         if self._webhooks is not None and (webhooks := self._webhooks.find(request)) is not None:
@@ -104,15 +106,23 @@ class Admission:
         for validator in self._last:
             await validator.validate(request, self._view)
 
-    async def _run_plugins(self, phase: Callable[[AdmissionRequest, View], None], request: AdmissionRequest) -> None:
+    async def _run_plugins(self, phase: Literal["mutate", "validate"], request: AdmissionRequest) -> None:
         seen = self._feed.revision
         try:
-            phase(request, self._view)
+            await self._run_chain(phase, request)
         except errors.ApiError:
             await self._feed.caught_up()
             if self._feed.revision == seen:
                 raise
-            phase(request, self._view)
+            await self._run_chain(phase, request)
+
+    async def _run_chain(self, phase: Literal["mutate", "validate"], request: AdmissionRequest) -> None:
+        if request.size_bytes <= INLINE_BYTES_MAX:
+            getattr(self._chain, phase)(request, self._view)
+            return
+        for plugin in self._chain.find_plugins(request.resource):
+            size_bytes = request.size_bytes if plugin.name in THREAD_SAFE else 0
+            await run_sized(size_bytes, getattr(plugin, phase), request, self._view)
 
 
 def build_options(call: Call, kind: str, **given: Any) -> dict[str, Any]:

@@ -3,15 +3,20 @@
 import json
 from collections.abc import Awaitable, Callable
 from dataclasses import field
+from typing import ParamSpec, TypeVar
 
 from k8sfromscratch.api.errors import BadRequest, Cause, invalid_options
 from k8sfromscratch.api.records import mutable_record
 from k8sfromscratch.api.schema.decode import FieldValidation
 from k8sfromscratch.component_base.http.messages import Request, Response, Upgrade
+from k8sfromscratch.component_base.long_work import run_sized
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
-from k8sfromscratch.components.apiserver.requests.negotiation import Output
+from k8sfromscratch.components.apiserver.requests.negotiation import JSON, Output
 from k8sfromscratch.components.apiserver.store.catalog import Served
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
+
+T = TypeVar("T")
+P = ParamSpec("P")
 
 _OPTIONS = {
     "update": "UpdateOptions",
@@ -32,6 +37,18 @@ class Call:
     served: Served
     output: Output
     warnings: list[str] = field(default_factory=list)
+    work_bytes: int = 0
+    """The size of the data that a write processes, from `work_size.estimate_work`."""
+
+    def run(self, function: Callable[P, T], /, *arguments: P.args, **named: P.kwargs) -> Awaitable[T]:
+        """Runs a step of a write, in a thread if the write is large. The step must not use the server's state."""
+        return run_sized(self.work_bytes, function, *arguments, **named)
+
+    @property
+    def is_stored_form(self) -> bool:
+        """Whether the client receives the JSON of the cache's entries unchanged."""
+        output = self.output
+        return output.media_type == JSON and not output.transform and self.served.resource is self.served.stored
 
     @property
     def namespace(self) -> str:

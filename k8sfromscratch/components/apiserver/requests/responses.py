@@ -8,15 +8,17 @@ Large bodies are compressed if the client accepts gzip, and so are watches that 
 
 import gzip
 import zlib
-from collections.abc import AsyncGenerator, AsyncIterator
+from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from contextlib import aclosing
+from functools import partial
 
 import orjson
 
-from k8sfromscratch.api.encoding.protobuf_encode import encode
+from k8sfromscratch.api.encoding.protobuf_encode import encode, encode_list
 from k8sfromscratch.api.errors import ApiError, NotAcceptable
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.component_base.http.messages import Request, Response
+from k8sfromscratch.component_base.long_work import collect, map_sized, run_sized
 from k8sfromscratch.components.apiserver.requests import negotiation
 from k8sfromscratch.components.apiserver.requests.negotiation import JSON, PROTOBUF, YAML, Output
 
@@ -25,6 +27,9 @@ _GZIP_BYTES_MIN = 128 * 1024
 _GZIP_FORMAT = 16
 _WINDOW_BITS, _MEMORY_LEVEL = 12, 5
 """zlib's parameters for streams: 32 KiB for each watch instead of 256."""
+
+_COPY_SPEEDUP, _GZIP_SPEEDUP = 256, 8
+"""How much faster bytes are joined and compressed than decoded. Other threads run meanwhile."""
 
 _INDENTED = b"{\n"
 _TRUE = frozenset({"1", "t", "T", "TRUE", "true", "True"})
@@ -49,7 +54,40 @@ def from_object(obj: Object, output: Output = Output(), status: int = 200) -> Re
     return from_json(orjson.dumps(obj), output, status)
 
 
-def join_list(head: bytes, member: str, parts: list[bytes]) -> bytes:
+async def from_items(head: Object, member: str, items: list[bytes], output: Output, request: Request) -> Response:
+    """Creates a response from `head` with an additional member: the list of `items`. Changes `items`.
+
+    The items are protobuf messages if `output` requires that, and JSON otherwise. They are converted one by one, so that
+    other requests run between them.
+    """
+    join: Callable[[list[bytes]], bytes]
+    if output.media_type == PROTOBUF:
+        join = partial(encode_list, head["apiVersion"], head["kind"], head["metadata"])
+    elif output.media_type == YAML:
+        from k8sfromscratch.api.encoding.yaml_text import join_yaml, to_yaml_item
+
+        items = await map_sized(lambda item: to_yaml_item(orjson.loads(item)), items, len)
+        join = partial(join_yaml, head, member)
+    elif items and is_pretty(request):
+        items = await collect(_indent_item(item) for item in items)
+        join = partial(_join_indented, head, member)
+    else:
+        join = partial(_join_list, orjson.dumps(head), member)
+    return Response(200, await run_sized(sum(map(len, items)) // _COPY_SPEEDUP, join, items), output.media_type)
+
+
+def _indent_item(item: bytes) -> bytes:
+    return orjson.dumps(orjson.loads(item), option=orjson.OPT_INDENT_2).replace(b"\n", b"\n    ")
+
+
+def _join_indented(head: Object, member: str, parts: list[bytes]) -> bytes:
+    start = orjson.dumps({**head, member: []}, option=orjson.OPT_INDENT_2).removesuffix(b"]\n}")
+    parts[0] = b"%b\n    %b" % (start, parts[0])
+    parts[-1] += b"\n  ]\n}"
+    return b",\n    ".join(parts)
+
+
+def _join_list(head: bytes, member: str, parts: list[bytes]) -> bytes:
     """Returns the encoded object `head` with an additional member: an array of the encoded objects `parts`.
 
     Changes `parts`, so that one join creates the result. A second copy of a list of some megabytes would take twenty
@@ -102,7 +140,7 @@ def is_pretty(request: Request) -> bool:
     )
 
 
-def finish(response: Response, request: Request) -> Response:
+async def finish(response: Response, request: Request) -> Response:
     """Adds the line break or the indentation to a JSON body, and compresses a large body.
 
     Responses from other servers must not be changed.
@@ -115,17 +153,17 @@ def finish(response: Response, request: Request) -> Response:
             response.body = orjson.dumps(orjson.loads(body), option=orjson.OPT_INDENT_2)
         elif not body.endswith(b"\n"):
             response.body = body + b"\n"
-    return compress(response, request)
+    return await compress(response, request)
 
 
-def compress(response: Response, request: Request) -> Response:
+async def compress(response: Response, request: Request) -> Response:
     """Compresses a large body, if the client accepts gzip and the body is not compressed yet."""
     body = response.body
     if not isinstance(body, bytes) or "Content-Encoding" in response.headers:
         return response
     if len(body) < _GZIP_BYTES_MIN or not accepts_gzip(request):
         return response
-    response.body = gzip.compress(body, compresslevel=1, mtime=0)
+    response.body = await run_sized(len(body) // _GZIP_SPEEDUP, gzip.compress, body, compresslevel=1, mtime=0)
     _set_encoding(response)
     return response
 
@@ -147,7 +185,8 @@ async def _compress_chunks(chunks: AsyncIterator[bytes]) -> AsyncGenerator[bytes
     async with aclosing(chunks):
         packer = zlib.compressobj(1, zlib.DEFLATED, _GZIP_FORMAT + _WINDOW_BITS, _MEMORY_LEVEL)
         async for chunk in chunks:
-            yield packer.compress(chunk) + packer.flush(zlib.Z_SYNC_FLUSH) if chunk else chunk
+            packed = await run_sized(len(chunk) // _GZIP_SPEEDUP, packer.compress, chunk) if chunk else b""
+            yield packed + packer.flush(zlib.Z_SYNC_FLUSH) if chunk else chunk
         yield packer.flush()
 
 

@@ -1,10 +1,13 @@
 """Selects objects by the namespace, label selector and field selector of a request."""
 
+from collections.abc import Sequence
+
 from k8sfromscratch.api.errors import BadRequest
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.selectors import fields, labels
 from k8sfromscratch.api.selectors.field_reader import FieldReader
 from k8sfromscratch.component_base.http.messages import Request
+from k8sfromscratch.component_base.long_work import collect
 from k8sfromscratch.components.apiserver.store.catalog import Served
 from k8sfromscratch.components.apiserver.store.entries import Entry
 
@@ -31,6 +34,10 @@ class Selection:
         if self.labels is not None and not self.labels.matches(entry_labels):
             return False
         return self.fields is None or self.fields.matches(entry_fields)
+
+    async def select(self, entries: Sequence[Entry]) -> list[Entry]:
+        """Returns the matching entries. Other requests run meanwhile."""
+        return await collect(entry if self.matches(entry) else None for entry in entries)
 
     def is_in_namespace(self, key: str) -> bool:
         return self.namespace is None or key.startswith(self.namespace + "/")

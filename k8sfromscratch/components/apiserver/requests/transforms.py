@@ -3,19 +3,23 @@
 `kubectl get` prints the Table. `api.columns` defines its columns and cells. Source: meta.k8s.io/v1 Table.
 """
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 import orjson
 
 from k8sfromscratch.api import columns
+from k8sfromscratch.api.encoding.protobuf_encode import encode_content
 from k8sfromscratch.api.errors import BadRequest, NotAcceptable
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods.spec import is_terminal
 from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.component_base.clock import Clock
+from k8sfromscratch.component_base.http.messages import Response
+from k8sfromscratch.component_base.long_work import collect, map_sized
 from k8sfromscratch.components.apiserver.requests.call import Call
-from k8sfromscratch.components.apiserver.requests.responses import join_list
+from k8sfromscratch.components.apiserver.requests.negotiation import PROTOBUF
+from k8sfromscratch.components.apiserver.requests.responses import from_items
 from k8sfromscratch.components.apiserver.store.conversion import convert_to_served
 from k8sfromscratch.components.apiserver.store.entries import Entry
 
@@ -51,25 +55,27 @@ class Transformer:
         metadata = {"resourceVersion": obj["metadata"].get("resourceVersion", "")}
         return self._build_table(call, [obj], metadata, has_columns=has_columns)
 
-    def convert_list(self, call: Call, entries: Sequence[Entry], metadata: Mapping[str, Any]) -> bytes:
-        """Converts a list and returns its JSON.
+    async def convert_list(self, call: Call, entries: Sequence[Entry], metadata: Mapping[str, Any]) -> Response:
+        """Converts a list.
 
         Each object is decoded, converted and encoded before the next one. Otherwise, thousands of decoded objects would
         exist at the same time, and the garbage collector would take most of the time.
         """
         if call.output.transform == "Table":
             head, member = self._build_table(call, [], metadata), "rows"
+            del head[member]
             objs = (convert_to_served(call.served, entry.decode()) for entry in entries)
-            parts = [orjson.dumps(row) for row in self._yield_rows(call, objs)]
+            items = await collect(map(orjson.dumps, self._yield_rows(call, objs)))
         else:
             head = {"kind": "PartialObjectMetadataList", "apiVersion": _version(call), "metadata": dict(metadata)}
             member = "items"
-            parts = [
-                orjson.dumps(self._build_partial(call, convert_to_served(call.served, entry.decode())))
-                for entry in entries
-            ]
-        head.pop(member, None)
-        return join_list(orjson.dumps(head), member, parts)
+            encode: Callable[[Object], bytes] = encode_content if call.output.media_type == PROTOBUF else orjson.dumps
+            items = await map_sized(lambda entry: encode(self.convert_object(call, entry)), entries, Entry.measure)
+        return await from_items(head, member, items, call.output, call.request)
+
+    def describe_form(self, call: Call) -> tuple[object, ...]:
+        """Returns everything except the object that the result of `convert_object` depends on. Tables contain ages."""
+        return call.output, call.request.arg("includeObject"), int(self._clock.now().timestamp())
 
     def convert_scale(self, call: Call, scale: Object) -> Object:
         """Converts a Scale. Its columns are not those of the resource in the path."""

@@ -13,21 +13,26 @@ revision. `verbs.watches` sends the events to clients.
 
 import asyncio
 import logging
-from bisect import bisect_left, insort
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Literal
+import math
+from bisect import bisect_left, bisect_right, insort
+from collections import deque
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from itertools import accumulate
 
-from k8sfromscratch.api.records import mutable_record
+from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.api.selectors.field_reader import FieldReader
-from k8sfromscratch.components.apiserver.store.entries import Entry, encode, insert_revision
+from k8sfromscratch.components.apiserver.store.entries import Entry
+from k8sfromscratch.components.apiserver.store.events import CacheEvent, Cursor, WindowPassed, copy_at_revision
 
 log = logging.getLogger(__name__)
 
 WINDOW_EVENTS = 4096
 """The smallest number of events in a full log. When the log has twice as many, its older half is removed.
 
-At 4,000 writes per second, a watcher can be late by one second. With objects of 2 KiB, the log needs at most 16 MiB.
+At 4,000 writes per second, a watcher can be late by one second. `limit_windows` removes events earlier if they are large.
 """
+WINDOWS_BYTES_MAX = 64 * 1024**2
+"""The size of the old states of objects that the logs of all resources keep together."""
 
 _PAUSE_PER_WATCHER_S = 50e-6
 """The pause after watchers were woken, for each of them. It is twice the time that a write to one watcher takes.
@@ -43,42 +48,10 @@ BUSY_PAUSE_S = 0.01
 A client that waits for the event of each change before it makes the next one gets single events, and no such pause.
 """
 
-_ADDED, _MODIFIED, _DELETED = (
-    b'{"type":"ADDED","object":',
-    b'{"type":"MODIFIED","object":',
-    b'{"type":"DELETED","object":',
-)
-_HEADS = {"ADDED": _ADDED, "MODIFIED": _MODIFIED, "DELETED": _DELETED}
-EventType = Literal["ADDED", "MODIFIED", "DELETED"]
-
-
-@mutable_record
-class CacheEvent:
-    """One change of an object.
-
-    `entry` is the object after the change. After a deletion, it is the last state, with the revision of the deletion.
-    `previous` is the object before the change, or None for a new object.
-    """
-
-    type: EventType
-    entry: Entry
-    previous: Entry | None
-    _line: bytes | None = None
-
-    @property
-    def line(self) -> bytes:
-        """The event as a line of JSON. It is encoded at the first use."""
-        if self._line is None:
-            self._line = encode_event_line(self.type, self.entry.raw)
-        return self._line
-
-
-def encode_event_line(type: EventType, raw: bytes) -> bytes:
-    return b"%b%b}\n" % (_HEADS[type], raw)
-
-
-class WindowPassed(Exception):
-    """The log no longer contains all requested events."""
+_WOKEN_PER_TURN = 64
+"""The number of watchers that are woken in one turn of the event loop. Requests run between these turns."""
+_ENCODED_BYTES_MAX = 4 * 1024**2
+"""Enough for the largest object. Watchers that keep up read the same events at nearly the same time."""
 
 
 class ResourceCache:
@@ -108,22 +81,31 @@ class ResourceCache:
 
         `entries` does not contain them. `verbs.reads` rejects requests for them.
         """
+        self.loaded_revision = 0
+        """The revision at which all objects were read from the store."""
+        self.window_bytes = 0
+        """The size of the old states that only the log keeps."""
+        self.encoded_events = BoundedCache[tuple[object, ...], bytes](_ENCODED_BYTES_MAX)
+        """Recent events in other forms than the stored JSON, which all watchers share."""
         self._entries: dict[str, Entry] = {}
         self._keys: list[str] = []
         self._window = window
         self._log: list[CacheEvent] = []
         self._log_base = 0
+        self._logged_bytes = 0
         # The log contains all events after this revision.
         self._log_after = 0
         self._epoch = 0
         self._listeners: dict[Listener, None] = {}
         self._wake_timer: asyncio.TimerHandle | None = None
+        self._unwoken: deque[Listener] = deque()
+        """While it is not empty, a call of `_wake_some` is scheduled."""
         self._pause_end_s = 0.0
         self._changes_at_wake = 0
         self._is_busy = False
         self._counted_since = (0.0, 0)
         """The time and the value of `changes` when the count for `_is_busy` began."""
-        self._joined_lines: dict[tuple[int, int, str | None], bytes] = {}
+        self._joined_lines = BoundedCache[tuple[int, int, str | None], bytes](_ENCODED_BYTES_MAX)
 
     # Objects
 
@@ -166,9 +148,10 @@ class ResourceCache:
         self._entries = {entry.key: entry for entry in entries}
         self._keys = sorted(self._entries)
         self._log_base += len(self._log)
-        self._log = []
+        self._log, self.window_bytes = [], 0
         self._joined_lines.clear()
-        self._log_after = revision
+        self.encoded_events.clear()
+        self._log_after = self.loaded_revision = revision
         self._epoch += 1
         self.changes += 1
         self.wake()
@@ -226,18 +209,32 @@ class ResourceCache:
         self._append(CacheEvent("DELETED", copy_at_revision(previous, revision), previous))
 
     def _append(self, event: CacheEvent) -> None:
+        event.end_bytes = self._logged_bytes = self._logged_bytes + len(event.entry.raw)
         self._log.append(event)
-        self._joined_lines.clear()
+        if event.previous is not None:
+            event.previous.release()
+            self.window_bytes += event.kept_bytes
+        if self._joined_lines:
+            self._joined_lines.clear()
         self.changes += 1
         if len(self._log) >= 2 * self._window:
             # Each removal from the front of a list moves all its elements, so remove many events at once.
-            self._log_after = self._log[self._window - 1].entry.revision
-            del self._log[: self._window]
-            self._log_base += self._window
+            self._drop_events(self._window)
+
+    def halve_window(self) -> None:
+        """Removes the oldest events, until the log keeps at most half of its present bytes."""
+        totals = list(accumulate(event.kept_bytes for event in self._log))
+        self._drop_events(bisect_left(totals, self.window_bytes / 2) + 1)
+
+    def _drop_events(self, count: int) -> None:
+        self._log_after = self._log[count - 1].entry.revision
+        self.window_bytes -= sum(event.kept_bytes for event in self._log[:count])
+        del self._log[:count]
+        self._log_base += count
 
     # Watchers
 
-    def cursor_after(self, revision: int) -> "Cursor":
+    def cursor_after(self, revision: int) -> Cursor:
         """Returns the position of the first event after `revision`.
 
         Raises WindowPassed if the log no longer contains all events after it.
@@ -247,23 +244,30 @@ class ResourceCache:
         index = bisect_left(self._log, revision + 1, key=lambda event: event.entry.revision)
         return Cursor(self._log_base + index, self._epoch)
 
-    def cursor_now(self) -> "Cursor":
+    def cursor_now(self) -> Cursor:
         """Returns the position of the next event."""
         return Cursor(self._log_base + len(self._log), self._epoch)
 
-    def read(self, cursor: "Cursor") -> Sequence[CacheEvent]:
+    def read(self, cursor: Cursor, bytes_max: float = math.inf) -> Sequence[CacheEvent]:
         """Returns the events from the cursor on, and moves the cursor after them.
 
-        Raises WindowPassed if the log no longer contains all of them.
+        Those after the first have at most `bytes_max` together. Raises WindowPassed if the log no longer contains all of them.
         """
         index = cursor.position - self._log_base
         if index < 0 or cursor.epoch != self._epoch:
             raise WindowPassed
-        events = self._log[index:]
+        log, end = self._log, len(self._log)
+        if end - index > 1 and self._logged_bytes > (last_bytes := log[index].end_bytes + bytes_max):
+            end = bisect_right(log, last_bytes, index, key=lambda event: event.end_bytes)
+        events = log[index:end]
         cursor.position += len(events)
         return events
 
-    def join_lines(self, cursor: "Cursor", count: int, namespace: str | None) -> bytes:
+    def has_events(self, cursor: Cursor) -> bool:
+        """Returns whether events follow the cursor."""
+        return cursor.position < self._log_base + len(self._log)
+
+    def join_lines(self, cursor: Cursor, count: int, namespace: str | None) -> bytes:
         """Returns the last `count` events before the cursor as lines of JSON.
 
         `namespace` selects the events of one namespace. All watchers at the same position share the result.
@@ -275,11 +279,11 @@ class ResourceCache:
             events = self._log[end - count : end]
             prefix = "" if namespace is None else f"{namespace}/"
             joined = b"".join([event.line for event in events if event.entry.key.startswith(prefix)])
-            self._joined_lines[key] = joined
+            self._joined_lines.put(key, joined, len(joined))
         return joined
 
     def wake(self) -> None:
-        """Wakes all listeners immediately."""
+        """Wakes all listeners without a pause."""
         if self._wake_timer is not None:
             self._wake_timer.cancel()
             self._wake_timer = None
@@ -289,8 +293,16 @@ class ResourceCache:
         if self._measure_load(now_s) and self.changes - self._changes_at_wake > 1:
             pause_s = max(pause_s, BUSY_PAUSE_S)
         self._pause_end_s, self._changes_at_wake = now_s + pause_s, self.changes
-        for listener in listeners:
-            listener.wake()
+        is_scheduled = bool(self._unwoken)
+        self._unwoken.extend(listeners)
+        if not is_scheduled:
+            self._wake_some()
+
+    def _wake_some(self) -> None:
+        for _ in range(min(len(self._unwoken), _WOKEN_PER_TURN)):
+            self._unwoken.popleft().wake()
+        if self._unwoken:
+            asyncio.get_running_loop().call_soon(self._wake_some)
 
     def _measure_load(self, now_s: float) -> bool:
         """Returns whether the resource is busy."""
@@ -301,8 +313,8 @@ class ResourceCache:
 
     @property
     def is_waking(self) -> bool:
-        """Whether the listeners will be woken after the current pause."""
-        return self._wake_timer is not None
+        """Whether the listeners will be woken after the current pause, or in the next turns."""
+        return self._wake_timer is not None or bool(self._unwoken)
 
     def wake_soon(self) -> None:
         """Wakes all listeners, but not before the pause after the previous time has ended.
@@ -331,17 +343,6 @@ class ResourceCache:
     def oldest_revision(self) -> int:
         """The oldest revision from which a watch can continue."""
         return self._log_after
-
-
-@mutable_record
-class Cursor:
-    """The position of a watcher in the log.
-
-    `position` counts the events since the cache was created. `epoch` changes when events were lost.
-    """
-
-    position: int
-    epoch: int
 
 
 class Listener:
@@ -382,9 +383,7 @@ class Listener:
         self.wake()
 
 
-def copy_at_revision(entry: Entry, revision: int) -> Entry:
-    """Returns a copy of an object with another resourceVersion. DELETED events contain the revision of the deletion."""
-    copied = Entry(entry.key, insert_revision(encode(entry.decode()), revision), revision)
-    if entry.converted is not None:
-        copied.converted = {version: copy_at_revision(other, revision) for version, other in entry.converted.items()}
-    return copied
+def limit_windows(caches: Collection[ResourceCache]) -> None:
+    """Shortens the largest logs until all of them fit into WINDOWS_BYTES_MAX."""
+    while sum(cache.window_bytes for cache in caches) > WINDOWS_BYTES_MAX:
+        max(caches, key=lambda cache: cache.window_bytes).halve_window()

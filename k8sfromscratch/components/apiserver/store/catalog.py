@@ -18,9 +18,11 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import CUSTOM_RESOURCE_DEFINITIONS, PODS
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.component_base.long_work import call_on_loop
 from k8sfromscratch.components.apiserver.store import field_labels, keys
-from k8sfromscratch.components.apiserver.store.cache import Cursor, ResourceCache, WindowPassed
+from k8sfromscratch.components.apiserver.store.cache import ResourceCache
 from k8sfromscratch.components.apiserver.store.entries import Entry, upgrade_stored
+from k8sfromscratch.components.apiserver.store.events import Cursor, WindowPassed
 from k8sfromscratch.core.apiserver.authz.view import Delta
 
 if TYPE_CHECKING:
@@ -162,7 +164,7 @@ class Catalog:
 class CacheView:
     """Reads the cached objects for admission plugins and authorizers.
 
-    Implements `core.view.View` and `core.apiserver.authz.view.CachedView`.
+    Implements `core.view.View` and `core.apiserver.authz.view.CachedView`. Threads may call `get` and `list`.
     """
 
     def __init__(self, catalog: Catalog) -> None:
@@ -176,7 +178,7 @@ class CacheView:
 
     def list(self, resource: Resource, namespace: str | None = None) -> list[Object]:
         cache = self._catalog.get(resource).cache
-        return [self._decode(resource, entry) for entry in cache.entries(namespace)] if len(cache) else []
+        return [self._decode(resource, entry) for entry in call_on_loop(cache.entries, namespace)] if len(cache) else []
 
     def _decode(self, resource: Resource, entry: Entry) -> Object:
         """Returns the shared object. Only recent pods stay decoded, because the token of each pod needs it once."""

@@ -136,6 +136,10 @@ class Entry:
             return self
         return None if self.converted is None else self.converted.get(api_version)
 
+    def measure(self) -> int:
+        """Returns the size of the JSON in bytes."""
+        return len(self.raw)
+
     def decode(self) -> Object:
         """Returns the decoded object as a new dict, which the caller may change."""
         obj: Object = orjson.loads(self.raw)
@@ -146,18 +150,24 @@ class Entry:
 
         The caller must not change it.
         """
-        if self._decoded is None:
-            self._decoded = orjson.loads(self.raw)
-        return self._decoded
+        decoded = self._decoded
+        if decoded is None:
+            decoded = self._decoded = orjson.loads(self.raw)
+        return decoded
+
+    def release(self) -> None:
+        """Frees what only the present state of an object needs. Call it when a newer entry replaces this one."""
+        self._decoded = self._protobuf = None
 
     def protobuf(self) -> bytes:
         """Returns the protobuf message of a built-in object, without the envelope.
 
         The entry keeps the message, because encoding it takes ten times as long as sending the JSON.
         """
-        if self._protobuf is None:
-            self._protobuf = encode_content(orjson.loads(self.raw))
-        return self._protobuf
+        message = self._protobuf
+        if message is None:
+            message = self._protobuf = encode_content(orjson.loads(self.raw))
+        return message
 
     def selectable(self, read_fields: FieldReader) -> tuple[dict[str, str], dict[str, str]]:
         """Returns the labels and the values of the fields that selectors can contain.

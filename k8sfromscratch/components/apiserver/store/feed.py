@@ -31,7 +31,7 @@ from k8sfromscratch.api.records import mutable_record
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.supervision import Supervisor
 from k8sfromscratch.components.apiserver.store import keys
-from k8sfromscratch.components.apiserver.store.cache import ResourceCache
+from k8sfromscratch.components.apiserver.store.cache import ResourceCache, limit_windows
 from k8sfromscratch.core.etcd.mvcc.types import Event, RangeOp, WatchBatch, prefix_end
 from k8sfromscratch.storage.interface import Compacted, Storage, StorageError
 
@@ -47,6 +47,8 @@ _CATCH_UP_TIMEOUT_S = 3.0
 _PROGRESS_AFTER_S = 0.02
 # The result of a waiting reader that must make the next read itself.
 _YOUR_TURN = -1
+# The logs are measured after they have grown by this size.
+_UNCHECKED_BYTES_MAX = 1024**2
 
 
 Stored = tuple[str, bytes, int]
@@ -77,6 +79,7 @@ class Feed:
         self._caches = caches
         self._fillings: dict[str, _Filling] = {}
         self._loading = False
+        self._unchecked_bytes = 0
         self._synced = asyncio.Event()
         self._waiting: list[tuple[int, int, asyncio.Future[bool]]] = []
         self._is_requesting_progress = False
@@ -351,12 +354,15 @@ class Feed:
             if filling is not None:
                 filling.events.append((key, event))
                 continue
-            _put(self._caches[directory], key, event)
+            self._unchecked_bytes += _put(self._caches[directory], key, event)
             touched.add(directory)
             if directory == DEFINITIONS:
                 # Immediately, because the next event of the batch can belong to the new resource.
                 self.on_definitions()
         self._advance(batch.revision)
+        if self._unchecked_bytes > _UNCHECKED_BYTES_MAX:
+            self._unchecked_bytes = 0
+            limit_windows(self._caches.values())
         for directory in touched:
             if directory in self._caches:
                 self._caches[directory].wake_soon()
@@ -367,14 +373,15 @@ class Feed:
             _resolve(heapq.heappop(self._waiting)[2], True)
 
 
-def _put(cache: ResourceCache, key: str, event: Event) -> None:
-    """Applies an event to a cache. Ignores it if the cache was loaded at a later revision."""
-    if event.kv.mod_revision <= cache.oldest_revision:
-        return
-    if event.type == "PUT":
-        cache.put(key, event.kv.value, event.kv.mod_revision)
-    else:
-        cache.delete(key, event.kv.mod_revision)
+def _put(cache: ResourceCache, key: str, event: Event) -> int:
+    """Applies an event to a cache, unless it was loaded at a later revision. Returns the growth of its log in bytes."""
+    before_bytes = cache.window_bytes
+    if event.kv.mod_revision > cache.loaded_revision:
+        if event.type == "PUT":
+            cache.put(key, event.kv.value, event.kv.mod_revision)
+        else:
+            cache.delete(key, event.kv.mod_revision)
+    return max(cache.window_bytes - before_bytes, 0)
 
 
 def split_key(key: bytes, directories: Mapping[str, object]) -> tuple[str, str] | None:

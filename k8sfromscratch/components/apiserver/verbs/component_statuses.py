@@ -30,12 +30,12 @@ class ComponentStatuses:
     async def get(self, call: Call) -> Response:
         if call.info.name not in self._checks:
             raise errors.not_found("componentstatus", call.info.name)
-        return self._reads.respond(call, await self._check(call.info.name))
+        return await self._reads.respond(call, await self._check(call.info.name))
 
     async def list_objects(self, call: Call) -> Response:
         chosen = parse_selection(call.request, call.served, None)
         entries = await asyncio.gather(*map(self._check, self._checks))
-        return self._reads.respond_list(call, [entry for entry in entries if chosen.matches(entry)], 0)
+        return await self._reads.respond_list(call, [entry for entry in entries if chosen.matches(entry)], 0)
 
     async def _check(self, name: str) -> Entry:
         problem = await self._checks[name]()

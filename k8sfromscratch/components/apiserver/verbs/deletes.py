@@ -84,14 +84,14 @@ class Deletes:
         self._workers = workers
 
     async def delete(self, call: Call) -> Response:
-        options = parse_options(call.request)
+        options = await call.run(parse_options, call.request)
         _warn(call, options)
         outcome = await self.delete_object(call, call.key, options)
         if not outcome.deleted:
             # The object has only a deletionTimestamp. Upstream returns 202 only to clients that use orphanDependents.
-            return self._reads.respond(call, outcome.entry)
+            return await self._reads.respond(call, outcome.entry)
         if call.served.resource.group_resource in _RETURN_OBJECT:
-            return self._reads.respond(call, outcome.entry)
+            return await self._reads.respond(call, outcome.entry)
         resource = call.served.resource
         details: Object = {"name": call.info.name}
         if resource.group:
@@ -168,19 +168,19 @@ class Deletes:
             await self._store.update(served, key, remove)
 
     async def delete_collection(self, call: Call) -> Response:
-        options = parse_options(call.request)
+        options = await call.run(parse_options, call.request)
         _warn(call, options)
         chosen = parse_selection(call.request, call.served, call.namespace)
         at = await self._feed.caught_up()
         entries: Sequence[Entry] = call.served.cache.entries(chosen.namespace)
         if not chosen.is_unfiltered:
-            entries = [entry for entry in await call.served.convert_entries(entries) if chosen.matches(entry)]
+            entries = await chosen.select(await call.served.convert_entries(entries))
         deleted: list[Entry] = []
         for start in range(0, len(entries), self._workers):
             part = entries[start : start + self._workers]
             results = await asyncio.gather(*(self._delete_one_of_many(call, entry, options) for entry in part))
             deleted += [entry for entry in results if entry is not None]
-        return self._reads.respond_list(call, deleted, at)
+        return await self._reads.respond_list(call, deleted, at)
 
     async def _delete_one_of_many(self, call: Call, entry: Entry, options: DeleteOptions) -> Entry | None:
         try:

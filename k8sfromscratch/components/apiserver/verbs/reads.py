@@ -9,17 +9,17 @@ The parameter resourceVersion defines the required revision (KEP-2340):
 Continued lists and lists with Exact are read from the store, which keeps old revisions until they are compacted.
 """
 
-import asyncio
 import base64
 import binascii
-from bisect import bisect_right
 from collections.abc import Sequence
+from functools import partial
 
 import orjson
 
 from k8sfromscratch.api import errors
-from k8sfromscratch.api.encoding.protobuf_encode import encode_envelope, encode_list
+from k8sfromscratch.api.encoding.protobuf_encode import encode_envelope
 from k8sfromscratch.component_base.http.messages import Response
+from k8sfromscratch.component_base.long_work import Pace, collect, map_sized, run_sized
 from k8sfromscratch.components.apiserver.requests import responses
 from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.requests.negotiation import PROTOBUF
@@ -41,8 +41,6 @@ _EXPIRED = (
     " deleted between the time the first chunk was returned and now may show up in the list."
 )
 _STORE_PAGE = 500
-_ENCODED_PER_TURN = 100
-"""The number of objects that are encoded in 10 ms."""
 _LIMIT_MAX = 100_000
 """With a selector, one page can need many reads. This limits the objects in one response."""
 
@@ -63,10 +61,15 @@ class Reads:
         entry = call.served.cache.get(call.key)
         if entry is None:
             raise errors.not_found(call.served.resource.plural, call.info.name, call.served.resource.group)
-        return self.respond(call, (await call.served.convert_entries([entry]))[0])
+        return await self.respond(call, (await call.served.convert_entries([entry]))[0])
 
-    def respond(self, call: Call, entry: Entry, status: int = 200) -> Response:
+    async def respond(self, call: Call, entry: Entry, status: int = 200) -> Response:
         """Returns one object in the client's format."""
+        if call.is_stored_form:
+            return Response(status, entry.raw)
+        return await run_sized(len(entry.raw), self._convert_object, call, entry, status)
+
+    def _convert_object(self, call: Call, entry: Entry, status: int) -> Response:
         if call.output.transform:
             check_form(call, is_list=False)
             return responses.from_object(self._transformer.convert_object(call, entry), call.output, status)
@@ -115,16 +118,14 @@ class Reads:
                 at = self._feed.revision
             _check_readable(call.served.cache, f"{chosen.namespace}/" if chosen.namespace else "")
             entries, more, remaining = await _list_from_cache(call, chosen, limit)
-        if call.output.media_type == PROTOBUF and not call.output.transform:
-            await _encode_entries(call, entries)
         next_token = encode_continue(at, entries[-1].key) if more and entries else ""
-        return self._build_list(call, entries, at, next_token, remaining if chosen.is_unfiltered else None)
+        return await self._build_list(call, entries, at, next_token, remaining if chosen.is_unfiltered else None)
 
-    def respond_list(self, call: Call, entries: Sequence[Entry], revision: int) -> Response:
+    async def respond_list(self, call: Call, entries: Sequence[Entry], revision: int) -> Response:
         """Returns the entries as a List. `revision` is 0 if they are not from the store."""
-        return self._build_list(call, entries, revision, "", None)
+        return await self._build_list(call, entries, revision, "", None)
 
-    def _build_list(
+    async def _build_list(
         self, call: Call, entries: Sequence[Entry], revision: int, token: str, remaining: int | None
     ) -> Response:
         metadata: dict[str, object] = {"resourceVersion": str(revision)} if revision else {}
@@ -134,16 +135,16 @@ class Reads:
                 metadata["remainingItemCount"] = remaining
         if call.output.transform:
             check_form(call, is_list=True)
-            return responses.from_json(self._transformer.convert_list(call, entries, metadata), call.output)
-        resource = call.served.resource
+            return await self._transformer.convert_list(call, entries, metadata)
+        served = call.served
         if call.output.media_type == PROTOBUF:
-            messages = [encode_protobuf(call.served, entry) for entry in entries]
-            return Response(200, encode_list(resource.api_version, resource.list_kind, metadata, messages), PROTOBUF)
-        head = orjson.dumps({"kind": resource.list_kind, "apiVersion": resource.api_version, "metadata": metadata})
-        raws = [entry.raw for entry in entries]
-        if call.served.resource is not call.served.stored:
-            raws = [convert_json(call.served, raw) for raw in raws]
-        return responses.from_json(responses.join_list(head, "items", raws), call.output)
+            items = await map_sized(partial(encode_protobuf, served), entries, Entry.measure)
+        elif served.resource is served.stored:
+            items = [entry.raw for entry in entries]
+        else:
+            items = await map_sized(partial(convert_json, served), [entry.raw for entry in entries], len)
+        head = {"kind": served.resource.list_kind, "apiVersion": served.resource.api_version, "metadata": metadata}
+        return await responses.from_items(head, "items", items, call.output, call.request)
 
     async def _list_from_store(
         self, call: Call, chosen: Selection, revision: int, after: str, limit: int
@@ -161,6 +162,7 @@ class Reads:
             end = prefix + b"\0"
         key = served.storage_key(after) + b"\0" if after else prefix
         entries: list[Entry] = []
+        pace = Pace()
         while True:
             try:
                 page = await self._storage.range(
@@ -187,26 +189,19 @@ class Reads:
                 ) from error
             except StorageError as error:
                 raise errors.ServiceUnavailable(f"the store cannot be read: {error}", retry_after_s=1) from error
-            candidates = [
+            candidates = await collect(
                 served.cache.build_entry(kv.key[prefix_length:].decode(), kv.value, kv.mod_revision) for kv in page.kvs
-            ]
+            )
             for index, entry in enumerate(await served.convert_entries(candidates)):
                 if chosen.matches(entry):
                     if limit and len(entries) == limit:
                         return entries, True, page.count - index
                     entries.append(entry)
+                if pace.is_due():
+                    await pace.pause()
             if not page.more:
                 return entries, False, 0
             key = page.kvs[-1].key + b"\0"
-
-
-async def _encode_entries(call: Call, entries: Sequence[Entry]) -> None:
-    """Encodes a long list in parts, so that other requests run between them."""
-    if call.served.resource is call.served.stored:
-        for start in range(0, len(entries), _ENCODED_PER_TURN):
-            for entry in entries[start : start + _ENCODED_PER_TURN]:
-                entry.protobuf()
-            await asyncio.sleep(0)
 
 
 def _check_readable(cache: ResourceCache, key: str) -> None:
@@ -230,18 +225,16 @@ async def _list_from_cache(call: Call, chosen: Selection, limit: int) -> tuple[l
     """Returns (entries, whether there are more, how many more at most)."""
     served = call.served
     if served.conversion is None:
-        return _select_cached(call, chosen, limit)
+        return await _select_cached(call, chosen, limit)
     if chosen.is_unfiltered:
-        entries, more, remaining = _select_cached(call, chosen, limit)
+        entries, more, remaining = await _select_cached(call, chosen, limit)
         return list(await served.convert_entries(entries)), more, remaining
     # Selectors apply to the labels and fields of the requested version.
-    matching = [
-        entry for entry in await served.convert_entries(served.cache.entries(chosen.namespace)) if chosen.matches(entry)
-    ]
+    matching = await chosen.select(await served.convert_entries(served.cache.entries(chosen.namespace)))
     return (matching[:limit], len(matching) > limit, 0) if limit else (matching, False, 0)
 
 
-def _select_cached(call: Call, chosen: Selection, limit: int) -> tuple[list[Entry], bool, int]:
+async def _select_cached(call: Call, chosen: Selection, limit: int) -> tuple[list[Entry], bool, int]:
     cache = call.served.cache
     if call.info.name and not chosen.is_unfiltered:
         entry = (
@@ -251,17 +244,22 @@ def _select_cached(call: Call, chosen: Selection, limit: int) -> tuple[list[Entr
         )
         if entry is not None:
             return ([entry] if chosen.matches(entry) else []), False, 0
-    if not limit:
-        entries = cache.entries(chosen.namespace)
-        return (entries if chosen.is_unfiltered else [entry for entry in entries if chosen.matches(entry)]), False, 0
-    page: list[Entry] = []
-    names = cache.keys(chosen.namespace)
-    for key in names:
-        entry = cache.get(key)
-        if entry is not None and chosen.matches(entry):
-            if len(page) == limit:
-                return page, True, len(names) - bisect_right(names, page[-1].key)
-            page.append(entry)
+    if chosen.is_unfiltered and limit:
+        keys = cache.keys(chosen.namespace)
+        page = [entry for key in keys[:limit] if (entry := cache.get(key)) is not None]
+        return page, len(keys) > limit, len(keys) - len(page)
+    # The cache can change during a pause, so take all entries before the first one.
+    entries = cache.entries(chosen.namespace)
+    if chosen.is_unfiltered:
+        return entries, False, 0
+    page, pace = [], Pace()
+    for index, candidate in enumerate(entries):
+        if chosen.matches(candidate):
+            if limit and len(page) == limit:
+                return page, True, len(entries) - index
+            page.append(candidate)
+        if pace.is_due():
+            await pace.pause()
     return page, False, 0
 
 

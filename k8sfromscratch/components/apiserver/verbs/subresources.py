@@ -6,7 +6,6 @@ that they change.
 
 from dataclasses import replace
 from functools import partial
-from typing import Any
 
 from k8sfromscratch.api import errors
 from k8sfromscratch.api.conditions import conditions_of, without_condition
@@ -70,9 +69,9 @@ class Subresources:
         return self._build_scale_response(call, (await call.served.convert_entries([self._find_entry(call)]))[0])
 
     async def update_scale(self, call: Call) -> Response:
-        body = self._decoder.read_scale(call, negotiation.decode_body(call.request))
+        body = await call.run(lambda: self._decoder.read_scale(call, negotiation.decode_body(call.request)))
 
-        async def mutate(old: Object) -> Object:
+        def mutate(old: Object) -> Object:
             return copy_object(apply_scale(old, body, _find_scale_paths(call)))
 
         outcome = await self._writes.change_object(call, mutate)
@@ -83,9 +82,9 @@ class Subresources:
         check_options(call, applying=is_apply)
         if is_apply:
             return await self._apply_scale(call)
-        patch = patches.build_patcher(call)
+        patch = await call.run(patches.build_patcher, call)
 
-        async def mutate(old: Object) -> Object:
+        def mutate(old: Object) -> Object:
             scale = build_scale(old, _find_scale_paths(call))
             del scale["metadata"]["resourceVersion"]
             return copy_object(
@@ -97,7 +96,7 @@ class Subresources:
 
     async def _apply_scale(self, call: Call) -> Response:
         """Applies a server-side apply. The manager becomes the owner of the workload's replicas."""
-        scale = negotiation.decode_yaml(call.request.body)[0]
+        scale = (await call.run(negotiation.decode_yaml, call.request.body))[0]
         paths, resource = _find_scale_paths(call), call.served.resource
         if not isinstance(scale, dict) or (scale.get("apiVersion"), scale.get("kind")) != SCALE:
             raise errors.BadRequest("failed to create typed patch object: the patch must be an autoscaling/v1 Scale")
@@ -117,11 +116,11 @@ class Subresources:
 
     async def bind(self, call: Call) -> Response:
         """Binds a pod to a node. The scheduler sends this request."""
-        return await self._bind(call, call.info.name, _check_kind(negotiation.decode_body(call.request), "Binding"))
+        return await self._bind(call, call.info.name, await _read_body(call, "Binding"))
 
     async def bind_by_body(self, call: Call) -> Response:
         """Handles the older form of a binding: POST to `bindings` with the name of the pod in the body."""
-        body = _check_kind(negotiation.decode_body(call.request), "Binding")
+        body = await _read_body(call, "Binding")
         metadata = body.get("metadata")
         name = metadata.get("name") if isinstance(metadata, dict) else None
         if not isinstance(name, str) or not name:
@@ -177,7 +176,7 @@ class Subresources:
 
     async def evict(self, call: Call) -> Response:
         """Deletes a pod if its PodDisruptionBudget allows this."""
-        body = _check_kind(negotiation.decode_body(call.request), "Eviction")
+        body = await _read_body(call, "Eviction")
         metadata = body.get("metadata")
         if isinstance(metadata, dict) and metadata.get("name") not in (None, "", call.info.name):
             raise errors.BadRequest("name in URL does not match name in Eviction object")
@@ -284,7 +283,8 @@ def _parse_binding(name: str, body: Object) -> tuple[str, Object]:
     return node, metadata
 
 
-def _check_kind(body: Any, kind: str) -> Object:
+async def _read_body(call: Call, kind: str) -> Object:
+    body = await call.run(negotiation.decode_body, call.request)
     if not isinstance(body, dict):
         raise errors.BadRequest(f"the body must be a {kind} object")
     if body.get("kind") not in (None, "", kind):

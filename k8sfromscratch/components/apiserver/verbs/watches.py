@@ -16,7 +16,7 @@ A stream ends at its timeout, at shutdown, or if the client is too slow and the 
 
 import asyncio
 import random
-from collections.abc import AsyncIterator, Iterable, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 
 import orjson
 
@@ -25,24 +25,24 @@ from k8sfromscratch.api.encoding.protobuf_encode import encode, encode_envelope,
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.validation.field import not_supported
 from k8sfromscratch.component_base.http.messages import Response
+from k8sfromscratch.component_base.long_work import Pace, collect, map_sized
 from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.requests.inflight import Streams
 from k8sfromscratch.components.apiserver.requests.negotiation import JSON, PROTOBUF, check_streamed
 from k8sfromscratch.components.apiserver.requests.responses import compress_stream
 from k8sfromscratch.components.apiserver.requests.selection import Selection, parse_selection
 from k8sfromscratch.components.apiserver.requests.transforms import Transformer
-from k8sfromscratch.components.apiserver.store.cache import (
+from k8sfromscratch.components.apiserver.store.cache import Listener, ResourceCache
+from k8sfromscratch.components.apiserver.store.conversion import convert_json, encode_protobuf
+from k8sfromscratch.components.apiserver.store.entries import Entry
+from k8sfromscratch.components.apiserver.store.events import (
     CacheEvent,
     Cursor,
     EventType,
-    Listener,
-    ResourceCache,
     WindowPassed,
     copy_at_revision,
     encode_event_line,
 )
-from k8sfromscratch.components.apiserver.store.conversion import convert_json, encode_protobuf
-from k8sfromscratch.components.apiserver.store.entries import Entry
 from k8sfromscratch.components.apiserver.store.feed import Feed
 from k8sfromscratch.components.apiserver.verbs.reads import parse_revision, parse_seconds
 
@@ -52,10 +52,12 @@ _TIMEOUT_S_MIN = 1800
 Upstream has the same limits.
 """
 _BOOKMARK_S = 60.0
-_INITIAL_CHUNK = 500
-"""The number of initial events that are sent together. More would delay other requests."""
+_CHUNK_BYTES = 512 * 1024
+"""The size of the objects whose events are sent together. A client that does not read keeps one chunk in memory."""
 
 INITIAL_EVENTS_END = "k8s.io/initial-events-end"
+
+_Selected = tuple[EventType, Entry]
 
 
 class Watches:
@@ -128,24 +130,31 @@ class Watches:
         try:
             # Sends the headers of the response before the first event.
             yield b""
-            for start in range(0, len(entries), _INITIAL_CHUNK):
-                chunk = stream.encode_initial(
-                    await stream.call.served.convert_entries(entries[start : start + _INITIAL_CHUNK])
-                )
+            for part in _divide(entries):
+                chunk = await stream.encode_initial(await stream.call.served.convert_entries(part))
                 if chunk:
                     yield chunk
+                if part[-1] is not entries[-1]:
+                    await Pace().pause()
+            entries = part = ()  # the watch must not keep old states of the objects
             if stream.bookmarks and stream.call.request.arg("sendInitialEvents"):
                 yield stream.encode_bookmark(now, {INITIAL_EVENTS_END: "true"})
             bookmark_s = loop.time() + _BOOKMARK_S
             while True:
                 try:
-                    events = cache.read(cursor)
+                    events = cache.read(cursor, _CHUNK_BYTES)
                 except WindowPassed:
                     return
                 if events:
-                    chunk = stream.encode_events(await stream.convert(events), after, cursor)
+                    if stream.is_unchanged and events[0].entry.revision > after:
+                        chunk = cache.join_lines(cursor, len(events), stream.chosen.namespace)
+                    else:
+                        chunk = await stream.encode_events(await stream.convert(events), after)
+                    is_behind = cache.has_events(cursor)
                     if chunk:
                         yield chunk
+                    if is_behind:
+                        await Pace().pause()
                     continue
                 now_s = loop.time()
                 if self.stopping or cache.is_ended or now_s >= end_s:
@@ -177,12 +186,9 @@ class _Stream:
         self.bookmarks = bookmarks
         self._is_protobuf = call.output.media_type == PROTOBUF
         self.content_type = f"{PROTOBUF};stream=watch" if self._is_protobuf else JSON
-        self._plain = (
-            not call.output.transform
-            and not self._is_protobuf
-            and call.served.resource is call.served.stored
-            and call.served.conversion is None
-        )
+        self._plain = call.is_stored_form and call.served.conversion is None
+        self.is_unchanged = self._plain and chosen.is_unfiltered
+        """Whether the client receives all events of its namespace as they are in the log."""
         self._transformer = watches._transformer
         self._has_sent_columns = False
 
@@ -201,30 +207,24 @@ class _Stream:
             for event, entry in zip(events, now, strict=True)
         ]
 
-    def encode_initial(self, entries: Sequence[Entry]) -> bytes:
-        matches = self.chosen.matches
-        return b"".join([self._encode_event("ADDED", entry) for entry in entries if matches(entry)])
+    async def encode_initial(self, entries: Sequence[Entry]) -> bytes:
+        selected = entries if self.chosen.is_unfiltered else await self.chosen.select(entries)
+        return await self._encode_all([("ADDED", entry) for entry in selected], self._convert_event)
 
-    def encode_events(self, events: Sequence[CacheEvent], after: int, cursor: Cursor) -> bytes:
-        """Encodes events. `cursor` is after the last one."""
+    async def encode_events(self, events: Sequence[CacheEvent], after: int) -> bytes:
+        """Encodes the selected events after the revision `after`."""
         chosen = self.chosen
-        if chosen.is_unfiltered and self._plain and events[0].entry.revision > after:
-            return self.cache.join_lines(cursor, len(events), chosen.namespace)
-        lines: list[bytes] = []
-        for event in events:
-            if event.entry.revision <= after or not chosen.is_in_namespace(event.entry.key):
-                continue
-            if chosen.is_unfiltered:
-                lines.append(event.line if self._plain else self._encode_event(event.type, event.entry))
-                continue
-            selected = _select_event(event, chosen)
-            if selected is not None:
-                lines.append(
-                    event.line
-                    if self._plain and selected[1] is event.entry and selected[0] == event.type
-                    else self._encode_event(*selected)
-                )
-        return b"".join(lines)
+        selected = await collect(
+            _select_event(event, chosen)
+            for event in events
+            if event.entry.revision > after and chosen.is_in_namespace(event.entry.key)
+        )
+        return await self._encode_all(selected, self._convert_event_once) if selected else b""
+
+    async def _encode_all(self, events: Sequence[_Selected], convert: Callable[[_Selected], bytes]) -> bytes:
+        if self._plain:
+            return b"".join([encode_event_line(type, entry.raw) for type, entry in events])
+        return b"".join(await map_sized(convert, events, lambda event: len(event[1].raw)))
 
     def encode_bookmark(self, revision: int, annotations: dict[str, str] | None = None) -> bytes:
         metadata: dict[str, object] = {"resourceVersion": str(revision), "creationTimestamp": None}
@@ -239,8 +239,20 @@ class _Stream:
     def encode_error(self, error: errors.ApiError) -> bytes:
         return self._encode_object("ERROR", error.status())
 
-    def _encode_event(self, type: EventType, entry: Entry) -> bytes:
-        served = self.call.served
+    def _convert_event_once(self, event: _Selected) -> bytes:
+        """Converts an event, or returns the result of another watch with the same format."""
+        (type, entry), call, shared = event, self.call, self.cache.encoded_events
+        form = self._transformer.describe_form(call) if call.output.transform else call.output
+        key = (type, entry.key, entry.revision, call.served.resource.api_version, form, self._has_sent_columns)
+        line = shared.get(key)
+        if line is None:
+            line = self._convert_event(event)
+            shared.put(key, line, len(line))
+        self._has_sent_columns = True
+        return line
+
+    def _convert_event(self, event: _Selected) -> bytes:
+        (type, entry), served = event, self.call.served
         if self.call.output.transform:
             transformed = self._transformer.convert_object(self.call, entry, has_columns=not self._has_sent_columns)
             self._has_sent_columns = True
@@ -256,8 +268,20 @@ class _Stream:
         return orjson.dumps({"type": type, "object": obj}) + b"\n"
 
 
-def _select_event(event: CacheEvent, chosen: Selection) -> tuple[EventType, Entry] | None:
+def _divide(entries: Sequence[Entry]) -> Iterator[Sequence[Entry]]:
+    """Yields the entries in parts of about _CHUNK_BYTES."""
+    start = size_bytes = 0
+    for end, entry in enumerate(entries, 1):
+        size_bytes += len(entry.raw)
+        if size_bytes >= _CHUNK_BYTES or end == len(entries):
+            yield entries[start:end]
+            start, size_bytes = end, 0
+
+
+def _select_event(event: CacheEvent, chosen: Selection) -> _Selected | None:
     """Returns the event for a client that receives only matching objects, or None."""
+    if chosen.is_unfiltered:
+        return event.type, event.entry
     had_matched = event.previous is not None and chosen.matches(event.previous)
     if event.type == "DELETED":
         return ("DELETED", event.entry) if had_matched else None

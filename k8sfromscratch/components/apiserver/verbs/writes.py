@@ -3,17 +3,17 @@
     body ─► object with types and defaults ─► mutating admission ─► strategy ─► validation ─► validating admission ─► store
 
 If the store reports a conflict, an update runs all steps again, because each of them can depend on the present object.
+`Call.run` moves the steps of a large write out of the event loop.
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 
 from k8sfromscratch.api import errors
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import NAMESPACES, PODS, SERVICE_ACCOUNTS
-from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Response
@@ -32,11 +32,12 @@ from k8sfromscratch.components.apiserver.verbs.generation import count_generatio
 from k8sfromscratch.components.apiserver.verbs.object_decoder import ObjectDecoder
 from k8sfromscratch.components.apiserver.verbs.ownership import Owners, check_applied, check_manager, check_options
 from k8sfromscratch.components.apiserver.verbs.patches import APPLY_PATCH, build_patcher
+from k8sfromscratch.components.apiserver.verbs.preconditions import check_identity, check_name, check_uid
 from k8sfromscratch.components.apiserver.verbs.reads import Reads
 from k8sfromscratch.core.apiserver.admission.plugins.serviceaccount import DEFAULT_ACCOUNT, ServiceAccount
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
 from k8sfromscratch.core.apiserver.verbs import deletion
-from k8sfromscratch.core.apiserver.verbs.updates import CREATED_BY_UPDATE, VERSION_REQUIRED
+from k8sfromscratch.core.apiserver.verbs.updates import CREATED_BY_UPDATE
 from k8sfromscratch.core.patch.managed_fields import Ownership
 from k8sfromscratch.core.patch.values import copy_object
 
@@ -59,10 +60,10 @@ _SET_BY_SERVER = (
     "selfLink",
 )
 
-Mutate = Callable[[Object], Awaitable[Object]]
+Mutate = Callable[[Object], Object]
 """Returns the changed object for a present one, in the version of the path.
 
-The present object must not be changed, and the result must not share values with it.
+The present object must not be changed, and the result must not share values with it. It can run in a thread.
 """
 
 
@@ -97,8 +98,8 @@ class Writes:
 
     async def create(self, call: Call) -> Response:
         check_manager(call)
-        entry = await self.create_object(call, self._decoder.convert_to_stored(call, self._decoder.read_body(call)))
-        return self._reads.respond(call, entry, 201)
+        obj = await call.run(lambda: self._decoder.convert_to_stored(call, self._decoder.read_body(call)))
+        return await self._reads.respond(call, await self.create_object(call, obj), 201)
 
     async def create_object(self, call: Call, obj: Object) -> Entry:
         """Stores a typed object with defaults, in the stored version.
@@ -141,7 +142,7 @@ class Writes:
             )
             raise errors.invalid(resource.kind, "", resource.group, [cause])
         for attempt in range(_GENERATE_ATTEMPTS):
-            named = copy_object(obj)
+            named = await call.run(copy_object, obj)
             named["metadata"]["name"] = generate_name(generate, self._env.rng)
             try:
                 return await self._create_named(call, request, named, has_version)
@@ -159,9 +160,7 @@ class Writes:
         metadata["uid"] = self._env.uid()
         metadata["creationTimestamp"] = format_time(self._env.clock.now())
         request.obj, request.name = obj, metadata["name"]
-        strategies.prepare_for_create(served.stored, obj)
-        self._owners.set_for_create(call, obj)
-        self._decoder.validate_new(call, obj)
+        await call.run(self._finish_new, call, obj)
         await self._admission.validate(request)
         if has_version:
             raise errors.BadRequest("resourceVersion should not be set on objects to be created")
@@ -171,6 +170,11 @@ class Writes:
             lambda: self._allocations.for_create(served.stored, obj),
             dry_run=call.dry_run,
         )
+
+    def _finish_new(self, call: Call, obj: Object) -> None:
+        strategies.prepare_for_create(call.served.stored, obj)
+        self._owners.set_for_create(call, obj)
+        self._decoder.validate_new(call, obj)
 
     async def _await_service_account(self, namespace: str, pod: Object) -> None:
         """Waits for the service account `default`, which a controller creates shortly after the namespace."""
@@ -193,7 +197,7 @@ class Writes:
 
     def _set_review_fields(self, request: AdmissionRequest, call: Call) -> None:
         """Sets the other fields of the request, which few plugins, webhooks and policies need."""
-        request.verb = call.info.verb
+        request.verb, request.size_bytes = call.info.verb, call.work_bytes
         request.requested = call.served.resource
         request.options = partial(build_options, call, _OPTIONS[request.operation])
         request.retype = lambda patched: self._decoder.convert_to_stored(call, self._decoder.complete(call, patched))
@@ -202,42 +206,37 @@ class Writes:
 
     async def update(self, call: Call) -> Response:
         check_manager(call)
-        body = self._decoder.read_body(call)
-
-        async def replace(_: Object) -> Object:
-            return copy_object(body)
+        body = await call.run(self._decoder.read_body, call)
 
         def build_missing() -> Object:
             obj = self._decoder.convert_to_stored(call, copy_object(body))
             # An object that was read before it was deleted must not return, for example the Lease of a deleted node.
-            _check_uid(call.served.resource, call.info.name, obj["metadata"].get("uid"), "")
+            check_uid(call.served.resource, call.info.name, obj["metadata"].get("uid"), "")
             obj["metadata"].pop("resourceVersion", None)
-            self._check_name(obj, call.info.name)
+            check_name(obj, call.info.name)
             return obj
 
         can_create = call.served.stored in CREATED_BY_UPDATE and not call.info.subresource
-        outcome = await self.change_object(call, replace, create_missing=build_missing if can_create else None)
-        return self._reads.respond(call, outcome.entry, 201 if outcome.created else 200)
+        outcome = await self.change_object(
+            call, lambda _: copy_object(body), create_missing=build_missing if can_create else None
+        )
+        return await self._reads.respond(call, outcome.entry, 201 if outcome.created else 200)
 
     async def patch(self, call: Call) -> Response:
         kind = negotiation.read_media_type(call.request)
         check_options(call, applying=kind == APPLY_PATCH)
         if kind == APPLY_PATCH:
             return await self._apply(call)
-        patch = build_patcher(call)
-
-        async def patched(old: Object) -> Object:
-            return self._decoder.complete_patched(call, patch(old))
-
-        return await self.change(call, patched)
+        patch = await call.run(build_patcher, call)
+        return await self.change(call, lambda old: self._decoder.complete_patched(call, patch(old)))
 
     async def _apply(self, call: Call) -> Response:
         """Applies a server-side apply. Creates the object if it does not exist."""
-        applied, work = self._decoder.read_applied(call), call
+        applied, work = await call.run(self._decoder.read_applied, call), call
         served = call.served
         if served.custom is None and served.resource is not served.stored:
             # Owners are recorded for the fields of the stored version.
-            applied = convert_applied_to_stored(served, applied)
+            applied = await call.run(convert_applied_to_stored, served, applied)
             work = replace(call, served=replace(served, resource=served.stored))
         check_applied(applied)
 
@@ -249,7 +248,7 @@ class Writes:
         merged, owners = self.build_merge(work, applied)
         create_missing = None if call.info.subresource else build_missing
         outcome = await self.change_object(work, merged, create_missing=create_missing, owners=owners)
-        return self._reads.respond(call, outcome.entry, 201 if outcome.created else 200)
+        return await self._reads.respond(call, outcome.entry, 201 if outcome.created else 200)
 
     def build_merge(self, call: Call, applied: Object) -> tuple[Mutate, OwnersAfter]:
         """Returns a function that merges `applied` into the present object.
@@ -258,7 +257,7 @@ class Writes:
         """
         owners: list[Ownership] = []
 
-        async def merged(old: Object) -> Object:
+        def merged(old: Object) -> Object:
             nonlocal owners
             result, owners = self._owners.apply(call, old, applied)
             return self._decoder.complete(call, result)
@@ -267,7 +266,7 @@ class Writes:
 
     async def change(self, call: Call, mutate: Mutate) -> Response:
         """Changes an object and returns the response."""
-        return self._reads.respond(call, (await self.change_object(call, mutate)).entry)
+        return await self._reads.respond(call, (await self.change_object(call, mutate)).entry)
 
     async def change_object(
         self,
@@ -290,10 +289,7 @@ class Writes:
             is_gone = old is None
             if old is None:
                 raise errors.not_found(served.resource.plural, call.info.name, served.resource.group)
-            obj = self._decoder.convert_to_stored(call, await mutate(self._decoder.convert_to_served(call, old)))
-            self._check_identity(call, obj, old)
-            now = format_time(self._env.clock.now())
-            strategies.prepare_for_update(served.stored, obj, old, call.info.subresource, now)
+            obj = await call.run(self._prepare_change, call, mutate, old)
             request = AdmissionRequest(
                 "UPDATE",
                 served.stored,
@@ -310,13 +306,7 @@ class Writes:
             self._set_review_fields(request, call)
             await self._admission.mutate(request)
             obj = _get_admitted_object(request)
-            if not call.info.subresource:  # admission may have changed the spec, or restored it
-                count_generation(served.stored, obj, old, "")
-            if owners is None:
-                self._owners.set_for_update(call, obj, old)
-            else:
-                self._owners.write(obj, owners())
-            self._decoder.validate_changed(call, obj, old)
+            await call.run(self._finish_change, call, obj, old, owners)
             await self._admission.validate(request)
             obj["metadata"].pop("resourceVersion", None)
             if deletion.is_removable(served.stored, obj):
@@ -327,7 +317,7 @@ class Writes:
             if is_gone or await self._is_missing(call):
                 self._authorize_create(call)
                 try:
-                    return Outcome(await self.create_object(call, create_missing()), created=True)
+                    return Outcome(await self.create_object(call, await call.run(create_missing)), created=True)
                 except errors.AlreadyExists:
                     pass  # another client has created it: update it
             try:
@@ -338,51 +328,24 @@ class Writes:
                 # Another client has deleted it, and the cache did not know yet: create it.
         return await self._store.update(served, key, step, dry_run=call.dry_run)
 
+    def _prepare_change(self, call: Call, mutate: Mutate, old: Object) -> Object:
+        obj = self._decoder.convert_to_stored(call, mutate(self._decoder.convert_to_served(call, old)))
+        check_identity(call, obj, old)
+        now = format_time(self._env.clock.now())
+        strategies.prepare_for_update(call.served.stored, obj, old, call.info.subresource, now)
+        return obj
+
+    def _finish_change(self, call: Call, obj: Object, old: Object, owners: OwnersAfter | None) -> None:
+        if not call.info.subresource:  # admission may have changed the spec, or restored it
+            count_generation(call.served.stored, obj, old, "")
+        if owners is None:
+            self._owners.set_for_update(call, obj, old)
+        else:
+            self._owners.write(obj, owners())
+        self._decoder.validate_changed(call, obj, old)
+
     async def _is_missing(self, call: Call) -> bool:
         return call.served.cache.get(call.key) is None and await self._store.read(call.served, call.key) is None
-
-    def _check_identity(self, call: Call, obj: Object, old: Object) -> None:
-        """Checks the preconditions in the metadata of an object."""
-        sent, old_metadata = obj["metadata"], old["metadata"]
-        resource = call.served.resource
-        self._check_name(obj, old_metadata["name"])
-        # A patch cannot contain this precondition. Validation rejects a patch that changes the uid.
-        if call.info.verb == "update":
-            _check_uid(resource, old_metadata["name"], sent.get("uid"), old_metadata["uid"])
-        version = sent.get("resourceVersion")
-        if version and version != "0":
-            if version != old_metadata["resourceVersion"]:
-                raise errors.conflict(resource.plural, old_metadata["name"], resource.group)
-        elif call.served.custom is not None or call.served.stored in VERSION_REQUIRED:
-            cause = errors.Cause(
-                "FieldValueInvalid", "Invalid value: 0: must be specified for an update", "metadata.resourceVersion"
-            )
-            raise errors.invalid(resource.plural, old_metadata["name"], resource.group, [cause])
-
-    @staticmethod
-    def _check_name(obj: Object, name: str) -> None:
-        """Raises BadRequest if the object has no name or another one than the path."""
-        given = obj["metadata"].get("name")
-        if not given:
-            raise errors.BadRequest(
-                f"the name of the object ({name} based on URL) was undeterminable: name must be provided"
-            )
-        if given != name:
-            raise errors.BadRequest(f"the name of the object ({given}) does not match the name on the URL ({name})")
-
-
-def _check_uid(resource: Resource, name: str, uid: str | None, present: str) -> None:
-    """Raises a conflict if an update names another object than the present one.
-
-    `present` is "" if the object does not exist.
-    """
-    if uid and uid != present:
-        raise errors.conflict(
-            resource.plural,
-            name,
-            resource.group,
-            f"Precondition failed: UID in precondition: {uid}, UID in object meta: {present}",
-        )
 
 
 def _parse_version(text: str) -> int:

@@ -7,6 +7,7 @@ A mutating plugin receives the changes of the previous ones. All validating plug
 from collections.abc import Callable, Collection, Mapping, Sequence
 from types import MappingProxyType
 
+from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import (
     CERTIFICATE_SIGNING_REQUESTS,
@@ -142,6 +143,12 @@ KINDS: Mapping[str, Collection[Resource]] = {
 This table saves 6 µs for each write.
 """
 
+THREAD_SAFE = frozenset({
+    "AlwaysPullImages", "DefaultTolerationSeconds", "DeviceSelectors", "ExtendedResourceToleration", "LimitRanger",
+    "PodResizeValidator", "PodSecurity", "RuntimeClass", "ServiceAccount",
+})  # fmt: skip
+"""The plugins that run in a thread for a large object. They read all of it, and use no authorizer."""
+
 OFF_BY_DEFAULT = frozenset(
     {
         "AlwaysPullImages",
@@ -181,25 +188,26 @@ class Chain:
     def __init__(self, plugins: Sequence[Plugin]) -> None:
         self._plugins = tuple(plugins)
         self.names = tuple(plugin.name for plugin in self._plugins)
-        self._by_kind: dict[tuple[str, str], tuple[Plugin, ...]] = {}
-        """The plugins that process a resource, by its group and plural. The number of resources limits its size."""
+        self._by_kind = BoundedCache[tuple[str, str], tuple[Plugin, ...]]()
+        """The plugins that process a resource, by its group and plural."""
 
     def mutate(self, request: AdmissionRequest, view: View) -> None:
-        for plugin in self._find_plugins(request.resource):
+        for plugin in self.find_plugins(request.resource):
             plugin.mutate(request, view)
 
     def validate(self, request: AdmissionRequest, view: View) -> None:
-        for plugin in self._find_plugins(request.resource):
+        for plugin in self.find_plugins(request.resource):
             plugin.validate(request, view)
 
-    def _find_plugins(self, resource: Resource) -> tuple[Plugin, ...]:
+    def find_plugins(self, resource: Resource) -> tuple[Plugin, ...]:
+        """Returns the plugins that process a resource, in their order."""
         key = resource.group, resource.plural
         plugins = self._by_kind.get(key)
         if plugins is None:
             plugins = tuple(
                 plugin for plugin in self._plugins if plugin.name not in KINDS or resource in KINDS[plugin.name]
             )
-            self._by_kind[key] = plugins
+            self._by_kind.put(key, plugins)
         return plugins
 
 

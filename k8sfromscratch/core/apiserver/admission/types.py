@@ -28,7 +28,7 @@ class AdmissionRequest:
     `verb` is that of the client's request, such as `update` or `patch`, if the operation is UPDATE.
     `requested` is the client's version if it differs from the stored one. `options` builds the CreateOptions,
     UpdateOptions or DeleteOptions. `retype` converts an object that a webhook has patched into a stored object with
-    types and defaults.
+    types and defaults. `size_bytes` estimates the size of the objects.
     """
 
     operation: Literal["CREATE", "UPDATE", "DELETE", "CONNECT"]
@@ -46,6 +46,7 @@ class AdmissionRequest:
     requested: Resource | None = None
     options: Callable[[], Object] = dict
     retype: Callable[[Object], Object] | None = None
+    size_bytes: int = 0
 
     def forbidden(self, reason: str) -> errors.Forbidden:
         """Builds the error for a plugin to raise: `pods "x" is forbidden: REASON`."""
