@@ -4,6 +4,7 @@ A component has one event loop, and serves nobody else while one step runs. Work
 takes one of two forms:
 
     many short steps    await collect(encode(entry) for entry in entries)     on the loop, in slices of SLICE_S
+                        await map_sized(to_yaml, items, len)                  the same, but large items in a thread
                         if pace.is_due(): await pace.pause()
     one long call       await run_sized(len(body), decode, body)              in a thread, unless the input is small
                         await offload(search, log)

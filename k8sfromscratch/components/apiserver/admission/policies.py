@@ -4,6 +4,7 @@
 """
 
 from k8sfromscratch.api.registry import VALIDATING_ADMISSION_POLICIES, VALIDATING_ADMISSION_POLICY_BINDINGS
+from k8sfromscratch.component_base.long_work import run_sized
 from k8sfromscratch.components.apiserver.admission.policy_targets import MissingParams, PolicyTargets
 from k8sfromscratch.core.apiserver.admission.policies import checks as policy_checks
 from k8sfromscratch.core.apiserver.admission.policies import validating as policies
@@ -62,5 +63,7 @@ class AdmissionPolicies:
             except MissingParams as error:
                 verdicts.append((binding, policies.reject_configuration(policy, str(error))))
                 continue
-            verdicts += [(binding, policies.evaluate(policy, {**values, "params": param})) for param in params]
+            for param in params:
+                verdict = await run_sized(request.size_bytes, policies.evaluate, policy, {**values, "params": param})
+                verdicts.append((binding, verdict))
         return verdicts

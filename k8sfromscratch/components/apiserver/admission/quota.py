@@ -14,7 +14,7 @@ The resourcequota controller counts the objects again and corrects it.
 """
 
 import asyncio
-from collections.abc import Iterable, Sequence
+from collections.abc import Awaitable, Iterable, Sequence
 from dataclasses import dataclass, field
 
 from k8sfromscratch.api import errors
@@ -23,6 +23,7 @@ from k8sfromscratch.api.pods.resources import add_amounts
 from k8sfromscratch.api.records import mutable_record
 from k8sfromscratch.api.registry import RESOURCE_QUOTAS
 from k8sfromscratch.component_base.clock import Clock
+from k8sfromscratch.component_base.long_work import run_sized
 from k8sfromscratch.components.apiserver.store.catalog import Catalog
 from k8sfromscratch.components.apiserver.store.feed import Feed
 from k8sfromscratch.components.apiserver.store.objects import Delete, Store, Write
@@ -72,7 +73,9 @@ class ResourceQuota:
         ):
             return
         concerning = await self._find_quotas(request, view)
-        more = quota.find_increase(request, self._clock.now()) if concerning else {}
+        if not concerning:
+            return
+        more = await run_sized(request.size_bytes, quota.find_increase, request, self._clock.now())
         if not more:
             return
         if request.dry_run:
@@ -83,12 +86,17 @@ class ResourceQuota:
         await self._enqueue(_Charge(request, more, frozenset(one["metadata"]["name"] for one in concerning)))
 
     async def _find_quotas(self, request: AdmissionRequest, view: View) -> Sequence[Object]:
+        def find() -> Awaitable[Sequence[Object]]:
+            return run_sized(
+                request.size_bytes, quota.find_quotas, request, view.list(RESOURCE_QUOTAS, request.namespace)
+            )
+
         try:
-            return quota.find_quotas(request, view.list(RESOURCE_QUOTAS, request.namespace))
+            return await find()
         except errors.Forbidden:
             # The cache may be older than the last change of the quota.
             await self._feed.caught_up()
-            return quota.find_quotas(request, view.list(RESOURCE_QUOTAS, request.namespace))
+            return await find()
 
     async def _enqueue(self, charge: _Charge) -> None:
         namespace = charge.request.namespace

@@ -1,9 +1,11 @@
 """Converts the objects of a request to the version that a webhook or a policy receives, and back."""
 
 from collections.abc import Sequence
+from functools import partial
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.component_base.long_work import call_on_loop, run_sized
 from k8sfromscratch.components.apiserver.store.catalog import Catalog
 from k8sfromscratch.components.apiserver.store.conversion import convert_to_stored, convert_version
 from k8sfromscratch.core.apiserver.admission.cel.authorizer import Authorize, build_values
@@ -34,7 +36,7 @@ class Versions:
         objects = await self.build_review_objects(request, version)
         return {
             **build_condition_values(request, objects, await self.find_requested_kind(request)),
-            **build_values(request, self._authorize),
+            **build_values(request, partial(call_on_loop, self._authorize)),
         }
 
     async def convert_back(self, request: AdmissionRequest, version: Resource, changed: Object) -> Object:
@@ -50,7 +52,7 @@ class Versions:
         if version != (request.requested or request.resource):
             changed = convert_to_stored(self._catalog.get(version), changed)
             changed = await convert_version(self._catalog.get(request.requested or request.resource), changed)
-        return request.retype(changed)
+        return await run_sized(request.size_bytes, request.retype, changed)
 
     async def _convert_objects(
         self, request: AdmissionRequest, version: Resource

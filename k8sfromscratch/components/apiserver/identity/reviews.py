@@ -55,7 +55,7 @@ class Reviews:
         async def answer(call: Call) -> Response:
             output = negotiation.choose_output(call.request)
             kind = call.served.resource.kind
-            body = negotiation.decode_body(call.request)
+            body = await call.run(negotiation.decode_body, call.request)
             if not isinstance(body, dict) or body.get("kind") not in (None, "", kind):
                 raise errors.BadRequest(f"the body must be a {kind} object")
             spec = spec_of(body)

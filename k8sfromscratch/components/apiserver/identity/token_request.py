@@ -70,7 +70,7 @@ class TokenRequests:
 
     async def create(self, call: Call) -> Response:
         output = negotiation.choose_output(call.request)
-        body = negotiation.decode_body(call.request)
+        body = await call.run(negotiation.decode_body, call.request)
         if not isinstance(body, dict) or body.get("kind") not in (None, "", "TokenRequest"):
             raise errors.BadRequest("the body must be a TokenRequest object")
         # The cache may not contain the account or the pod yet, if the client has just created it.
