@@ -10,7 +10,7 @@ from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.https import HttpsTransport
 from k8sfromscratch.client.lease_fence import FencedTransport, LeaseFence, NotLeading
-from k8sfromscratch.client.request_slots import WAIT_MAX_S, RequestSlots
+from k8sfromscratch.client.request_slots import HELD_MAX_S, SLOW_MAX, RequestSlots
 from k8sfromscratch.client.transport import Reply
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Request, Response
@@ -50,10 +50,22 @@ def test_slow_requests_delay_others_only_briefly() -> None:
         server = SlowServer(30)
         client = Client(server, slots=RequestSlots(1))
         await asyncio.gather(*start_deletions(client, "abc"))
-        assert server.started_s == pytest.approx({"a": 0, "b": WAIT_MAX_S, "c": WAIT_MAX_S}, abs=1e-4)
+        assert server.started_s == pytest.approx({"a": 0, "b": HELD_MAX_S, "c": 2 * HELD_MAX_S}, abs=1e-4)
         server.delay_s = 0.01
         await asyncio.gather(*start_deletions(client, "de"))
         assert server.started_s["e"] - server.started_s["d"] == pytest.approx(0.01, abs=1e-4), "the limit applies again"
+
+    run_virtual(main)
+
+
+@pytest.mark.parametrize(("delay_s", "running_max"), [(0.1, 4), (50, 4 + SLOW_MAX)])
+def test_a_long_queue_starts_a_limited_number_of_requests(delay_s: float, running_max: int) -> None:
+    async def main(env: Env) -> None:
+        server = SlowServer(delay_s)
+        client = Client(server, slots=RequestSlots(4))
+        await asyncio.gather(*(client.delete(PODS, str(index), "default") for index in range(300)))
+        starts_s = server.started_s.values()
+        assert max(sum(0 <= now_s - s < delay_s - 1e-4 for s in starts_s) for now_s in starts_s) == running_max
 
     run_virtual(main)
 

@@ -65,6 +65,7 @@ class RequestHandler:
     inflight: dict[str, int] = field(default_factory=lambda: {"readOnly": 0, "mutating": 0})
     """The number of requests that are being served, by kind."""
     deadlines: Deadlines = field(default_factory=lambda: Deadlines(_REQUEST_TIMEOUT_S))
+    _catalog_changes: int = 0
 
     async def handle(self, request: Request) -> Response | Upgrade:
         """Returns the response. Never raises an ordinary exception."""
@@ -80,6 +81,9 @@ class RequestHandler:
 
     async def _handle(self, request: Request, info: RequestInfo) -> Response | Upgrade:
         started_s = self.clock.monotonic()
+        if self._catalog_changes != self.catalog.changes:
+            self._catalog_changes = self.catalog.changes
+            self.metrics.forget_deleted(self.catalog)
         is_served = not info.is_resource or self.catalog.is_served(
             info.group, info.version, info.resource, info.subresource
         )

@@ -394,7 +394,7 @@ class ApiServer:
         """Returns the metrics, with the current numbers of requests and objects."""
         for kind, count in self.handler.inflight.items():
             self.metrics.set_inflight(kind, count)
-        for served in self.catalog:
-            if served.resource is served.stored:
-                self.metrics.set_objects(served.resource.group_resource, len(served.cache))
+        stored = (served for served in self.catalog if served.resource is served.stored)
+        self.metrics.set_objects({served.resource.group_resource: len(served.cache) for served in stored})
+        self.metrics.forget_deleted(self.catalog)
         return self.metrics.registry

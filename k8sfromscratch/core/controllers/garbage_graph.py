@@ -14,10 +14,10 @@ Such a reference does not name this object. So owners are found, and remembered 
 check is harmless.
 """
 
-from collections import OrderedDict
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.api.objects import Object, is_deleting
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.resource import Resource
@@ -25,8 +25,8 @@ from k8sfromscratch.core import objects
 
 FOREGROUND = "foregroundDeletion"
 ORPHAN = "orphan"
-ABSENT_OWNERS_MAX = 5000
-"""Maximum number of absent owners to remember. For a forgotten owner, the collector needs another live read."""
+ABSENT_OWNERS_BYTES_MAX = 2 * 1024**2
+"""Enough to remember 10,000 absent owners. For a forgotten owner, the collector needs another live read."""
 
 
 @record
@@ -114,7 +114,7 @@ class Graph:
     def __init__(self) -> None:
         self._nodes: dict[str, Node] = {}
         self._dependents: dict[str, set[str]] = {}
-        self._absent: OrderedDict[Identity, None] = OrderedDict()
+        self._absent = BoundedCache[Identity, None](ABSENT_OWNERS_BYTES_MAX)
 
     def __len__(self) -> int:
         return len(self._nodes)
@@ -175,10 +175,8 @@ class Graph:
         return list(dict.fromkeys([*sorted(self._dependents.get(uid, ())), *waiting]))
 
     def mark_absent(self, identity: Identity) -> None:
-        self._absent[identity] = None
-        self._absent.move_to_end(identity)
-        while len(self._absent) > ABSENT_OWNERS_MAX:
-            self._absent.popitem(last=False)
+        if identity not in self._absent:
+            self._absent.put(identity, None)
 
     def is_absent(self, dependent: Node, reference: Mapping[str, Any]) -> bool:
         """Returns whether the owner is known to be absent. Its kind may no longer be served, so both scopes count."""

@@ -1,8 +1,10 @@
 """Long lists, many watches and large writes let other requests run, and their memory has limits."""
 
 import asyncio
+import gc
 import gzip
 import threading
+import weakref
 from collections.abc import Callable
 from typing import Any
 
@@ -177,3 +179,39 @@ def test_the_steps_of_large_requests_run_in_a_thread(monkeypatch: pytest.MonkeyP
 def test_an_error_lists_a_limited_number_of_causes(message: str, listed: int) -> None:
     error = errors.invalid("Pod", "p", "", [errors.Cause("FieldValueInvalid", message, "spec")] * 5000)
     assert len(error.details["causes"]) == listed and error.message.endswith(f"and {5000 - listed} more]")
+
+
+def test_a_deleted_definition_leaves_no_series_and_no_cache(with_api: RunWithApi) -> None:
+    definitions = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
+    schema = {"openAPIV3Schema": {"type": "object"}}
+    spec = {
+        "group": "gone.example.com",
+        "scope": "Cluster",
+        "names": {"plural": "widgets", "kind": "Widget"},
+        "versions": [{"name": "v1", "served": True, "storage": True, "schema": schema}],
+    }
+    name, widgets = "widgets.gone.example.com", "/apis/gone.example.com/v1/widgets"
+
+    async def use(api: Api) -> None:
+        async with api.watch(widgets) as events:
+            widget = {"apiVersion": "gone.example.com/v1", "kind": "Widget", "metadata": {"name": "a"}}
+            await api.json("POST", widgets, widget, status=201)
+            assert await events.take(1) == [("ADDED", "a")]
+        for path in (widgets, "/apis", "/openapi/v3/apis/gone.example.com/v1"):
+            await api.json("GET", path, status=200)
+
+    async def main(api: Api) -> None:
+        await api.json("POST", definitions, {"metadata": {"name": name}, "spec": spec}, status=201)
+        await asyncio.sleep(5)  # in virtual time
+        await use(api)
+        kept = weakref.ref(api.server.catalog.find("gone.example.com", "v1", "widgets").cache)
+        assert b"gone.example.com" in (await api.request("GET", "/metrics")).body
+        await api.json("DELETE", f"{definitions}/{name}", status=200)
+        await asyncio.sleep(60)
+        await api.json("GET", "/apis", status=200)
+        assert "gone.example.com" not in str(api.server.metrics.requests._counts), "also if nobody reads the metrics"
+        assert b"gone.example.com" not in (await api.request("GET", "/metrics")).body
+        gc.collect()
+        assert kept() is None
+
+    with_api(main)

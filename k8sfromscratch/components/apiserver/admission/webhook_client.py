@@ -15,11 +15,11 @@ import base64
 import os
 import posixpath
 import ssl
-from collections import OrderedDict
 from typing import TYPE_CHECKING, Any
 
 import orjson
 
+from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.urls import urlsplit
 from k8sfromscratch.component_base.tls.contexts import TlsError, client_context
@@ -35,8 +35,8 @@ RESPONSE_BYTES_MAX = 8 * 1024 * 1024
 _CONNECTIONS_MAX = 256
 _CONNECTIONS_PER_HOST_MAX = 32
 _IDLE_S = 60.0
-_CONTEXTS_MAX = 128
-"""The maximum number of CA bundles that are cached. Clusters have a few dozen webhooks."""
+_CONTEXTS_BYTES_MAX = 1024**2
+"""The size of the CA bundles that are cached. Clusters have a few dozen webhooks, and a bundle has 2 KiB."""
 
 _HEADERS = {
     "Accept": "application/json, */*",
@@ -52,7 +52,7 @@ class CallFailed(Exception):
 class WebhookClient:
     def __init__(self, services: ServiceResolver) -> None:
         self._services = services
-        self._contexts: OrderedDict[str, ssl.SSLContext] = OrderedDict()
+        self._contexts = BoundedCache[str, ssl.SSLContext](_CONTEXTS_BYTES_MAX)
         self._session: aiohttp.ClientSession | None = None
 
     async def call(self, client: Object, review: Object, timeout_s: int, *, query: str = "") -> Any:
@@ -135,10 +135,7 @@ class WebhookClient:
                 context = client_context(ca_data=base64.b64decode(bundle)) if bundle else client_context()
             except (TlsError, ValueError) as error:
                 raise CallFailed(f"the caBundle is invalid: {error}") from error
-            self._contexts[bundle] = context
-            if len(self._contexts) > _CONTEXTS_MAX:
-                self._contexts.popitem(last=False)
-        self._contexts.move_to_end(bundle)
+            self._contexts.put(bundle, context)
         return context
 
     def _open_session(self) -> "aiohttp.ClientSession":

@@ -39,6 +39,7 @@ class AvailabilityMetrics:
             "Changes of APIServices from available to unavailable, by reason.",
             labels=["name", "reason"],
         )
+        self._failures = {key: count for key, count in self._failures.items() if self._view.get(API_SERVICES, key[0])}
         for labels, count in self._failures.items():
             failures.add_metric(labels, count)
         yield failures

@@ -10,7 +10,6 @@ its proxy client certificate. Bodies, watches and upgraded connections are forwa
 
 import base64
 import ssl
-from collections import OrderedDict
 from collections.abc import Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -18,6 +17,7 @@ from urllib.parse import quote, urlencode
 
 import orjson
 
+from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.api.errors import InternalError, ServiceUnavailable
 from k8sfromscratch.api.registry import API_SERVICES, RESOURCES
 from k8sfromscratch.component_base.http.messages import Handler, Request, Response, Upgrade
@@ -33,7 +33,6 @@ if TYPE_CHECKING:
     from k8sfromscratch.components.apiserver.nodes.fetching import Fetched
 
 _BUILT_IN = frozenset(resource.group for resource in RESOURCES)
-_CONTEXTS_MAX = 64
 _OPENAPI = "/openapi/v3"
 _EXTRA_SAFE = "!#$&'*+.^_`|~-"
 """The characters that header names can contain besides letters and digits.
@@ -64,7 +63,7 @@ class Aggregation:
             proxy_client,
             front_proxy or FrontProxy(),
         )
-        self._contexts: OrderedDict[tuple[str, bool], ssl.SSLContext] = OrderedDict()
+        self._contexts = BoundedCache[tuple[str, bool], ssl.SSLContext]()
         self._extensions = extensions or {}
         self._seen = -1
         self._remotes: list[Remote] = []
@@ -172,12 +171,8 @@ class Aggregation:
         context = self._contexts.get(key)
         if context is None:
             ca = base64.b64decode(remote.ca_bundle)
-            context = self._contexts[key] = reloading_client_context(
-                ca_data=ca, files=self._files, insecure=remote.insecure
-            )
-            if len(self._contexts) > _CONTEXTS_MAX:
-                self._contexts.popitem(last=False)
-        self._contexts.move_to_end(key)
+            context = reloading_client_context(ca_data=ca, files=self._files, insecure=remote.insecure)
+            self._contexts.put(key, context)
         return context
 
     def openapi_index(self) -> dict[str, Any]:

@@ -13,11 +13,13 @@ from cryptography import x509
 from cryptography.exceptions import InvalidSignature
 from cryptography.x509.oid import NameOID
 
+from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.api.records import record
 from k8sfromscratch.components.apiserver.identity.certificate_metrics import CertificateExpirations
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
 
-CERTIFICATES_KEPT = 4096
+CERTIFICATES_BYTES_MAX = 16 * 1024**2
+"""Enough for the certificates of 5,000 nodes while they renew them."""
 
 
 @record
@@ -44,16 +46,14 @@ class ClientCertificates:
     def __init__(self, client_cas: Sequence[x509.Certificate] = (), proxy_cas: Sequence[x509.Certificate] = ()) -> None:
         self.client_cas, self.proxy_cas = tuple(client_cas), tuple(proxy_cas)
         self.expirations = CertificateExpirations()
-        self._known: dict[bytes, VerifiedCertificate] = {}
+        self._known = BoundedCache[bytes, VerifiedCertificate](CERTIFICATES_BYTES_MAX)
 
     def verify(self, der: bytes, now: datetime) -> VerifiedCertificate | None:
         """Returns what a DER certificate proves, or None if it has expired."""
         known = self._known.get(der)
         if known is None:
             known = self._read(der)
-            if len(self._known) >= CERTIFICATES_KEPT:
-                del self._known[next(iter(self._known))]
-            self._known[der] = known
+            self._known.put(der, known)
         left_s = known.expires - now.timestamp()
         self.expirations.observe(left_s)
         return known if left_s >= 0 else None

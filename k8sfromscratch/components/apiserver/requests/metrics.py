@@ -13,6 +13,7 @@ from k8sfromscratch.components.apiserver.requests.request_metrics import (
     RequestMetrics,
     build_labels,
 )
+from k8sfromscratch.components.apiserver.store.catalog import Catalog
 
 if TYPE_CHECKING:
     from prometheus_client import CollectorRegistry
@@ -51,8 +52,19 @@ class Metrics:
     def add_long_running(self, kind: Kind, change: int) -> None:
         self._long_running[kind] = self._long_running.get(kind, 0) + change
 
-    def set_objects(self, resource: str, count: int) -> None:
-        self._objects[resource] = count
+    def set_objects(self, counts: dict[str, int]) -> None:
+        """Sets the number of objects of all resources."""
+        self._objects = counts
+
+    def forget_deleted(self, catalog: Catalog) -> None:
+        """Removes the series of resources that are no longer served."""
+
+        def is_served(kind: Kind) -> bool:
+            _, group, version, resource, subresource, _ = kind
+            return not resource or catalog.is_served(group, version, resource, subresource)
+
+        self.requests.keep_only(is_served)
+        self._long_running = {kind: count for kind, count in self._long_running.items() if count or is_served(kind)}
 
     def collect(self) -> "Iterator[Metric]":
         from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily

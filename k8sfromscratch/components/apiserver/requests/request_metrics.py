@@ -110,6 +110,13 @@ class RequestMetrics:
         """Counts a request that the apiserver has rejected or ended because of its load or a time limit."""
         self._terminations[kind, code] = self._terminations.get((kind, code), 0) + 1
 
+    def keep_only(self, is_kept: Callable[[Kind], bool]) -> None:
+        """Removes the series of all other kinds of requests."""
+        self._counts = {key: count for key, count in self._counts.items() if is_kept(key[0])}
+        self._durations = {key: histogram for key, histogram in self._durations.items() if is_kept(key[0])}
+        self._own_durations = {kind: histogram for kind, histogram in self._own_durations.items() if is_kept(kind)}
+        self._terminations = {key: count for key, count in self._terminations.items() if is_kept(key[0])}
+
     def collect(self) -> "Iterator[Metric]":
         from prometheus_client.core import CounterMetricFamily, HistogramMetricFamily
 

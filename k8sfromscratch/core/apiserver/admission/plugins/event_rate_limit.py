@@ -8,6 +8,7 @@ Each key has a token bucket, which contains at most `burst` tokens and receives 
 Source: plugin/pkg/admission/eventratelimit.
 """
 
+import hashlib
 from collections import OrderedDict
 from collections.abc import Callable, Mapping
 from typing import Any, Literal
@@ -60,17 +61,18 @@ class EventRateLimit(Plugin):
 class _Enforcer:
     def __init__(self, limit: Limit, monotonic: Monotonic) -> None:
         self._limit, self._monotonic = limit, monotonic
-        self._buckets: OrderedDict[str, tuple[float, float]] = OrderedDict()
-        """The buckets by key: (number of tokens, time at which it was counted)."""
+        self._buckets: OrderedDict[bytes, tuple[float, float]] = OrderedDict()
+        """The buckets by the hash of their key, which can be long: (number of tokens, time at which it was counted)."""
 
     def take(self, request: AdmissionRequest) -> str | None:
         """Removes a token from the bucket. Returns an error message if the bucket is empty."""
         limit, now_s = self._limit, self._monotonic()
         key = _KEYS[limit.type](request)
-        tokens, then_s = self._buckets.pop(key, (float(limit.burst), now_s))
+        digest = hashlib.sha256(key.encode()).digest()
+        tokens, then_s = self._buckets.pop(digest, (float(limit.burst), now_s))
         tokens = min(float(limit.burst), tokens + (now_s - then_s) * limit.qps)
         has_token = tokens >= 1
-        self._buckets[key] = (tokens - 1 if has_token else tokens, now_s)
+        self._buckets[digest] = (tokens - 1 if has_token else tokens, now_s)
         if len(self._buckets) > (limit.cache_size or CACHE_SIZE):
             self._buckets.popitem(last=False)
         return None if has_token else f"limit reached on type {limit.type} for key {key}"
