@@ -16,6 +16,7 @@ from tests.runners.steps import Group, Step
 from tests.support.docker_host import DockerHost
 
 DIRECTORY = ROOT / ".soak"
+_TENANT = (sys.executable, "-m", "tests.runners.hostile_tenant")
 
 
 def plan() -> tuple[Group, ...]:
@@ -177,6 +178,15 @@ _SLOW_TESTS = (
             ),
         ),
         {"KFS_PAUSES_S": "20,65,300"},
+    ),
+    Group(
+        "tenant",
+        "A hostile tenant's requests",
+        (
+            Step("each place with 16 KiB", (*_TENANT, "--bytes=16384"), 7200),
+            Step("each field with 256 KiB", (*_TENANT, "--bytes=262144", "--once"), 14400),
+            Step("a sample with 2.5 MB", (*_TENANT, "--bytes=2500000", "--once", "--every=23"), 7200),
+        ),
     ),
     Group(
         "fuzz",
