@@ -150,10 +150,10 @@ async def finish(response: Response, request: Request) -> Response:
         return response
     if response.content_type == JSON and body and not body.startswith(_INDENTED):
         if is_pretty(request):
-            response.body = orjson.dumps(orjson.loads(body), option=orjson.OPT_INDENT_2)
+            response.body = body = orjson.dumps(orjson.loads(body), option=orjson.OPT_INDENT_2)
         elif not body.endswith(b"\n"):
-            response.body = body + b"\n"
-    return await compress(response, request)
+            response.body = body = body + b"\n"
+    return response if len(body) < _GZIP_BYTES_MIN else await compress(response, request)
 
 
 async def compress(response: Response, request: Request) -> Response:
