@@ -1,9 +1,9 @@
-"""Reads the addresses in a Node's status."""
+"""Reads the addresses of a Node and the ranges of its pods."""
 
 from collections.abc import Mapping
 from typing import Any
 
-from k8sfromscratch.api.objects import status_of
+from k8sfromscratch.api.objects import spec_of, status_of
 
 
 def node_addresses(node: Mapping[str, Any]) -> dict[str, list[str]]:
@@ -16,3 +16,9 @@ def node_addresses(node: Mapping[str, Any]) -> dict[str, list[str]]:
         if entry.get("type") and entry.get("address"):
             addresses.setdefault(entry["type"], []).append(entry["address"])
     return addresses
+
+
+def pod_cidrs(node: Mapping[str, Any]) -> list[str]:
+    """Returns the ranges of the node's pods, at most one for each IP family."""
+    spec = spec_of(node)
+    return list(spec.get("podCIDRs") or filter(None, [spec.get("podCIDR")]))

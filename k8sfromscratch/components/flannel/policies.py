@@ -17,7 +17,8 @@ from pathlib import Path
 
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
 
-from k8sfromscratch.api.objects import Object, key_of, labels_of, spec_of
+from k8sfromscratch.api.nodes import pod_cidrs
+from k8sfromscratch.api.objects import Object, key_of, labels_of
 from k8sfromscratch.api.registry import NAMESPACES, NETWORK_POLICIES, NODES, PODS
 from k8sfromscratch.client import Informers
 from k8sfromscratch.component_base.clock import Env
@@ -169,8 +170,7 @@ class PolicyEnforcer:
 
     def _on_node(self, old: Object | None, new: Object | None) -> None:
         if (new or old or {})["metadata"]["name"] == self._node_name:
-            spec = spec_of(new or {})
-            ranges = tuple(spec.get("podCIDRs") or filter(None, [spec.get("podCIDR")]))
+            ranges = tuple(pod_cidrs(new or {}))
             if ranges != self._ranges:
                 self._ranges = ranges
                 self._changed.set()

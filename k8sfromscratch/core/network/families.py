@@ -15,6 +15,12 @@ def parse_network(text: str, *, strict: bool = True) -> IPv4Network | IPv6Networ
     return ip_network(_reject_zone(text), strict=strict)
 
 
+def unmap_address(text: str) -> IPv4Address | IPv6Address:
+    """Like `parse_address`, but returns the IPv4 address for `::ffff:192.0.2.1`, as programs in Go do."""
+    address = parse_address(text)
+    return (address.ipv4_mapped if isinstance(address, IPv6Address) else None) or address
+
+
 def read_addresses(texts: Iterable[str]) -> Iterator[str]:
     """Yields the addresses in their canonical spelling and omits other texts. For statuses, which can contain any."""
     for text in texts:

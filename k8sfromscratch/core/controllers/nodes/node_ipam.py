@@ -8,7 +8,8 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from ipaddress import IPv4Network, IPv6Network, ip_network
 
-from k8sfromscratch.api.objects import Object, is_deleting, spec_of
+from k8sfromscratch.api.nodes import pod_cidrs
+from k8sfromscratch.api.objects import Object, is_deleting
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import NODES
 from k8sfromscratch.core import objects
@@ -70,7 +71,7 @@ class FreeRanges:
 
     def replace(self, old: Object | None, new: Object | None) -> None:
         """Records the ranges of a new, changed or deleted node."""
-        before, after = _assigned_cidrs(old or {}), _assigned_cidrs(new or {})
+        before, after = pod_cidrs(old or {}), pod_cidrs(new or {})
         for cidrs, difference in ((after, 1), (before, -1)) if before != after else ():
             for cidr in cidrs:
                 self._count(self._pool.find_numbers(ip_network(cidr, strict=False)), difference)
@@ -106,7 +107,7 @@ class FreeRanges:
 
 
 def is_waiting(node: Object) -> bool:
-    return not _assigned_cidrs(node) and not is_deleting(node)
+    return not pod_cidrs(node) and not is_deleting(node)
 
 
 def plan(nodes: Iterable[Object], pools: Sequence[FreeRanges]) -> Plan:
@@ -125,8 +126,3 @@ def plan(nodes: Iterable[Object], pools: Sequence[FreeRanges]) -> Plan:
         patch = {"metadata": {"uid": objects.uid(node)}, "spec": {"podCIDR": texts[0], "podCIDRs": texts}}
         steps.append(Patch(NODES, None, objects.name(node), patch, ignore=frozenset({"NotFound"})))
     return Plan(tuple(steps))
-
-
-def _assigned_cidrs(node: Object) -> list[str]:
-    spec = spec_of(node)
-    return spec.get("podCIDRs") or ([spec["podCIDR"]] if spec.get("podCIDR") else [])

@@ -8,8 +8,9 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 
+from k8sfromscratch.api.nodes import node_addresses, pod_cidrs
 from k8sfromscratch.api.objects import Object, spec_of, status_of
-from k8sfromscratch.core.network.families import parse_address, parse_network
+from k8sfromscratch.core.network.families import parse_address, parse_network, read_addresses
 
 Address = IPv4Address | IPv6Address
 Network = IPv4Network | IPv6Network
@@ -32,10 +33,11 @@ def list_networks(nodes: Iterable[Object]) -> list[Network]:
     """Returns the addresses of the nodes, and the networks of their pods."""
     found: list[Network] = []
     for node in nodes:
-        spec, status = spec_of(node), status_of(node)
-        texts = [item["address"] for item in status.get("addresses") or () if item["type"].endswith("IP")]
-        for text in (*texts, *(spec.get("podCIDRs") or ())):
-            with suppress(ValueError):  # the apiserver does not check the addresses of nodes
+        # A node writes any text as its address. With a range, it could block all external names.
+        addresses = node_addresses(node)
+        texts = read_addresses((*addresses.get("InternalIP", ()), *addresses.get("ExternalIP", ())))
+        for text in (*texts, *pod_cidrs(node)):
+            with suppress(ValueError):
                 found.append(parse_network(text, strict=False))
     return found
 

@@ -14,14 +14,17 @@ IPv6 has its own device `flannel-v6.<VNI>` and the same entries. Its packets tra
 import base64
 import json
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
-from k8sfromscratch.api.objects import annotations_of, spec_of
-from k8sfromscratch.core.network.families import parse_address, parse_network
+from k8sfromscratch.api.nodes import pod_cidrs
+from k8sfromscratch.api.objects import annotations_of
+from k8sfromscratch.core.network.families import parse_address, parse_network, read_addresses
 
 PREFIX = "flannel.alpha.coreos.com"
 BACKEND_TYPE, KUBE_MANAGER = f"{PREFIX}/backend-type", f"{PREFIX}/kube-subnet-manager"
+PUBLIC_IP = "public address"
 
 
 class Family(NamedTuple):
@@ -126,9 +129,7 @@ def build_annotations(
 
 def read_subnet(node: Mapping[str, Any], family: Family = IPV4) -> str:
     """Returns the node's range of this family, or an empty string if it has none yet. Raises ValueError."""
-    spec = spec_of(node)
-    subnets = spec.get("podCIDRs") or filter(None, [spec.get("podCIDR")])
-    return next((subnet for subnet in subnets if (":" in subnet) == (family is IPV6)), "")
+    return next((subnet for subnet in pod_cidrs(node) if (":" in subnet) == (family is IPV6)), "")
 
 
 def read_peer(node: Mapping[str, Any], vni: int, family: Family = IPV4, backend: str = VXLAN) -> Peer | None:
@@ -159,6 +160,21 @@ def read_peer(node: Mapping[str, Any], vni: int, family: Family = IPV4, backend:
         return Peer(name, str(network), str(address), mac, key)
     except (ValueError, TypeError, OverflowError, RecursionError) as error:
         raise ValueError(f"node {name}: its overlay annotations cannot be used: {error}") from error
+
+
+def list_claims(node: Mapping[str, Any]) -> set[tuple[str, str]]:
+    """Returns the parts of a node's tunnel endpoints that no other node may have: (kind, canonical value).
+
+    The kinds are PUBLIC_IP, `VtepMAC` and `PublicKey`. Omits values that `read_peer` rejects.
+    """
+    annotations, claims = annotations_of(node), set[tuple[str, str]]()
+    for family in FAMILIES.values():
+        texts = (annotations.get(key, "") for key in (family.public_ip, f"{family.public_ip}-overwrite"))
+        claims.update((PUBLIC_IP, address) for address in read_addresses(filter(None, texts)))
+        for kind, parse in (("VtepMAC", _parse_mac), ("PublicKey", _parse_key)):
+            with suppress(KeyError, ValueError, TypeError, RecursionError):
+                claims.add((kind, parse(json.loads(annotations[family.backend_data])[kind])))
+    return claims
 
 
 def check_subnet(peer: Peer, cluster_cidr: str) -> None:

@@ -11,6 +11,8 @@ NODE = {
             {"type": "InternalIP", "address": "192.0.2.10"},
             {"type": "Hostname", "address": "a"},
             {"type": "ExternalIP", "address": "invalid"},
+            {"type": "ExternalIP", "address": "0.0.0.0/0"},
+            {"address": "without a type"},
         ]
     },
 }

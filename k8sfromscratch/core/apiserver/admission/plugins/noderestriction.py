@@ -2,7 +2,7 @@
 
 The Node authorizer checks the names of objects, and this plugin checks their contents. A kubelet under the control of
 an attacker must not attract other pods by labels or taints, act for other nodes, or get rights through new pods and
-tokens.
+tokens. `node_addresses` has the rules for addresses.
 
 Source: plugin/pkg/admission/noderestriction.
 """
@@ -24,6 +24,7 @@ from k8sfromscratch.api.registry import (
     SERVICE_ACCOUNTS,
 )
 from k8sfromscratch.api.volume_fields import ephemeral_claim_name
+from k8sfromscratch.core.apiserver.admission.plugins.node_addresses import check_node_addresses, check_pod_addresses
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest, Plugin
 from k8sfromscratch.core.apiserver.authz.node import LEASE_NAMESPACE, NODE_USER_PREFIX, NODES_GROUP
 from k8sfromscratch.core.pods.references import list_pod_references
@@ -72,6 +73,7 @@ class NodeRestriction(Plugin):
                 _check_pod(request, node, view)
             case "pods", "status":
                 _check_pod_status(request, node)
+                check_pod_addresses(request, node, view)
             case "pods", "eviction":
                 _check_own_pod(request, node, view, "evict")
             case "pods", subresource:
@@ -80,6 +82,8 @@ class NodeRestriction(Plugin):
                 )
             case "nodes", _:
                 _check_node(request, node)
+                if request.obj is not None:
+                    check_node_addresses(request, node, view)
             case "persistentvolumeclaims", _:
                 _check_claim(request, node)
             case "serviceaccounts", "token":
