@@ -16,7 +16,8 @@ from yarl import URL
 
 from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.errors import ApiError
-from k8sfromscratch.api.registry import NODES
+from k8sfromscratch.api.objects import spec_of
+from k8sfromscratch.api.registry import NODES, PODS
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.nodes.kubelet import Kubelets
 from k8sfromscratch.core.telemetry.metrics.usage import ClusterUsage, NodeReading, Usage, compute_usages, read_answer
@@ -89,8 +90,12 @@ class NodeUsage:
             usage, of_pods = compute_usages(self._readings.get(name), reading)
             if usage is not None:
                 nodes[name] = usage
-            pods.update(of_pods)
+            pods.update({key: found for key, found in of_pods.items() if self._is_bound(*key, name)})
         self._readings, self._usage = readings, ClusterUsage(nodes, pods)
+
+    def _is_bound(self, namespace: str, pod: str, node: str) -> bool:
+        """A kubelet can report any pod. With those of other nodes, it would control their autoscalers."""
+        return spec_of(self._view.get(PODS, pod, namespace) or {}).get("nodeName") == node
 
     async def _read_node(self, session: aiohttp.ClientSession, name: str) -> NodeReading | None:
         """Returns None if the kubelet does not answer."""

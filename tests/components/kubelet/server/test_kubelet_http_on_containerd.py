@@ -13,7 +13,7 @@ import pytest
 
 from k8sfromscratch.api.errors import NotFound
 from k8sfromscratch.api.quantity import parse_bytes, parse_cpu_m
-from k8sfromscratch.api.registry import CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, NODES, SERVICE_ACCOUNTS
+from k8sfromscratch.api.registry import CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, NODES, PODS, SERVICE_ACCOUNTS
 from k8sfromscratch.api.times import parse_duration_s
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Request
@@ -417,7 +417,8 @@ def test_the_apiserver_computes_the_usage_from_two_readings(served, monkeypatch)
         await cluster.create("web", {**busy, "resources": {"limits": {"cpu": "100m"}}}, metadata={"labels": {"a": "b"}})
         await cluster.running("web")
         (node,) = (await cluster.client.list(NODES))["items"]
-        view = MemoryView({"apiVersion": "v1", "kind": "Node", **node})
+        (web,) = (await cluster.client.list(PODS, field_selector="metadata.name=web"))["items"]
+        view = MemoryView({"apiVersion": "v1", "kind": "Node", **node}, {"apiVersion": "v1", "kind": "Pod", **web})
         async with asyncio.TaskGroup() as tasks:
             started = []
             usage = NodeUsage(Kubelets(get.context), view, Env(), lambda run: started.append(tasks.create_task(run())))
