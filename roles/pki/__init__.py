@@ -206,7 +206,9 @@ def build_pki_spec() -> dict[str, Any]:
         # With the address, a machine that takes over the name gets another certificate, and the old one can be revoked.
         client = _client(f"kubelet-{node.name}", f"system:node:{node.name}", "system:nodes")
         certificates.append(client | {"ip_addresses": [node.address]})
-        certificates.append(_server(f"kubelet-server-{node.name}", node, common_name=f"system:node:{node.name}"))
+        # Not valid for the loopback address: other workers reach the apiservers there, through their balancer.
+        user = f"system:node:{node.name}"
+        certificates.append(_server(f"kubelet-server-{node.name}", node, common_name=user, is_local=False))
     if get_setting("registry"):
         certificates.append(_server("registry", masters()[0], common_name="registry"))
     days = get_lifetime() / timedelta(days=1)
@@ -229,9 +231,13 @@ def _client(name: str, user: str, *groups: str, authority: str = "ca") -> dict[s
     }
 
 
-def _server(name: str, node: Node, *, common_name: str, authority: str = "ca", **more: Any) -> dict[str, Any]:
-    names = [*filter(None, dict.fromkeys(["localhost", node.name, node.dns_name, *more.pop("dns_names", [])]))]
-    addresses = sorted({"127.0.0.1", node.address, *node.ips, *more.pop("ip_addresses", [])})
+def _server(
+    name: str, node: Node, *, common_name: str, authority: str = "ca", is_local: bool = True, **more: Any
+) -> dict[str, Any]:
+    """With `is_local`, the certificate is also valid for the machine's loopback address."""
+    local_names, local_addresses = (["localhost"], ["127.0.0.1"]) if is_local else ([], [])
+    names = [*filter(None, dict.fromkeys([*local_names, node.name, node.dns_name, *more.pop("dns_names", [])]))]
+    addresses = sorted({*local_addresses, node.address, *node.ips, *more.pop("ip_addresses", [])})
     return {
         "name": name,
         "authority": authority,
