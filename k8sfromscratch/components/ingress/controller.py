@@ -11,32 +11,28 @@ import asyncio
 import contextlib
 import logging
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import chain
 
 import aiohttp
 from prometheus_client import CollectorRegistry, Counter, Gauge
 
 from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.objects import Object, annotations_of, key_of
-from k8sfromscratch.api.registry import ENDPOINT_SLICES, INGRESS_CLASSES, INGRESSES, NODES, SECRETS, SERVICES
+from k8sfromscratch.api.registry import ENDPOINT_SLICES, INGRESS_CLASSES, INGRESSES, NODES, SERVICES
 from k8sfromscratch.client import Client, Informers
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.ingress.config import IngressFlags
 from k8sfromscratch.components.ingress.external_names import ExternalNames
-from k8sfromscratch.components.ingress.gateway_api import (
-    GATEWAYS,
-    GRANTS,
-    OLD_GRANTS,
-    ROUTES,
-    GatewayApi,
-)
+from k8sfromscratch.components.ingress.gateway_api import ROUTES, GatewayApi
 from k8sfromscratch.components.ingress.gateway_reporter import GatewayReporter, build_report
 from k8sfromscratch.components.ingress.leader import run_elected
 from k8sfromscratch.components.ingress.nginx import Nginx, Rejected
 from k8sfromscratch.components.ingress.reporter import IngressReporter, identify, list_addresses
-from k8sfromscratch.components.ingress.secrets import decode_secret
+from k8sfromscratch.components.ingress.secrets import UsedSecrets
 from k8sfromscratch.core.network.gateway.listeners import Sources
 from k8sfromscratch.core.network.gateway.nginx_servers import build_extension
+from k8sfromscratch.core.network.gateway.references import GATEWAYS, GRANTS, OLD_GRANTS
 from k8sfromscratch.core.network.gateway.routing import GatewayRouting, build_gateway_routing
 from k8sfromscratch.core.network.gateway.services import name_service
 from k8sfromscratch.core.network.ingress.annotations import is_canary
@@ -44,6 +40,7 @@ from k8sfromscratch.core.network.ingress.classes import select_ingresses
 from k8sfromscratch.core.network.ingress.cluster import EXTERNAL_NAME, MissingPort, ObjectLookup
 from k8sfromscratch.core.network.ingress.external import is_external, list_networks, shrink_node
 from k8sfromscratch.core.network.ingress.routes import REJECTED, Problem, Routing, build_routing
+from k8sfromscratch.core.network.ingress.secret_names import list_gateway_secrets, list_ingress_secrets
 from k8sfromscratch.core.network.service_endpoints import find_service_keys
 from k8sfromscratch.linux.command import CommandError
 
@@ -68,16 +65,16 @@ class IngressController:
         self._services = self.informers.get(SERVICES, indexers={"address": _cluster_ips_of})
         self._nodes = self.informers.get(NODES, transform=shrink_node)
         self._slices = self.informers.get(ENDPOINT_SLICES, indexers={"service": find_service_keys})
-        self._secrets = self.informers.get(SECRETS, transform=decode_secret)
         self._changed = asyncio.Event()
-        for informer in (self._ingresses, self._classes, self._services, self._slices, self._secrets):
+        self._secrets = UsedSecrets(client, env, self._changed.set)
+        for informer in (self._ingresses, self._classes, self._services, self._slices):
             informer.add_handler(lambda old, new: self._changed.set())
         self._external_names = ExternalNames(env, self._list_external_names, self._changed.set)
         self._services.add_handler(lambda old, new: self._external_names.refresh())
         self._cluster = ObjectLookup(
             service=lambda namespace, name: self._services.store.get(f"{namespace}/{name}"),
             slices=lambda namespace, name: self._slices.store.by_index("service", f"{namespace}/{name}"),
-            secret=lambda namespace, name: self._secrets.store.get(f"{namespace}/{name}"),
+            secret=self._secrets.get,
             external=self._find_external,
         )
         self._api = GatewayApi(client, env, self._changed.set)
@@ -103,6 +100,7 @@ class IngressController:
             helpers = [
                 tasks.create_task(self.informers.run()),
                 tasks.create_task(self._api.run()),
+                tasks.create_task(self._secrets.run()),
                 tasks.create_task(
                     run_elected(
                         self._client,
@@ -141,6 +139,9 @@ class IngressController:
             self._ingresses.store.list(), self._classes.store.list(), self._flags.controller_class
         )
         gateways = self._api.list_own_gateways()
+        grants = self._api.list(GRANTS, OLD_GRANTS)
+        used = [*map(list_ingress_secrets, ingresses), *(list_gateway_secrets(item, grants) for item in gateways)]
+        await self._secrets.follow(chain.from_iterable(used), is_start=not self.is_ready)
         self._gateways = build_gateway_routing(gateways, self._api.list(*ROUTES.values()), self._sources())
         objects = [*ingresses, *gateways]
         routing = self._route(objects)

@@ -12,7 +12,7 @@ from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client import Client, Informer, Informers
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.network.gateway.references import GROUP
+from k8sfromscratch.core.network.gateway.references import GATEWAYS, GRANTS, GROUP, OLD_GRANTS
 from k8sfromscratch.core.network.gateway.routing import CONTROLLER
 
 log = logging.getLogger(__name__)
@@ -21,12 +21,9 @@ DISCOVER_S = 3.0
 """Time between two requests for the list of installed definitions."""
 SYNC_S = 10.0
 GATEWAY_CLASSES = Resource(GROUP, "v1", "GatewayClass", "gatewayclasses", namespaced=False)
-GATEWAYS = Resource(GROUP, "v1", "Gateway", "gateways")
 HTTP_ROUTES = Resource(GROUP, "v1", "HTTPRoute", "httproutes")
 GRPC_ROUTES = Resource(GROUP, "v1", "GRPCRoute", "grpcroutes")
 TLS_ROUTES = Resource(GROUP, "v1", "TLSRoute", "tlsroutes")
-GRANTS = Resource(GROUP, "v1", "ReferenceGrant", "referencegrants")
-OLD_GRANTS = Resource(GROUP, "v1beta1", "ReferenceGrant", "referencegrants")
 REQUIRED = (GATEWAY_CLASSES, GATEWAYS, HTTP_ROUTES)
 ROUTES = {resource.kind: resource for resource in (HTTP_ROUTES, GRPC_ROUTES, TLS_ROUTES)}
 

@@ -15,7 +15,8 @@ from k8sfromscratch.api.times import format_time
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.components.ingress.gateway_api import GATEWAY_CLASSES, GATEWAYS, ROUTES, GatewayApi
+from k8sfromscratch.components.ingress.gateway_api import GATEWAY_CLASSES, ROUTES, GatewayApi
+from k8sfromscratch.core.network.gateway.references import GATEWAYS
 from k8sfromscratch.core.network.gateway.routing import CONTROLLER, GatewayRouting
 from k8sfromscratch.core.network.gateway.services import LABELS, name_service, plan_services
 from k8sfromscratch.core.network.gateway.statuses import build_class_status, build_gateway_status, build_route_status

@@ -39,6 +39,7 @@ from k8sfromscratch.core.network.gateway.services import name_service, read_port
 from k8sfromscratch.core.network.ingress.nginx_config import NginxSettings
 from k8sfromscratch.roles.addons.gateway_api import build_definitions
 from k8sfromscratch.storage.local import LocalStorage
+from tests.components.ingress.permissions import connect_controller
 from tests.support.programs.ports import free_port
 
 ADDRESS = "192.0.2.200"
@@ -160,8 +161,9 @@ def play(needs: Callable[..., None], tmp_path: Path, applications: list[int]) ->
         settings = [NginxSettings(free_port(), free_port(), workers="1") for _ in range(replicas)]
         nginxes = [Nginx("nginx", tmp_path / str(index), found) for index, found in enumerate(settings)]
         registries = [registry, *(CollectorRegistry() for _ in range(replicas - 1))]
+        limited = await connect_controller(server)
         controllers = [
-            IngressController(client, env, flags, nginx, own) for nginx, own in zip(nginxes, registries, strict=True)
+            IngressController(limited, env, flags, nginx, own) for nginx, own in zip(nginxes, registries, strict=True)
         ]
         cluster = Cluster(client, settings[-1].http_port, registry)
         await cluster.create_service("web", applications[0])
@@ -394,5 +396,25 @@ def test_a_broken_certificate_is_reported(play: Any) -> None:
 
     async def reported(cluster: Cluster) -> bool:
         return "default certificate" in (await cluster.events("web")).get("CertificateNotFound", "")
+
+    play(story)
+
+
+def test_an_ingress_follows_the_secret_with_its_users(play: Any) -> None:
+    async def story(cluster: Cluster) -> None:
+        async def has_status(status: int) -> bool:
+            return (await cluster.get("web.example"))[0] == status
+
+        secret = {"metadata": {"name": "users"}, "stringData": {"auth": "ann:{PLAIN}secret"}}
+        await cluster.client.create(SECRETS, secret, namespace="default")
+        await cluster.create_ingress("web", auth_type="basic", auth_secret="users")
+        await until(lambda: cluster.addresses("web"))
+        await until(lambda: has_status(401))
+        await cluster.client.delete(SECRETS, "users", "default")
+
+        async def is_reported() -> bool:
+            return "does not exist" in (await cluster.events("web")).get("Rejected", "")
+
+        await until(is_reported)
 
     play(story)

@@ -7,6 +7,7 @@ repair a cluster whose roles are broken.
 from collections.abc import Callable, Mapping, Sequence
 from typing import Protocol
 
+from k8sfromscratch.core.apiserver.authz.ingress_secrets import is_read_for_ingress
 from k8sfromscratch.core.apiserver.authz.node import NodeAuthorizer
 from k8sfromscratch.core.apiserver.authz.rbac import RbacAuthorizer
 from k8sfromscratch.core.apiserver.authz.types import Attributes, Decision
@@ -69,4 +70,6 @@ class AuthorizerChain:
                 return decision
             if decision.reason:
                 reasons.append(decision.reason)
+        if (rbac := self.rbac) is not None and is_read_for_ingress(a, rbac, view):
+            return Decision(True, "an Ingress or a Gateway uses the Secret")
         return Decision(False, ", ".join(reasons))

@@ -4,8 +4,12 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.resource import Resource
 
 GROUP = "gateway.networking.k8s.io"
+GATEWAYS = Resource(GROUP, "v1", "Gateway", "gateways")
+GRANTS = Resource(GROUP, "v1", "ReferenceGrant", "referencegrants")
+OLD_GRANTS = Resource(GROUP, "v1beta1", "ReferenceGrant", "referencegrants")
 
 
 @dataclass(frozen=True, slots=True)
