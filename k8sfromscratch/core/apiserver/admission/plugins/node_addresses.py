@@ -68,7 +68,8 @@ def _is_reachable_at(node: Object, address: str) -> bool:
 
 
 def _list_addresses(pod: Object) -> set[str]:
-    status = status_of(pod)
+    """A pod that has ended has released its addresses."""
+    status = {} if is_terminal(pod) else status_of(pod)
     texts = [status.get("podIP") or "", *(entry.get("ip") or "" for entry in status.get("podIPs") or ())]
     return {str(unmap_address(text)) for text in read_addresses(texts)}
 
@@ -87,4 +88,4 @@ def _find_owner(text: str, nodes: Iterable[Object]) -> Object | None:
 
 def _has_pod_with(node: str, address: str, view: View) -> bool:
     pods = (pod for pod in view.list(PODS) if spec_of(pod).get("nodeName") == node)
-    return any(not is_terminal(pod) and address in _list_addresses(pod) for pod in pods)
+    return any(address in _list_addresses(pod) for pod in pods)
