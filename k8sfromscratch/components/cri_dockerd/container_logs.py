@@ -10,6 +10,7 @@ CHUNK_BYTES again.
 
 import asyncio
 import logging
+import math
 import os
 from contextlib import suppress
 from pathlib import Path
@@ -20,7 +21,7 @@ import orjson
 log = logging.getLogger(__name__)
 
 POLL_S = 0.1
-CHUNK_BYTES = 1024 * 1024
+CHUNK_BYTES = 256 * 1024
 POSITION = "trusted.kfs.copied"
 
 
@@ -44,11 +45,16 @@ class ContainerLogs:
             self._seen.pop(container_id, None)
 
     async def run(self) -> None:
+        """Copies one chunk of each changed log in turn, so that a container that writes much delays no request."""
+        is_complete = True
         while True:
-            await asyncio.sleep(POLL_S)
+            await asyncio.sleep(POLL_S if is_complete else 0)
+            is_complete = True
             for container_id in list(self._followed):
                 if container_id in self._followed and self._has_changed(container_id):
-                    self._copy(container_id)
+                    if not self._copy(container_id, CHUNK_BYTES):
+                        is_complete = False
+                        del self._seen[container_id]
                     await asyncio.sleep(0)
 
     def _has_changed(self, container_id: str) -> bool:
@@ -59,36 +65,44 @@ class ContainerLogs:
         seen, self._seen[container_id] = self._seen.get(container_id), (status.st_ino, status.st_size)
         return seen != self._seen[container_id]
 
-    def _copy(self, container_id: str) -> None:
+    def _copy(self, container_id: str, bytes_max: float = math.inf) -> bool:
         source, target = self._followed[container_id]
         try:
-            copy_log(source, target)
+            return copy_log(source, target, bytes_max)
         except OSError as error:
             log.warning("the log of container %s was not copied: %s", container_id, error)
+            return True
 
 
-def copy_log(source: Path, target: Path) -> None:
-    """Appends to `target` what `source` and its rotated predecessor contain and was not copied yet."""
+def copy_log(source: Path, target: Path, bytes_max: float = math.inf) -> bool:
+    """Appends to `target` what `source` and its rotated predecessor contain and was not copied yet.
+
+    Returns false if it has stopped after about `bytes_max` of one file.
+    """
     # If Docker rotates the file between the two steps, both streams are of the same file, and nothing is lost.
     with suppress(FileNotFoundError), source.open("rb") as latest:
         with suppress(FileNotFoundError), Path(f"{source}.1").open("rb") as rotated:
-            _copy_rest(rotated, target)
-        _copy_rest(latest, target)
+            if not _copy_rest(rotated, target, bytes_max):
+                return False
+        return _copy_rest(latest, target, bytes_max)
+    return True
 
 
-def _copy_rest(stream: BinaryIO, target: Path) -> None:
+def _copy_rest(stream: BinaryIO, target: Path, bytes_max: float) -> bool:
     try:
         position = int(os.getxattr(stream.fileno(), POSITION))
     except OSError:
         position = 0
-    stream.seek(position)
-    rest = b""
+    start, rest = stream.seek(position), b""
     while data := stream.read(CHUNK_BYTES):
         complete, newline, rest = (rest + data).rpartition(b"\n")
         if newline:
             open_target(target, convert(complete.split(b"\n")))
             position += len(complete) + 1
             os.setxattr(stream.fileno(), POSITION, str(position).encode())
+            if stream.tell() - start >= bytes_max:
+                return False
+    return True
 
 
 def open_target(target: Path, data: bytes = b"") -> None:
@@ -102,7 +116,11 @@ def convert(lines: list[bytes]) -> bytes:
     """Converts Docker's records. Docker splits lines of more than 16 KiB, and only the last part has a newline."""
     records = []
     for line in lines:
-        record = orjson.loads(line)
+        try:
+            record = orjson.loads(line)
+        except orjson.JSONDecodeError:
+            log.warning("skipping a damaged record of Docker's log")  # a full disk leaves half a record
+            continue
         text: str = record["log"]
         tag = "F" if text.endswith("\n") else "P"
         records.append(f"{record['time']} {record['stream']} {tag} {text.removesuffix(chr(10))}\n")

@@ -16,12 +16,13 @@ from collections.abc import AsyncIterator, Callable
 from pathlib import Path
 from typing import BinaryIO
 
+from k8sfromscratch.component_base.long_work import Pace
 from k8sfromscratch.core.kubelet.logs import LogFilter, LogOptions, tail_offset
 from k8sfromscratch.linux.beneath import Directory
 
 FOLLOW_S = 0.2
-CHUNK_BYTES = 256 * 1024
-TAIL_BLOCK_BYTES = 64 * 1024
+CHUNK_BYTES = 16 * 1024
+"""Filtering this many short records by their time takes about 3 ms, in which the kubelet does nothing else."""
 
 
 _POD, _LOG = 1, 3
@@ -30,11 +31,11 @@ _POD, _LOG = 1, 3
 
 async def read_log(path: Path, options: LogOptions, running: Callable[[], bool]) -> AsyncIterator[bytes]:
     """Yields the output in chunks. Follows the log while `running` returns true. Raises MalformedLog or OSError."""
-    log_filter = LogFilter.of(options)
+    log_filter, pace = LogFilter.of(options), Pace()
     stream = open_log(path)
     try:
         if options.tail_lines is not None:
-            _seek_tail(stream, options.tail_lines)
+            await _seek_tail(stream, options.tail_lines, pace)
         while not log_filter.exhausted:
             may_grow = options.follow and running()
             data = stream.read(CHUNK_BYTES)
@@ -42,6 +43,8 @@ async def read_log(path: Path, options: LogOptions, running: Callable[[], bool])
                 out = log_filter.feed(data)
                 if out:
                     yield out
+                if pace.is_due():
+                    await pace.pause()
                 continue
             new_stream = _reopen_rotated(path, stream)
             if new_stream is not None:
@@ -76,19 +79,19 @@ def _reopen_rotated(path: Path, stream: BinaryIO) -> BinaryIO | None:
     return None
 
 
-def _seek_tail(stream: BinaryIO, lines: int) -> None:
-    """Moves to the start of the last `lines` records. Reads backwards, and only as much as necessary."""
-    size = stream.seek(0, os.SEEK_END)
-    window = TAIL_BLOCK_BYTES
-    while True:
-        start = max(size - window, 0)
-        stream.seek(start)
-        data = stream.read(size - start)
-        offset = tail_offset(data, lines)
-        if start == 0 or offset > 0:
-            stream.seek(start + offset)
+async def _seek_tail(stream: BinaryIO, lines: int, pace: Pace) -> None:
+    """Moves to the start of the last `lines` complete records. Reads backwards, and only as much as necessary."""
+    end, newlines = stream.seek(0, os.SEEK_END), lines + 1
+    while end > 0:
+        start = stream.seek(max(end - CHUNK_BYTES, 0))
+        data = stream.read(end - start)
+        if (found := data.count(b"\n")) >= newlines:
+            stream.seek(start + tail_offset(data, newlines - 1))
             return
-        window *= 2
+        end, newlines = start, newlines - found
+        if pace.is_due():
+            await pace.pause()
+    stream.seek(0)
 
 
 def rotate(path: Path, *, keep_files: int, stamp: str, size_max_bytes: int = 0) -> bool:

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from k8sfromscratch.components.cri_dockerd import container_logs
 from k8sfromscratch.components.cri_dockerd.container_logs import copy_log, open_target
 from k8sfromscratch.core.kubelet.logs import LogFilter
 
@@ -74,3 +75,14 @@ def test_a_container_cannot_redirect_its_log(logs: tuple[Path, Path], tmp_path: 
     with pytest.raises(OSError, match="symbolic link"):
         copy_log(source, target)
     assert (tmp_path / "secret").read_text() == ""
+
+
+def test_a_long_log_is_copied_in_steps_despite_a_damaged_record(logs: tuple[Path, Path], monkeypatch) -> None:
+    monkeypatch.setattr(container_logs, "CHUNK_BYTES", 50)
+    source, target = logs
+    source.write_text('{"log":"half\n')
+    write(source, "one\n", "two\n")
+    source.rename(f"{source}.1")
+    write(source, "three\n")
+    assert [copy_log(source, target, 50) for _ in range(5)] == [False] * 4 + [True]
+    assert read(target) == "one\ntwo\nthree\n"

@@ -3,8 +3,10 @@ from pathlib import Path
 
 import pytest
 
+from k8sfromscratch.components.kubelet import log_files
 from k8sfromscratch.components.kubelet.log_files import read_log, rotate
 from k8sfromscratch.core.kubelet.logs import LogOptions
+from tests.support.faults.virtual import EPOCH, run_virtual
 
 
 def record(text: str, second: int = 0) -> bytes:
@@ -59,3 +61,31 @@ def test_rotation_keeps_the_configured_number_of_files(tmp_path):
         path.write_bytes(record(stamp))
         rotate(path, keep_files=3, stamp=stamp)
     assert sorted(p.name for p in tmp_path.iterdir()) == ["0.log.3", "0.log.4"]
+
+
+@pytest.mark.parametrize(
+    "options", [LogOptions(since=EPOCH.replace(year=2999)), LogOptions(tail_lines=10**9, limit_bytes=1)]
+)
+def test_other_tasks_run_while_a_long_log_is_searched(tmp_path, monkeypatch, options):
+    monkeypatch.setattr(log_files, "CHUNK_BYTES", 64)
+    path = tmp_path / "0.log"
+    path.write_bytes(record("line") * 2000)
+
+    async def count_turns(env) -> int:
+        reading, turns = asyncio.create_task(whole(path, options)), 0
+        while not reading.done():
+            await asyncio.sleep(0)
+            turns += 1
+        await reading
+        return turns
+
+    assert run_virtual(count_turns) > 10
+
+
+@pytest.mark.parametrize("chunk_bytes", [1, 33, 34, 35, 1000])
+def test_the_last_records_do_not_depend_on_the_chunks(tmp_path, monkeypatch, chunk_bytes):
+    monkeypatch.setattr(log_files, "CHUNK_BYTES", chunk_bytes)
+    path = tmp_path / "0.log"
+    path.write_bytes(b"".join(map(record, "abc")) + record("incomplete")[:-1])
+    found = [asyncio.run(whole(path, LogOptions(tail_lines=lines))) for lines in range(5)]
+    assert found == [b"", b"c\n", b"b\nc\n", b"a\nb\nc\n", b"a\nb\nc\n"]

@@ -13,6 +13,7 @@ from prometheus_client import CollectorRegistry
 from k8sfromscratch.api.errors import ApiError, BadRequest, InternalError, MethodNotAllowed, NotFound
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Request, Response, Upgrade, json_response
+from k8sfromscratch.component_base.long_work import set_owner
 from k8sfromscratch.component_base.telemetry import health
 from k8sfromscratch.components.kubelet.log_files import open_log, read_log
 from k8sfromscratch.components.kubelet.pods.node_workers import Pods
@@ -131,6 +132,7 @@ class KubeletApi:
         worker = self._worker(namespace, name)
         container = await self._logged_container(worker, container_name, request.arg("previous") in ("true", "1"))
         options = log_options(request, self._env)
+        set_owner(namespace)
         path = Path(container.log_path)
         try:
             open_log(path).close()
