@@ -64,7 +64,8 @@ class NodeReporter:
     def __init__(
         self, client: Client, env: Env, runtime: Runtime, settings: NodeSettings, root: Path, *, register: bool = True
     ) -> None:
-        self._client = client
+        self._client = client.through(lambda transport: transport)
+        """Has its own slots, so that the requests for pods do not delay the lease."""
         self._env = env
         self._runtime = runtime
         self._settings = settings

@@ -7,6 +7,7 @@ from k8sfromscratch import KUBERNETES_VERSION
 from k8sfromscratch.api.registry import LEASES, NODES
 from k8sfromscratch.api.times import parse_time
 from k8sfromscratch.client import Client, DirectTransport
+from k8sfromscratch.client.request_slots import RequestSlots
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.bootstrap import hooks as bootstrap
 from k8sfromscratch.components.apiserver.server import ApiServer, ApiServerOptions
@@ -373,3 +374,24 @@ def test_changes_of_the_node_are_recorded_as_events(tmp_path) -> None:
         assert await take_events() == ["NodeNotReady"]
 
     reported(story, tmp_path, answer=NO_NETWORK)
+
+
+def test_the_lease_does_not_wait_for_the_slots_of_other_requests(tmp_path):
+    class TakenSlots(RequestSlots):
+        async def __aenter__(self) -> None:
+            await asyncio.Event().wait()
+
+    async def main(env: Env) -> None:
+        server = ApiServer(LocalStorage.memory(env), env, ApiServerOptions(hooks=bootstrap.HOOKS))
+        await server.start()
+        transport = DirectTransport(server.handle, LOOPBACK)
+        busy = Client(transport, slots=TakenSlots())
+        reporter = asyncio.create_task(NodeReporter(busy, env, Runtime(), SETTINGS, tmp_path).run())
+        await asyncio.sleep(LEASE_DURATION_S)
+        lease = await Client(transport).get(LEASES, "n1", "kube-node-lease")
+        assert (env.clock.now() - parse_time(lease["spec"]["renewTime"])).total_seconds() <= LEASE_RENEWAL_S + 1
+        reporter.cancel()
+        await asyncio.gather(reporter, return_exceptions=True)
+        await server.stop()
+
+    run_virtual(main)
