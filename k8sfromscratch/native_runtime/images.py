@@ -1,6 +1,7 @@
 """Stores images on disk: unpacked layers, and one file for each image.
 
     ROOT/images/CONFIG_DIGEST.json    names, digests, layers, and the configuration (command, variables, user)
+    ROOT/images/.NUMBER.claim         the layers that a pull needs; locked while it runs
     ROOT/layers/CHAIN_ID/             the files of one layer; images share them
 
 The chain id of a layer is the digest of this layer and all layers below it. Every change replaces a file or renames a
@@ -15,14 +16,20 @@ import platform
 import secrets
 import tarfile
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import IO, Any
 
 from k8sfromscratch.core.kubelet.images.names import parse_image_name
 from k8sfromscratch.linux.beneath import Directory
-from k8sfromscratch.native_runtime.documents import Digest, InvalidDocument, check_defaults, parse_configuration
+from k8sfromscratch.native_runtime.documents import (
+    SIZE_BYTES_MAX,
+    Digest,
+    InvalidDocument,
+    check_defaults,
+    parse_configuration,
+)
 from k8sfromscratch.native_runtime.image_archive import ArchivedImage, InvalidArchive, read_images
 from k8sfromscratch.native_runtime.layers import InvalidLayer, unpack_layer
 
@@ -126,39 +133,67 @@ class ImageStore:
             configuration = parse_configuration(config)
         except InvalidDocument as error:
             raise ImageError(f"{name} is not a valid image: {error}") from error
-        with self._locked():
-            chain: list[Digest] = []
-            for diff_id, layer in zip(configuration.diff_ids, layers, strict=True):
-                above = [self.layer_path(chain_id) for chain_id in reversed(chain)]
-                chain_id = Digest.of(f"{chain[-1]} {diff_id}".encode()) if chain else diff_id
-                self._add_layer(self.layer_path(chain_id), layer, above)
-                chain.append(chain_id)
+        chain: list[Digest] = []
+        for diff_id in configuration.diff_ids:
+            chain.append(Digest.of(f"{chain[-1]} {diff_id}".encode()) if chain else diff_id)
+        paths = [self.layer_path(chain_id) for chain_id in chain]
+        with self._claim(paths) as fresh:
+            for position, (path, layer) in enumerate(zip(paths, layers, strict=True)):
+                if not path.exists():
+                    self._add_layer(path, fresh, layer, paths[:position][::-1])
             identity, full_name = Digest.of(config), parse_image_name(name)
-            known = next((image for image in self.list_images() if image.id == identity), None)
             digest = str(replace(full_name, tag="", digest=manifest_digest))
-            image = StoredImage(
-                id=identity,
-                names=_merge(known.names if known else (), () if full_name.digest else (str(full_name),)),
-                digests=_merge(known.digests if known else (), (digest,)),
-                layers=tuple(reversed(chain)),
-                size_bytes=sum(layer.size_bytes for layer in layers) + len(config),
-                config=configuration.defaults,
-                is_pinned=is_pinned or (known is not None and known.is_pinned),
-            )
-            for other in self.list_images():
-                if other.id != identity and not set(image.names).isdisjoint(other.names):
-                    self._write(replace(other, names=tuple(n for n in other.names if n not in image.names)))
-            self._write(image)
+            with self._locked():
+                known = next((image for image in self.list_images() if image.id == identity), None)
+                image = StoredImage(
+                    id=identity,
+                    names=_merge(known.names if known else (), () if full_name.digest else (str(full_name),)),
+                    digests=_merge(known.digests if known else (), (digest,)),
+                    layers=tuple(reversed(chain)),
+                    size_bytes=min(sum(layer.size_bytes for layer in layers) + len(config), SIZE_BYTES_MAX),
+                    config=configuration.defaults,
+                    is_pinned=is_pinned or (known is not None and known.is_pinned),
+                )
+                for other in self.list_images():
+                    if other.id != identity and not set(image.names).isdisjoint(other.names):
+                        self._write(replace(other, names=tuple(n for n in other.names if n not in image.names)))
+                self._write(image)
             return image
 
-    def _add_layer(self, path: Path, layer: Layer, lower: Sequence[Path]) -> None:
-        if path.exists():
-            return
-        fresh = path.with_name(f".{secrets.token_hex(8)}")
+    @contextmanager
+    def _claim(self, paths: Sequence[Path]) -> Iterator[Path]:
+        """Keeps `delete_unused_layers` from deleting these layers. Yields the path at which to unpack them.
+
+        The store's lock cannot do this, because all other pulls would wait for a slow registry.
+        """
+        fresh = self._layers / f".{secrets.token_hex(8)}"
+        path = self._images / f"{fresh.name}.claim"
+        with ExitStack() as stack:
+            with self._locked():
+                claim = stack.enter_context(path.open("w"))
+                stack.callback(path.unlink)
+                fcntl.flock(claim, fcntl.LOCK_EX)
+                print(*(each.name for each in (fresh, *paths)), file=claim, flush=True)
+            yield fresh
+
+    def _list_claimed(self) -> Iterator[str]:
+        """Yields the names of the claimed layers. Deletes the claims of processes that were killed."""
+        for path in self._images.glob(".*.claim"):
+            with suppress(FileNotFoundError), path.open() as claim:
+                try:
+                    fcntl.flock(claim, fcntl.LOCK_SH | fcntl.LOCK_NB)
+                except BlockingIOError:
+                    yield from claim.read().split()
+                else:
+                    path.unlink()
+
+    def _add_layer(self, path: Path, fresh: Path, layer: Layer, lower: Sequence[Path]) -> None:
         try:
             with layer.open() as archive:
                 unpack_layer(archive, fresh, layer.diff_id, lower)
-            fresh.rename(path)
+            with self._locked():
+                if not path.exists():  # another pull can be faster
+                    fresh.rename(path)
         except InvalidLayer as error:
             raise ImageError(str(error)) from error
         finally:
@@ -181,9 +216,10 @@ class ImageStore:
         (self._images / f"{Digest(image_id).hex}.json").unlink(missing_ok=True)
 
     def delete_unused_layers(self) -> None:
-        """Deletes the layers that belong to no image and to no container."""
+        """Deletes the layers that belong to no image, container or running pull."""
         with self._locked():
-            kept = {self.layer_path(layer).name for image in self.list_images() for layer in image.layers}
+            kept = set(self._list_claimed())
+            kept |= {self.layer_path(layer).name for image in self.list_images() for layer in image.layers}
             for description in self._layers.parent.glob("*/*/config.json"):
                 with suppress(FileNotFoundError):
                     kept |= {Path(layer).name for layer in json.loads(description.read_text()).get("layers", ())}

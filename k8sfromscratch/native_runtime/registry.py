@@ -24,6 +24,7 @@ from typing import IO, Any, NamedTuple
 from urllib.parse import SplitResult, urlencode, urlsplit
 
 from k8sfromscratch.core.kubelet.images.names import ImageName, parse_image_name
+from k8sfromscratch.native_runtime.connections import CancelableHandler, Cancellation
 from k8sfromscratch.native_runtime.documents import (
     INDEX_DEPTH_MAX,
     INDEX_TYPES,
@@ -52,7 +53,9 @@ class Credentials(NamedTuple):
     password: str
 
 
-def pull_image(store: ImageStore, name: str, credentials: Credentials | None = None) -> StoredImage:
+def pull_image(
+    store: ImageStore, name: str, credentials: Credentials | None = None, cancellation: Cancellation | None = None
+) -> StoredImage:
     """Stores an image. Does not download layers that the store has. Raises ImageError."""
     try:
         image = parse_image_name(name)
@@ -61,7 +64,7 @@ def pull_image(store: ImageStore, name: str, credentials: Credentials | None = N
     failures = []
     for server in find_servers(image.host):
         try:
-            return _pull_from(_Registry(image, server, credentials), store, image)
+            return _pull_from(_Registry(image, server, credentials, cancellation), store, image)
         except ImageError as error:
             failures.append(str(error))
         except ValueError as error:  # InvalidDocument, or urllib rejects a header of the server
@@ -107,7 +110,13 @@ class _Redirects(urllib.request.HTTPRedirectHandler):
 class _Registry:
     """Methods raise ImageError, or ValueError if the server sends something that is not valid."""
 
-    def __init__(self, image: ImageName, server: RegistryServer, credentials: Credentials | None) -> None:
+    def __init__(
+        self,
+        image: ImageName,
+        server: RegistryServer,
+        credentials: Credentials | None,
+        cancellation: Cancellation | None = None,
+    ) -> None:
         self._name, self._authorization = image, ""
         self._credentials = None if server.is_mirror else credentials
         self._url = f"{server.url}/{image.path}"
@@ -117,8 +126,7 @@ class _Registry:
         """Has no handlers for files and FTP, unlike urllib's default."""
         for handler in (
             urllib.request.ProxyHandler({} if server.url.startswith("http:") else None),
-            urllib.request.HTTPHandler(),
-            urllib.request.HTTPSHandler(context=server.context),
+            CancelableHandler(server.context, cancellation or Cancellation()),
             urllib.request.UnknownHandler(),
             urllib.request.HTTPDefaultErrorHandler(),
             urllib.request.HTTPErrorProcessor(),

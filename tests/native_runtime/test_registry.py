@@ -3,10 +3,13 @@
 import hashlib
 import io
 import json
+import socket
 import tarfile
 import threading
 from base64 import b64encode
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
@@ -15,7 +18,9 @@ import pytest
 
 from k8sfromscratch.core.kubelet.images.names import parse_image_name
 from k8sfromscratch.native_runtime import registry as client
-from k8sfromscratch.native_runtime.images import ARCHITECTURE, ImageError, ImageStore
+from k8sfromscratch.native_runtime.connections import Cancellation
+from k8sfromscratch.native_runtime.documents import Descriptor, Digest
+from k8sfromscratch.native_runtime.images import ARCHITECTURE, ImageError, ImageStore, Layer
 from k8sfromscratch.native_runtime.registry import Credentials, pull_image
 from k8sfromscratch.native_runtime.registry_servers import RegistryServer
 
@@ -193,3 +198,41 @@ def test_an_answer_without_a_token_is_not_shown(registry: Registry, tmp_path: Pa
     registry.token = answer
     with pytest.raises(ImageError, match=r"the answer of \S+ contains no valid token$"):
         pull(registry, tmp_path)
+
+
+def test_a_silent_registry_delays_no_other_pull_and_can_be_left(registry: Registry, tmp_path: Path) -> None:
+    store, name = ImageStore(tmp_path), f"127.0.0.1:{registry.server_port}/team/app:1"
+    credentials, cancellation = Credentials("reader", "word"), Cancellation()
+    with socket.create_server(("127.0.0.1", 0)) as silent, ThreadPoolExecutor(1) as thread:
+        config = json.dumps({"rootfs": {"diff_ids": [digest(b"slow")]}}).encode()
+        server = RegistryServer(f"http://127.0.0.1:{silent.getsockname()[1]}/v2", None)
+        source = client._Registry(parse_image_name("slow/app"), server, None, cancellation)
+        layer = Layer(Digest(digest(b"slow")), 4, partial(source.download, Descriptor(Digest(digest(b"slow")), 4)))
+        slow = thread.submit(store.add, "slow/app:1", digest(b"manifest"), config, [layer])
+        with silent.accept()[0]:
+            image = pull_image(store, name, credentials)
+            store.delete_unused_layers()
+            assert not slow.done()
+            cancellation.cancel()
+            with pytest.raises(ImageError, match="failed to pull") as raised:
+                slow.result()
+    assert "timeout" not in str(raised.value)
+    assert store.list_images() == [image]
+
+
+def test_the_layers_of_a_running_pull_are_not_deleted(registry: Registry, tmp_path: Path) -> None:
+    store = ImageStore(tmp_path)
+    old = pull_image(store, f"127.0.0.1:{registry.server_port}/team/app:1", Credentials("reader", "word"))
+    (base,) = old.layers
+
+    def open_second() -> io.BytesIO:
+        store.remove(old.id)
+        store.delete_unused_layers()
+        return io.BytesIO(registry.blobs[base])
+
+    (tmp_path / "images" / ".killed.claim").write_text("left")
+    (tmp_path / "layers" / "left").mkdir()
+    config = json.dumps({"rootfs": {"diff_ids": [base, base]}}).encode()
+    new = store.add("new:1", digest(b"manifest"), config, [Layer(base, 1, open_second)] * 2)
+    assert set((tmp_path / "layers").iterdir()) == set(map(store.layer_path, new.layers))
+    assert not list((tmp_path / "images").glob(".*.claim"))

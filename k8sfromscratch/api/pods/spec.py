@@ -16,6 +16,8 @@ from typing import Any
 from k8sfromscratch.api.objects import Object, is_deleting, metadata_of, spec_of, status_of
 
 DEFAULT_GRACE_S = 30
+GRACE_MAX_S = 2**31 - 1
+"""68 years. The API accepts grace periods whose end fits into no date."""
 TERMINAL_PHASES = ("Succeeded", "Failed")
 CONTAINER_FIELDS = ("initContainers", "containers", "ephemeralContainers")
 
@@ -112,10 +114,9 @@ def is_terminal(pod: Mapping[str, Any]) -> bool:
 def grace_s(pod: Object) -> int:
     """Returns the seconds between SIGTERM and SIGKILL: the value of the deletion, else that of the pod."""
     deletion = metadata_of(pod).get("deletionGracePeriodSeconds")
-    if is_deleting(pod) and deletion is not None:
-        return int(deletion)
     own = spec_of(pod).get("terminationGracePeriodSeconds")
-    return DEFAULT_GRACE_S if own is None else int(own)
+    wanted = deletion if is_deleting(pod) and deletion is not None else own
+    return DEFAULT_GRACE_S if wanted is None else min(max(int(wanted), 0), GRACE_MAX_S)
 
 
 def has_user_namespace(pod: Object) -> bool:

@@ -8,8 +8,10 @@ import grpc
 import grpc.aio
 
 MESSAGE_BYTES_MAX = 16 * 1024 * 1024
-"""Maximum size of a message. Upstream's kubelet uses the same value. The list of containers on a full node has about 1
-MiB.
+"""Maximum size of a request. Upstream's kubelet uses the same value."""
+ANSWER_BYTES_MAX = 256 * 1024 * 1024
+"""The runtime lists the annotations of all pods, up to 256 KiB for each. With upstream's 16 MiB, 64 pods could keep
+the kubelet from seeing any.
 """
 RECONNECT_MS_MAX = 3000
 
@@ -24,7 +26,7 @@ class SocketChannel:
         """`path` is the absolute path of the socket."""
         # By default, the socket's path becomes the HTTP/2 authority. Servers written in Go reject it.
         options = [
-            ("grpc.max_receive_message_length", MESSAGE_BYTES_MAX),
+            ("grpc.max_receive_message_length", ANSWER_BYTES_MAX),
             ("grpc.max_send_message_length", MESSAGE_BYTES_MAX),
             ("grpc.max_reconnect_backoff_ms", RECONNECT_MS_MAX),
             ("grpc.default_authority", "localhost"),

@@ -5,6 +5,7 @@ A container that did not start remains in Docker's state `created`, with an erro
 
 import json
 from collections.abc import Mapping
+from contextlib import suppress
 from datetime import datetime
 from typing import Any
 
@@ -18,6 +19,7 @@ from k8sfromscratch.components.cri_dockerd.docker_config import (
 )
 from k8sfromscratch.core.kubelet.images.names import parse_image_name
 from k8sfromscratch.node_interfaces.cri import cri_messages as cri
+from k8sfromscratch.node_interfaces.cri.requests import describe_image_user
 
 START_ERROR, START_ERROR_CODE = "StartError", 128
 """The reason and the exit code with which containerd reports a container that did not start."""
@@ -95,20 +97,23 @@ def convert_image(image: Fields) -> Fields:
 
     An image without a digest was loaded or built on this machine. No registry provides it, so the kubelet must keep it.
     """
-    user = ((image.get("Config") or {}).get("User") or "").partition(":")[0]
-    identity: Fields = {"uid": {"value": int(user)}} if user.isdigit() else {"username": user}
     return {
         "id": image["Id"],
         "repo_tags": _names(image["RepoTags"]),
         "repo_digests": _names(image["RepoDigests"]),
         "size": image["Size"],
         "pinned": not image["RepoDigests"],
-        **identity,
+        **describe_image_user((image.get("Config") or {}).get("User") or ""),
     }
 
 
 def _names(names: list[str] | None) -> list[str]:
-    return [str(parse_image_name(name)) for name in names or () if "<none>" not in name]
+    """Omits `<none>:<none>`, and other names that only Docker accepts."""
+    found = []
+    for name in names or ():
+        with suppress(ValueError):
+            found.append(str(parse_image_name(name)))
+    return found
 
 
 def parse_time(text: str) -> int:

@@ -48,9 +48,10 @@ class Engine:
 
     async def call(self, request: Callable[[Any], T]) -> T:
         """Runs `request` in a thread, with a docker.APIClient as argument."""
-        return await asyncio.get_running_loop().run_in_executor(self._threads, self._call, request)
+        return await asyncio.get_running_loop().run_in_executor(self._threads, self.call_blocking, request)
 
-    def _call(self, request: Callable[[Any], T]) -> T:
+    def call_blocking(self, request: Callable[[Any], T]) -> T:
+        """Like `call`, for a caller with its own thread."""
         try:
             with self._lock:
                 if self._client is None:  # needs dockerd, because it selects the version of the API

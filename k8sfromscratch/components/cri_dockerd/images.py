@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import threading
 from typing import Any
 
 from grpc import StatusCode
@@ -10,6 +11,7 @@ from k8sfromscratch.component_base.grpc.server import Rejected
 from k8sfromscratch.components.cri_dockerd.docker_state import convert_image
 from k8sfromscratch.components.cri_dockerd.engine import Engine, ignored_if_missing
 from k8sfromscratch.node_interfaces.cri.cri_messages import messages
+from k8sfromscratch.node_interfaces.cri.pull_threads import run_pull
 
 
 class Images:
@@ -46,12 +48,16 @@ class Images:
             {"username": request.auth.username, "password": request.auth.password} if request.HasField("auth") else {}
         )
 
+        canceled = threading.Event()
+
         def pull(client: Any) -> None:
             for event in client.pull(name, stream=True, decode=True, auth_config=credentials):
                 if "error" in event:
                     raise Rejected(StatusCode.UNKNOWN, event["error"])
+                if canceled.is_set():
+                    return  # dockerd ends the pull with its connection
 
-        await self._engine.call(pull)
+        await run_pull(lambda: self._engine.call_blocking(pull), canceled.set)
         image = await self._engine.find_image(name)
         if image is None:
             raise Rejected(StatusCode.NOT_FOUND, f"image {name!r} was removed after the pull")

@@ -2,16 +2,19 @@
 
 import asyncio
 import json
-import re
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from grpc import StatusCode
 
 from k8sfromscratch.component_base.grpc.server import Rejected
+from k8sfromscratch.native_runtime.connections import Cancellation
 from k8sfromscratch.native_runtime.images import ImageError, ImageStore, StoredImage
 from k8sfromscratch.native_runtime.registry import Credentials, pull_image
 from k8sfromscratch.node_interfaces.cri.cri_messages import messages
+from k8sfromscratch.node_interfaces.cri.pull_threads import run_pull
+from k8sfromscratch.node_interfaces.cri.requests import describe_image_user
 
 
 class Images:
@@ -46,8 +49,10 @@ class Images:
 
     async def PullImage(self, request: Any) -> Any:
         credentials = Credentials(request.auth.username, request.auth.password) if request.HasField("auth") else None
+        cancellation = Cancellation()
         try:
-            image = await asyncio.to_thread(pull_image, self._store, request.image.image, credentials)
+            pull = partial(pull_image, self._store, request.image.image, credentials, cancellation)
+            image = await run_pull(pull, cancellation.cancel)
         except ImageError as error:
             raise Rejected(StatusCode.UNKNOWN, str(error)) from error
         return messages.PullImageResponse(image_ref=image.id)
@@ -65,14 +70,11 @@ class Images:
 
 def _convert(image: StoredImage) -> dict[str, Any]:
     """Returns the fields of an Image."""
-    user = (image.config.get("User") or "").partition(":")[0]
-    is_number = re.fullmatch(r"[0-9]{1,18}", user)  # other digits do not fit into the message
-    identity: dict[str, Any] = {"uid": {"value": int(user)}} if is_number else {"username": user}
     return {
         "id": image.id,
         "repo_tags": image.names,
         "repo_digests": image.digests,
         "size": image.size_bytes,
         "pinned": image.is_pinned,
-        **identity,
+        **describe_image_user(image.config.get("User") or ""),
     }

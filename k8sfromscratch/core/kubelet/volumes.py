@@ -8,7 +8,7 @@ hostPath are directories, and drivers or administrators provide those of MOUNTED
 import json
 import re
 from base64 import b64decode
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from textwrap import wrap
 
@@ -19,12 +19,14 @@ from k8sfromscratch.core.kubelet.containers.environment import (
     Reference,
     field_value,
     resource_value,
-    secret_data,
 )
 
 FROM_OBJECTS = ("configMap", "secret", "projected", "downwardAPI")
 MOUNTED = ("persistentVolumeClaim", "ephemeral", "csi", "nfs")
 SUPPORTED = ("emptyDir", "hostPath", *FROM_OBJECTS, *MOUNTED)
+POD_BYTES_MAX = 64 * 1024**2
+"""For all such files of one pod: about 60 ConfigMaps of the largest size, or 16,000 small files."""
+PAGE_BYTES = 4096
 DEFAULT_MODE = 0o644
 TOKEN_EXPIRATION_S = 3600
 _CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----(.*?)-----END CERTIFICATE-----", re.DOTALL)
@@ -80,6 +82,10 @@ class VolumeSources:
     node_allocatable: Mapping[str, str] = field(default_factory=dict)
 
 
+Files = Iterable[tuple[str, File]]
+"""Paths and files. Each is built only when it is read, so that the limit of their size applies early."""
+
+
 def volume_type(volume: Object) -> str:
     """Returns the type of a volume, such as `configMap`.
 
@@ -123,33 +129,46 @@ def certificate_sources(volume: Object) -> list[tuple[int, Object]]:
 def build_volume_files(pod: Object, volume: Object, sources: VolumeSources) -> dict[str, File]:
     """Returns the files of a volume by relative path.
 
-    Raises ConfigError if a required object does not exist, or if a path is outside of the volume.
+    Raises ConfigError if a required object does not exist, if a path is outside of the volume, or if the files
+    exceed POD_BYTES_MAX.
     """
-    kind = volume_type(volume)
-    default_mode = (volume.get(kind) or {}).get("defaultMode")
+    files: dict[str, File] = {}
+    size_bytes = 0
+    for path, file in _list_files(pod, volume, sources):
+        if path.startswith("/") or ".." in path.split("/"):
+            raise ConfigError(f"volume {volume['name']!r}: path {path!r} must stay within the volume")
+        size_bytes += measure_file(path, file)
+        if size_bytes > POD_BYTES_MAX:
+            raise ConfigError(f"volume {volume['name']!r}: its files need more than {POD_BYTES_MAX >> 20} MiB")
+        files[path] = file
+    return files
+
+
+def measure_file(path: str, file: File) -> int:
+    """Returns the bytes that a file needs. It and each directory of its path count with one more page."""
+    return len(file.content) + PAGE_BYTES * (1 + path.count("/"))
+
+
+def _list_files(pod: Object, volume: Object, sources: VolumeSources) -> Files:
+    default_mode = (volume.get(volume_type(volume)) or {}).get("defaultMode")
     mode = DEFAULT_MODE if default_mode is None else int(default_mode)
     own_mode, uid = _choose_owner(pod, mode)
-    files: dict[str, File] = {}
     for position, (part, source) in enumerate(_sources(volume)):
         match part:
             case "configMap":
-                files |= _from_config_map(pod, source, sources, mode)
+                yield from _from_config_map(pod, source, sources, mode)
             case "secret":
-                files |= _from_secret(pod, source, sources, mode)
+                yield from _from_secret(pod, source, sources, mode)
             case "downwardAPI":
-                files |= _from_downward(pod, source, sources, mode)
+                yield from _from_downward(pod, source, sources, mode)
             case "serviceAccountToken":
-                files[source["path"]] = File(sources.tokens[_token_request(source)].encode(), own_mode, uid)
+                yield source["path"], File(sources.tokens[_token_request(source)].encode(), own_mode, uid)
             case "clusterTrustBundle":
-                files[source["path"]] = File(_trust_anchors(source, sources), own_mode, uid)
+                yield source["path"], File(_trust_anchors(source, sources), own_mode, uid)
             case "podCertificate":
-                files |= _from_credentials(source, sources.credentials[position], own_mode, uid)
+                yield from _from_credentials(source, sources.credentials[position], own_mode, uid).items()
             case _:
                 raise ConfigError(f"volume {volume['name']!r}: a projected source of type {part} is not supported")
-    for path in files:
-        if path.startswith("/") or ".." in path.split("/"):
-            raise ConfigError(f"volume {volume['name']!r}: path {path!r} must stay within the volume")
-    return files
 
 
 def _sources(volume: Object) -> Iterator[tuple[str, Object]]:
@@ -201,47 +220,41 @@ def _from_credentials(source: Object, credentials: Credentials, mode: int, uid: 
     return {source[key]: File(content, mode, uid) for key, content in contents.items() if source.get(key)}
 
 
-def _from_config_map(pod: Object, source: Object, sources: VolumeSources, mode: int) -> dict[str, File]:
+def _from_config_map(pod: Object, source: Object, sources: VolumeSources, mode: int) -> Files:
     name = source.get("name", "")
-    source_object = sources.config_maps.get(name)
-    if source_object is None:
+    found = sources.config_maps.get(name)
+    if found is None:
         return _handle_missing("configmap", name, source)
-    data = {key: str(value).encode() for key, value in (source_object.get("data") or {}).items()}
-    data |= {key: b64decode(value) for key, value in (source_object.get("binaryData") or {}).items()}
-    return _select(f"configmap {pod['metadata']['namespace']}/{name}", data, source, mode)
+    label = f"configmap {pod['metadata']['namespace']}/{name}"
+    return _select(label, found.get("data") or {}, found.get("binaryData") or {}, source, mode)
 
 
-def _from_secret(pod: Object, source: Object, sources: VolumeSources, mode: int) -> dict[str, File]:
+def _from_secret(pod: Object, source: Object, sources: VolumeSources, mode: int) -> Files:
     name = source.get("secretName") or source.get("name", "")
-    source_object = sources.secrets.get(name)
-    if source_object is None:
+    found = sources.secrets.get(name)
+    if found is None:
         return _handle_missing("secret", name, source)
-    return _select(f"secret {pod['metadata']['namespace']}/{name}", secret_data(source_object), source, mode)
+    return _select(f"secret {pod['metadata']['namespace']}/{name}", {}, found.get("data") or {}, source, mode)
 
 
-def _handle_missing(kind: str, name: str, source: Object) -> dict[str, File]:
+def _handle_missing(kind: str, name: str, source: Object) -> Files:
     if source.get("optional"):
-        return {}
+        return ()
     raise ConfigError(f'{kind} "{name}" not found')
 
 
-def _select(label: str, data: Mapping[str, bytes], source: Object, mode: int) -> dict[str, File]:
-    """Returns a file for each key, or for each entry of `items`, which also contains the path."""
-    items = source.get("items")
-    if not items:
-        return {key: File(content, mode) for key, content in data.items()}
-    files = {}
-    for item in items:
-        if item["key"] not in data:
-            if source.get("optional"):
-                continue
-            raise ConfigError(f"{label}: references non-existent key: {item['key']}")
-        files[item["path"]] = File(data[item["key"]], _mode(item, mode))
-    return files
+def _select(label: str, texts: Mapping[str, str], encoded: Mapping[str, str], source: Object, mode: int) -> Files:
+    """Yields a file for each key, or for each entry of `items`, which also contains the path. `encoded` is in base64."""
+    for item in source.get("items") or ({"key": key, "path": key} for key in (*texts, *encoded)):
+        key = item["key"]
+        if key in encoded or key in texts:
+            content = b64decode(encoded[key]) if key in encoded else str(texts[key]).encode()
+            yield item["path"], File(content, _mode(item, mode))
+        elif not source.get("optional"):
+            raise ConfigError(f"{label}: references non-existent key: {key}")
 
 
-def _from_downward(pod: Object, source: Object, sources: VolumeSources, mode: int) -> dict[str, File]:
-    files = {}
+def _from_downward(pod: Object, source: Object, sources: VolumeSources, mode: int) -> Files:
     for item in source.get("items") or []:
         if item.get("fieldRef"):
             text = field_value(pod, item["fieldRef"].get("fieldPath", ""), sources.pod_ips, sources.host_ips)
@@ -253,8 +266,7 @@ def _from_downward(pod: Object, source: Object, sources: VolumeSources, mode: in
                     f"container {ref.get('containerName', '')!r} not found in pod {pod['metadata']['name']}"
                 )
             text = resource_value(pod, container, ref, sources.node_allocatable)
-        files[item["path"]] = File(text.encode(), _mode(item, mode))
-    return files
+        yield item["path"], File(text.encode(), _mode(item, mode))
 
 
 def _choose_owner(pod: Object, mode: int) -> tuple[int, int | None]:

@@ -59,7 +59,10 @@ class CriRuntime:
         self.on_call: Callable[[str, float, bool], None] = lambda method, duration_s, has_failed: None
 
     async def _call(self, service: str, method: str, timeout_s: float, **fields: Any) -> Any:
-        request = getattr(messages, f"{method}Request")(**fields)
+        try:
+            request = getattr(messages, f"{method}Request")(**fields)
+        except ValueError as error:  # a pod's limit, for example, can exceed the 64 bits of its field
+            raise RuntimeFailure(f"{method} cannot contain a value of the pod: {error}") from error
         response = getattr(messages, f"{method}Response")
         traceparent = find_traceparent()
         metadata = (("traceparent", traceparent),) if traceparent else ()

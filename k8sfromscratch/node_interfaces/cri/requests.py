@@ -3,6 +3,7 @@
 Sources: the comments of CRI's messages, and containerd for what they leave open.
 """
 
+import re
 from collections.abc import Iterable
 from typing import Any
 
@@ -11,6 +12,16 @@ from grpc import StatusCode
 
 from k8sfromscratch.component_base.grpc.server import Rejected
 from k8sfromscratch.node_interfaces.cri import cri_messages as cri
+
+USER_CHARACTERS_MAX = 256
+"""Linux has no longer names. Those of a few images could exceed the size of the message that lists all images."""
+
+
+def describe_image_user(text: str) -> dict[str, Any]:
+    """Returns the field `uid` or `username` of an Image. `text` is any `USER[:GROUP]` that its author has chosen."""
+    user = text.partition(":")[0][:USER_CHARACTERS_MAX]
+    is_number = re.fullmatch(r"[0-9]{1,18}", user)  # other digits do not fit into the message
+    return {"uid": {"value": int(user)}} if is_number else {"username": user}
 
 
 def select(wanted: Any, found: Iterable[dict[str, Any]]) -> list[dict[str, Any]]:

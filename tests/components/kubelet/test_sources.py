@@ -14,7 +14,7 @@ class SlowApiserver:
     async def get(self, resource: object, name: str, namespace: str) -> dict:
         self.names.append(name)
         await asyncio.sleep(0)
-        return {"data": {"name": name}}
+        return {"metadata": {"name": name, "annotations": {"a": "b"}}, "data": {"name": name}}
 
 
 def test_pods_that_start_together_read_an_object_once() -> None:
@@ -24,7 +24,7 @@ def test_pods_that_start_together_read_an_object_once() -> None:
         found = await asyncio.gather(
             *(sources.fetch("default", [Reference("ConfigMap", n, False)], 3600) for n in names)
         )
-        assert found == [({name: {"data": {"name": name}}}, {}) for name in names]
+        assert found == [({name: {"metadata": {"name": name}, "data": {"name": name}}}, {}) for name in names]
         assert apiserver.names == ["ca", "other"]
 
     asyncio.run(start_pods())

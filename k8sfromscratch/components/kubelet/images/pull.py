@@ -13,6 +13,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Literal, NoReturn
+from weakref import WeakValueDictionary
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods import spec
@@ -31,7 +32,7 @@ from k8sfromscratch.node_interfaces.cri.interface import Image, Runtime, Runtime
 BACKOFF_S = 10.0
 BACKOFF_MAX_S = 300.0
 PULLS_MAX = 2
-"""Maximum number of concurrent pulls. More would share the same network connection and disk."""
+"""Concurrent pulls of one namespace from one registry. With one limit for the node, a slow registry would delay all."""
 
 
 class ImageProblem(Exception):
@@ -96,7 +97,7 @@ class Images:
         self._records = records
         self._access = records.load()
         self._backoffs: dict[tuple[str, str], _Backoff] = {}
-        self._pulls = asyncio.Semaphore(PULLS_MAX)
+        self._pulls: WeakValueDictionary[tuple[str, str], asyncio.Semaphore] = WeakValueDictionary()
 
     async def ensure(self, pod: Object, container: Object) -> FoundImage:
         """Returns the image of a container, and pulls it if necessary.
@@ -157,7 +158,8 @@ class Images:
         asked_s = clock.monotonic()
         try:
             credentials = await self._credentials.find(wanted.pod, wanted.name)
-            async with self._pulls:
+            source = wanted.pod["metadata"]["namespace"], parse_image_name(wanted.name).host
+            async with self._pulls.setdefault(source, asyncio.Semaphore(PULLS_MAX)):
                 began_s = clock.monotonic()
                 used = await self._pull_with_any(wanted.name, credentials)
             present = await self._runtime.image(wanted.name)

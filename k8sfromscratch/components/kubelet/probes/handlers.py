@@ -132,6 +132,8 @@ class Handlers:
             return HandlerResult(False, f"dial tcp {format_host(host, port)}: i/o timeout")
         except OSError as error:
             return HandlerResult(False, describe_dial_error(host, port, error))
+        except ValueError as error:  # the API accepts any text as the host
+            return HandlerResult(False, f"dial tcp: lookup {host!r:.300}: {error}")
         writer.close()
         try:
             await writer.wait_closed()

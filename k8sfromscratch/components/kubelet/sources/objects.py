@@ -8,26 +8,32 @@ passed.
 import asyncio
 import json
 from collections.abc import Iterable
+from contextlib import nullcontext
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from weakref import WeakValueDictionary
 
+from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.api.errors import NotFound
-from k8sfromscratch.api.objects import Object, spec_of
+from k8sfromscratch.api.objects import Object, metadata_of, spec_of
 from k8sfromscratch.api.registry import CLUSTER_TRUST_BUNDLES, CONFIG_MAPS, SECRETS, SERVICE_ACCOUNTS
 from k8sfromscratch.api.selectors.labels import matches
 from k8sfromscratch.api.times import parse_optional_time
 from k8sfromscratch.client import Client
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.kubelet.sources.pod_certificates import PodCertificates
-from k8sfromscratch.core.kubelet.containers.environment import Reference
-from k8sfromscratch.core.kubelet.volumes import TokenRequest, TrustReference
+from k8sfromscratch.core.kubelet.containers.environment import ConfigError, Reference
+from k8sfromscratch.core.kubelet.volumes import POD_BYTES_MAX, TokenRequest, TrustReference
 
 FRESH_S = 2.0
 """Maximum age of objects for a container that is about to start. All containers of a pod can share one request."""
 
 REFRESH_S = 60.0
-ENTRIES_MAX = 2000
+CACHE_BYTES_MAX = 32 * 1024**2
+BULK_OBJECTS = 4
+"""Only one pod of a namespace at a time reads more objects than this, because each holds all of them in memory."""
+KEY_BYTES = 128
+"""The memory for one key of an object, in addition to its texts."""
 TOKEN_LIFE_USED = 0.8
 
 
@@ -51,7 +57,8 @@ class Sources:
     def __init__(self, client: Client, env: Env) -> None:
         self._client = client
         self._env = env
-        self._objects: dict[tuple[str, str, str], _CachedObject] = {}
+        self._objects = BoundedCache[tuple[str, str, str], _CachedObject](CACHE_BYTES_MAX)
+        self._bulk: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
         self._reading: WeakValueDictionary[tuple[str, str, str], asyncio.Lock] = WeakValueDictionary()
         self._tokens: dict[tuple[str, str, str, TokenRequest], Token] = {}
         self._bundles: tuple[datetime, list[Object]] | None = None
@@ -62,14 +69,20 @@ class Sources:
     ) -> tuple[dict[str, Object], dict[str, Object]]:
         """Returns ConfigMaps and Secrets by name.
 
-        Objects that do not exist are absent. Raises ApiError or TransportError.
+        Objects that do not exist are absent. Raises ApiError, TransportError, or ConfigError if they are too large.
         """
+        names = dict.fromkeys((reference.kind, reference.name) for reference in references)
         config_maps: dict[str, Object] = {}
         secrets: dict[str, Object] = {}
-        for reference in references:
-            found = await self._get(reference.kind, namespace, reference.name, age_max_s)
-            if found is not None:
-                (config_maps if reference.kind == "ConfigMap" else secrets)[reference.name] = found
+        size_bytes = 0
+        async with self._bulk.setdefault(namespace, asyncio.Lock()) if len(names) > BULK_OBJECTS else nullcontext():
+            for kind, name in names:
+                found = await self._get(kind, namespace, name, age_max_s)
+                if found is not None:
+                    (config_maps if kind == "ConfigMap" else secrets)[name] = found
+                    size_bytes += measure_object(found)
+                if size_bytes > POD_BYTES_MAX:
+                    raise ConfigError(f"the ConfigMaps and Secrets have more than {POD_BYTES_MAX >> 20} MiB together")
         return config_maps, secrets
 
     async def _get(self, kind: str, namespace: str, name: str, age_max_s: float) -> Object | None:
@@ -84,14 +97,11 @@ class Sources:
         if cached is not None and now - cached.moment <= timedelta(seconds=age_max_s):
             return cached.object
         try:
-            found: Object | None = await self._client.get(
-                CONFIG_MAPS if kind == "ConfigMap" else SECRETS, name, namespace
-            )
+            whole = await self._client.get(CONFIG_MAPS if kind == "ConfigMap" else SECRETS, name, namespace)
+            found: Object | None = _keep_content(whole)
         except NotFound:
             found = None
-        if len(self._objects) >= ENTRIES_MAX:
-            self._objects = {k: s for k, s in self._objects.items() if now - s.moment <= timedelta(seconds=REFRESH_S)}
-        self._objects[key] = _CachedObject(now, found)
+        self._objects.put(key, _CachedObject(now, found), measure_object(found or {}))
         return found
 
     async def trust_bundles(
@@ -140,6 +150,18 @@ class Sources:
     def forget_pod(self, uid: str) -> None:
         self._tokens = {key: token for key, token in self._tokens.items() if key[2] != uid}
         self.certificates.forget_pod(uid)
+
+
+def measure_object(found: Object) -> int:
+    """Returns the size of the data of a ConfigMap or Secret in bytes."""
+    parts = (found.get("data") or {}, found.get("binaryData") or {})
+    return sum(KEY_BYTES + len(key) + len(value) for part in parts for key, value in part.items())
+
+
+def _keep_content(found: Object) -> Object:
+    """Removes annotations and managed fields, which can be larger than the data."""
+    kept = {key: value for key, value in metadata_of(found).items() if isinstance(value, str)}
+    return found | {"metadata": kept}
 
 
 def _is_selected(bundle: Object, reference: TrustReference) -> bool:

@@ -8,7 +8,7 @@
 `persistent_volumes` finds the volumes of claims, and mounts volumes of CSI drivers.
 
 The kubelet keeps no other state. Each step reads the disk and can be repeated, so a restarted kubelet continues.
-Secrets and tokens are on a tmpfs. `core.kubelet.volumes` builds the files of a volume.
+Secrets and tokens are on a tmpfs. `volume_files` provides the files of a volume.
 
 Containers can write to these directories at any time, so `linux.beneath` opens every path.
 """
@@ -25,6 +25,7 @@ from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.quantity import parse_bytes
 from k8sfromscratch.client.transport import TransportError
+from k8sfromscratch.component_base.long_work import Pace, run_sized, set_owner
 from k8sfromscratch.components.kubelet.log_files import delete_logs
 from k8sfromscratch.components.kubelet.measurements import Measurements
 from k8sfromscratch.components.kubelet.sources.objects import FRESH_S, Sources
@@ -33,22 +34,12 @@ from k8sfromscratch.components.kubelet.volumes.host_paths import check_host_path
 from k8sfromscratch.components.kubelet.volumes.mount_failure import MountFailure
 from k8sfromscratch.components.kubelet.volumes.persistent_volumes import PersistentVolumes
 from k8sfromscratch.components.kubelet.volumes.sub_paths import SUB_PATHS, SubPath, clear_sub_paths, mount_sub_path
+from k8sfromscratch.components.kubelet.volumes.volume_files import ON_TMPFS, VolumeFiles
 from k8sfromscratch.core.kubelet.containers.environment import ConfigError, expand
 from k8sfromscratch.core.kubelet.containers.huge_pages import MEDIUM, find_page_bytes
 from k8sfromscratch.core.kubelet.containers.runtime_config import Device, Mount
 from k8sfromscratch.core.kubelet.volume_plugins import find_plugin
-from k8sfromscratch.core.kubelet.volumes import (
-    FROM_OBJECTS,
-    MOUNTED,
-    File,
-    VolumeSources,
-    build_volume_files,
-    certificate_sources,
-    token_requests,
-    trust_references,
-    volume_references,
-    volume_type,
-)
+from k8sfromscratch.core.kubelet.volumes import FROM_OBJECTS, MOUNTED, File, volume_type
 from k8sfromscratch.linux import mounts
 from k8sfromscratch.linux.beneath import Directory
 
@@ -57,7 +48,6 @@ HOSTS_BYTES_MAX = 1 << 20
 """Maximum size of /etc/hosts, to which containers may add lines. It is enough for about 20,000 names."""
 
 _HOSTS = "etc-hosts"
-_ON_TMPFS = ("secret", "projected")
 
 Mounting = Callable[[int], None]
 """Mounts a file system on a directory with this descriptor."""
@@ -73,7 +63,7 @@ class Volumes:
         self._present: dict[str, set[str]] = {}
         """The names of those that were set up."""
         self._root = root / "pods"
-        self._sources = sources
+        self._files = VolumeFiles(sources)
         self._persistent = persistent
 
     def known_pods(self) -> list[str]:
@@ -108,8 +98,11 @@ class Volumes:
         self._pod(uid).close()
         self._wanted[uid] = list(pod["spec"].get("volumes") or [])
         present = self._present.setdefault(uid, set())
-        mounted = []
+        set_owner(pod["metadata"]["namespace"])
+        mounted, pace = [], Pace()
         for volume in self._wanted[uid]:
+            if pace.is_due():
+                await pace.pause()
             try:
                 if volume_type(volume) in MOUNTED:
                     mounted.append(volume)
@@ -141,11 +134,14 @@ class Volumes:
         elif kind == "emptyDir":
             self._set_up_empty_dir(pod, volume)
         elif kind in FROM_OBJECTS:
-            files = await self._files(pod, volume, node_allocatable, host_ips, age_max_s)
-            mount = partial(mounts.mount_tmpfs, mode=0o755) if kind in _ON_TMPFS else None
-            directory, _ = self._make_volume(pod, volume, 0o755, mount)
-            with directory:
-                write_files(directory, files, owner_gid=_fs_group(pod))
+            files, size_bytes = await self._files.build(pod, volume, node_allocatable, host_ips, age_max_s)
+            await run_sized(size_bytes, self._write_files, pod, volume, files)
+
+    def _write_files(self, pod: Object, volume: Object, files: Mapping[str, File]) -> None:
+        mount = partial(mounts.mount_tmpfs, mode=0o755) if volume_type(volume) in ON_TMPFS else None
+        directory, _ = self._make_volume(pod, volume, 0o755, mount)
+        with directory:
+            write_files(directory, files, owner_gid=_fs_group(pod))
 
     def count(self) -> Counter[tuple[str, str]]:
         """Returns the number of volumes by plugin and state: those that pods need, and those that are set up."""
@@ -193,32 +189,6 @@ class Volumes:
             with new_directory:
                 mount(new_directory.descriptor)
             return parent.open_directory(name), True
-
-    async def _files(
-        self,
-        pod: Object,
-        volume: Object,
-        node_allocatable: Mapping[str, str],
-        host_ips: tuple[str, ...],
-        age_max_s: float,
-    ) -> dict[str, File]:
-        namespace = pod["metadata"]["namespace"]
-        config_maps, secrets = await self._sources.fetch(namespace, volume_references(volume), age_max_s)
-        tokens = {request: (await self._sources.token(pod, request)).value for request in token_requests(volume)}
-        certificates = self._sources.certificates
-        found = VolumeSources(
-            config_maps,
-            secrets,
-            tokens,
-            trust_bundles=await self._sources.trust_bundles(trust_references(volume), age_max_s),
-            credentials={
-                position: await certificates.get(pod, volume["name"], position, source)
-                for position, source in certificate_sources(volume)
-            },
-            host_ips=host_ips,
-            node_allocatable=node_allocatable,
-        )
-        return build_volume_files(pod, volume, found)
 
     # For containers
 
@@ -321,8 +291,12 @@ class Volumes:
         await self._release_mounted(uid)
         self._persistent.forget_pod(uid)
         await asyncio.to_thread(self._delete, uid, [f"{uid}/{SUB_PATHS}", f"{uid}/volumes"])
+        self._forget(uid)
+
+    def _forget(self, uid: str) -> None:
         self._wanted.pop(uid, None)
         self._present.pop(uid, None)
+        self._files.forget_pod(uid)
 
     def has_driver_volumes(self, uid: str) -> bool:
         """Returns whether `tear_down_volumes` calls a CSI driver, which can be slow."""
@@ -333,6 +307,7 @@ class Volumes:
         await self._release_mounted(uid)
         await asyncio.to_thread(self._delete, uid, [uid])
         self._persistent.forget_pod(uid)
+        self._forget(uid)
         if log_directory:
             await asyncio.to_thread(delete_logs, Path(log_directory))
 

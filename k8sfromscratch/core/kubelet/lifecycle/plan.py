@@ -315,7 +315,7 @@ class _ContainerPass:
             restart = True
         elif health.failed:
             message = self._describe_failure(container, last, health.failed)
-            grace_s = grace_s if health.failed_grace_s is None else health.failed_grace_s
+            grace_s = grace_s if health.failed_grace_s is None else min(health.failed_grace_s, spec.GRACE_MAX_S)
         elif change == "restart":
             message = f"Container {last.name} resize requires restart"
         else:

@@ -1,6 +1,7 @@
 """Handlers of probes and hooks with real servers. A simulated runtime executes the commands."""
 
 import asyncio
+import socket
 
 import grpc
 import grpc.aio
@@ -239,3 +240,12 @@ def test_grpc(action, message):
 def test_grpc_without_a_server():
     answer = ask("grpc", {"port": 1}, timeout_s=0.2)
     assert answer.message.startswith('timeout: failed to connect service "127.0.0.1:1" within 0.2s')
+
+
+@pytest.mark.parametrize("text", ["a\r\nb: c", "a\0b"])
+def test_a_text_that_no_request_can_contain_is_a_failure(text):
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        action = {"port": server.getsockname()[1], "httpHeaders": [{"name": "a", "value": text}]}
+        assert not ask("httpGet", action, timeout_s=0.2).success
+    for handler in ("httpGet", "tcpSocket"):
+        assert not ask(handler, {"host": text + "." * 3, "port": 1}).success

@@ -1,0 +1,135 @@
+"""The pods, images and registries of one tenant do not exhaust the kubelet or delay other tenants."""
+
+import asyncio
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+from prometheus_client import CollectorRegistry
+
+from k8sfromscratch.api.objects import Object
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.components.cri_dockerd.docker_state import convert_image
+from k8sfromscratch.components.kubelet.images.credentials import ImageCredentials
+from k8sfromscratch.components.kubelet.images.pull import Images
+from k8sfromscratch.components.kubelet.images.records import ImageRecords
+from k8sfromscratch.components.kubelet.measurements import Measurements
+from k8sfromscratch.components.kubelet.sources import objects
+from k8sfromscratch.components.kubelet.sources.objects import Sources
+from k8sfromscratch.components.kubelet.volumes import volume_files
+from k8sfromscratch.core.kubelet.containers.environment import ConfigError, Reference
+from k8sfromscratch.core.kubelet.containers.runtime_config import Resources
+from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
+from k8sfromscratch.node_interfaces.cri.cri_messages import messages
+from k8sfromscratch.node_interfaces.cri.interface import RuntimeFailure
+from tests.support.fakes.pod_machine import make_pod
+from tests.support.faults.virtual import run_virtual
+
+MIB = 1 << 20
+
+
+def build_pod(namespace: str, uid: str, image: str = "app") -> Object:
+    pod = make_pod({"name": "app", "image": image})
+    pod["metadata"] |= {"namespace": namespace, "uid": uid}
+    return pod
+
+
+class LargeObjects:
+    """An apiserver in which each ConfigMap and Secret has a key of almost 1 MiB."""
+
+    def __init__(self) -> None:
+        self.requests, self._found = 0, {"data": {"k": "AAAA" * (MIB // 4 - 2048)}}
+
+    async def get(self, *_: object) -> Object:
+        self.requests += 1
+        return self._found
+
+
+def test_a_slow_registry_delays_only_its_own_pulls_of_that_namespace(tmp_path: Path) -> None:
+    started: list[str] = []
+
+    async def pull_image(name: str, credentials: object) -> None:
+        started.append(name)
+        await asyncio.Event().wait()
+
+    async def find_nothing(name: str) -> None:
+        return None
+
+    async def main(env: Env) -> None:
+        events: Any = SimpleNamespace(event=lambda *_: None)
+        runtime: Any = SimpleNamespace(pull_image=pull_image, image=find_nothing)
+        credentials = ImageCredentials(Sources(LargeObjects(), env), events, tmp_path)
+        images = Images(runtime, events, env, credentials, ImageRecords(tmp_path), Measurements(CollectorRegistry()))
+        wanted = [
+            *(("a", f"slow.example/a:{tag}") for tag in "123"),
+            ("a", "fast.example/a:1"),
+            ("b", "slow.example/b:1"),
+        ]
+        pods = [build_pod(namespace, image, image) for namespace, image in wanted]
+        pulls = [asyncio.create_task(images.ensure(pod, pod["spec"]["containers"][0])) for pod in pods]
+        await asyncio.sleep(1)
+        for pull in pulls:
+            pull.cancel()
+
+    run_virtual(main)
+    assert started == ["slow.example/a:1", "slow.example/a:2", "fast.example/a:1", "slow.example/b:1"]
+
+
+def test_the_files_of_volumes_have_limits(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(volume_files, "NAMESPACE_MEMORY_BYTES_MAX", 2 * MIB)
+
+    async def main(env: Env) -> None:
+        files = volume_files.VolumeFiles(Sources(LargeObjects(), env))
+
+        async def build(pod: Object, kind: str, copies: int, name: str = "v") -> None:
+            items = [{"key": "k", "path": str(number)} for number in range(copies)]
+            await files.build(pod, {"name": name, kind: {"name": "large", "items": items}}, {}, (), 60)
+
+        first, second = build_pod("a", "1"), build_pod("a", "2")
+        with pytest.raises(ConfigError, match="its files need more than 64 MiB"):
+            await build(first, "configMap", 100)
+        await build(first, "configMap", 33, "one")
+        with pytest.raises(ConfigError, match=r"the pod's volumes .* more than 64 MiB"):
+            await build(first, "configMap", 33, "two")
+        for _ in range(2):  # an update replaces the files
+            await build(first, "secret", 2)
+        with pytest.raises(ConfigError, match='namespace "a" need more than 2 MiB'):
+            await build(second, "secret", 1)
+        await build(build_pod("b", "3"), "secret", 2)
+        files.forget_pod("1")
+        await build(second, "secret", 2)
+
+    run_virtual(main)
+
+
+def test_the_kubelet_holds_a_limited_number_of_bytes_of_objects() -> None:
+    async def main(env: Env) -> None:
+        apiserver = LargeObjects()
+        sources, references = Sources(apiserver, env), [Reference("ConfigMap", str(n), False) for n in range(1000)]
+        with pytest.raises(ConfigError, match="more than 64 MiB together"):
+            await sources.fetch("a", references)
+        assert apiserver.requests == 65
+        await sources.fetch("a", references[:64])
+        assert apiserver.requests >= 65 + 64 - objects.CACHE_BYTES_MAX // MIB
+
+    run_virtual(main)
+
+
+@pytest.mark.parametrize("user", ["1" * 30, "²", "u" * 100_000], ids=["digits", "superscript", "long"])
+def test_no_image_breaks_the_list_of_docker(user: str) -> None:
+    image = {"Id": "1", "RepoTags": ["a:1", "A:1"], "RepoDigests": None, "Size": 1, "Config": {"User": user}}
+    (listed,) = messages.ListImagesResponse(images=[convert_image(image)]).images
+    assert (listed.username, list(listed.repo_tags)) == (user[:256], ["docker.io/library/a:1"])
+
+
+def test_a_limit_that_fits_into_no_request_is_an_error_of_its_container() -> None:
+    async def main() -> None:
+        runtime = CriRuntime("unix:///missing")
+        try:
+            with pytest.raises(RuntimeFailure, match="cannot contain a value of the pod"):
+                await runtime.update_resources("1", Resources(cpu_quota_us=2**64))
+        finally:
+            await runtime.close()
+
+    asyncio.run(main())
