@@ -34,13 +34,13 @@ from k8sfromscratch.core.network.gateway.listeners import Sources
 from k8sfromscratch.core.network.gateway.nginx_servers import build_extension
 from k8sfromscratch.core.network.gateway.references import GATEWAYS, GRANTS, OLD_GRANTS
 from k8sfromscratch.core.network.gateway.routing import GatewayRouting, build_gateway_routing
+from k8sfromscratch.core.network.gateway.secret_names import list_gateway_secrets, list_ingress_secrets
 from k8sfromscratch.core.network.gateway.services import name_service
 from k8sfromscratch.core.network.ingress.annotations import is_canary
 from k8sfromscratch.core.network.ingress.classes import select_ingresses
 from k8sfromscratch.core.network.ingress.cluster import EXTERNAL_NAME, MissingPort, ObjectLookup
 from k8sfromscratch.core.network.ingress.external import is_external, list_networks, shrink_node
 from k8sfromscratch.core.network.ingress.routes import REJECTED, Problem, Routing, build_routing
-from k8sfromscratch.core.network.ingress.secret_names import list_gateway_secrets, list_ingress_secrets
 from k8sfromscratch.core.network.service_endpoints import find_service_keys
 from k8sfromscratch.linux.command import CommandError
 

@@ -21,7 +21,7 @@ from k8sfromscratch.api.registry import SECRETS
 from k8sfromscratch.client import Client, Informer
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.network.ingress.secret_names import SecretName
+from k8sfromscratch.core.network.gateway.secret_names import SecretName
 
 log = logging.getLogger(__name__)
 

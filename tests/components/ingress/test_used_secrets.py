@@ -15,7 +15,7 @@ from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.components.ingress import secrets
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
 from k8sfromscratch.core.network.gateway.references import GATEWAYS, GRANTS, GROUP
-from k8sfromscratch.core.network.ingress.secret_names import AUTH_SECRET
+from k8sfromscratch.core.network.gateway.secret_names import AUTH_SECRET
 from k8sfromscratch.roles.addons.gateway_api import build_definitions
 from k8sfromscratch.storage.local import LocalStorage
 from tests.components.ingress.permissions import connect_controller

@@ -7,7 +7,6 @@ repair a cluster whose roles are broken.
 from collections.abc import Callable, Mapping, Sequence
 from typing import Protocol
 
-from k8sfromscratch.core.apiserver.authz.ingress_secrets import is_read_for_ingress
 from k8sfromscratch.core.apiserver.authz.node import NodeAuthorizer
 from k8sfromscratch.core.apiserver.authz.rbac import RbacAuthorizer
 from k8sfromscratch.core.apiserver.authz.types import Attributes, Decision
@@ -70,6 +69,10 @@ class AuthorizerChain:
                 return decision
             if decision.reason:
                 reasons.append(decision.reason)
-        if (rbac := self.rbac) is not None and is_read_for_ingress(a, rbac, view):
-            return Decision(True, "an Ingress or a Gateway uses the Secret")
+        if a.resource == "secrets" and (rbac := self.rbac) is not None:
+            # Imported here, because only clusters with the Ingress controller need it.
+            from k8sfromscratch.core.apiserver.authz.ingress_secrets import is_read_for_ingress
+
+            if is_read_for_ingress(a, rbac, view):
+                return Decision(True, "an Ingress or a Gateway uses the Secret")
         return Decision(False, ", ".join(reasons))

@@ -15,7 +15,7 @@ from k8sfromscratch.core.apiserver.authz.rbac import RbacAuthorizer
 from k8sfromscratch.core.apiserver.authz.types import Attributes
 from k8sfromscratch.core.apiserver.authz.view import CachedView
 from k8sfromscratch.core.network.gateway.references import GATEWAYS, GRANTS, OLD_GRANTS
-from k8sfromscratch.core.network.ingress.secret_names import list_gateway_secrets, list_ingress_secrets
+from k8sfromscratch.core.network.gateway.secret_names import list_gateway_secrets, list_ingress_secrets
 
 VERB = "read-for-ingress"
 

@@ -24,7 +24,6 @@ from k8sfromscratch.api.registry import (
     SERVICE_ACCOUNTS,
 )
 from k8sfromscratch.api.volume_fields import ephemeral_claim_name
-from k8sfromscratch.core.apiserver.admission.plugins.node_addresses import check_node_addresses, check_pod_addresses
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest, Plugin
 from k8sfromscratch.core.apiserver.authz.node import LEASE_NAMESPACE, NODE_USER_PREFIX, NODES_GROUP
 from k8sfromscratch.core.pods.references import list_pod_references
@@ -68,12 +67,15 @@ class NodeRestriction(Plugin):
         node = user.name.removeprefix(NODE_USER_PREFIX)
         if not node:
             raise request.forbidden(f'could not determine node from user "{user.name}"')
+        # Imported here, because simulated nodes do not need it.
+        from k8sfromscratch.core.apiserver.admission.plugins import node_addresses
+
         match request.resource.group_resource, request.subresource:
             case "pods", "":
                 _check_pod(request, node, view)
             case "pods", "status":
                 _check_pod_status(request, node)
-                check_pod_addresses(request, node, view)
+                node_addresses.check_pod_addresses(request, node, view)
             case "pods", "eviction":
                 _check_own_pod(request, node, view, "evict")
             case "pods", subresource:
@@ -83,7 +85,7 @@ class NodeRestriction(Plugin):
             case "nodes", _:
                 _check_node(request, node)
                 if request.obj is not None:
-                    check_node_addresses(request, node, view)
+                    node_addresses.check_node_addresses(request, node, view)
             case "persistentvolumeclaims", _:
                 _check_claim(request, node)
             case "serviceaccounts", "token":

@@ -7,8 +7,9 @@ from collections.abc import Iterator, Sequence
 
 from k8sfromscratch.api.objects import Object, annotations_of, spec_of
 from k8sfromscratch.core.network.gateway.references import Reference, is_permitted
+from k8sfromscratch.core.network.ingress.annotations import PREFIX
 
-AUTH_SECRET = "nginx.ingress.kubernetes.io/auth-secret"
+AUTH_SECRET = f"{PREFIX}auth-secret"
 
 SecretName = tuple[str, str]
 """Namespace and name. The name is the text of a user, and may be empty or not valid."""
