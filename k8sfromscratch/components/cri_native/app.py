@@ -8,6 +8,7 @@ from typing import Any
 from k8sfromscratch import __version__
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.grpc.server import serve_socket
+from k8sfromscratch.component_base.threads import allow_many_threads
 from k8sfromscratch.components.cri_native.commands import Commands
 from k8sfromscratch.components.cri_native.config import NativeFlags
 from k8sfromscratch.components.cri_native.containers import Containers
@@ -51,6 +52,7 @@ class Information:
 
 async def run(flags: NativeFlags, env: Env) -> None:
     """Runs the process until canceled. Containers keep running."""
+    allow_many_threads()
     root = Path(flags.root_dir)
     store = ImageStore(root)
     network = PodNetwork(Path(flags.cni_conf_dir), Path(flags.cni_bin_dir), Path(flags.cni_cache_dir))

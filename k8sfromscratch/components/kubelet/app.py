@@ -10,6 +10,7 @@ from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.errors import StartError
 from k8sfromscratch.component_base.http.server import Server, serve
 from k8sfromscratch.component_base.telemetry import health
+from k8sfromscratch.component_base.threads import allow_many_threads
 from k8sfromscratch.component_base.tls.contexts import TlsError
 from k8sfromscratch.component_base.tls.pki import PkiError
 from k8sfromscratch.components.kubelet.agent import run_kubelet
@@ -25,6 +26,7 @@ from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
 
 async def run(flags: KubeletFlags, env: Env) -> None:
     """Runs the kubelet process. Raises StartError for problems that the user must fix."""
+    allow_many_threads()
     registry = CollectorRegistry()
     register_component(registry)
     connect = measure_requests(registry, transport_for)
