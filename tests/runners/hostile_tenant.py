@@ -37,8 +37,6 @@ COST_S_MIN = 0.02
 KEPT_BLOCKS_MAX = 1_000_000
 """The objects that Python may have added at the end. Compiled schemas and the caches with a limit need a part of them."""
 _BEAT_S = 0.005
-_ATTEMPTS = 2
-"""A case is measured again if it fails, because a garbage collection can fall into any request."""
 
 
 async def run_server() -> None:
@@ -93,14 +91,14 @@ class Connection:
         return Answer(response.status, response.read())
 
 
-def measure(connection: Connection, case: Case, size_bytes: int) -> tuple[dict[str, str], float]:
+def measure(connection: Connection, case: Case, size_bytes: int, turn_s_max: float) -> tuple[dict[str, str], float]:
     """Returns the faults of a case by their steps, and its longest turn."""
     small = play(case, size_bytes // 4, connection.send)
     connection.turns_s.clear()
     large = play(case, size_bytes, connection.send)
     faults = find_faults(small, large, COST_S_MIN)
     for (step, answer), turn_s in zip(large.items(), connection.turns_s, strict=True):
-        if turn_s > TURN_S_MAX:
+        if turn_s > turn_s_max:
             faults.setdefault(step, f"one turn takes {turn_s:.3f} s of {answer.cost:.3f} s (status {answer.status})")
     return faults, max(connection.turns_s)
 
@@ -120,8 +118,8 @@ def run_cases(connection: Connection, options: argparse.Namespace) -> int:
     for number, case in enumerate(cases, 1):
         if number % 100 == 0:
             print(f"case {number}", flush=True)
-        for _ in range(_ATTEMPTS):
-            faults, turn_s = measure(connection, case, options.bytes)
+        for _ in range(options.attempts):
+            faults, turn_s = measure(connection, case, options.bytes, options.turn_s)
             if not faults:
                 break
         failed, longest_s = failed + bool(faults), max(longest_s, turn_s)
@@ -136,9 +134,11 @@ def run_cases(connection: Connection, options: argparse.Namespace) -> int:
 def main(argv: Sequence[str]) -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--bytes", type=int, default=65536, help="the larger of the two sizes")
+    parser.add_argument("--turn-s", type=float, default=TURN_S_MAX, help="the longest turn that is allowed")
     parser.add_argument("--match", default="", help="regular expression for the names of the cases")
     parser.add_argument("--once", action="store_true", help="test a field only in the first kind that has it")
     parser.add_argument("--every", type=int, default=1, help="run only each nth case")
+    parser.add_argument("--attempts", type=int, default=2, help="a garbage collection can fall into any request")
     parser.add_argument("--serve", action="store_true", help=argparse.SUPPRESS)
     options = parser.parse_args(argv)
     if options.serve:

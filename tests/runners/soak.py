@@ -185,7 +185,8 @@ _SLOW_TESTS = (
         (
             Step("each place with 16 KiB", (*_TENANT, "--bytes=16384"), 7200),
             Step("each field with 256 KiB", (*_TENANT, "--bytes=262144", "--once"), 14400),
-            Step("a sample with 2.5 MB", (*_TENANT, "--bytes=2500000", "--once", "--every=23"), 7200),
+            # A thread does not help within one call of orjson, pydantic-core or the garbage collector.
+            Step("a sample with 2.5 MB", (*_TENANT, "--bytes=2500000", "--once", "--every=23", "--turn-s=1"), 7200),
         ),
     ),
     Group(

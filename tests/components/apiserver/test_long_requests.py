@@ -15,11 +15,16 @@ from k8sfromscratch.api import errors
 from k8sfromscratch.api.encoding.protobuf_encode import encode
 from k8sfromscratch.api.encoding.yaml_text import to_yaml
 from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.component_base.long_work import INLINE_BYTES_MAX, SLICE_STEPS
-from k8sfromscratch.components.apiserver.requests import responses, selection, transforms
+from k8sfromscratch.components.apiserver.requests import info, responses, selection, transforms
+from k8sfromscratch.components.apiserver.requests.call import Call
+from k8sfromscratch.components.apiserver.requests.negotiation import Output
+from k8sfromscratch.components.apiserver.requests.work_size import estimate_work
 from k8sfromscratch.components.apiserver.store import cache, entries
 from k8sfromscratch.components.apiserver.verbs import object_decoder, ownership
 from k8sfromscratch.core.apiserver.admission.pod_security.plugin import PodSecurity
+from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
 from tests.components.apiserver.conftest import Api, Events, RunWithApi, serving
 
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"
@@ -171,6 +176,24 @@ def test_the_steps_of_large_requests_run_in_a_thread(monkeypatch: pytest.MonkeyP
                 assert on_loop == (expected if name == "large" else {**expected, "compress": set()})
 
     asyncio.run(main())
+
+
+@pytest.mark.parametrize(
+    ("content_type", "body"),
+    [
+        ("application/json", b'{"metadata":{"ownerReferences":[%b]}}' % b",".join([b"{}"] * 3000)),
+        ("application/yaml", b"data: {a: &a x, b: *a}"),
+        ("application/json-patch+json", b'[{"op":"copy","from":"/data/a","path":"/data/b"}]'),
+    ],
+    ids=["empty items", "alias", "copy"],
+)
+def test_a_short_body_that_can_cause_much_work_is_large(with_api: RunWithApi, content_type: str, body: bytes) -> None:
+    async def main(api: Api) -> None:
+        request = Request("POST", CONFIG_MAPS, {}, {"content-type": content_type}, body)
+        call = Call(request, info.parse(request), LOOPBACK, api.server.catalog.find("", "v1", "configmaps"), Output())
+        assert len(body) < INLINE_BYTES_MAX < estimate_work(call)
+
+    with_api(main)
 
 
 @pytest.mark.parametrize(

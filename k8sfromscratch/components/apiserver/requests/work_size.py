@@ -3,6 +3,10 @@
 from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.requests.negotiation import BODY_BYTES_MAX
 
+_SHORT_BYTES_MAX = 2048
+"""The values of a shorter body are too few to count them."""
+_VALUE_BYTES, _PROTOBUF_FACTOR = 8, 4
+"""An empty item of a list has three bytes in JSON and two in protobuf, but needs as much work as a usual one."""
 _RULES_FACTOR = 16
 """CEL rules can compare each item of a list with all others."""
 
@@ -10,11 +14,20 @@ _RULES_FACTOR = 16
 def estimate_work(call: Call) -> int:
     """Returns the bytes of the body and of the present object, or more if the work does not follow from them."""
     body, served = call.request.body, call.served
-    if _can_repeat_values(body, call.request.headers.get("content-type", "").lower()):
+    content_type = call.request.headers.get("content-type", "").lower()
+    if _can_repeat_values(body, content_type):
         return BODY_BYTES_MAX
     present = served.cache.get(call.key) if call.info.name else None
-    size_bytes = len(body) + (0 if present is None else len(present.raw))
+    size_bytes = _weigh_body(body, content_type) + (0 if present is None else len(present.raw))
     return size_bytes * _RULES_FACTOR if served.custom is not None and served.custom.rules else size_bytes
+
+
+def _weigh_body(body: bytes, content_type: str) -> int:
+    if len(body) <= _SHORT_BYTES_MAX:
+        return len(body)
+    if "protobuf" in content_type:
+        return len(body) * _PROTOBUF_FACTOR
+    return len(body) + _VALUE_BYTES * (body.count(b",") + body.count(b"\n"))
 
 
 def _can_repeat_values(body: bytes, content_type: str) -> bool:

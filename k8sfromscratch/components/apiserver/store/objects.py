@@ -20,6 +20,7 @@ from k8sfromscratch.api import errors
 from k8sfromscratch.api.objects import Object, is_deleting
 from k8sfromscratch.api.records import mutable_record, record
 from k8sfromscratch.api.registry import EVENTS
+from k8sfromscratch.component_base.long_work import run_sized
 from k8sfromscratch.component_base.telemetry.tracing import measure
 from k8sfromscratch.components.apiserver.store.catalog import Served
 from k8sfromscratch.components.apiserver.store.entries import Entry, encode, encode_new, insert_revision
@@ -146,7 +147,8 @@ class Store:
             current = await self.read(served, key)
         for _ in range(_ATTEMPTS_MAX):
             try:
-                wanted = await change(None if current is None else (await _convert_entry(served, current)).decode())
+                shown = None if current is None else await _convert_entry(served, current)
+                wanted = await change(None if shown is None else await run_sized(len(shown.raw), shown.decode))
             except errors.ApiError:
                 if is_fresh:
                     raise
@@ -159,7 +161,7 @@ class Store:
                 if current is None:
                     raise errors.not_found(served.resource.plural, key.rpartition("/")[2], served.resource.group)
                 if wanted.obj is not None:
-                    last = Entry.from_stored(key, encode(wanted.obj), revision)
+                    last = Entry.from_stored(key, await run_sized(len(current.raw), encode, wanted.obj), revision)
             else:
                 stored = await _encode_stored(served, wanted.obj)
                 if current is not None and insert_revision(stored, revision) == current.raw:

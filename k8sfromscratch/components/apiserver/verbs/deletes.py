@@ -96,7 +96,7 @@ class Deletes:
         details: Object = {"name": call.info.name}
         if resource.group:
             details["group"] = resource.group
-        details |= {"kind": resource.plural, "uid": outcome.entry.decode()["metadata"]["uid"]}
+        details |= {"kind": resource.plural, "uid": (await call.run(outcome.entry.decode))["metadata"]["uid"]}
         return responses.from_object(responses.build_success_status(details), call.output)
 
     async def delete_object(
@@ -154,7 +154,7 @@ class Deletes:
         if outcome.deleted or not is_removable:
             return outcome
         if not call.dry_run:
-            await self._remove(served, key, outcome.entry.decode()["metadata"]["uid"])
+            await self._remove(served, key, (await call.run(outcome.entry.decode))["metadata"]["uid"])
         return Outcome(outcome.entry, deleted=True)
 
     async def _remove(self, served: Served, key: str, uid: str) -> None:
