@@ -227,6 +227,10 @@ def _parse_integer(field: _Field, text: str) -> int:
     return int(found[1] + found[2])
 
 
+_ZONE_CHARS_MAX = 100
+"""Real names have at most 40. Python imports a package for each part of an unknown name, by recursion."""
+
+
 def find_zone(name: str | None) -> tzinfo | None:
     """Returns the zone of `spec.timeZone` from the machine's time zone data, or None if it is unknown.
 
@@ -234,6 +238,8 @@ def find_zone(name: str | None) -> tzinfo | None:
     """
     if name is None:
         return UTC
+    if len(name) > _ZONE_CHARS_MAX:
+        return None
     from zoneinfo import ZoneInfo, ZoneInfoNotFoundError  # few CronJobs have a time zone
 
     try:

@@ -9,6 +9,7 @@ import pytest
 from hypothesis import given, settings
 
 from k8sfromscratch.api import cron
+from k8sfromscratch.api.cron import find_zone
 
 START = datetime(2026, 3, 1, 12, 0, tzinfo=UTC)  # a Sunday
 
@@ -123,3 +124,7 @@ def test_results_equal_those_of_a_simple_search(parts, offset):
     assert (found if found is not None and found <= window[-1] else None) == (naive[0] if naive else None)
     assert schedule.latest(start, window[-1]) == (naive[-1] if naive else None)
     assert schedule.count(start, window[-1], limit=50) == min(len(naive), 50)
+
+
+def test_a_time_zone_with_thousands_of_parts_is_unknown():
+    assert find_zone("a/" * 2000 + "a") is None

@@ -2,11 +2,11 @@
 
 import math
 import re
-import zoneinfo
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta, timezone, tzinfo
 from typing import Any
 
+from k8sfromscratch.api.cron import find_zone
 from k8sfromscratch.core.cel.errors import CelEvaluationError
 from k8sfromscratch.core.cel.library.operators import check_int64, check_uint64
 from k8sfromscratch.core.cel.overload import Overload, count_units
@@ -110,10 +110,10 @@ def _find_zone(name: str) -> tzinfo:
         minutes = int(match[2]) * 60 + int(match[3])
         if minutes < 24 * 60:
             return timezone(timedelta(minutes=-minutes if match[1] == "-" else minutes))
-    try:
-        return UTC if name in ("", "UTC") else zoneinfo.ZoneInfo(name)
-    except (zoneinfo.ZoneInfoNotFoundError, ValueError, OSError):
-        raise CelEvaluationError(f"unknown time zone {name}") from None
+    zone = UTC if name in ("", "UTC") else find_zone(name)
+    if zone is None:
+        raise CelEvaluationError(f"unknown time zone {name}")
+    return zone
 
 
 _ACCESSORS: dict[str, Callable[[datetime], int]] = {
