@@ -34,6 +34,7 @@ from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.adoption import claim
 from k8sfromscratch.core.controllers.jobs import job_pods, job_policies
 from k8sfromscratch.core.controllers.jobs.job_backoff import Streak
+from k8sfromscratch.core.controllers.jobs.job_indexes import Indexes
 from k8sfromscratch.core.controllers.jobs.job_pods import Tally
 from k8sfromscratch.core.controllers.plan import (
     CREATED_NAME,
@@ -128,8 +129,8 @@ class _Progress:
     """What a Job has achieved. The sets contain indexes, and are empty for Jobs without them."""
 
     tally: Tally
-    succeeded: set[int]
-    failed: set[int]
+    succeeded: Indexes
+    failed: Indexes
     count: int
     """The number of completions."""
     predecessors: Mapping[int, Object]
@@ -304,9 +305,8 @@ def _create_pods(
     waits: list[float] = []
     if job_pods.is_indexed(job):
         builders = []
-        taken = {*progress.succeeded, *progress.failed, *map(job_pods.completion_index, present)}
-        free = (index for index in range(spec_of(job)["completions"]) if index not in taken)  # up to two billion
-        for index in islice(free, count):
+        taken = progress.succeeded | progress.failed | Indexes.of(map(job_pods.completion_index, present))
+        for index in islice(taken.find_missing(spec_of(job)["completions"]), count):
             predecessor = progress.predecessors.get(index)
             if predecessor is not None and (wait_s := job_policies.index_wait_s(predecessor, now)):
                 waits.append(wait_s)
@@ -342,9 +342,9 @@ def _build_status(
         status["startTime"] = before.get("startTime") or format_time(now)
     if job_pods.is_indexed(job):
         counts = {"succeeded": progress.count, "failed": tally.failed}
-        status |= {"completedIndexes": job_pods.format_indexes(progress.succeeded)} if progress.succeeded else {}
+        status |= {"completedIndexes": str(progress.succeeded)} if progress.succeeded else {}
         if spec_of(job).get("backoffLimitPerIndex") is not None:
-            status["failedIndexes"] = job_pods.format_indexes(progress.failed)
+            status["failedIndexes"] = str(progress.failed)
     else:
         counts = {"succeeded": tally.succeeded, "failed": tally.failed}
     status |= {field: count for field, count in {"active": len(active), **counts}.items() if count}

@@ -11,12 +11,13 @@ For their succeeded pods, indexed Jobs store the indexes instead (`status.comple
 an index twice.
 """
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from k8sfromscratch.api.objects import Object, controller_of, is_deleting, labels_of, spec_of, status_of
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import JOBS, PODS
 from k8sfromscratch.core import objects
+from k8sfromscratch.core.controllers.jobs.job_indexes import Indexes
 from k8sfromscratch.core.controllers.plan import Patch, Write
 from k8sfromscratch.core.objects import annotated_number
 
@@ -91,7 +92,7 @@ def count_pods(
             else:
                 uncounted[kind].append(uid)
                 released += [pod] if uid not in held else []
-    completed = parse_indexes(status.get("completedIndexes", ""))
+    completed = Indexes.parse(status.get("completedIndexes", ""))
     held_failures = 0
     for uid, pod in tracked.items():
         ended = finished_as(job, pod) or ("failed" if has_failed else None)
@@ -138,35 +139,13 @@ def completion_index(pod: Object) -> int | None:
     return annotated_number(pod, COMPLETION_INDEX)
 
 
-def parse_ranges(text: str) -> list[range]:
-    """Parses a list of indexes: `0-2,5` -> [range(0, 3), range(5, 6)]."""
-    parts = (part.partition("-") for part in text.split(",") if part)
-    return [range(int(first), int(last or first) + 1) for first, _, last in parts]
-
-
-def parse_indexes(text: str) -> set[int]:
-    """Parses the indexes of ended pods: `0-2,5` -> {0, 1, 2, 5}. A range in a spec can be too large for a set."""
-    return {index for indexes in parse_ranges(text) for index in indexes}
-
-
-def format_indexes(indexes: Iterable[int]) -> str:
-    """Formats indexes: {0, 1, 2, 4, 5} -> `0-2,4,5`. A range has at least three indexes."""
-    runs: list[list[int]] = []
-    for index in sorted(indexes):
-        if runs and index == runs[-1][-1] + 1:
-            runs[-1] = [runs[-1][0], index]
-        else:
-            runs.append([index])
-    return ",".join(("-" if run[-1] - run[0] > 1 else ",").join(map(str, run)) for run in runs)
-
-
-def succeeded_indexes(job: Object, pods: Sequence[Object]) -> set[int]:
+def succeeded_indexes(job: Object, pods: Sequence[Object]) -> Indexes:
     """Returns the recorded indexes and those of newly succeeded pods. It is empty for Jobs without indexes."""
     if not is_indexed(job):
-        return set()
+        return Indexes()
     new = (completion_index(pod) for pod in pods if is_tracked(pod) and finished_as(job, pod) == "succeeded")
-    done = {*parse_indexes(status_of(job).get("completedIndexes", "")), *new}
-    return {index for index in done if index is not None and index < spec_of(job)["completions"]}
+    done = Indexes.parse(status_of(job).get("completedIndexes", "")) | Indexes.of(new)
+    return done.keep_below(spec_of(job)["completions"])
 
 
 def job_name(pod: Object) -> str | None:

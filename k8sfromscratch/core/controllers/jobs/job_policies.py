@@ -13,7 +13,6 @@ failed pod of an index therefore keeps its finalizer until its successor exists.
 Source: KEP-3329, KEP-3850, KEP-3998.
 """
 
-from bisect import bisect_left
 from collections.abc import Sequence
 from datetime import datetime
 from typing import Any, NamedTuple
@@ -21,13 +20,12 @@ from typing import Any, NamedTuple
 from k8sfromscratch.api.objects import Object, spec_of, status_of
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.jobs.job_backoff import compute_wait_s, find_end
+from k8sfromscratch.core.controllers.jobs.job_indexes import Indexes
 from k8sfromscratch.core.controllers.jobs.job_pods import (
     completion_index,
     finished_as,
     has_valid_index,
     is_tracked,
-    parse_indexes,
-    parse_ranges,
 )
 from k8sfromscratch.core.objects import annotated_number
 
@@ -98,29 +96,29 @@ def _is_ignored(job: Object, pod: Object) -> bool:
 # Limits for each index.
 
 
-def failed_indexes(job: Object, pods: Sequence[Object]) -> set[int]:
+def failed_indexes(job: Object, pods: Sequence[Object]) -> Indexes:
     """Returns the indexes that have failed for good. It is empty for Jobs without `backoffLimitPerIndex`."""
     spec = spec_of(job)
     limit = spec.get("backoffLimitPerIndex")
     if limit is None:
-        return set()
-    failed = parse_indexes(status_of(job).get("failedIndexes") or "")
+        return Indexes()
+    new = []
     for index, pod in _find_new_failures(job, pods):
         match = match_failure(job, pod)
         action = "Count" if match is None else match.action
         if action == "FailIndex" or (action != "Ignore" and _count(pod, FAILURES) >= limit):
-            failed.add(index)
-    return {index for index in failed if index < spec["completions"]}
+            new.append(index)
+    return (Indexes.parse(status_of(job).get("failedIndexes") or "") | Indexes.of(new)).keep_below(spec["completions"])
 
 
-def find_predecessors(job: Object, pods: Sequence[Object], ended: set[int]) -> dict[int, Object]:
+def find_predecessors(job: Object, pods: Sequence[Object], ended: Indexes) -> dict[int, Object]:
     """Returns the last failed pod of each index that waits for its next pod, if the Job has `backoffLimitPerIndex`.
 
     `ended` contains the indexes that need no further pod.
     """
     if spec_of(job).get("backoffLimitPerIndex") is None:
         return {}
-    served = {*ended, *(completion_index(pod) for pod in pods if objects.is_pod_active(pod))}
+    served = ended | Indexes.of(completion_index(pod) for pod in pods if objects.is_pod_active(pod))
     waiting = [(index, pod) for index, pod in _find_new_failures(job, pods) if index not in served]
     return dict(sorted(waiting, key=lambda pair: (_count_attempts(pair[1]), find_end(pair[1]))))
 
@@ -163,15 +161,14 @@ def _count(pod: Object, annotation: str) -> int:
 # Success.
 
 
-def match_success(job: Object, succeeded: set[int]) -> int | None:
+def match_success(job: Object, succeeded: Indexes) -> int | None:
     """Returns the number of the first rule of `successPolicy` that the succeeded indexes fulfill."""
     policy = spec_of(job).get("successPolicy") or {}
     for number, rule in enumerate(policy.get("rules") or ()):
         text, count = rule.get("succeededIndexes"), rule.get("succeededCount")
-        chosen = parse_ranges(text or "")
-        needed = count if count is not None else sum(map(len, chosen))
-        ordered = sorted(succeeded)
-        reached = sum(bisect_left(ordered, indexes.stop) - bisect_left(ordered, indexes.start) for indexes in chosen)
+        chosen = Indexes.parse(text or "")
+        needed = count if count is not None else len(chosen)
+        reached = len(chosen) - len(chosen - succeeded)
         if (len(succeeded) if text is None else reached) >= needed:
             return number
     return None

@@ -11,6 +11,7 @@ from k8sfromscratch.api.objects import is_deleting
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.jobs import job, job_pods
 from k8sfromscratch.core.controllers.jobs.job_backoff import Streak, update_streak
+from k8sfromscratch.core.controllers.jobs.job_indexes import Indexes
 from k8sfromscratch.core.controllers.plan import Confirm, Create, Delete, Emit, Patch, Together, Update
 
 
@@ -248,7 +249,7 @@ def test_each_index_gets_one_pod_with_its_number(make):
 
 @pytest.mark.parametrize("text", ["", "0", "0-2", "0,1,3,5-9", "0,2,3"])
 def test_lists_of_indexes_round_trip(text):
-    assert job_pods.format_indexes(job_pods.parse_indexes(text)) == text
+    assert str(Indexes.parse(text)) == text
 
 
 def test_finished_jobs_and_jobs_of_other_controllers_are_ignored(make):

@@ -1,11 +1,15 @@
 """Jobs: rules and limits decide what the failure of a pod means, and when an indexed Job has succeeded."""
 
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
 from k8sfromscratch.api.objects import annotations_of
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.jobs import job_pods, job_policies
+from k8sfromscratch.core.controllers.jobs.job_indexes import Indexes
 from tests.core.controllers.jobs.test_job_plan import World, a_job
+from tests.support.checks.instructions import count_instructions
 
 FAILURES = "batch.kubernetes.io/job-index-failure-count"
 
@@ -142,7 +146,7 @@ def test_a_success_policy_ends_the_job_early(make, rule, succeeded):
     assert world.conditions() == ["SuccessCriteriaMet", "Complete"] and world.running == []
     assert last_condition(world)["reason"] == "SuccessPolicy"
     assert last_condition(world)["message"] == "Matched rules at index 0"
-    assert world.job["status"]["completedIndexes"] == job_pods.format_indexes(succeeded)
+    assert world.job["status"]["completedIndexes"] == str(Indexes.of(succeeded))
     assert "failed" not in world.job["status"], "the other pods were stopped"
 
 
@@ -180,3 +184,24 @@ def test_an_index_that_waits_keeps_its_place_and_its_failure_counts_later(make):
     world.settle()
     assert [job_pods.completion_index(world.pods[name]) for name in world.running] == [0]
     assert world.job["status"]["failed"] == 1
+
+
+def test_a_plan_does_not_expand_the_ranges_of_the_status(make):
+    def count(size):
+        world = indexed(make, parallelism=2, completions=3 * size, backoffLimitPerIndex=0)
+        world.job["status"] = {"completedIndexes": f"0-{size - 1}", "failedIndexes": f"{size + 1}-{2 * size}"}
+        instructions = count_instructions(world.step)
+        assert {job_pods.completion_index(pod) for pod in world.pods.values()} == {size, 2 * size + 1}
+        return instructions
+
+    few = count(10)
+    assert count(10_000) < 1.25 * few
+
+
+@given(*[st.sets(st.integers(0, 12))] * 2, st.integers(0, 14))
+def test_ranges_of_indexes_behave_like_sets(first, second, end):
+    left, right = Indexes.parse(str(Indexes.of(first))), Indexes.of(second)
+    assert (list(left | right), list(left - right)) == (sorted(first | second), sorted(first - second))
+    assert list(left.find_missing(end)) == sorted(set(range(end)) - first)
+    assert list(left.keep_below(end)) == sorted(set(range(end)) & first)
+    assert (len(left), end in left, None in left) == (len(first), end in first, False)
