@@ -95,3 +95,38 @@ def test_after_shut_down_the_remaining_keys_are_processed_and_no_more_accepted()
             await queue.get()
 
     run_virtual(main)
+
+
+def test_namespaces_take_turns() -> None:
+    async def main(env: Env) -> list[str]:
+        queue = WorkQueue(env)
+        for key in ("big/1", "big/2", "big/3", "small/1", "node", "small/2"):
+            queue.add(key)
+        return [await queue.get() for _ in range(len(queue))]
+
+    assert run_virtual(main) == ["big/1", "small/1", "node", "big/2", "small/2", "big/3"]
+
+
+def test_the_failures_of_one_namespace_do_not_delay_the_retries_of_another() -> None:
+    async def main(env: Env) -> None:
+        queue = WorkQueue(env)
+        for key in (*(f"big/{number}" for number in range(200)), "small/a"):
+            queue.add_rate_limited(key)
+        while await queue.get() != "small/a":
+            pass
+        assert env.clock.monotonic() < 0.01
+
+    run_virtual(main)
+
+
+def test_canceled_delays_leave_nothing_in_the_queue() -> None:
+    async def main(env: Env) -> None:
+        queue = WorkQueue(env)
+        queue.add_after("stays", 2000)
+        for number in range(100):
+            queue.add_after(str(number), 1000)
+            queue.cancel_delay(str(number))
+        assert len(queue._delayed) <= 2
+        assert await queue.get() == "stays"
+
+    run_virtual(main)

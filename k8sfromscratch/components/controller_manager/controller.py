@@ -16,8 +16,12 @@ from prometheus_client import CollectorRegistry
 from k8sfromscratch.api import volume_fields
 from k8sfromscratch.api.objects import Object, annotations_of, controller_of, is_deleting, key_of, labels_of, spec_of
 from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.api.selectors.labels import matches
+from k8sfromscratch.api.selectors.indexes import find_rarest_terms, format_term, list_terms
+from k8sfromscratch.api.selectors.labels import Selector, parse_object
 from k8sfromscratch.client import Client, Informer, Informers
+from k8sfromscratch.client.selecting import Selecting
+from k8sfromscratch.client.store import IndexFunction
+from k8sfromscratch.client.workqueue import find_namespace
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.controller_manager.options import Options
 from k8sfromscratch.core import objects
@@ -64,6 +68,8 @@ class Controller:
     """Returns the number of objects whose changes trigger a key, such as the pods of a Job. With many, the runner pauses
     between the plans.
     """
+    namespace_of: Callable[[str], str] = find_namespace
+    """Returns the namespace of a key. Namespaces take turns in the queue."""
     count_creation: Callable[[Object, bool], None] | None = None
     """Receives each object that the controller creates, and whether that succeeded. For metrics."""
     background: Callable[[Callable[[str], None]], Coroutine[Any, Any, None]] | None = None
@@ -103,9 +109,7 @@ class Context:
 BY_NAMESPACE = "namespace"
 BY_CONTROLLER = "controller"
 BY_LABEL = "label"
-"""Pods by each of their labels. Services and PodDisruptionBudgets by one label of their selector, see `of_label`. A
-budget whose selector has no `matchLabels` has its namespace as the value.
-"""
+"""Pods, nodes and ClusterRoles by each of their labels, see `find_labeled`."""
 BY_NODE = "node"
 BY_SERVICE = "service"
 BY_JOB = "job"
@@ -122,52 +126,54 @@ BY_CLASS_IF_UNBOUND = "class-if-unbound"
 """Free volumes and unbound claims, by storage class."""
 
 
-def orphans_of(namespace: str) -> str:
-    """Returns the index value of a namespace's objects without a controller, in the index by controller."""
+def _orphans_of(namespace: str) -> str:
+    """Returns the scope of a namespace's objects without a controller. The index by controller has them by label."""
     return f"orphans/{namespace}"
 
 
 def _by_controller(obj: Object) -> Iterable[str]:
     reference = controller_of(obj)
-    return (reference["uid"],) if reference is not None else (orphans_of(objects.namespace(obj)),)
-
-
-def of_label(namespace: str, name: str, value: str) -> str:
-    """Returns the index value of a label in a namespace, in the index by label."""
-    return f"{namespace}/{name}={value}"
+    if reference is not None:
+        return (reference["uid"],)
+    is_adoptable = obj["kind"] in ("Pod", "ReplicaSet", "ControllerRevision")
+    return list_terms(_orphans_of(objects.namespace(obj)), labels_of(obj)) if is_adoptable else ()
 
 
 def _by_label(obj: Object) -> Iterable[str]:
-    namespace = objects.namespace(obj)
-    if obj["kind"] == "Pod":
-        return [of_label(namespace, name, value) for name, value in labels_of(obj).items()]
-    if obj["kind"] not in ("Service", "PodDisruptionBudget"):
+    if obj["kind"] not in ("Pod", "Node", "ClusterRole"):
         return ()
-    if required := _list_required_labels(obj):
-        return (min(required),)
-    return () if obj["kind"] == "Service" else (namespace,)
+    namespace = objects.namespace(obj)
+    return [format_term(namespace, name, value) for name, value in labels_of(obj).items()]
 
 
-def _list_required_labels(obj: Object) -> list[str]:
-    """Returns the index values of the labels that a Service or PodDisruptionBudget requires of each of its pods."""
-    selector = spec_of(obj).get("selector") or {}
-    labels = selector if obj["kind"] == "Service" else selector.get("matchLabels") or {}
-    return [of_label(objects.namespace(obj), *label) for label in labels.items()]
+def _locate(informer: Informer, namespace: str, selector: Selector | None) -> list[tuple[str, str]]:
+    """Returns the indexes and values under which all selected objects are, with as few others as possible."""
+    terms = [] if selector is None else find_rarest_terms(namespace, selector, partial(informer.store.count, BY_LABEL))
+    return [(BY_NAMESPACE if term == namespace else BY_LABEL, term) for term in terms]
 
 
-def find_rarest_label(obj: Object | None, pods: Informer) -> str:
-    """Returns the index value of the selector's label that the fewest pods have. It is empty if there is no label.
+def find_labeled(informer: Informer, namespace: str, selector: Selector | None) -> list[Object]:
+    """Returns the objects with the rarest label that the selector requires. The caller checks the other requirements.
 
-    `obj` is a Service or PodDisruptionBudget.
+    `namespace` is empty for cluster-scoped objects. None selects nothing.
     """
-    required = _list_required_labels(obj) if obj is not None else ()
-    return min(required, key=partial(pods.store.count, BY_LABEL), default="")
+    return [obj for place in _locate(informer, namespace, selector) for obj in informer.store.by_index(*place)]
 
 
-def find_possible_selectors(informer: Informer, pod: Object) -> list[Object]:
-    """Returns the Services or PodDisruptionBudgets that may select the pod. The caller checks their selectors."""
-    values = (objects.namespace(pod), *_by_label(pod))
-    return [obj for value in values for obj in informer.store.by_index(BY_LABEL, value)]
+def count_labeled(informer: Informer, namespace: str, selector: Selector | None) -> int:
+    """Returns the number of objects that `find_labeled` would return."""
+    return sum(informer.store.count(*place) for place in _locate(informer, namespace, selector))
+
+
+def index_by(informer: Informer, name: str, values_of: IndexFunction) -> Callable[[str], list[Object]]:
+    """Adds an index that only one controller needs. Returns the function that finds the objects with a value."""
+    informer.store.add_indexers({name: values_of})
+    return partial(informer.store.by_index, name)
+
+
+def index_if(informer: Informer, name: str, is_wanted: Callable[[Object], object]) -> Callable[[], list[Object]]:
+    """Returns a function that lists the objects that meet a condition, without reading the others."""
+    return partial(index_by(informer, name, lambda obj: ("",) if is_wanted(obj) else ()), "")
 
 
 def _by_node(obj: Object) -> Iterable[str]:
@@ -257,6 +263,7 @@ def dependent_keys(resource: Resource, owners: Informer) -> KeysOf:
 
     For an object without a controller, these are the owners that could adopt it.
     """
+    selecting = Selecting(owners)
 
     def keys_of(old: Object | None, new: Object | None) -> Iterable[str]:
         keys: list[str] = []
@@ -268,10 +275,7 @@ def dependent_keys(resource: Resource, owners: Informer) -> KeysOf:
                 if reference["kind"] == resource.kind and reference["apiVersion"] == resource.api_version:
                     keys.append(f"{objects.namespace(obj)}/{reference['name']}")
             elif obj is new and not is_deleting(obj):
-                owners_in_namespace = owners.store.by_index(BY_NAMESPACE, objects.namespace(obj))
-                keys += [
-                    key_of(owner) for owner in owners_in_namespace if matches(objects.selector(owner), labels_of(obj))
-                ]
+                keys += selecting.find_keys(objects.namespace(obj), labels_of(obj))
         return dict.fromkeys(keys)
 
     return keys_of
@@ -311,9 +315,14 @@ class InNamespace(Mapping[str, Object]):
         return self._store.count(BY_NAMESPACE, self._namespace)
 
 
+def find_orphans(informer: Informer, owner: Object) -> list[Object]:
+    """Returns the objects without a controller that the owner may select. The caller checks the selector."""
+    store, scope = informer.store, _orphans_of(objects.namespace(owner))
+    selector = parse_object(objects.selector(owner)) if store.count(BY_CONTROLLER, scope) else None
+    terms = [] if selector is None else find_rarest_terms(scope, selector, partial(store.count, BY_CONTROLLER))
+    return [obj for term in terms for obj in store.by_index(BY_CONTROLLER, term)]
+
+
 def candidates(informer: Informer, owner: Object) -> list[Object]:
-    """Returns the objects that `core.controllers.adoption` checks: the owner's, and those in its namespace without a
-    controller.
-    """
-    owned = informer.store.by_index(BY_CONTROLLER, objects.uid(owner))
-    return [*owned, *informer.store.by_index(BY_CONTROLLER, orphans_of(objects.namespace(owner)))]
+    """Returns the objects that `core.controllers.adoption` checks: the owner's, and those that it may adopt."""
+    return [*informer.store.by_index(BY_CONTROLLER, objects.uid(owner)), *find_orphans(informer, owner)]

@@ -6,7 +6,7 @@ runner can wait until its caches contain the write.
 
 import asyncio
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 from k8sfromscratch.api.errors import ApiError
@@ -110,27 +110,25 @@ class Executor:
             )
 
     async def _together(self, step: Together, causes: list[Exception]) -> None:
-        remaining = list(step.steps)
-        size = 1 if step.slow_start else len(remaining)
-        semaphore = asyncio.Semaphore(PARALLEL_WRITES_MAX)
-
-        async def write_one(write: Write) -> bool:
-            async with semaphore:
+        async def write_next(batch: Iterator[Write]) -> bool:
+            is_useful = True
+            for write in batch:
                 try:
                     await self._write(write, causes)
                 except _Stop:
-                    return False
-                return True
+                    is_useful = False
+            return is_useful
 
-        while remaining:
-            batch, remaining = remaining[:size], remaining[size:]
+        start, size = 0, 1 if step.slow_start else len(step.steps)
+        while writes := step.steps[start : start + size]:
+            batch = iter(writes)  # a few tasks share it, so that 100,000 steps do not need as many tasks
             async with asyncio.TaskGroup() as group:
-                tasks = [group.create_task(write_one(write)) for write in batch]
+                tasks = [group.create_task(write_next(batch)) for _ in writes[:PARALLEL_WRITES_MAX]]
             if not all(task.result() for task in tasks):
                 raise _Stop("the namespace is being terminated")
             if causes:
                 return
-            size *= 2
+            start, size = start + size, size * 2
 
     async def _write(self, step: Write, causes: list[Exception]) -> None:
         try:

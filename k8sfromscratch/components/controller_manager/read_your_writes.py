@@ -10,6 +10,7 @@ expected events for this purpose ("expectations"). This module looks for the wri
 Versions are numbers that increase over all objects of a store (KEP-5504), and a watch reports them in order.
 """
 
+from collections import OrderedDict
 from collections.abc import Callable, Iterable
 
 from k8sfromscratch.api.objects import Object, is_deleting, key_of
@@ -23,6 +24,9 @@ FORGOTTEN_AFTER_S = 300.0
 """Maximum time to wait for a write. The cache never shows an object that was created and deleted while the watch was
 interrupted. The value of upstream's ExpectationsTimeout.
 """
+
+Place = tuple[str, str]
+"""The plural of a resource, and the key of an object."""
 
 
 @record
@@ -42,7 +46,7 @@ class ReadYourWrites:
 
     def __init__(self, informers: Iterable[Informer], monotonic: Callable[[], float]) -> None:
         self._informers = {informer.resource: informer for informer in informers}
-        self._expected: dict[str, list[_Expected]] = {}
+        self._expected: OrderedDict[str, list[_Expected]] = OrderedDict()
         self._monotonic = monotonic
 
     def note(self, key: str, write: Write, answer: Object) -> None:
@@ -59,18 +63,23 @@ class ReadYourWrites:
         expected = _Expected(write.resource, key_of(answer), objects.uid(answer), version, until)
         self._expected.setdefault(key, []).append(expected)
 
-    def settled(self, key: str) -> bool:
-        """Returns whether the caches contain all writes for the key."""
+    def find_missing(self, key: str) -> Place | None:
+        """Returns the object of the key's last write that the caches lack, or None if they contain all of them."""
         waiting = self._expected.get(key)
-        if not waiting:
-            return True
+        if waiting is None:
+            return None
         now = self._monotonic()
-        waiting = [write for write in waiting if write.until > now and not self._shows(write)]
-        if waiting:
-            self._expected[key] = waiting
-            return False
+        while waiting:
+            if waiting[-1].until > now and not self._shows(waiting[-1]):
+                return waiting[-1].resource.plural, waiting[-1].key
+            waiting.pop()
         del self._expected[key]
-        return True
+        return None
+
+    def forget_shown(self) -> None:
+        """Forgets the oldest writes if the caches contain them. The key of a deleted object may never be planned again."""
+        while self._expected and self.find_missing(next(iter(self._expected))) is None:
+            pass
 
     def _shows(self, expected: _Expected) -> bool:
         informer = self._informers[expected.resource]

@@ -4,10 +4,14 @@ informers ──changes──► WorkQueue ──key──► worker ──► a
                            ▲
                            ├── with a growing delay, or after `retry_after_s`: planning or a step failed
                            ├── after `requeue_after_s`: the plan requested it (with `is_routine`, through a timer for each key)
-                           └── at the next change of a cache: own writes were missing
+                           └── when the cache reports the written object: own writes were missing
 
 A Job with 1,000 pods is triggered thousands of times, and each plan reads all its pods. To keep this work linear, a key
 with many inputs pauses after each plan. The changes during the pause need only one plan.
+
+Namespaces take turns in the queue, and one more worker runs than a namespace may use. So a tenant with many keys or a
+slow server does not delay the others. After a long plan, all other tasks run before any controller starts the next one
+(`long_work`). A leader therefore renews its lease on time, however long the queues are.
 
 No failure ends the controller. The runner logs and counts it, and retries the key. No plan can make the runner spin:
 every requested delay ends in the future, and the queue lets other tasks run between two plans.
@@ -17,17 +21,19 @@ import asyncio
 import logging
 import math
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 
 from k8sfromscratch.api.errors import ApiError
-from k8sfromscratch.api.objects import Object
-from k8sfromscratch.client import Client, EventRecorder, TransportError, WorkQueue
+from k8sfromscratch.api.objects import Object, key_of
+from k8sfromscratch.client import Client, EventRecorder, Informer, TransportError, WorkQueue
 from k8sfromscratch.component_base.clock import Env, Timer
-from k8sfromscratch.components.controller_manager.controller import Controller, Trigger
+from k8sfromscratch.component_base.long_work import Pace, set_owner
+from k8sfromscratch.components.controller_manager.controller import Controller, KeysOf
 from k8sfromscratch.components.controller_manager.executor import Executor, PlanFailed
 from k8sfromscratch.components.controller_manager.metrics import WorkQueueMetrics
-from k8sfromscratch.components.controller_manager.read_your_writes import ReadYourWrites
-from k8sfromscratch.core.controllers.plan import Plan
+from k8sfromscratch.components.controller_manager.read_your_writes import Place, ReadYourWrites
+from k8sfromscratch.core.controllers.plan import NOTHING, Plan
 
 log = logging.getLogger(__name__)
 
@@ -39,8 +45,7 @@ REQUEUE_MIN_S = 0.01
 
 MANY_INPUTS = 100
 PAUSE_PER_INPUT_S = 100e-6
-PAUSE_MAX_S = 1.0
-"""Upstream's Job controller collects the changes of pods for this time."""
+"""More than a plan needs for each input, so that a key of any size uses only a part of the processor."""
 
 SHARED = ""
 """The key under which the writes of a serial controller are recorded, since each plan waits for all of them."""
@@ -60,11 +65,15 @@ class Runner:
         workers: int = 1,
     ) -> None:
         self.controller = controller
-        self.queue = WorkQueue(env, name=controller.name)
+        self.queue = WorkQueue(
+            env, name=controller.name, namespace_of=controller.namespace_of, workers_per_namespace=workers
+        )
         self._client, self._env, self._recorder, self._metrics = client, env, recorder, metrics
-        self._workers = 1 if controller.serial else workers
+        self._workers = 1 if controller.serial else workers + 1
         self._writes = ReadYourWrites(controller.informers, env.clock.monotonic)
-        self._blocked: dict[str, None] = {}
+        self._blocked: dict[Place, dict[str, Callable[[], None]]] = {}
+        """A written object -> the keys that wait until the cache contains it, and what continues each of them."""
+        self._blocked_by: dict[str, Place] = {}
         self._routine: dict[str, Timer] = {}
         """Timers of the next periodic check, by key."""
         self._added_at: dict[str, float] = {}
@@ -77,15 +86,17 @@ class Runner:
         """Runs until canceled."""
         for informer in self.controller.informers:
             await informer.wait_synced()
-        for trigger in self.controller.triggers:
-            trigger.informer.add_handler(self._handler(trigger))
-        for informer in self.controller.reads:
-            informer.add_handler(self._unblock)
+        pace = Pace()
+        for informer in dict.fromkeys(self.controller.informers):
+            keys_of = [trigger.keys_of for trigger in self.controller.triggers if trigger.informer is informer]
+            if pace.is_due():  # a new handler receives all objects
+                await pace.pause()
+            informer.add_handler(partial(self._on_change, informer, keys_of))
         for key in self.controller.first_keys:
             self.enqueue(key)
         async with asyncio.TaskGroup() as group:
             for number in range(self._workers):
-                group.create_task(self._work(), name=f"{self.controller.name} worker {number}")
+                group.create_task(self._work(pace), name=f"{self.controller.name} worker {number}")
             group.create_task(self._recorder.run(), name=f"{self.controller.name} events")
             if self.controller.background is not None:
                 group.create_task(self.controller.background(self.enqueue), name=f"{self.controller.name} background")
@@ -99,46 +110,65 @@ class Runner:
         now = self._env.clock.monotonic()
         return [now - since for since in self._started_at.values()]
 
-    def _handler(self, trigger: Trigger) -> Callable[[Object | None, Object | None], None]:
-        def on_change(old: Object | None, new: Object | None) -> None:
-            for key in trigger.keys_of(old, new):
+    def _on_change(self, informer: Informer, triggers: list[KeysOf], old: Object | None, new: Object | None) -> None:
+        for keys_of in triggers:
+            for key in keys_of(old, new):
                 self.enqueue(key)
-            self._unblock(old, new)
+        if self._blocked:
+            for resume in self._blocked.get((informer.resource.plural, key_of(new or old or {})), {}).values():
+                resume()
 
-        return on_change
-
-    def _unblock(self, old: Object | None, new: Object | None) -> None:
-        blocked, self._blocked = self._blocked, {}
-        for key in blocked:
-            self.enqueue(key)
-
-    async def _work(self) -> None:
+    async def _work(self, pace: Pace) -> None:
         while True:
             key = await self.queue.get()
             name, started = self.controller.name, self._env.clock.monotonic()
             self._started_at[key] = started
             self._metrics.queue_duration.labels(name).observe(started - self._added_at.pop(key, started))
             try:
-                await self._reconcile(key)
+                if await self._wait_for_writes(key):
+                    if pace.is_due():
+                        set_owner(self.controller.namespace_of(key))
+                        await pace.pause()
+                    await self._reconcile(key)
             finally:
                 del self._started_at[key]
                 self._metrics.work_duration.labels(name).observe(self._env.clock.monotonic() - started)
-                self._release(key)
+                inputs = self.controller.count_inputs(key)
+                self.queue.done(key, pause_s=inputs * PAUSE_PER_INPUT_S if inputs >= MANY_INPUTS else 0.0)
 
-    def _release(self, key: str) -> None:
-        """Allows the next plan of the key: immediately, or after its pause."""
-        inputs = self.controller.count_inputs(key)
-        if inputs < MANY_INPUTS:
-            self.queue.done(key)
-        else:
-            self._env.clock.call_later(min(inputs * PAUSE_PER_INPUT_S, PAUSE_MAX_S), partial(self.queue.done, key))
+    async def _wait_for_writes(self, key: str) -> bool:
+        """Returns True when the caches contain the writes that the key's plan depends on.
+
+        The only worker of a serial controller waits. Other workers return False, and the key is queued again later.
+        """
+        self._unblock(key)
+        while (place := self._writes.find_missing(SHARED if self.controller.serial else key)) is not None:
+            if not self.controller.serial:
+                self._block(key, place, partial(self.enqueue, key))
+                self.queue.add_after(key, BLOCKED_RECHECK_S)
+                return False
+            arrived = asyncio.Event()
+            self._block(key, place, arrived.set)
+            with suppress(TimeoutError):
+                async with asyncio.timeout(BLOCKED_RECHECK_S):
+                    await arrived.wait()
+            self._unblock(key)
+        self._writes.forget_shown()
+        return True
+
+    def _block(self, key: str, place: Place, resume: Callable[[], None]) -> None:
+        self._blocked.setdefault(place, {})[key] = resume
+        self._blocked_by[key] = place
+
+    def _unblock(self, key: str) -> None:
+        place = self._blocked_by.pop(key, None)
+        if place is not None:
+            del self._blocked[place][key]
+            if not self._blocked[place]:
+                del self._blocked[place]
 
     async def _reconcile(self, key: str) -> None:
         writes_key = SHARED if self.controller.serial else key
-        if not self._writes.settled(writes_key):
-            self._blocked[key] = None
-            self.queue.add_after(key, BLOCKED_RECHECK_S)
-            return
         try:
             plan = await self.controller.plan(key, self._env.clock.now())
             note = partial(self._writes.note, writes_key)
@@ -163,6 +193,8 @@ class Runner:
             self.queue.add_rate_limited(key)
             return
         self.queue.forget(key)
+        if plan == NOTHING:
+            self.queue.cancel_delay(key)
         if requested_s == math.inf:
             return
         delay_s = max(requested_s, REQUEUE_MIN_S)

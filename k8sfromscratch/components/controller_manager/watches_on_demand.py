@@ -24,10 +24,10 @@ class WatchesOnDemand:
 
     def __init__(self, client: Client, env: Env, transform: Transform) -> None:
         self._client, self._env, self._transform = client, env, transform
-        self._places: dict[str, list[Place]] = {}
-        """The places that each key follows."""
-        self._names: dict[Place, dict[str, set[str]]] = {}
-        """For each place, the keys that follow it and the names of their objects."""
+        self._places: dict[str, list[tuple[Place, str]]] = {}
+        """The places and names that each key follows."""
+        self._names: dict[Place, dict[str, dict[str, None]]] = {}
+        """For each place, the names of the followed objects, and the keys that follow each."""
         self._running: dict[Place, tuple[Informer, asyncio.Task[None]]] = {}
         self._changed = asyncio.Event()
 
@@ -36,16 +36,21 @@ class WatchesOnDemand:
 
         The key is also enqueued when a new cache is filled.
         """
-        for place in self._places.pop(key, ()):
-            del self._names[place][key]
+        before, after = (
+            self._places.pop(key, []),
+            [((resource, namespace), name) for resource, name in dict.fromkeys(wanted)],
+        )
+        for place, name in before:
+            del self._names[place][name][key]
+            if not self._names[place][name]:
+                del self._names[place][name]
             if not self._names[place]:
                 del self._names[place]
-        for resource, name in wanted:
-            names = self._names.setdefault((resource, namespace), {})
-            if key not in names:
-                self._places.setdefault(key, []).append((resource, namespace))
-            names.setdefault(key, set()).add(name)
-        if self._names.keys() != self._running.keys():
+        for place, name in after:
+            self._names.setdefault(place, {}).setdefault(name, {})[key] = None
+        if after:
+            self._places[key] = after
+        if any((place in self._names) != (place in self._running) for place, _ in (*before, *after)):
             self._changed.set()
 
     def find_cache(self, resource: Resource, namespace: str) -> Informer | None:
@@ -72,15 +77,14 @@ class WatchesOnDemand:
 
     def _notify(self, place: Place, enqueue: Callable[[str], None], old: Object | None, new: Object | None) -> None:
         name = objects.name(new or old or {})
-        for key, names in self._names.get(place, {}).items():
-            if name in names:
-                enqueue(key)
+        for key in self._names.get(place, {}).get(name, ()):
+            enqueue(key)
 
     async def _watch(self, place: Place, informer: Informer, enqueue: Callable[[str], None]) -> None:
         async with asyncio.TaskGroup() as group:
             group.create_task(informer.run())
             await informer.wait_synced()
-            for key in self._names.get(place, ()):
+            for key in {key: None for keys in self._names.get(place, {}).values() for key in keys}:
                 enqueue(key)
 
 

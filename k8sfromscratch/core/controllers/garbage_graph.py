@@ -133,6 +133,9 @@ class Graph:
             (self._nodes[dependent_uid] for dependent_uid in self._dependents.get(uid, ())), key=lambda node: node.uid
         )
 
+    def count_dependents(self, uid: str) -> int:
+        return len(self._dependents.get(uid, ()))
+
     def upsert(self, node: Node) -> list[str]:
         before = self._nodes.get(node.uid)
         self._nodes[node.uid] = node

@@ -18,13 +18,20 @@ PLANS_MAX = 1000
 """The planners stop after so many plans, so that a spinning runner fails the test and does not hang it."""
 
 
-def build_runner(env, plan, **options):
+def build_runner(env, plan, workers=1, **options):
     async def reject(request):
         raise AssertionError("the plans have no steps")
 
     client = Client(DirectTransport(reject, LOOPBACK))
     controller = Controller("test", plan, first_keys=("key",), **options)
-    return Runner(controller, client, env, EventRecorder(client, "test", env), WorkQueueMetrics(CollectorRegistry()))
+    return Runner(
+        controller,
+        client,
+        env,
+        EventRecorder(client, "test", env),
+        WorkQueueMetrics(CollectorRegistry()),
+        workers=workers,
+    )
 
 
 def count_plans(make_plan, duration_s, **options):
@@ -81,4 +88,28 @@ def test_other_tasks_run_between_the_plans_of_a_key_that_triggers_itself():
         task.cancel()
 
     run_virtual(main, 0)
-    assert "plan" in order and "plan plan" not in " ".join(order)
+    assert "plan" in order and "plan plan plan" not in " ".join(order), "each of the two workers plans once per turn"
+
+
+def test_the_slow_keys_of_one_namespace_leave_a_worker_for_the_others():
+    started = []
+
+    async def main(env):
+        async def plan(key, now):
+            started.append(key)
+            await asyncio.sleep(60 if key.startswith("slow/") else 0)
+            return Plan()
+
+        runner = build_runner(env, plan, workers=2)
+        task = asyncio.create_task(runner.run())
+        for number in range(5):
+            runner.enqueue(f"slow/{number}")
+        await asyncio.sleep(1)
+        runner.enqueue("other/a")
+        await asyncio.sleep(1)
+        assert sorted(started) == ["key", "other/a", "slow/0", "slow/1"]
+        await asyncio.sleep(130)
+        assert len(started) == 7
+        task.cancel()
+
+    run_virtual(main, 0)

@@ -21,6 +21,7 @@ from k8sfromscratch.components.controller_manager.controller import (
     Context,
     Controller,
     Trigger,
+    index_by,
 )
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.plan import Plan
@@ -36,6 +37,12 @@ def attach_detach_controller(context: Context) -> Controller:
     unused_since: dict[str, datetime] = {}
     """Name of the VolumeAttachment -> when no pod needed it for the first time."""
 
+    def forget_deleted(old: Object | None, new: Object | None) -> None:
+        if new is None:
+            unused_since.pop(objects.name(old or {}), None)
+
+    attachments.add_handler(forget_deleted)
+
     async def plan(node_name: str, now: datetime) -> Plan:
         present = {objects.name(found): found for found in attachments.store.by_index(BY_NODE, node_name)}
         wanted = caches.find_wanted_volumes(node_name)
@@ -44,8 +51,6 @@ def attach_detach_controller(context: Context) -> Controller:
                 unused_since.pop(name, None)
             else:
                 unused_since.setdefault(name, now)
-        for name in [name for name in unused_since if attachments.store.get(name) is None]:
-            del unused_since[name]
         state = NodeVolumes(node_name, nodes.store.get(node_name), wanted, present, unused_since)
         return attach_detach.plan(state, now, is_forced_after_timeout=context.options.is_forced_detach_enabled)
 
@@ -82,8 +87,7 @@ class _Caches:
         volume = self.volumes.store.get(claim["spec"].get("volumeName") or "") if claim is not None else None
         if claim is None or volume is None or (volume_fields.claim_ref(volume) or {}).get("uid") != objects.uid(claim):
             return None
-        driver = (volume["spec"].get("csi") or {}).get("driver", "")
-        return volume if attach_detach.must_attach(volume, self.drivers.store.get(driver)) else None
+        return volume if attach_detach.must_attach(volume, self.drivers.store.get(_read_driver(volume))) else None
 
     def _describe(self, node_name: str, volume: Object, users_here: list[Object]) -> WantedVolume:
         users = self.pods.store.by_index(BY_CLAIM, _find_claim_key(volume))
@@ -94,6 +98,7 @@ class _Caches:
 
 def _build_triggers(caches: _Caches) -> tuple[Trigger, ...]:
     """Returns the triggers. Each returns the names of the nodes whose plan a change can affect."""
+    find_volumes = index_by(caches.volumes, "driver", lambda volume: (_read_driver(volume),))
 
     def nodes_of_claim(claim_key: str) -> list[str]:
         users = caches.pods.store.by_index(BY_CLAIM, claim_key)
@@ -125,7 +130,8 @@ def _build_triggers(caches: _Caches) -> tuple[Trigger, ...]:
 
     def nodes_of_driver(old: Object | None, new: Object | None) -> Iterable[str]:
         is_same = old is not None and new is not None and old["spec"] == new["spec"]
-        return () if is_same else [objects.name(node) for node in caches.nodes.store.list()]
+        volumes = () if is_same else find_volumes(objects.name(new or old or {}))
+        return dict.fromkeys(name for volume in volumes for name in nodes_of_volume(None, volume))
 
     return (
         Trigger(caches.pods, nodes_of_pod),
@@ -135,6 +141,10 @@ def _build_triggers(caches: _Caches) -> tuple[Trigger, ...]:
         Trigger(caches.claims, nodes_of_changed_claim),
         Trigger(caches.drivers, nodes_of_driver),
     )
+
+
+def _read_driver(volume: Object) -> str:
+    return str((volume["spec"].get("csi") or {}).get("driver", ""))
 
 
 def _find_claim_key(volume: Object) -> str:

@@ -6,10 +6,12 @@ from dataclasses import replace
 from datetime import datetime
 
 from k8sfromscratch.api.errors import ApiError
-from k8sfromscratch.api.objects import Object, key_of, spec_of
+from k8sfromscratch.api.objects import Object, key_of, labels_of, spec_of
 from k8sfromscratch.api.registry import HORIZONTAL_POD_AUTOSCALERS, PODS
+from k8sfromscratch.api.selectors import labels
+from k8sfromscratch.api.selectors.indexes import SelectorIndex
 from k8sfromscratch.client import TransportError
-from k8sfromscratch.components.controller_manager.controller import BY_NAMESPACE, Context, Controller, Trigger
+from k8sfromscratch.components.controller_manager.controller import Context, Controller, Trigger, find_labeled
 from k8sfromscratch.components.controller_manager.discovery import find_by_kind
 from k8sfromscratch.components.controller_manager.metric_reader import read_metric
 from k8sfromscratch.core import objects
@@ -25,6 +27,7 @@ def horizontal_pod_autoscaler_controller(context: Context) -> Controller:
     histories: dict[str, History] = {}
     selectors: dict[str, str] = {}
     """The selector of each autoscaler's target. Two autoscalers must not scale the same pods."""
+    index = SelectorIndex[str]()
 
     def keys_of(old: Object | None, new: Object | None) -> Iterable[str]:
         """Ignores changes of the status, which this controller writes."""
@@ -34,6 +37,7 @@ def horizontal_pod_autoscaler_controller(context: Context) -> Controller:
 
     async def plan(key: str, now: datetime) -> Plan:
         selectors.pop(key, None)
+        index.remove(key)
         autoscaler = autoscalers.store.get(key)
         if autoscaler is None:
             histories.pop(key, None)
@@ -43,14 +47,16 @@ def horizontal_pod_autoscaler_controller(context: Context) -> Controller:
         except (ApiError, TransportError) as error:
             return horizontal.plan_without_scale(autoscaler, str(error), now, settings)
         selectors[key], namespace = target.selector, objects.namespace(autoscaler)
+        selector = _parse(target.selector)
+        index.put(key, [namespace], [] if selector is None else [selector])
         metrics = horizontal.list_needed_metrics(autoscaler, target)
         answers = await asyncio.gather(
             *(read_metric(context.client, metric, namespace, target.selector) for metric in metrics)
         )
+        nearby = find_labeled(pods, namespace, selector)
         rivals = {
-            other: text for other, text in selectors.items() if other != key and other.startswith(f"{namespace}/")
+            other: selectors[other] for pod in nearby for other in index.find(namespace, labels_of(pod)) if other != key
         }
-        nearby = pods.store.by_index(BY_NAMESPACE, namespace)
         scaling = horizontal.plan(autoscaler, target, nearby, answers, rivals, histories.get(key), settings, now)
         histories[key] = scaling.history
 
@@ -69,6 +75,14 @@ def horizontal_pod_autoscaler_controller(context: Context) -> Controller:
         event_source="horizontal-pod-autoscaler",
         retry_after_s=settings.sync_period_s,
     )
+
+
+def _parse(selector: str) -> labels.Selector | None:
+    """Returns None for an invalid selector. The plan reports it."""
+    try:
+        return labels.parse(selector)
+    except ApiError:
+        return None
 
 
 async def _read_target(context: Context, autoscaler: Object) -> Target:

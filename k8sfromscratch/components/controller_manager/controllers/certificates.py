@@ -87,8 +87,8 @@ def csr_cleaner_controller(context: Context) -> Controller:
     requests = context.informer(CERTIFICATE_SIGNING_REQUESTS)
 
     def new_keys(old: Object | None, new: Object | None) -> Iterable[str]:
-        """Returns the key of a new request. Later checks are scheduled by the plan."""
-        return own_key(old, new) if old is None else ()
+        """Returns the key of a new or deleted request. Other checks are scheduled by the plan."""
+        return own_key(old, new) if old is None or new is None else ()
 
     async def plan(key: str, now: datetime) -> Plan:
         return certificates.plan_cleaning(requests.store.get(key), now)

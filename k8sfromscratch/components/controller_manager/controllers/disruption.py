@@ -13,16 +13,15 @@ from k8sfromscratch.api.registry import (
     REPLICATION_CONTROLLERS,
     STATEFUL_SETS,
 )
-from k8sfromscratch.api.selectors.labels import matches
+from k8sfromscratch.api.selectors.labels import Selector, parse_object
 from k8sfromscratch.client import Informer
+from k8sfromscratch.client.selecting import Selecting
 from k8sfromscratch.components.controller_manager.controller import (
-    BY_LABEL,
-    BY_NAMESPACE,
     Context,
     Controller,
     Trigger,
-    find_possible_selectors,
-    find_rarest_label,
+    count_labeled,
+    find_labeled,
     own_key,
 )
 from k8sfromscratch.components.controller_manager.discovery import find_by_kind
@@ -41,9 +40,10 @@ POD = "pod:"
 def disruption_controller(context: Context) -> Controller:
     budgets, pods = context.informer(POD_DISRUPTION_BUDGETS), context.informer(PODS)
     owners = {(resource.api_version, resource.kind): context.informer(resource) for resource in _OWNERS}
+    selectors = Selecting(budgets, _list_selectors)
 
     def find_budgets(pod: Object | None) -> list[Object]:
-        return [budget for budget in find_possible_selectors(budgets, pod) if _selects(budget, pod)] if pod else []
+        return selectors.find(objects.namespace(pod), labels_of(pod)) if pod else []
 
     def keys_of_pod(old: Object | None, new: Object | None) -> Iterable[str]:
         selecting = find_budgets(new)
@@ -52,10 +52,8 @@ def disruption_controller(context: Context) -> Controller:
             return [*keys, POD + key_of(new)]
         return keys
 
-    def locate_pods(key: str) -> tuple[str, str]:
-        """Returns an index and a value under which all pods of a budget are, with as few others as possible."""
-        label = find_rarest_label(budgets.store.get(key), pods)
-        return (BY_LABEL, label) if label else (BY_NAMESPACE, key.partition("/")[0])
+    def parse_selector(key: str) -> Selector | None:
+        return parse_object(spec_of(budgets.store.get(key) or {}).get("selector"))
 
     async def plan(key: str, now: datetime) -> Plan:
         if key.startswith(POD):
@@ -64,7 +62,9 @@ def disruption_controller(context: Context) -> Controller:
         budget = budgets.store.get(key)
         if budget is None:
             return Plan()
-        mine = [pod for pod in pods.store.by_index(*locate_pods(key)) if _selects(budget, pod)]
+        selector = parse_selector(key)
+        labeled = find_labeled(pods, objects.namespace(budget), selector)
+        mine = [pod for pod in labeled if selector is not None and selector.matches(labels_of(pod))]
         scales = await _read_scales(context, owners, mine) if disruption.needs_scales(budget) else Scales({})
         return disruption.plan(budget, mine, scales, now)
 
@@ -75,12 +75,14 @@ def disruption_controller(context: Context) -> Controller:
         triggers,
         reads=tuple(owners.values()),
         event_source="controllermanager",
-        count_inputs=lambda key: pods.store.count(*locate_pods(key)),
+        count_inputs=lambda key: count_labeled(pods, key.partition("/")[0], parse_selector(key)),
     )
 
 
-def _selects(budget: Object, pod: Object) -> bool:
-    return matches(spec_of(budget).get("selector"), labels_of(pod))
+def _list_selectors(budget: Object) -> Iterable[Object]:
+    """An empty selector selects all pods, and a missing one no pod."""
+    selector = spec_of(budget).get("selector")
+    return () if selector is None else (selector,)
 
 
 async def _read_scales(context: Context, owners: dict[tuple[str, str], Informer], pods: Sequence[Object]) -> Scales:

@@ -191,4 +191,14 @@ def garbage_collector_controller(context: Context) -> Controller:
             return OwnerState.ABSENT
         return OwnerState.WAITING if node_of(resource, live).awaits_dependents else OwnerState.SOLID
 
-    return Controller("garbage-collector-controller", plan, background=watches.run)
+    def find_namespace(uid: str) -> str:
+        node = graph.get(uid)
+        return node.namespace or "" if node is not None else ""
+
+    return Controller(
+        "garbage-collector-controller",
+        plan,
+        count_inputs=graph.count_dependents,
+        namespace_of=find_namespace,
+        background=watches.run,
+    )

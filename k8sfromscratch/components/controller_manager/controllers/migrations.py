@@ -6,7 +6,7 @@ from datetime import datetime
 from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import CUSTOM_RESOURCE_DEFINITIONS, STORAGE_VERSION_MIGRATIONS
-from k8sfromscratch.components.controller_manager.controller import Context, Controller, Trigger
+from k8sfromscratch.components.controller_manager.controller import Context, Controller, Trigger, index_by
 from k8sfromscratch.components.controller_manager.discovery import discover
 from k8sfromscratch.core.controllers import storage_version_migration as migrating
 from k8sfromscratch.core.controllers.plan import NOTHING, Plan
@@ -16,12 +16,13 @@ def storage_version_migrator_controller(context: Context) -> Controller:
     """Keys are resources such as `widgets.example.com`, because only one migration of a resource runs at a time."""
     migrations = context.informer(STORAGE_VERSION_MIGRATIONS)
     definitions = context.informer(CUSTOM_RESOURCE_DEFINITIONS)
+    find_migrations = index_by(migrations, "resource", lambda migration: (migrating.group_resource(migration),))
 
     def keys_of(old: Object | None, new: Object | None) -> Iterable[str]:
         return [migrating.group_resource(obj) for obj in (new or old,) if obj is not None]
 
     async def plan(key: str, now: datetime) -> Plan:
-        migration = migrating.find_next(migrations.store.list(), key)
+        migration = migrating.find_next(find_migrations(key), key)
         if migration is None:
             return NOTHING
         definition = definitions.store.get(key)

@@ -10,7 +10,14 @@ from k8sfromscratch.api.errors import ApiError, NotFound
 from k8sfromscratch.api.objects import Object, key_of, spec_of
 from k8sfromscratch.api.registry import LEASES, NODES, PODS
 from k8sfromscratch.client import TransportError
-from k8sfromscratch.components.controller_manager.controller import BY_NODE, Context, Controller, Trigger, own_key
+from k8sfromscratch.components.controller_manager.controller import (
+    BY_NODE,
+    Context,
+    Controller,
+    Trigger,
+    index_if,
+    own_key,
+)
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.nodes import node_ipam, node_lifecycle, node_ttl, pod_gc, taint_eviction, taints
 from k8sfromscratch.core.controllers.plan import Emit, Plan
@@ -26,7 +33,6 @@ LEASE_READ_S = 5.0
 """If the apiserver needs longer for one Lease, kubelets cannot renew theirs reliably either."""
 
 BY_GC_STATE = "gc-state"
-WITHOUT_RANGE = "without-range"
 
 
 class _Heartbeats:
@@ -200,13 +206,13 @@ def pod_gc_controller(context: Context) -> Controller:
 
 def node_ipam_controller(context: Context) -> Controller:
     nodes = context.informer(NODES)
-    nodes.store.add_indexers({WITHOUT_RANGE: lambda node: ("",) if node_ipam.is_waiting(node) else ()})
+    list_waiting = index_if(nodes, "without-range", node_ipam.is_waiting)
     pools = [node_ipam.FreeRanges(pool, context.options.service_ranges) for pool in context.options.pools]
     for pool in pools:
         nodes.add_handler(pool.replace)
 
     async def plan(key: str, now: datetime) -> Plan:
-        return node_ipam.plan(nodes.store.by_index(WITHOUT_RANGE, ""), pools)
+        return node_ipam.plan(list_waiting(), pools)
 
     def keys_of(old: Object | None, new: Object | None) -> Iterable[str]:
         """Triggers a plan for a node without a range, and for a removed node, whose range is free."""

@@ -18,6 +18,7 @@ from k8sfromscratch.components.controller_manager.controller import (
     KeysOf,
     Trigger,
     count_in_namespace,
+    own_key,
 )
 from k8sfromscratch.components.controller_manager.discovery import discover
 from k8sfromscratch.core import objects
@@ -57,17 +58,18 @@ def resourcequota_controller(context: Context) -> Controller:
 
 def _build_triggers(quotas: Informer, watched: Mapping[Resource, Informer]) -> tuple[Trigger, ...]:
     def quota_keys(old: Object | None, new: Object | None) -> Iterable[str]:
-        """Returns the key of a new quota or of one with new limits.
+        """Returns the key of a new or deleted quota, or of one with new limits.
 
         Ignores usage changes, which admission writes for each object.
         """
-        if new is None or (
+        if (
             old is not None
+            and new is not None
             and spec_of(old) == spec_of(new)
             and status_of(old).get("hard") == status_of(new).get("hard")
         ):
             return ()
-        return (key_of(new),)
+        return own_key(old, new)
 
     def released_keys(resource: Resource, uses: Callable[[Object], Any]) -> KeysOf:
         def keys_of(old: Object | None, new: Object | None) -> Iterable[str]:

@@ -5,17 +5,18 @@ from datetime import datetime
 
 from k8sfromscratch.api.objects import Object, is_deleting, key_of
 from k8sfromscratch.api.registry import IP_ADDRESSES, SERVICE_CIDRS
-from k8sfromscratch.components.controller_manager.controller import Context, Controller, Trigger, own_key
+from k8sfromscratch.components.controller_manager.controller import Context, Controller, Trigger, index_if, own_key
 from k8sfromscratch.core.controllers.plan import Plan
 from k8sfromscratch.core.controllers.services import service_cidr
 
 
 def service_cidr_controller(context: Context) -> Controller:
     service_cidrs, addresses = context.informer(SERVICE_CIDRS), context.informer(IP_ADDRESSES)
+    list_deleted = index_if(service_cidrs, "deleted", is_deleting)
 
     def deleted_keys() -> Iterable[str]:
         """Returns the deleted ServiceCIDRs. An address or another ServiceCIDR can decide whether they are in use."""
-        return [key_of(each) for each in service_cidrs.store.list() if is_deleting(each)]
+        return map(key_of, list_deleted())
 
     def keys_of_range(old: Object | None, new: Object | None) -> Iterable[str]:
         return dict.fromkeys([*own_key(old, new), *deleted_keys()])
@@ -24,7 +25,10 @@ def service_cidr_controller(context: Context) -> Controller:
         return deleted_keys() if old is None or new is None else ()
 
     async def plan(key: str, now: datetime) -> Plan:
-        return service_cidr.plan(service_cidrs.store.get(key), service_cidrs.store.list(), addresses.store.list(), now)
+        found = service_cidrs.store.get(key)
+        if found is None or not is_deleting(found):
+            return service_cidr.plan(found, (), (), now)
+        return service_cidr.plan(found, service_cidrs.store.list(), addresses.store.list(), now)
 
     triggers = (Trigger(service_cidrs, keys_of_range), Trigger(addresses, keys_of_address))
     return Controller("service-cidr-controller", plan, triggers)

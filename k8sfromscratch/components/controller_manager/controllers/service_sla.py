@@ -10,7 +10,7 @@ from collections.abc import Callable
 from datetime import datetime
 
 from k8sfromscratch.api.conditions import is_condition_true
-from k8sfromscratch.api.objects import Object, is_deleting, key_of, spec_of
+from k8sfromscratch.api.objects import Object, is_deleting, key_of, labels_of, spec_of
 from k8sfromscratch.api.registry import (
     CUSTOM_RESOURCE_DEFINITIONS,
     DEPLOYMENTS,
@@ -18,10 +18,17 @@ from k8sfromscratch.api.registry import (
     PODS,
     REPLICA_SETS,
 )
-from k8sfromscratch.api.selectors.labels import format_selector
+from k8sfromscratch.api.selectors.indexes import LabelIndex
+from k8sfromscratch.api.selectors.labels import format_selector, parse_object
 from k8sfromscratch.client import Informer
 from k8sfromscratch.component_base.supervision import Supervisor
-from k8sfromscratch.components.controller_manager.controller import BY_NAMESPACE, Context, Controller
+from k8sfromscratch.components.controller_manager.controller import (
+    BY_CONTROLLER,
+    Context,
+    Controller,
+    find_labeled,
+    index_by,
+)
 from k8sfromscratch.components.controller_manager.metric_reader import read_metric
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.autoscaling.pod_usage import read_requests_m
@@ -34,6 +41,7 @@ from k8sfromscratch.core.controllers.sla.measurements import Result
 from k8sfromscratch.core.controllers.sla.plan import build_plan
 from k8sfromscratch.core.controllers.sla.service import (
     PortUnknown,
+    Service,
     Target,
     explain_missing_targets,
     find_service,
@@ -55,6 +63,31 @@ def service_sla_controller(context: Context) -> Controller:
     )
     agreements = Informer(context.client, SERVICE_SLAS, context.env)
     settings = context.options.service_sla
+    find_autoscalers = index_by(
+        autoscalers, "target", lambda each: (f"{objects.namespace(each)}/{each['spec']['scaleTargetRef']['name']}",)
+    )
+    templates = LabelIndex[str]()
+    """Deployments by the labels of their pods."""
+
+    def on_deployment(old: Object | None, new: Object | None) -> None:
+        if new is None:
+            templates.remove(key_of(old or {}))
+        else:
+            templates.put(key_of(new), objects.namespace(new), labels_of(spec_of(new)["template"]))
+
+    deployments.add_handler(on_deployment)
+
+    def read_service(terms: Terms, namespace: str) -> Service:
+        selector = parse_object(terms.selector)
+        keys = templates.find(namespace, selector) if selector is not None else []
+        owners = [*filter(None, map(deployments.store.get, keys))]
+        return find_service(
+            terms,
+            find_labeled(pods, namespace, selector),
+            owners,
+            [each for owner in owners for each in replica_sets.store.by_index(BY_CONTROLLER, objects.uid(owner))],
+            [each for key in keys for each in find_autoscalers(key)],
+        )
 
     def is_defined() -> bool:
         definition = definitions.store.get(SERVICE_SLAS.group_resource)
@@ -74,13 +107,7 @@ def service_sla_controller(context: Context) -> Controller:
         if sla is None or is_deleting(sla) or not is_defined():
             return NOTHING
         terms, namespace = read_terms(sla), objects.namespace(sla)
-        service = find_service(
-            terms,
-            *(
-                informer.store.by_index(BY_NAMESPACE, namespace)
-                for informer in (pods, deployments, replica_sets, autoscalers)
-            ),
-        )
+        service = read_service(terms, namespace)
         problem, results = "", []
         try:
             targets = list_targets(terms, service.pods, now)

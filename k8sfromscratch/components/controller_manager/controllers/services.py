@@ -7,18 +7,21 @@ from typing import TYPE_CHECKING, Any
 from k8sfromscratch.api.conditions import condition_of
 from k8sfromscratch.api.objects import Object, is_deleting, key_of, labels_of, spec_of, status_of
 from k8sfromscratch.api.registry import CONFIG_MAPS, ENDPOINT_SLICES, ENDPOINTS, NODES, PODS, SERVICES
+from k8sfromscratch.api.selectors.labels import Selector, parse_object
 from k8sfromscratch.client import Informer
+from k8sfromscratch.client.selecting import Selecting
 from k8sfromscratch.component_base.configuration_file import decode_yaml
 from k8sfromscratch.components.controller_manager.controller import (
-    BY_LABEL,
     BY_NODE,
     BY_SERVICE,
     Context,
     Controller,
     KeysOf,
     Trigger,
-    find_possible_selectors,
-    find_rarest_label,
+    count_labeled,
+    find_labeled,
+    index_by,
+    index_if,
     own_key,
 )
 from k8sfromscratch.core import objects
@@ -28,7 +31,6 @@ from k8sfromscratch.core.controllers.services import (
     endpoints,
     endpointslice,
     endpointslice_mirroring,
-    service_backends,
     service_lb,
     zone_hints,
 )
@@ -49,6 +51,7 @@ def endpointslice_controller(context: Context) -> Controller:
         context.informer(resource) for resource in (SERVICES, PODS, ENDPOINT_SLICES, NODES)
     )
     keys_of_pod = _backend_keys(services)
+    list_hinted = index_if(services, "has-hints", zone_hints.is_requested)
 
     async def plan(key: str, now: datetime) -> Plan:
         service = services.store.get(key)
@@ -59,7 +62,7 @@ def endpointslice_controller(context: Context) -> Controller:
             for endpoint_slice in slices.store.by_index(BY_SERVICE, key)
             if labels_of(endpoint_slice).get(endpointslice.MANAGED_BY) == endpointslice.CONTROLLER
         ]
-        labeled = pods.store.by_index(BY_LABEL, find_rarest_label(service, pods))
+        labeled = find_labeled(pods, key.partition("/")[0], _parse_selector(service))
         used = {spec_of(pod).get("nodeName", "") for pod in labeled}
         names = nodes.store.keys() if zone_hints.is_requested(service) else used
         known = {name: node for name in names if (node := nodes.store.get(name)) is not None}
@@ -74,7 +77,7 @@ def endpointslice_controller(context: Context) -> Controller:
             on_node = pods.store.by_index(BY_NODE, objects.name(new or old or {}))
             keys += [key for pod in on_node for key in keys_of_pod(None, pod)]
         if capacities[0] != capacities[1]:
-            keys += [key_of(service) for service in services.store.list() if zone_hints.is_requested(service)]
+            keys += map(key_of, list_hinted())
         return dict.fromkeys(keys)
 
     triggers = (
@@ -115,7 +118,7 @@ def endpoints_controller(context: Context) -> Controller:
             key = key.removesuffix(DELETED)
             return Plan() if services.store.get(key) else endpoints.plan_deletion(present.store.get(key))
         service = services.store.get(key)
-        labeled = pods.store.by_index(BY_LABEL, find_rarest_label(service, pods))
+        labeled = find_labeled(pods, key.partition("/")[0], _parse_selector(service))
         return endpoints.plan(service, labeled, present.store.get(key), now)
 
     triggers = (Trigger(services, keys_of_service), Trigger(pods, _backend_keys(services)), Trigger(present, own_key))
@@ -126,6 +129,11 @@ def service_lb_controller(context: Context) -> Controller:
     namespace, name, data_key = POOLS
     services = context.informer(SERVICES)
     configuration = context.informers.get(CONFIG_MAPS, namespace=namespace, field_selector=f"metadata.name={name}")
+    list_handled = index_if(services, "load-balancer", service_lb.is_handled)
+    list_waiting = index_if(
+        services, "without-address", lambda each: service_lb.is_handled(each) and not addresses_of(each)
+    )
+    find_holders = index_by(services, "load-balancer-address", addresses_of)
 
     async def plan(key: str, now: datetime) -> Plan:
         from k8sfromscratch.core.network.load_balancers.address_pools import AddressPools
@@ -138,18 +146,18 @@ def service_lb_controller(context: Context) -> Controller:
             pools = AddressPools.read(decode_yaml(content.encode()))
         except ConfigurationError as error:
             problem = str(error)
-        return service_lb.plan(services.store.get(key), services.store.list(), pools, now, problem)
+        return service_lb.plan(services.store.get(key), find_holders, pools, now, problem)
 
     def keys_of(old: Object | None, new: Object | None) -> Iterable[str]:
         """Returns the changed Service. If an address may have become free, also those that wait for one."""
         waiting: list[str] = []
         if old is not None and set(addresses_of(old)) - set(addresses_of(new or {})):
-            waiting = [key_of(s) for s in services.store.list() if service_lb.is_handled(s) and not addresses_of(s)]
+            waiting = [*map(key_of, list_waiting())]
         is_relevant = any(obj is not None and spec_of(obj).get("type") == "LoadBalancer" for obj in (old, new))
         return [*(own_key(old, new) if is_relevant else ()), *waiting]
 
     def keys_of_all(old: Object | None, new: Object | None) -> Iterable[str]:
-        return [key_of(service) for service in services.store.list() if service_lb.is_handled(service)]
+        return map(key_of, list_handled())
 
     triggers = (Trigger(services, keys_of), Trigger(configuration, keys_of_all))
     return Controller("service-lb-controller", plan, triggers, event_source="service-controller", serial=True)
@@ -165,24 +173,29 @@ def _slice_keys(old: Object | None, new: Object | None) -> Iterable[str]:
     return dict.fromkeys(named)
 
 
+def _parse_selector(service: Object | None) -> Selector | None:
+    selector = spec_of(service or {}).get("selector")
+    return parse_object({"matchLabels": selector}) if selector else None
+
+
 def _count_labeled(services: Informer, pods: Informer) -> Callable[[str], int]:
-    return lambda key: pods.store.count(BY_LABEL, find_rarest_label(services.store.get(key), pods))
+    return lambda key: count_labeled(pods, key.partition("/")[0], _parse_selector(services.store.get(key)))
 
 
 def _backend_keys(services: Informer) -> KeysOf:
     """Returns a function that finds the Services that select a pod, before or after a change that affects their
     endpoints.
     """
+    selecting = Selecting(services)
 
     def keys_of(old: Object | None, new: Object | None) -> Iterable[str]:
         if old is not None and new is not None and _relevant_fields(old) == _relevant_fields(new):
             return ()
         return dict.fromkeys(
-            key_of(service)
+            key
             for pod in (old, new)
             if pod is not None
-            for service in find_possible_selectors(services, pod)
-            if service_backends.selects(service, pod)
+            for key in selecting.find_keys(objects.namespace(pod), labels_of(pod))
         )
 
     return keys_of

@@ -5,7 +5,7 @@ from datetime import datetime
 
 from k8sfromscratch.api import volume_fields
 from k8sfromscratch.api.errors import NotFound
-from k8sfromscratch.api.objects import Object, controller_of, key_of
+from k8sfromscratch.api.objects import Object, annotations_of, controller_of, key_of
 from k8sfromscratch.api.registry import NODES, PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, PODS, STORAGE_CLASSES
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.client import split_key
@@ -15,6 +15,7 @@ from k8sfromscratch.components.controller_manager.controller import (
     Context,
     Controller,
     Trigger,
+    index_if,
     own_key,
 )
 from k8sfromscratch.core import objects
@@ -27,6 +28,7 @@ def volume_binder_controller(context: Context) -> Controller:
     """Binds claims to volumes. Keys with a slash are claims, all others are volumes."""
     claims, volumes = context.informer(PERSISTENT_VOLUME_CLAIMS), context.informer(PERSISTENT_VOLUMES)
     classes, pods, nodes = context.informer(STORAGE_CLASSES), context.informer(PODS), context.informer(NODES)
+    list_marked = index_if(classes, "default", lambda each: annotations_of(each).keys() & volume_fields.DEFAULT_CLASS)
 
     async def plan(key: str, now: datetime) -> Plan:
         return plan_claim(key, format_time(now)) if "/" in key else await plan_volume(key, now)
@@ -35,11 +37,15 @@ def volume_binder_controller(context: Context) -> Controller:
         claim = claims.store.get(key)
         if claim is None:
             return Plan()
+        own_class = classes.store.get(volume_fields.storage_class_of(claim))
         around = Surroundings(
             named=volumes.store.get(claim["spec"].get("volumeName") or ""),
             reserved=volumes.store.by_index(BY_CLAIM, key),
             free=volumes.store.by_index(BY_CLASS_IF_UNBOUND, volume_fields.storage_class_of(claim)),
-            classes={objects.name(storage_class): storage_class for storage_class in classes.store.list()},
+            classes={
+                objects.name(storage_class): storage_class
+                for storage_class in filter(None, [own_class, *list_marked()])
+            },
             pods=pods.store.by_index(BY_CLAIM, key),
         )
         return claim_binder.plan(claim, around, now)

@@ -8,10 +8,10 @@ from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOL
 from k8sfromscratch.api.volume_fields import claim_names
 from k8sfromscratch.components.controller_manager.controller import (
     BY_CLAIM,
-    BY_NAMESPACE,
     Context,
     Controller,
     Trigger,
+    index_by,
     own_key,
 )
 from k8sfromscratch.core import objects
@@ -38,10 +38,10 @@ def pvc_protection_controller(context: Context) -> Controller:
                 if protection.steps
                 else storage_protection.plan_usage(claim, pods.store.by_index(BY_CLAIM, key), now)
             )
-        pods_in_namespace = pods.store.by_index(BY_NAMESPACE, objects.namespace(claim))
-        if not any(storage_protection.is_claim_used_by(pod, claim) for pod in pods_in_namespace):
-            pods_in_namespace = (await context.client.list(PODS, objects.namespace(claim)))["items"]
-        return storage_protection.plan_claim(claim, pods_in_namespace)
+        users = pods.store.by_index(BY_CLAIM, key)
+        if not any(storage_protection.is_claim_used_by(pod, claim) for pod in users):
+            users = (await context.client.list(PODS, objects.namespace(claim)))["items"]  # the cache may lack a new pod
+        return storage_protection.plan_claim(claim, users)
 
     return Controller(
         "persistentvolumeclaim-protection-controller", plan, (Trigger(claims, own_key), Trigger(pods, claims_of_pod))
@@ -60,6 +60,9 @@ def pv_protection_controller(context: Context) -> Controller:
 def vac_protection_controller(context: Context) -> Controller:
     classes = context.informer(VOLUME_ATTRIBUTES_CLASSES)
     claims, volumes = context.informer(PERSISTENT_VOLUME_CLAIMS), context.informer(PERSISTENT_VOLUMES)
+    find_claims, find_volumes = (
+        index_by(each, "attributes-class", storage_protection.classes_of) for each in (claims, volumes)
+    )
 
     def left_classes(old: Object | None, new: Object | None) -> Iterable[str]:
         """Returns the classes that a claim or a volume no longer refers to."""
@@ -70,7 +73,7 @@ def vac_protection_controller(context: Context) -> Controller:
         )
 
     async def plan(key: str, now: datetime) -> Plan:
-        return storage_protection.plan_class(classes.store.get(key), claims.store.list(), volumes.store.list())
+        return storage_protection.plan_class(classes.store.get(key), find_claims(key), find_volumes(key))
 
     triggers = (Trigger(classes, own_key), Trigger(claims, left_classes), Trigger(volumes, left_classes))
     return Controller("volumeattributesclass-protection-controller", plan, triggers)

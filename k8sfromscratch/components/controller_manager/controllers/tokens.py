@@ -7,7 +7,7 @@ from k8sfromscratch.api.errors import NotFound
 from k8sfromscratch.api.objects import Object, is_deleting, key_of
 from k8sfromscratch.api.registry import CONFIG_MAPS, SECRETS, SERVICE_ACCOUNTS
 from k8sfromscratch.client import Informer
-from k8sfromscratch.components.controller_manager.controller import Context, Controller, Trigger, own_key
+from k8sfromscratch.components.controller_manager.controller import Context, Controller, Trigger, index_by, own_key
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.bootstrap_tokens import NAMESPACE, SECRET_TYPE
 from k8sfromscratch.core.controllers.identity import bootstrap_tokens, serviceaccount_token
@@ -18,18 +18,16 @@ def serviceaccount_token_controller(context: Context) -> Controller:
     """Requests the tokens from the apiserver, which has the key that signs them."""
     accounts = context.informers.get(SERVICE_ACCOUNTS)
     secrets = context.informers.get(SECRETS, field_selector=f"type={serviceaccount_token.SECRET_TYPE}")
+    find_secrets = index_by(
+        secrets,
+        "account",
+        lambda secret: (f"{objects.namespace(secret)}/{serviceaccount_token.account_name_of(secret)}",),
+    )
 
     def secrets_of(old: Object | None, new: Object | None) -> Iterable[str]:
         """Returns the Secrets of a service account that was created or deleted."""
         changed = (new or old) if old is None or new is None or objects.uid(old) != objects.uid(new) else None
-        if changed is None:
-            return ()
-        account_name = objects.namespace(changed), objects.name(changed)
-        return [
-            key_of(secret)
-            for secret in secrets.store.list()
-            if (objects.namespace(secret), serviceaccount_token.account_name_of(secret)) == account_name
-        ]
+        return () if changed is None else map(key_of, find_secrets(key_of(changed)))
 
     async def account_of(secret: Object) -> Object | None:
         """Returns the service account, or None.

@@ -5,7 +5,7 @@ from datetime import datetime
 from functools import partial
 from typing import Any
 
-from k8sfromscratch.api.objects import Object, controller_of, key_of, labels_of
+from k8sfromscratch.api.objects import Object, controller_of, key_of, labels_of, spec_of
 from k8sfromscratch.api.registry import (
     CONTROLLER_REVISIONS,
     DAEMON_SETS,
@@ -18,11 +18,12 @@ from k8sfromscratch.api.registry import (
     STATEFUL_SETS,
 )
 from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.api.selectors.labels import matches
+from k8sfromscratch.api.selectors.labels import Selector, parse_object
 from k8sfromscratch.client import Informer
+from k8sfromscratch.client.selecting import Selecting
 from k8sfromscratch.components.controller_manager.controller import (
     BY_CONTROLLER,
-    BY_NAMESPACE,
+    BY_NODE,
     BY_REPLICA_STATE,
     Context,
     Controller,
@@ -30,8 +31,10 @@ from k8sfromscratch.components.controller_manager.controller import (
     Trigger,
     candidates,
     count_dependents,
+    count_labeled,
     dependent_keys,
-    orphans_of,
+    find_labeled,
+    find_orphans,
     own_key,
 )
 from k8sfromscratch.core import objects
@@ -48,6 +51,7 @@ from k8sfromscratch.core.controllers.workloads import (
 )
 from k8sfromscratch.core.controllers.workloads.config_history import hold
 from k8sfromscratch.core.controllers.workloads.daemon_backoff import Failure, update_failures
+from k8sfromscratch.core.controllers.workloads.daemon_nodes import node_name_of
 
 
 def deployment_controller(context: Context) -> Controller:
@@ -114,7 +118,7 @@ def _replicas_controller(context: Context, name: str, resource: Resource) -> Con
             return Plan()
         counts = replica_counts.read_counts(replica_set, partial(pods.store.count, BY_REPLICA_STATE))
         if counts is not None:
-            orphans = pods.store.by_index(BY_CONTROLLER, orphans_of(objects.namespace(replica_set)))
+            orphans = find_orphans(pods, replica_set)
             quick_plan = replicaset.plan_by_counts(replica_set, counts, orphans, now, resource=resource)
             if quick_plan is not None:
                 return quick_plan
@@ -129,14 +133,32 @@ def daemonset_controller(context: Context) -> Controller:
         context.informer(resource) for resource in (DAEMON_SETS, PODS, NODES, CONTROLLER_REVISIONS)
     )
     failures: dict[str, dict[str, Failure]] = {}
+    keys_of_dependent = dependent_keys(DAEMON_SETS, sets)
+    selecting = Selecting(sets, lambda daemon_set: (_read_node_selector(daemon_set),), is_global=True)
 
     def keys_of_node(old: Object | None, new: Object | None) -> Iterable[str]:
-        """Returns all DaemonSets if a node was added or removed, or if a field has changed that decides where
+        """Returns the DaemonSets of a node that was added or removed, or in which a field has changed that decides where
         pods run.
         """
         if old is not None and new is not None and _placement_fields(old) == _placement_fields(new):
             return ()
-        return [key_of(daemon_set) for daemon_set in sets.store.list()]
+        on_node = pods.store.by_index(BY_NODE, objects.name(new or old or {}))
+        return dict.fromkeys(
+            [
+                *(key for node in (old, new) if node is not None for key in selecting.find_keys("", labels_of(node))),
+                *(key for pod in on_node if controller_of(pod) is not None for key in keys_of_dependent(None, pod)),
+            ]
+        )
+
+    def find_nodes(daemon_set: Object, near: Iterable[Object]) -> list[Object]:
+        """Returns the nodes that may match the DaemonSet's `nodeSelector`, and those that have one of its pods."""
+        found = {objects.name(node): node for node in find_labeled(nodes, "", _parse_node_selector(daemon_set))}
+        others = (nodes.store.get(name) for name in {*map(node_name_of, near)} - found.keys())
+        return [*found.values(), *filter(None, others)]
+
+    def count_nodes(key: str) -> int:
+        daemon_set = sets.store.get(key)
+        return count_labeled(nodes, "", _parse_node_selector(daemon_set)) if daemon_set is not None else 0
 
     async def plan(key: str, now: datetime) -> Plan:
         daemon_set, known = sets.store.get(key), failures.pop(key, {})
@@ -146,21 +168,32 @@ def daemonset_controller(context: Context) -> Controller:
         near = candidates(pods, daemon_set)
         owned = pods.store.by_index(BY_CONTROLLER, objects.uid(daemon_set))
         failures[key] = update_failures(known, daemon_set, owned, now)
-        return daemonset.plan(hold(daemon_set, own), near, own, namesakes, nodes.store.list(), failures[key], now)
+        return daemonset.plan(
+            hold(daemon_set, own), near, own, namesakes, find_nodes(daemon_set, near), failures[key], now
+        )
 
     triggers = (
         Trigger(sets, own_key),
-        Trigger(pods, dependent_keys(DAEMON_SETS, sets)),
+        Trigger(pods, keys_of_dependent),
         Trigger(nodes, keys_of_node),
-        Trigger(revisions, dependent_keys(DAEMON_SETS, sets)),
+        Trigger(revisions, keys_of_dependent),
     )
-    return Controller("daemonset-controller", plan, triggers, count_inputs=lambda key: len(nodes.store))
+    return Controller("daemonset-controller", plan, triggers, count_inputs=count_nodes)
+
+
+def _read_node_selector(daemon_set: Object) -> Object:
+    return {"matchLabels": spec_of(spec_of(daemon_set)["template"]).get("nodeSelector") or {}}
+
+
+def _parse_node_selector(daemon_set: Object) -> Selector | None:
+    return parse_object(_read_node_selector(daemon_set))
 
 
 def statefulset_controller(context: Context) -> Controller:
     sets, pods, claims, revisions = (
         context.informer(resource) for resource in (STATEFUL_SETS, PODS, PERSISTENT_VOLUME_CLAIMS, CONTROLLER_REVISIONS)
     )
+    selecting = Selecting(sets)
 
     async def plan(key: str, now: datetime) -> Plan:
         stateful_set = sets.store.get(key)
@@ -174,8 +207,7 @@ def statefulset_controller(context: Context) -> Controller:
         """Returns the StatefulSets that may need a new claim after this one was deleted."""
         if old is None or new is not None:
             return ()
-        in_namespace = sets.store.by_index(BY_NAMESPACE, objects.namespace(old))
-        return [key_of(owner) for owner in in_namespace if matches(objects.selector(owner), labels_of(old))]
+        return selecting.find_keys(objects.namespace(old), labels_of(old))
 
     triggers = (
         Trigger(sets, own_key),

@@ -84,9 +84,9 @@ def plan(
     settings: Settings,
     now: datetime,
 ) -> Scaling:
-    """Plans the next size. `pods` are all of the namespace. `answers` belong to `list_needed_metrics`.
+    """Plans the next size. `pods` include those of the target. `answers` belong to `list_needed_metrics`.
 
-    `rivals` maps the other autoscalers of the namespace to the selectors of their targets. `history` is None for an
+    `rivals` maps other autoscalers that may select these pods to their targets' selectors. `history` is None for an
     autoscaler that was not planned before.
     """
     report = Report(autoscaler, now)

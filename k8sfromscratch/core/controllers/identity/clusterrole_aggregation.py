@@ -13,7 +13,7 @@ from k8sfromscratch.core.controllers.plan import NOTHING, Patch, Plan
 
 
 def plan(role: Object | None, roles: Sequence[Object]) -> Plan:
-    """Returns the patch of an aggregated ClusterRole if its rules are outdated. `roles` contains every ClusterRole."""
+    """Returns the patch of an aggregated ClusterRole if its rules are outdated. `roles` include the selected ones."""
     if role is None or not role.get("aggregationRule") or is_deleting(role):
         return NOTHING
     rules: list[Object] = []

@@ -30,7 +30,9 @@ _IN_USE = "There are still IPAddresses referencing the ServiceCIDR, please remov
 def plan(
     service_cidr: Object | None, service_cidrs: Sequence[Object], addresses: Iterable[Object], now: datetime
 ) -> Plan:
-    """`service_cidrs` and `addresses` are all ServiceCIDRs and IPAddresses of the cluster."""
+    """`service_cidrs` and `addresses` are all ServiceCIDRs and IPAddresses of the cluster. They matter only if
+    `service_cidr` is being deleted.
+    """
     if service_cidr is None:
         return NOTHING
     finalizers = objects.finalizers(service_cidr)

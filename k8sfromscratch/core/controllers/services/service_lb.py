@@ -8,12 +8,13 @@ announce those of other load balancers. A Service with another `loadBalancerClas
 program, is left alone. Without pools, the controller changes nothing.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING
 
 from k8sfromscratch.api.conditions import conditions_of, with_condition, without_condition
 from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, spec_of
+from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import SERVICES
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.core import objects
@@ -30,10 +31,25 @@ if TYPE_CHECKING:
     from k8sfromscratch.core.network.load_balancers.address_pools import AddressPool
 
 
+FindHolders = Callable[[str], Iterable[Object]]
+"""Returns the Services that have an address."""
+
+
+@record
+class _UsedByOthers:
+    """The addresses of all Services except one."""
+
+    service: Object
+    find_holders: FindHolders
+
+    def __contains__(self, address: object) -> bool:
+        return any(objects.uid(other) != objects.uid(self.service) for other in self.find_holders(str(address)))
+
+
 def plan(
-    service: Object | None, services: Iterable[Object], pools: "Sequence[AddressPool]", now: datetime, problem: str = ""
+    service: Object | None, find_holders: FindHolders, pools: "Sequence[AddressPool]", now: datetime, problem: str = ""
 ) -> Plan:
-    """Returns the steps for one Service. `services` are all Services of the cluster.
+    """Returns the steps for one Service.
 
     `problem` is the error in the pools' configuration. Then Services keep their addresses, and new ones get none.
     """
@@ -46,13 +62,10 @@ def plan(
         return NOTHING if current else _fail(service, f"the configuration of the address pools is invalid: {problem}")
     if not pools or (current and not is_ours):
         return NOTHING
-    used = {
-        address for other in services if objects.uid(other) != objects.uid(service) for address in addresses_of(other)
-    }
     from k8sfromscratch.core.network.load_balancers.address_pools import Refused, assign_addresses
 
     try:
-        assigned = assign_addresses(service, current, used, pools)
+        assigned = assign_addresses(service, current, _UsedByOthers(service, find_holders), pools)
     except Refused as error:
         released = _release(service).steps if current else ()
         return Plan((*released, *_fail(service, str(error)).steps))

@@ -85,7 +85,7 @@ def find_service(
     replica_sets: Sequence[Object],
     autoscalers: Sequence[Object],
 ) -> Service:
-    """Finds the objects of a service among those of its namespace."""
+    """Finds the objects of a service among candidates from its namespace."""
     selected = [pod for pod in pods if matches(terms.selector, labels_of(pod)) and objects.is_pod_active(pod)]
     owners = [
         deployment

@@ -41,7 +41,7 @@ class Surroundings:
     free: Sequence[Object] = ()
     """Volumes of the claim's class without a `claimRef`."""
     classes: Mapping[str, Object] = field(default_factory=dict)
-    """All storage classes, by name."""
+    """Storage classes by name. They include the claim's class and the default ones."""
     pods: Sequence[Object] = ()
     """Pods that use the claim."""
 

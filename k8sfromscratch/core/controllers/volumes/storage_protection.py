@@ -74,7 +74,7 @@ def plan_volume(volume: Object | None) -> Plan:
 
 
 def plan_class(attributes: Object | None, claims: Iterable[Object], volumes: Iterable[Object]) -> Plan:
-    """Adds or removes a class's finalizer. `claims` and `volumes` are all in the cluster."""
+    """Adds or removes a class's finalizer. `claims` and `volumes` include all that use the class."""
     if attributes is None:
         return NOTHING
     in_use = (

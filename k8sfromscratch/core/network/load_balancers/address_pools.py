@@ -13,7 +13,7 @@ dual-stack Service gets an address of each family.
 `core.controllers.services.service_lb` writes the address into the Service.
 """
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv6Address
 from itertools import chain, islice
@@ -103,7 +103,7 @@ def parse_range(text: str) -> AddressRange:
 
 
 def assign_addresses(
-    service: Mapping[str, Any], current: Sequence[str], used: Collection[str], pools: Sequence[AddressPool]
+    service: Mapping[str, Any], current: Sequence[str], used: Container[str], pools: Sequence[AddressPool]
 ) -> Assignment:
     """Returns the addresses for a Service. It keeps those in `current` if its request and the pools allow that.
 
@@ -145,7 +145,7 @@ def assign_addresses(
 
 
 def _select_addresses(
-    pool: AddressPool, versions: Iterable[int], preferred: Sequence[str], used: Collection[str]
+    pool: AddressPool, versions: Iterable[int], preferred: Sequence[str], used: Container[str]
 ) -> Iterator[str]:
     """Yields a free address of the pool for each family that has one."""
     for version in versions:

@@ -7,7 +7,7 @@ import pytest
 from k8sfromscratch.core.controllers.plan import Emit, Patch
 from k8sfromscratch.core.controllers.services import service_lb
 from k8sfromscratch.core.network.load_balancers.address_pools import AddressPools
-from k8sfromscratch.core.network.load_balancers.addresses import ASSIGNED, OLD_ANNOTATION
+from k8sfromscratch.core.network.load_balancers.addresses import ASSIGNED, OLD_ANNOTATION, addresses_of
 
 NOW = datetime(2026, 1, 1, tzinfo=UTC)
 CONDITION = {
@@ -32,7 +32,10 @@ def service(name="web", address="", pool="default", **spec):
 
 
 def plan(subject, *others, pools=POOLS, problem=""):
-    return service_lb.plan(subject, [subject, *others], pools, NOW, problem).steps
+    def find_holders(address):
+        return [each for each in (subject, *others) if address in addresses_of(each)]
+
+    return service_lb.plan(subject, find_holders, pools, NOW, problem).steps
 
 
 def test_a_new_service_gets_an_address():
