@@ -27,20 +27,21 @@ from k8sfromscratch.api.registry import (
     NODES,
     POD_DISRUPTION_BUDGETS,
     PODS,
-    REPLICA_SETS,
-    SERVICES,
-    STATEFUL_SETS,
 )
-from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.client import Client, EventRecorder, Informer, Informers
+from k8sfromscratch.client import Client, EventRecorder, Informers
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.long_work import offload, set_owner
+from k8sfromscratch.components.scheduler.default_spread import DefaultSpread
 from k8sfromscratch.components.scheduler.devices import DeviceBinder, DevicesNotReserved
 from k8sfromscratch.components.scheduler.metrics import SchedulerMetrics
 from k8sfromscratch.components.scheduler.volumes import VolumeBinder, VolumesNotBound
+from k8sfromscratch.core.dra.allocator import TIMED_OUT
 from k8sfromscratch.core.dra.binding import has_conditions
 from k8sfromscratch.core.dra.claims import list_created_claims
-from k8sfromscratch.core.scheduler.algorithm import Placed
+from k8sfromscratch.core.dra.effort import ATTEMPT_MAX, SLICE, Effort, Paused
+from k8sfromscratch.core.dra.selectors import CostlySelector
+from k8sfromscratch.core.scheduler.algorithm import Placed, refuse_all
 from k8sfromscratch.core.scheduler.cluster import ClusterState
 from k8sfromscratch.core.scheduler.device_filters import (
     PLUGIN,
@@ -52,12 +53,11 @@ from k8sfromscratch.core.scheduler.device_filters import (
 )
 from k8sfromscratch.core.scheduler.disruption_budgets import read_budget
 from k8sfromscratch.core.scheduler.nominations import Nominations, Refused
-from k8sfromscratch.core.scheduler.pod import Group, PodInfo, SpreadConstraint, read_pod
+from k8sfromscratch.core.scheduler.pod import PodInfo, read_pod
 from k8sfromscratch.core.scheduler.preemption import NOT_STARTED
 from k8sfromscratch.core.scheduler.profile import DEFAULT_NAME, DEFAULT_PROFILE, Profile
 from k8sfromscratch.core.scheduler.queue import INITIAL_BACKOFF_S, MAX_BACKOFF_S, Change, Queue, Waiting
 from k8sfromscratch.core.scheduler.storage import Reservation
-from k8sfromscratch.core.scheduler.topology_spread import find_default_constraints, selector_of
 from k8sfromscratch.core.scheduler.volume_filters import reserve_volumes
 
 log = logging.getLogger(__name__)
@@ -69,9 +69,6 @@ TLS handshake takes 3 ms.
 
 BY_CLAIM = "resource-claim"
 """Index of pods by the keys of their ResourceClaims."""
-
-SPREAD_MAX = 4096
-"""Maximum number of groups of pods whose default constraints are cached."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,6 +99,7 @@ class Scheduler:
         self.assumed: dict[str, str] = {}
         self._pods_on_unknown_nodes: dict[str, dict[str, PodInfo]] = {}
         """Pods that are bound to nodes that the scheduler has not seen yet: node -> key -> pod."""
+        self._unknown_node_of: dict[str, str] = {}
         self._wake = asyncio.Event()
         self._slots = asyncio.Semaphore(BINDS_MAX)
         self._pods = informers.get(PODS, indexers={BY_CLAIM: _list_claim_keys})
@@ -115,16 +113,7 @@ class Scheduler:
             lambda: self._move("device-class", _may_use_devices),
             metrics.count_claim,
         )
-        self._by_namespace: dict[Resource, Informer] = {
-            resource: informers.get(
-                resource, indexers={"namespace": lambda obj: (obj["metadata"].get("namespace", ""),)}
-            )
-            for resource in (SERVICES, REPLICA_SETS, STATEFUL_SETS)
-        }
-        self._spread: dict[tuple[str, Group], tuple[SpreadConstraint, ...]] = {}
-        """Cached results of `_default_spread`, by profile and group. Changed selectors clear it."""
-        for informer in self._by_namespace.values():
-            informer.add_handler(self._on_selector)
+        self._spread = DefaultSpread(informers)
         self._nodes = informers.get(NODES)
         self._namespaces = informers.get(NAMESPACES)
         self._budgets = informers.get(POD_DISRUPTION_BUDGETS)
@@ -135,7 +124,7 @@ class Scheduler:
 
     async def run(self) -> None:
         """Schedules pods until canceled."""
-        informers = (self._nodes, self._namespaces, self._budgets, self._pods, *self._by_namespace.values())
+        informers = (self._nodes, self._namespaces, self._budgets, self._pods, *self._spread.informers)
         for informer in (*informers, *self._volumes.informers, *self._devices.informers):
             await informer.wait_synced()
         async with asyncio.TaskGroup() as tasks:
@@ -143,6 +132,7 @@ class Scheduler:
                 await self._slots.acquire()
                 waiting = await self._next()
                 tasks.create_task(self._attempt(waiting), name=f"schedule {waiting.pod.key}")
+                await asyncio.sleep(0)  # one decision in each turn of the loop, so that the lease is renewed on time
 
     # Handlers of the informers
 
@@ -152,8 +142,9 @@ class Scheduler:
                 name = old["metadata"]["name"]
                 row = self.cluster.row_of.get(name)
                 if row is not None:
-                    bound = {key: pod for key, pod in self.cluster.pods_on[row].items() if key not in self.nominations}
-                    self._pods_on_unknown_nodes.setdefault(name, {}).update(bound)
+                    for key, pod in self.cluster.pods_on[row].items():
+                        if key not in self.nominations:
+                            self._park(pod, name)
                 self.cluster.remove_node(name)
                 self._volumes.check_again()
                 self._move("pod-assigned")  # a topology domain may be gone
@@ -161,6 +152,7 @@ class Scheduler:
         has_changed = self.cluster.set_node(new)
         name = new["metadata"]["name"]
         for pod in self._pods_on_unknown_nodes.pop(name, {}).values():
+            del self._unknown_node_of[pod.key]
             self.cluster.add_pod(pod, name)
         if old is None:
             self.nominations.node_added(name)
@@ -240,11 +232,23 @@ class Scheduler:
         self.assumed.pop(key, None)
         is_counted = key in self.cluster.pod_row
         self.nominations.remove(key)
-        for pods in self._pods_on_unknown_nodes.values():
-            pods.pop(key, None)
+        self._unpark(key)
         self.cluster.remove_pod(key)
         if is_counted:
+            self.cluster.remove_unused_resources()
             self._move("node-freed")
+
+    def _park(self, pod: PodInfo, node: str) -> None:
+        """Keeps a pod until its node is known."""
+        self._unpark(pod.key)
+        self._pods_on_unknown_nodes.setdefault(node, {})[pod.key] = pod
+        self._unknown_node_of[pod.key] = node
+
+    def _unpark(self, key: str) -> None:
+        if node := self._unknown_node_of.pop(key, None):
+            del self._pods_on_unknown_nodes[node][key]
+            if not self._pods_on_unknown_nodes[node]:
+                del self._pods_on_unknown_nodes[node]
 
     def _count_pod(self, pod: PodInfo, node: str) -> None:
         self.queue.remove(pod.key)
@@ -255,7 +259,7 @@ class Scheduler:
         if known_row is not None and self.cluster.names[known_row] == node and known == pod:
             return
         if not self.cluster.add_pod(pod, node):
-            self._pods_on_unknown_nodes.setdefault(node, {})[pod.key] = pod
+            self._park(pod, node)
         self._move("pod-assigned")
         if known is not None and any(pod.requests.get(name, 0) < amount for name, amount in known.requests.items()):
             self._move("node-freed")
@@ -299,7 +303,11 @@ class Scheduler:
                 self._queue_again(pod, frozenset({PLUGIN}))
             elif pod.key in self.queue.in_flight:
                 reserved = self.nominations.node_of(pod.key)
-                result = self._decide(pod)
+                try:
+                    result = self._decide(waiting)
+                except Paused as paused:
+                    await self._pause(waiting, paused)
+                    return
                 self._metrics.decide(self._now() - started)
                 if reserved not in (
                     "",
@@ -330,12 +338,36 @@ class Scheduler:
         finally:
             self._slots.release()
 
-    def _decide(self, pod: PodInfo) -> Placed | Refused:
-        spread = self._default_spread(pod)
+    def _decide(self, waiting: Waiting) -> Placed | Refused:
+        """Raises Paused if the search for devices needs more than a slice."""
+        pod = waiting.pod
+        if waiting.effort >= ATTEMPT_MAX:
+            return Refused(refuse_all(self.cluster, PLUGIN, TIMED_OUT), None)
+        spread = self._spread.find(pod)
         if pod.profile.default_spread is not None and spread:
             # Constraints of a configuration apply like those of a pod, and can be hard.
             pod, spread = dataclasses.replace(pod, spread=spread), ()
-        return self.nominations.decide(pod, tie=self._env.rng.randrange, soft_spread=spread)
+        effort = self.cluster.devices.effort = Effort(SLICE)
+        try:
+            return self.nominations.decide(pod, tie=self._env.rng.randrange, soft_spread=spread)
+        finally:
+            waiting.effort += effort.spent
+            self.cluster.devices.effort = Effort()
+
+    async def _pause(self, waiting: Waiting, paused: Paused) -> None:
+        """Lets other pods go first. Evaluates a costly selector in a thread meanwhile."""
+        if isinstance(paused, CostlySelector):
+            set_owner(waiting.pod.namespace)
+            self._slots.release()
+            try:
+                result, cost = await offload(paused.evaluate)
+            finally:
+                await self._slots.acquire()
+            paused.remember(result)
+            waiting.effort += cost
+        if self.queue.waiting.get(waiting.pod.key) is waiting:
+            self.queue.resume(waiting.pod.key, self._now())
+            self._wake.set()
 
     async def _bind_all(
         self, pod: PodInfo, node: str, volumes: Reservation | None, devices: DeviceReservation | None, started: float
@@ -428,6 +460,7 @@ class Scheduler:
 
     async def _refuse(self, pod: PodInfo, refused: Refused, started: float) -> None:
         message = refused.message()
+        self.cluster.remove_unused_resources()  # the decision has added a column for each resource of the pod
         self._queue_again(pod, refused.failure.plugins)
         self._recorders[pod.profile.name].event(_reference(pod), "Warning", "FailedScheduling", message)
         self._metrics.attempt(pod.profile.name, "unschedulable", self._now() - started)
@@ -483,31 +516,6 @@ class Scheduler:
             self._recorders[pod.profile.name].event(
                 _reference(victim), "Normal", "Preempted", f"Preempted by pod {pod.uid} on node {node}"
             )
-
-    def _on_selector(self, old: Object | None, new: Object | None) -> None:
-        if old is None or new is None or selector_of(old) != selector_of(new):
-            self._spread.clear()
-
-    def _default_spread(self, pod: PodInfo) -> tuple[SpreadConstraint, ...]:
-        """Returns the default constraints of the pod's profile.
-
-        They apply to pods of a Service, ReplicaSet or StatefulSet without own constraints, and spread the pods that its
-        selector matches.
-        """
-        if pod.spread:
-            return ()
-        key = (pod.profile.name, pod.group)
-        if key not in self._spread:
-            if len(self._spread) >= SPREAD_MAX:
-                self._spread.clear()
-            self._spread[key] = self._find_default_spread(pod)
-        return self._spread[key]
-
-    def _find_default_spread(self, pod: PodInfo) -> tuple[SpreadConstraint, ...]:
-        informers = self._by_namespace.values()
-        return find_default_constraints(
-            pod, (owner for informer in informers for owner in informer.store.by_index("namespace", pod.namespace))
-        )
 
     def _now(self) -> float:
         return self._env.clock.monotonic()

@@ -16,6 +16,7 @@ from typing import Any, Protocol
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.core.dra.capacity import Amounts, find_consumption, has_room
+from k8sfromscratch.core.dra.effort import STEP, Effort
 from k8sfromscratch.core.dra.pools import Counter, Device, DeviceId, Pool, PoolId, is_reached
 from k8sfromscratch.core.dra.requests import Option, Request, read_requests
 from k8sfromscratch.core.dra.selectors import SelectorError, is_match
@@ -72,17 +73,23 @@ def allocate(
     usage: Usage,
     node: str,
     selects: Callable[[Object], bool],
+    effort: Effort,
 ) -> Picks | None:
     """Returns the devices for all claims, or None if the node does not have them.
 
     `pools` are all pools with devices for the node, in the order in which to try them. `selects` evaluates a node
-    selector for this node. Devices that must be attached first are the last choice. Raises AllocationError and NodeRefused.
+    selector for this node. Devices that must be attached first are the last choice. Raises AllocationError, NodeRefused
+    and Paused.
     """
+    effort.check()
     reached = [device for pool in pools for device in pool.devices if is_reached(device, node, selects)]
     reached.sort(key=lambda device: bool(device.spec.get("bindingConditions")))
-    search = _Search(claims, [read_requests(claim, classes) for claim in claims], pools, reached, usage)
-    if search.fill(0, 0):
-        return search.picks
+    search = _Search(claims, [read_requests(claim, classes) for claim in claims], pools, reached, usage, effort)
+    try:
+        if search.fill(0, 0):
+            return search.picks
+    finally:
+        effort.spent += STEP * (len(reached) + search.steps)
     if any(pool.problem for pool in pools):
         raise NodeRefused("invalid resource pools were encountered")
     return None
@@ -98,6 +105,7 @@ class _Search:
     pools: Sequence[Pool]
     devices: Sequence[Device]
     usage: Usage
+    effort: Effort
     picks: list[list[Pick]] = field(init=False)
     steps: int = 0
     _taken: dict[DeviceId, int] = field(default_factory=dict)
@@ -169,7 +177,7 @@ class _Search:
             (option.selectors, _describe(self.claims[claim])),
         ):
             try:
-                if not is_match(device, selectors):
+                if not is_match(device, selectors, self.effort):
                     return False
             except SelectorError as error:
                 raise AllocationError(f"{owner}: {error}") from error

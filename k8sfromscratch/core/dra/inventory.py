@@ -10,12 +10,14 @@ So a device is never free between these steps. An informer's older version of a 
 `version_of` returns another value after each change that can concern a node. Results for a node can therefore be cached.
 """
 
+import itertools
 from collections.abc import Iterable, Mapping, Sequence
 from decimal import Decimal
 from typing import TypeVar
 
 from k8sfromscratch.api.objects import Object, status_of
 from k8sfromscratch.core.dra.capacity import Amounts, read_amounts
+from k8sfromscratch.core.dra.effort import Effort
 from k8sfromscratch.core.dra.extended import CLASS_PREFIX, find_pod
 from k8sfromscratch.core.dra.pools import Counter, DeviceId, Pool, PoolId, build_pool
 
@@ -33,7 +35,11 @@ class Inventory:
         """Uid of a pod -> the key of the claim that the scheduler created for its extended resources."""
         self.pending: dict[str, Object] = {}
         """Uid of a claim -> the allocation that the scheduler is writing."""
+        self.effort = Effort()
+        """The limit for the searches of the present decision."""
         self._class_of_resource: dict[str, str] = {}
+        self._providers: dict[str, Object] = {}
+        """The classes with an extended resource."""
         self._taint_rules: dict[str, Object] = {}
         self._slices: dict[PoolId, dict[str, Object]] = {}
         self._pool_of_slice: dict[str, PoolId] = {}
@@ -46,6 +52,8 @@ class Inventory:
         self._taken: dict[DeviceId, int] = {}
         self._shares: dict[DeviceId, list[Amounts]] = {}
         self._versions: dict[str, int] = {"": 0}
+        """Home -> the number of its last change. Has only homes with pools."""
+        self._changes = itertools.count(1)
 
     def version_of(self, node: str) -> tuple[int, int]:
         return self._versions[""], self._versions.get(node, 0)
@@ -54,15 +62,19 @@ class Inventory:
 
     def put_class(self, name: str, device_class: Object | None) -> None:
         _put(self.classes, name, device_class)
-        ordered = sorted(self.classes.values(), key=lambda obj: str(obj["metadata"].get("creationTimestamp")))
-        names = ((obj["spec"].get("extendedResourceName"), obj["metadata"]["name"]) for obj in ordered)
-        self._class_of_resource = {resource: name for resource, name in names if resource}
-        self._versions[""] += 1
+        _put(
+            self._providers,
+            name,
+            device_class if device_class and device_class["spec"].get("extendedResourceName") else None,
+        )
+        ordered = sorted(self._providers.values(), key=lambda obj: str(obj["metadata"].get("creationTimestamp")))
+        self._class_of_resource = {obj["spec"]["extendedResourceName"]: obj["metadata"]["name"] for obj in ordered}
+        self._changed("")
 
     def put_taint_rule(self, name: str, rule: Object | None) -> None:
         _put(self._taint_rules, name, rule)
         self._pools.clear()
-        self._versions[""] += 1
+        self._changed("")
 
     def put_slice(self, name: str, resource_slice: Object | None) -> None:
         old = self._pool_of_slice.pop(name, None)
@@ -153,7 +165,9 @@ class Inventory:
         self._changed(home)
 
     def _changed(self, home: str) -> None:
-        self._versions[home] = self._versions.get(home, 0) + 1
+        self._versions[home] = next(self._changes)
+        if home and home not in self._pools_of_node:
+            del self._versions[home]
 
     def _count(self, allocation: Object | None, difference: int) -> None:
         for result in ((allocation or {}).get("devices") or {}).get("results") or ():

@@ -35,8 +35,8 @@ class Device:
     placement: Object
     """The object with the fields `nodeName`, `nodeSelector` and `allNodes`: the slice's spec, or the device."""
     taints: tuple[Object, ...]
-    matches: dict[str, bool] = field(default_factory=dict)
-    """CEL expression -> whether the device matches. Only `selectors.is_match` uses it."""
+    matches: dict[str, bool | str] = field(default_factory=dict)
+    """CEL expression -> whether the device matches, or the error. Only `selectors` uses it."""
 
     @property
     def is_shareable(self) -> bool:

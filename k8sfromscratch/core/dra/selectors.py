@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 from k8sfromscratch.api.bounded_cache import cached
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.core.dra.effort import EVALUATION, Effort, Paused
 from k8sfromscratch.core.dra.pools import Device
 
 if TYPE_CHECKING:
@@ -29,6 +30,21 @@ class SelectorError(ValueError):
     """An expression is invalid, or its evaluation for a device failed."""
 
 
+class CostlySelector(Paused):
+    """One evaluation needs more than a slice. The caller passes the result of `evaluate` to `remember`."""
+
+    def __init__(self, device: Device, expression: str) -> None:
+        super().__init__(expression)
+        self._device, self._expression, self._program = device, expression, compile_selector(expression)
+
+    def evaluate(self) -> tuple[bool | str, int]:
+        """Returns the result and its cost. Changes nothing, so that it can run in a thread."""
+        return _run(self._program, self._device, COST_MAX)
+
+    def remember(self, result: bool | str) -> None:
+        _remember(self._device, self._expression, result)
+
+
 class _Domains(dict[str, dict[str, Any]]):
     """Attributes or capacities by domain. Contains an empty map for each unknown domain."""
 
@@ -39,22 +55,25 @@ class _Domains(dict[str, dict[str, Any]]):
         return {}
 
 
-def is_match(device: Device, selectors: Iterable[Object]) -> bool:
-    """Returns whether all selectors match the device. Raises SelectorError, with the number of the selector."""
+def is_match(device: Device, selectors: Iterable[Object], effort: Effort) -> bool:
+    """Returns whether all selectors match the device. Raises SelectorError with the number of the selector, or Paused."""
     for number, selector in enumerate(selectors):
         expression = selector["cel"]["expression"]
         known = device.matches.get(expression)
         if known is None:
-            try:
-                known = _evaluate(device, expression)
-            except SelectorError as error:
-                raise SelectorError(f"selector #{number}{error}") from error
-            if len(device.matches) >= CACHED_MAX:
-                device.matches.clear()
-            device.matches[expression] = known
+            known = _evaluate(device, expression, effort)
+            _remember(device, expression, known)
+        if isinstance(known, str):
+            raise SelectorError(f"selector #{number}{known}")
         if not known:
             return False
     return True
+
+
+def _remember(device: Device, expression: str, result: bool | str) -> None:
+    if len(device.matches) >= CACHED_MAX:
+        del device.matches[next(iter(device.matches))]
+    device.matches[expression] = result
 
 
 def check_expression(expression: str) -> None:
@@ -84,21 +103,35 @@ def _build_device_type() -> "CelType":
     )
 
 
-def _evaluate(device: Device, expression: str) -> bool:
-    from k8sfromscratch.core.cel import CelError, CelEvaluationError
+def _evaluate(device: Device, expression: str, effort: Effort) -> bool | str:
+    """Returns whether the device matches, or the text of an error. Raises Paused."""
+    from k8sfromscratch.core.cel import CelError
 
+    effort.check()
     try:
         program = compile_selector(expression)
     except CelError as error:
-        raise SelectorError(f": CEL compile error: {error}") from error
+        return f": CEL compile error: {error}"
+    limit = int(min(effort.limit, COST_MAX))
+    result, cost = _run(program, device, limit)
+    effort.spent += cost + EVALUATION
+    if limit < cost <= COST_MAX:
+        raise CostlySelector(device, expression)
+    return result
+
+
+def _run(program: "Program", device: Device, cost_limit: int) -> tuple[bool | str, int]:
+    """Returns the result and its cost. The cost of an evaluation that fails is at most its limit plus one."""
+    from k8sfromscratch.core.cel import CelEvaluationError, CostExceeded
+
     place = f" on device {'/'.join(device.id)}: CEL runtime error: "
     try:
-        result = program.evaluate({"device": _build_values(device)}, cost_limit=COST_MAX)
+        result, cost = program.evaluate_with_cost({"device": _build_values(device)}, cost_limit=cost_limit)
     except CelEvaluationError as error:
-        raise SelectorError(f"{place}{error}") from error
+        return f"{place}{error}", cost_limit + isinstance(error, CostExceeded)
     if not isinstance(result, bool):
-        raise SelectorError(f"{place}CEL result of type {type(result).__name__} could not be converted to bool")
-    return result
+        return f"{place}CEL result of type {type(result).__name__} could not be converted to bool", cost
+    return result, cost
 
 
 def _build_values(device: Device) -> Object:

@@ -221,9 +221,9 @@ def schedule(
     this pod. The node `preferred` is selected if it is feasible. `refused` contains nodes that are excluded in advance.
     """
     if pod.claims and (problem := explain_missing_claims(pod, cluster.storage)):
-        return _refuse_all(cluster, "VolumeBinding", problem)
+        return refuse_all(cluster, "VolumeBinding", problem)
     if needs_devices(pod, cluster) and (problem := explain_claims(pod, cluster.devices)):
-        return _refuse_all(cluster, device_filters.PLUGIN, problem)
+        return refuse_all(cluster, device_filters.PLUGIN, problem)
     ranking = find_ranking(pod, cluster, lambda: node_rows(pod, cluster), soft_spread) if not refused else None
     if ranking is None or not ranking.count:
         return compare_all_nodes(pod, cluster, tie=tie, soft_spread=soft_spread, preferred=preferred, refused=refused)
@@ -289,7 +289,7 @@ def _place_with_devices(
             if not check.has_preferences or len(found) == COMPARED_MAX:
                 break
         elif check.error:
-            return _refuse_all(cluster, device_filters.PLUGIN, check.error)
+            return refuse_all(cluster, device_filters.PLUGIN, check.error)
     if not found:
         return None
     ranks = {row: check.rank(row) if check.has_preferences else 0 for row in found}
@@ -299,7 +299,8 @@ def _place_with_devices(
     return Placed(cluster.names[best], len(found))
 
 
-def _refuse_all(cluster: ClusterState, plugin: str, problem: str) -> Unschedulable:
+def refuse_all(cluster: ClusterState, plugin: str, problem: str) -> Unschedulable:
+    """Returns the result for a problem that does not depend on the nodes."""
     rejected = Refusal(plugin, problem, cluster.valid[: cluster.rows].copy(), False)
     return Unschedulable(len(cluster.row_of), (rejected,), problem)
 

@@ -7,13 +7,14 @@ at `rows`, the number of rows that were ever used.
                port_users, the terms and requested_by_priority count exactly the same pods, once each.
                So do pods_by_group and terminating_by_group together.
 
-Each label key has a column: an array of small integers, -1 if the node does not have the key. So a selector needs only
-one comparison per value. `cache` and the counts are notified of each change, and update or drop their results.
+Each resource, taint and label key has a column, which is removed when no node or pod has it any more. `cache` and the
+counts are notified of each change, and update or drop their results.
 """
 
 import dataclasses
 from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
+from itertools import compress
 from typing import Any
 
 import numpy as np
@@ -23,7 +24,17 @@ from k8sfromscratch.api.objects import Object, labels_of, spec_of, status_of
 from k8sfromscratch.core.dra.inventory import Inventory
 from k8sfromscratch.core.pods.requests import AMOUNT_MAX, amount_of
 from k8sfromscratch.core.scheduler.disruption_budgets import Budget
-from k8sfromscratch.core.scheduler.domain_counts import Domains, GroupCounts, Ints, TermCounts, selects, tally
+from k8sfromscratch.core.scheduler.domain_counts import (
+    Domains,
+    GroupCounts,
+    Ints,
+    Selection,
+    TermCounts,
+    list_namespaces,
+    selects,
+    tally,
+)
+from k8sfromscratch.core.scheduler.label_columns import LabelColumn, replace_labels
 from k8sfromscratch.core.scheduler.pod import AffinityTerm, Group, PodInfo
 from k8sfromscratch.core.scheduler.storage import Storage
 from k8sfromscratch.core.scheduler.template_cache import TemplateCache
@@ -34,22 +45,6 @@ _BASE_RESOURCES = ("cpu", "memory", "ephemeral-storage", "pods")
 _INITIAL_ROWS = 16
 
 UNSCHEDULABLE_TAINT = ("node.kubernetes.io/unschedulable", "", "NoSchedule")
-
-
-class LabelColumn:
-    """The values of one label key on all nodes. `ids[row]` is the value's number, or -1; `values[id]` is the text."""
-
-    def __init__(self, size: int) -> None:
-        self.ids: Ints = np.full(size, -1, dtype=np.int64)
-        self.values: list[str] = []
-        self.id_of: dict[str, int] = {}
-
-    def intern(self, value: str) -> int:
-        number = self.id_of.get(value)
-        if number is None:
-            number = self.id_of[value] = len(self.values)
-            self.values.append(value)
-        return number
 
 
 class ClusterState:
@@ -121,12 +116,14 @@ class ClusterState:
             row = self._new_row(name)
         self._shown[row] = shown
         wanted = {r: amount_of(r, q) for r, q in shown["allocatable"].items()}
-        self._add_columns(wanted)
-        self.allocatable[row] = [wanted.get(resource, 0) for resource in self.resources]
+        offered = self.request_vector(wanted)  # can replace the array
+        self.allocatable[row] = offered
         if shown["labels"] != before.get("labels"):
-            self._set_labels(row, shown["labels"])
+            self._set_labels(row, before.get("labels", {}), shown["labels"])
         self._set_taints(row, shown)
         self._set_images(row, before.get("images", ()), shown["images"])
+        if not before.get("allocatable", {}).keys() <= wanted.keys():
+            self.remove_unused_resources()
         self.cache.nodes_changed()
         self.node_version += 1
         return True
@@ -140,12 +137,14 @@ class ClusterState:
             self.remove_pod(key)
         self.valid[row] = False
         self.allocatable[row] = 0
-        self.taints[row] = False
-        self._set_labels(row, {})
+        self._set_taints(row, {"taints": (), "unschedulable": False})
+        self._set_labels(row, self._shown[row]["labels"], {})
         self._set_images(row, self._shown[row]["images"], ())
         self._shown[row] = {}
         self.names[row] = ""
         self._free.append(row)
+        self.remove_unused_resources()
+        self.device_results.clear()
         self.cache.nodes_changed()
         self.node_version += 1
 
@@ -173,6 +172,23 @@ class ClusterState:
         if row is not None:
             self.add_pod(dataclasses.replace(self.pods_on[row][key], is_deleting=is_deleting), self.names[row])
 
+    def remove_unused_resources(self) -> None:
+        """Removes the columns of resources that no node offers and no counted pod requests. A query adds them again.
+
+        Must not be called during a decision, because the numbers of the columns change.
+        """
+        if len(self.resources) == len(_BASE_RESOURCES):
+            return
+        is_kept = self.allocatable.any(axis=0) | self.requested.any(axis=0)
+        is_kept[: len(_BASE_RESOURCES)] = True
+        if not is_kept.all():
+            self.resources = {name: column for column, name in enumerate(compress(self.resources, is_kept))}
+            self.allocatable, self.requested = self.allocatable[:, is_kept], self.requested[:, is_kept]
+            self.requested_by_priority = {
+                priority: share[:, is_kept] for priority, share in self.requested_by_priority.items()
+            }
+            self.cache.nodes_changed()
+
     # Queries of filters and scores
 
     def request_vector(self, requests: Mapping[str, int]) -> Ints:
@@ -182,7 +198,10 @@ class ClusterState:
         """
         if not requests.keys() <= self.resources.keys():
             self._add_columns(requests)
-        return np.array([requests.get(resource, 0) for resource in self.resources], dtype=np.int64)
+        vector = np.zeros(len(self.resources), dtype=np.int64)
+        for resource, amount in requests.items():
+            vector[self.resources[resource]] = amount
+        return vector
 
     def domains(self, topology_key: str) -> Domains | None:
         """Returns the domains of a topology key, or None if no node has this label."""
@@ -194,10 +213,10 @@ class ClusterState:
         domains = self.domains(term.topology_key)
         if domains is None:
             return np.zeros(self.rows, dtype=np.int64)
-        accepts = partial(self.term_selects, term)
-        sums = self.pods_by_group.sums(term.identity, accepts, domains)
+        selection = Selection(partial(self.term_selects, term), term.selector, list_namespaces(term))
+        sums = self.pods_by_group.sums(term.identity, selection, domains)
         if self.terminating_by_group.rows:
-            sums = sums + self.terminating_by_group.sums(term.identity, accepts, domains)
+            sums = sums + self.terminating_by_group.sums(term.identity, selection, domains)
         return sums[domains.ids[: self.rows]]
 
     def term_selects(self, term: AffinityTerm, group: Group) -> bool:
@@ -215,6 +234,8 @@ class ClusterState:
         return found
 
     def set_namespace(self, name: str, labels: Mapping[str, str] | None) -> None:
+        if labels == self.namespace_labels.get(name):
+            return
         if labels is None:
             self.namespace_labels.pop(name, None)
         else:
@@ -251,7 +272,12 @@ class ClusterState:
         for term in (*pod.required_affinity, *pod.preferred_affinity):
             self.soft_terms.change(term, row, difference)
         for address, protocol, port in pod.ports:
-            tally(self.port_users.setdefault((protocol, port), {}).setdefault(address, {}), row, difference)
+            users = self.port_users.setdefault((protocol, port), {})
+            tally(users.setdefault(address, {}), row, difference)
+            if not users[address]:
+                del users[address]
+            if not users:
+                del self.port_users[protocol, port]
         for name in pod.claims:
             key = f"{pod.namespace}/{name}"
             tally(self.claim_users.setdefault(key, {}), row, difference)
@@ -312,13 +338,8 @@ class ClusterState:
             priority: np.hstack([share, empty]) for priority, share in self.requested_by_priority.items()
         }
 
-    def _set_labels(self, row: int, labels: Mapping[str, str]) -> None:
-        for key, column in self.labels.items():
-            if key not in labels:
-                column.ids[row] = -1
-        for key, value in labels.items():
-            column = self.labels.get(key) or self.labels.setdefault(key, LabelColumn(len(self.valid)))
-            column.ids[row] = column.intern(value)
+    def _set_labels(self, row: int, before: Mapping[str, str], after: Mapping[str, str]) -> None:
+        replace_labels(self.labels, len(self.valid), row, before, after)
         self._forget_sums()
 
     def _set_taints(self, row: int, shown: Object) -> None:
@@ -330,9 +351,13 @@ class ClusterState:
                 self.taint_id[taint] = len(self.taint_id)
         if len(self.taint_id) > self.taints.shape[1]:
             self.taints = np.hstack([self.taints, np.zeros((len(self.valid), len(self.taint_id)), dtype=np.bool_)])
+        had_taints = self.taints[row].any()
         self.taints[row] = False
         for taint in wanted:
             self.taints[row, self.taint_id[taint]] = True
+        if had_taints and not (is_kept := self.taints.any(axis=0))[: len(self.taint_id)].all():
+            self.taint_id = {taint: column for column, taint in enumerate(compress(self.taint_id, is_kept))}
+            self.taints = self.taints[:, is_kept]
 
     def _set_images(self, row: int, before: Sequence[Object], after: Sequence[Object]) -> None:
         for name in {name for image in before for name in image.get("names") or ()}:

@@ -171,7 +171,15 @@ class DeviceCheck:
     def _search(self, wanted: Sequence[Object], node: str, row: int) -> Picks | str:
         inventory = self._inventory
         try:
-            found = allocate(wanted, inventory.classes, inventory.pools_of(node), inventory, node, self._selector(row))
+            found = allocate(
+                wanted,
+                inventory.classes,
+                inventory.pools_of(node),
+                inventory,
+                node,
+                self._selector(row),
+                inventory.effort,
+            )
         except NodeRefused as refused:
             return str(refused)
         except AllocationError as error:

@@ -4,7 +4,7 @@
     group       the pods of one namespace with the same labels: a selector matches either all of them or no pod
     selection   the pods that a term or a constraint counts: a label selector and its namespaces
 
-A sum over a domain is computed once from all groups. Each pod that is added or removed then changes one number of it,
+A sum over a domain is computed once from the groups that it selects. Each pod that is added or removed then changes one number of it,
 so that a scheduling decision does not count the pods again.
 
     ids   per node    0  1  0 -1      node 3 has no zone
@@ -18,7 +18,8 @@ from typing import Any, NamedTuple
 import numpy as np
 import numpy.typing as npt
 
-from k8sfromscratch.api.selectors.labels import matches
+from k8sfromscratch.api.selectors.indexes import LabelIndex, SelectorIndex
+from k8sfromscratch.api.selectors.labels import matches, parse_object
 from k8sfromscratch.core.scheduler.pod import AffinityTerm, Group
 
 Ints = npt.NDArray[np.int64]
@@ -41,21 +42,51 @@ class Domains(NamedTuple):
     size: int
 
 
+_ANY_NAMESPACE = "*"
+
+
+class Selection(NamedTuple):
+    """`accepts` decides. The other fields exclude most groups in advance."""
+
+    accepts: Callable[[Group], bool]
+    selector: Mapping[str, Any] | None
+    namespaces: Iterable[str] | None
+    """None if a selector chooses the namespaces."""
+
+
+def list_namespaces(term: AffinityTerm) -> Iterable[str] | None:
+    """Returns the value for `Selection.namespaces`."""
+    return term.namespaces if term.namespace_selector is None else None
+
+
+class _Selectors(SelectorIndex[Any]):
+    """Finds the selections or terms that may count the pods of a group."""
+
+    def add(self, key: Hashable, selector: Mapping[str, Any] | None, namespaces: Iterable[str] | None) -> None:
+        parsed = parse_object(selector)
+        self.put(key, [_ANY_NAMESPACE] if namespaces is None else namespaces, [] if parsed is None else [parsed])
+
+    def find_for(self, group: Group) -> list[Any]:
+        labels = dict(group[1])
+        return [*self.find(group[0], labels), *self.find(_ANY_NAMESPACE, labels)]
+
+
 class SumCache:
     """LRU cache of the number of matching pods in each topology domain."""
 
-    def __init__(self) -> None:
+    def __init__(self, on_drop: Callable[[Hashable], None] = lambda key: None) -> None:
+        """`on_drop` receives the key of a sum that is dropped because the cache is full."""
         self._kept: dict[Hashable, tuple[Ints, Ints]] = {}
-
-    def __contains__(self, key: Hashable) -> bool:
-        return key in self._kept
+        self._on_drop = on_drop
 
     def get(self, key: Hashable, domains: Domains, count_pods: Callable[[], Iterable[Rows]]) -> Ints:
         """Returns the sums per domain. The caller must not change them."""
         kept = self._kept.pop(key, None)
         if kept is None:
             if len(self._kept) >= SUMS_MAX:
-                del self._kept[next(iter(self._kept))]
+                oldest = next(iter(self._kept))
+                del self._kept[oldest]
+                self._on_drop(oldest)
             kept = domains.ids, np.zeros(domains.size + 1, dtype=np.int64)
             for rows in count_pods():
                 np.add.at(kept[1], domains.ids[list(rows)], list(rows.values()))
@@ -77,41 +108,54 @@ class GroupCounts:
 
     def __init__(self) -> None:
         self.rows: dict[Group, Rows] = {}
-        self._sums = SumCache()
-        self._selections: dict[Hashable, Callable[[Group], bool]] = {}
-        self._keys_of: dict[Group, set[Hashable]] = {}
-        """Group -> the sums that count its pods."""
+        self._groups = LabelIndex[Group]()
+        self._sums = SumCache(self._forget_selection)
+        self._selections: dict[Hashable, Selection] = {}
+        self._selectors = _Selectors()
+        self._keys_of: dict[Group, list[Hashable]] = {}
+        """Cache of the sums that count the pods of a group, since the selections last changed."""
 
     def change(self, group: Group, row: int, difference: int) -> None:
         rows = self.rows.get(group)
         if rows is None:
             rows = self.rows[group] = {}
-            self._selections = {key: accepts for key, accepts in self._selections.items() if key in self._sums}
-            self._keys_of[group] = {key for key, accepts in self._selections.items() if accepts(group)}
+            self._groups.put(group, group[0], dict(group[1]))
+        keys = self._keys_of.get(group)
+        if keys is None:
+            found = self._selectors.find_for(group)
+            keys = self._keys_of[group] = [key for key in found if self._selections[key].accepts(group)]
         tally(rows, row, difference)
-        for key in self._keys_of[group]:
+        for key in keys:
             self._sums.change(key, row, difference)
         if not rows:
             del self.rows[group], self._keys_of[group]
+            self._groups.remove(group)
 
-    def sums(self, key: Hashable, accepts: Callable[[Group], bool], domains: Domains) -> Ints:
-        """Returns per domain the number of pods that `accepts` selects. `key` identifies selection and domains."""
+    def sums(self, key: Hashable, selection: Selection, domains: Domains) -> Ints:
+        """Returns per domain the number of selected pods. `key` identifies selection and domains."""
 
         def count_pods() -> Iterable[Rows]:
-            self._selections[key] = accepts
-            for group, rows in self.rows.items():
-                if accepts(group):
-                    self._keys_of[group].add(key)
-                    yield rows
+            self._selections[key] = selection
+            self._selectors.add(key, selection.selector, selection.namespaces)
+            self._keys_of.clear()
+            return [self.rows[group] for group in self._find_groups(selection) if selection.accepts(group)]
 
         return self._sums.get(key, domains, count_pods)
 
     def forget_sums(self) -> None:
         """Deletes all sums. Must be called when a node's domain or a namespace's labels change."""
         self._sums.clear()
-        self._selections.clear()
-        for keys in self._keys_of.values():
-            keys.clear()
+        self._selections, self._selectors, self._keys_of = {}, _Selectors(), {}
+
+    def _find_groups(self, selection: Selection) -> Iterable[Group]:
+        selector = parse_object(selection.selector)
+        if selector is None or selection.namespaces is None:
+            return () if selector is None else self.rows
+        return [group for namespace in selection.namespaces for group in self._groups.find(namespace, selector)]
+
+    def _forget_selection(self, key: Hashable) -> None:
+        del self._selections[key]
+        self._selectors.remove(key)
 
 
 class TermCounts:
@@ -120,7 +164,7 @@ class TermCounts:
     def __init__(self) -> None:
         self.rows: dict[tuple[str, int], tuple[AffinityTerm, Rows]] = {}
         """(identity, weight) -> term and pods per row."""
-        self._sums = SumCache()
+        self._sums, self._selectors = SumCache(), _Selectors()
         self._selecting: dict[Group, list[tuple[AffinityTerm, Rows]]] = {}
         """Cache of the terms that select a group, since the terms last changed."""
 
@@ -128,12 +172,14 @@ class TermCounts:
         key = (term.identity, term.weight)
         if key not in self.rows:
             self.rows[key] = term, {}
+            self._selectors.add(key, term.selector, list_namespaces(term))
             self._selecting.clear()
         rows = self.rows[key][1]
         tally(rows, row, difference)
         self._sums.change(key, row, difference)
         if not rows:
             del self.rows[key]
+            self._selectors.remove(key)
             self._selecting.clear()
 
     def selecting(
@@ -143,7 +189,8 @@ class TermCounts:
         if found is None:
             if len(self._selecting) >= GROUPS_MAX:
                 self._selecting.clear()
-            found = self._selecting[group] = [entry for entry in self.rows.values() if accepts(entry[0], group)]
+            entries = (self.rows[key] for key in self._selectors.find_for(group))
+            found = self._selecting[group] = [entry for entry in entries if accepts(entry[0], group)]
         return found
 
     def sums(self, term: AffinityTerm, rows: Rows, domains: Domains) -> Ints:

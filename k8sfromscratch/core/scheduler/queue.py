@@ -2,11 +2,14 @@
 
 A pending pod is in one of upstream's three queues:
 
-    active          a heap, ordered by priority and then by time: `pop` returns its first pod
+    active          a heap, ordered by priority, turn and time: `pop` returns its first pod
     backoff         scheduling failed, and a change since then may help: becomes active after its backoff (1 s to 10 s)
     unschedulable   scheduling failed, and nothing has changed: waits for a relevant event, at most 5 minutes
 
     invariant: a pod's key is in exactly one queue, or in flight (returned by `pop`, result not reported yet).
+
+Unlike in upstream's queue, namespaces take turns among pods of the same priority. A pod gets the turn after the last one
+of its namespace, or after the present one. So a new pod does not wait for the 10,000 pods of another tenant.
 
 No operation iterates over all pending pods. Backoff is a heap, ordered by time. The unschedulable pods are ordered by
 the time of their failure, and indexed by the plugins that rejected them. So an event finds the pods that it may help.
@@ -67,6 +70,8 @@ class Waiting:
     """The cycle of the last event that concerned only this pod and few others."""
     retry_at: float = 0.0
     """The end of its backoff. Entries of the backoff heap with another time are stale."""
+    effort: float = 0
+    """What the search for devices has spent in this attempt, see `core.dra.effort`."""
     first_active_at: float | None = None
     """When it became active for the first time. The metric for SLOs of scheduling starts here."""
 
@@ -78,13 +83,16 @@ class Queue:
     initial_backoff_s: float = INITIAL_BACKOFF_S
     max_backoff_s: float = MAX_BACKOFF_S
     waiting: dict[str, Waiting] = field(default_factory=dict)
-    active: list[tuple[int, float, int, str]] = field(default_factory=list)
+    active: list[tuple[int, int, int, str]] = field(default_factory=list)
     backoff: set[str] = field(default_factory=set)
     unschedulable: dict[str, None] = field(default_factory=dict)
     """Ordered by time; the first pod has waited longest."""
     gated: set[str] = field(default_factory=set)
     in_flight: set[str] = field(default_factory=set)
     _token: int = 0
+    _turn: int = 0
+    _last_turns: dict[str, int] = field(default_factory=dict)
+    """Namespace -> the turn of its last pod in the active heap."""
     _cycle: int = 0
     _moved_in_cycle: dict[str, int] = field(default_factory=dict)
     """Plugin -> the cycle of the last event that may change its result."""
@@ -120,7 +128,10 @@ class Queue:
         """Returns the next pod to schedule, or None."""
         self._flush(now)
         while self.active:
-            _, _, token, key = heapq.heappop(self.active)
+            _, turn, token, key = heapq.heappop(self.active)
+            self._turn, namespace = max(self._turn, turn), key.partition("/")[0]
+            if self._last_turns.get(namespace) == turn:
+                del self._last_turns[namespace]
             entry = self.waiting.get(key)
             if entry is None or entry.token != token:
                 continue  # a stale entry: the pod was removed or became active again
@@ -131,6 +142,13 @@ class Queue:
             return entry
         return None
 
+    def resume(self, key: str, now: float) -> None:
+        """Makes a popped pod active again, because its attempt was paused."""
+        if key in self.in_flight:
+            self.in_flight.remove(key)
+            self.waiting[key].attempts -= 1
+            self._activate(self.waiting[key], now)
+
     def failed(self, key: str, plugins: frozenset[str], now: float) -> None:
         """Reports that no node fits a popped pod.
 
@@ -140,7 +158,7 @@ class Queue:
         self.in_flight.discard(key)
         if entry is None:
             return
-        entry.since, entry.plugins = now, plugins
+        entry.since, entry.plugins, entry.effort = now, plugins, 0
         if entry.pod.gated:
             self.gated.add(key)
         elif not plugins or entry.popped_in <= max(
@@ -230,7 +248,9 @@ class Queue:
         entry.since, entry.token = now, self._token
         if entry.first_active_at is None:
             entry.first_active_at = now
-        heapq.heappush(self.active, (-entry.pod.priority, now, self._token, entry.pod.key))
+        namespace = entry.pod.namespace
+        turn = self._last_turns[namespace] = max(self._turn, self._last_turns.get(namespace, 0)) + 1
+        heapq.heappush(self.active, (-entry.pod.priority, turn, self._token, entry.pod.key))
 
     def _forget_place(self, key: str) -> None:
         self.backoff.discard(key)

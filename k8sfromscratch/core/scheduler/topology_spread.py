@@ -14,7 +14,7 @@ import numpy.typing as npt
 from k8sfromscratch.api.objects import Object, spec_of
 from k8sfromscratch.api.selectors.labels import is_empty, matches
 from k8sfromscratch.core.scheduler.cluster import ClusterState, Mask
-from k8sfromscratch.core.scheduler.domain_counts import Domains, Ints, selects
+from k8sfromscratch.core.scheduler.domain_counts import Domains, Ints, Selection, selects
 from k8sfromscratch.core.scheduler.filters import node_affinity, taint_toleration
 from k8sfromscratch.core.scheduler.pod import Group, PodInfo, SpreadConstraint, read_spread_constraint
 
@@ -33,7 +33,7 @@ def default_constraints(selector: Mapping[str, Any]) -> tuple[SpreadConstraint, 
 def find_default_constraints(pod: PodInfo, owners: Iterable[Object]) -> tuple[SpreadConstraint, ...]:
     """Returns constraints for the pods that belong to all `owners` that select this pod.
 
-    `owners` are the Services, ReplicaSets and StatefulSets of its namespace. A pod with own constraints gets none.
+    `owners` are Services, ReplicaSets and StatefulSets of its namespace. A pod with own constraints gets none.
     """
     labels = dict(pod.labels)
     selectors = [each for each in map(selector_of, owners if not pod.spread else ()) if each and matches(each, labels)]
@@ -209,4 +209,5 @@ def _matching(
             and selects(selector, frozenset({pod.namespace}), None, group, {})
         )
 
-    return cluster.pods_by_group.sums((pod.namespace, constraint.identity, detail), accepts, domains)
+    selection = Selection(accepts, constraint.selector, (pod.namespace,))
+    return cluster.pods_by_group.sums((pod.namespace, constraint.identity, detail), selection, domains)

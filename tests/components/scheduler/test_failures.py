@@ -4,9 +4,10 @@ import asyncio
 
 import pytest
 
-from k8sfromscratch.api.registry import PODS
+from k8sfromscratch.api.registry import DEVICE_CLASSES, PODS, RESOURCE_CLAIMS, RESOURCE_SLICES
 from k8sfromscratch.client import Client
 from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.components.scheduler import loop
 from k8sfromscratch.core.scheduler import nominations
 from k8sfromscratch.core.scheduler.algorithm import schedule
 from k8sfromscratch.core.scheduler.queue import MAX_UNSCHEDULABLE_S
@@ -69,4 +70,47 @@ def test_an_unschedulable_pod_is_tried_every_five_minutes_in_a_quiet_cluster(mon
             assert attempts.count("large") == before + 3
 
     monkeypatch.setattr(nominations, "schedule", count)
+    run_virtual(main)
+
+
+@pytest.mark.parametrize(
+    ("slice_cost", "attempt_max", "is_in_time"), [(50, 10**6, True), (1000, 10**6, True), (1000, 2000, False)]
+)
+def test_a_claim_with_costly_selectors_does_not_delay_other_pods(
+    monkeypatch: pytest.MonkeyPatch, slice_cost: int, attempt_max: int, is_in_time: bool
+) -> None:
+    """The selector costs several hundred for each device. With the smaller slice, it runs outside of the event loop."""
+    monkeypatch.setattr(loop, "SLICE", slice_cost)
+    monkeypatch.setattr(loop, "ATTEMPT_MAX", attempt_max)
+    expression = f"{list(range(50))}.all(i, i >= 0) && device.attributes['example.com'].number == 99"
+    request = {"name": "gpu", "exactly": {"deviceClassName": "gpu", "selectors": [{"cel": {"expression": expression}}]}}
+    devices = [{"name": f"gpu-{number}", "attributes": {"number": {"int": number}}} for number in range(100)]
+    pool = {"driver": "example.com", "nodeName": "node-1", "pool": {"name": "a", "resourceSliceCount": 1}}
+
+    async def main(env: Env) -> None:
+        async with full_cluster(env, 1) as client:
+            await client.create(DEVICE_CLASSES, {"metadata": {"name": "gpu"}, "spec": {}})
+            await client.create(RESOURCE_SLICES, {"metadata": {"name": "a"}, "spec": {**pool, "devices": devices}})
+            claim = {"metadata": {"name": "costly"}, "spec": {"devices": {"requests": [request]}}}
+            await client.create(RESOURCE_CLAIMS, claim, namespace="default")
+            await asyncio.sleep(1)
+            await client.create(
+                PODS, a_pod("costly", "0", resourceClaims=[{"name": "gpu", "resourceClaimName": "costly"}])
+            )
+            await client.create(PODS, a_pod("plain", "0"))
+            await running(client, "plain", 1, timeout_s=60)
+            await asyncio.sleep(1)
+            if is_in_time:
+                assert decided[-2:] == ["plain", "costly"]
+            else:
+                (condition,) = (await client.get(PODS, "costly", "default"))["status"]["conditions"]
+                assert "timed out trying to allocate devices" in condition["message"]
+
+    def record(pod, *arguments, **options):
+        result = schedule(pod, *arguments, **options)
+        decided.append(pod.name)
+        return result
+
+    decided: list[str] = []
+    monkeypatch.setattr(nominations, "schedule", record)
     run_virtual(main)

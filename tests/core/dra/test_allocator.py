@@ -10,6 +10,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from k8sfromscratch.core.dra.allocator import AllocationError, NodeRefused, allocate
+from k8sfromscratch.core.dra.effort import Effort
 from k8sfromscratch.core.dra.inventory import Inventory
 from k8sfromscratch.core.dra.results import build_allocation
 
@@ -60,7 +61,9 @@ def complete(request: dict[str, Any]) -> dict[str, Any]:
 def find(case: dict[str, Any]) -> list[dict[str, Any]] | None:
     inventory, claims = build_inventory(case), build_claims(case)
     ids = map("share-{}".format, itertools.count(1))
-    picks = allocate(claims, inventory.classes, inventory.pools_of("n"), inventory, "n", lambda selector: True)
+    picks = allocate(
+        claims, inventory.classes, inventory.pools_of("n"), inventory, "n", lambda selector: True, Effort()
+    )
     if picks is None:
         return None
     return [build_allocation(claim, chosen, "n", ids.__next__) for claim, chosen in zip(claims, picks, strict=True)]

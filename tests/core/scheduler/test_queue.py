@@ -109,3 +109,16 @@ def test_a_pod_stays_in_the_queue_after_thousands_of_attempts() -> None:
     for attempt in range(2000):
         assert names(queue, attempt * 10.0) == ["a"]
         queue.failed("d/a", frozenset(), attempt * 10.0)
+
+
+def test_namespaces_take_turns_within_a_priority() -> None:
+    queue = Queue()
+    for number in range(4):
+        queue.add(pod(f"many-{number}"), 1.0)
+    assert queue.pop(1.0).pod.name == "many-0"
+    for name in ("few-0", "few-1"):
+        queue.add(
+            read_pod({"metadata": {"namespace": "other", "name": name, "uid": name}, "spec": {"containers": []}}), 2.0
+        )
+    queue.add(pod("urgent", 5), 2.0)
+    assert names(queue, 2.0) == ["urgent", "many-1", "few-0", "many-2", "few-1", "many-3"]
