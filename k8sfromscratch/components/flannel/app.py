@@ -20,8 +20,8 @@ from prometheus_client import CollectorRegistry
 from pyroute2.netlink.exceptions import NetlinkError
 
 from k8sfromscratch.api.errors import ApiError
-from k8sfromscratch.api.nodes import node_addresses
-from k8sfromscratch.api.objects import annotations_of
+from k8sfromscratch.api.nodes import node_addresses, pod_cidrs
+from k8sfromscratch.api.objects import Object, annotations_of
 from k8sfromscratch.api.registry import NODES
 from k8sfromscratch.client import Client, Informers, KubeconfigError, client_from_kubeconfig
 from k8sfromscratch.client.transport import TransportError
@@ -59,7 +59,7 @@ class Flannel:
         self._backends: dict[overlay.Family, Backend] = {}
         self._routes: dict[overlay.Family, HostRoutes] = {}
         self._nodes = informers.get(NODES)
-        self._nodes.add_handler(lambda old, new: self._wake.set())
+        self._nodes.add_handler(self._on_node)
         self._wake = asyncio.Event()
         self._logged_problems: dict[str, str] = {}
         self.is_joined = False
@@ -89,6 +89,14 @@ class Flannel:
                 with contextlib.suppress(TimeoutError):
                     async with asyncio.timeout(delay_s):
                         await self._wake.wait()
+
+    def _on_node(self, old: Object | None, new: Object | None) -> None:
+        """Ignores changes of other nodes that cannot affect the overlay, such as heartbeats."""
+        before, after = (
+            node and (annotations_of(node), pod_cidrs(node), node_addresses(node)) for node in (old, new)
+        )
+        if before != after or (new or old or {})["metadata"]["name"] == self._flags.node_name:
+            self._wake.set()
 
     async def _update(self) -> bool:
         """Updates everything once. Returns whether this node is part of the overlay."""

@@ -25,14 +25,12 @@ from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.core.network.overlay.entries import BRIDGE
 from k8sfromscratch.core.network.policies.assignments import locate_pods, read_result
 from k8sfromscratch.core.network.policies.objects import (
-    Labels,
-    Policy,
-    PolicyPod,
     read_pod,
     read_policy,
     reduce_pod,
 )
 from k8sfromscratch.core.network.policies.planner import TABLE
+from k8sfromscratch.core.network.policies.relevance import PolicyObjects
 from k8sfromscratch.core.network.policies.tables import FAMILIES, PolicyTables, build_removal
 from k8sfromscratch.linux.command import CommandError, run_command
 from k8sfromscratch.linux.directory_watch import watch_directory
@@ -83,9 +81,7 @@ class PolicyEnforcer:
             informers.get(NETWORK_POLICIES),
         )
         self._changed = asyncio.Event()
-        self._namespaces: dict[str, Labels] = {}
-        self._pods: dict[str, PolicyPod] = {}
-        self._policies: dict[str, Policy] = {}
+        self._objects = PolicyObjects(node_name)
         for informer, handler in zip(
             self._informers, (self._on_node, self._on_namespace, self._on_pod, self._on_policy), strict=True
         ):
@@ -131,9 +127,10 @@ class PolicyEnforcer:
             return f"node {self._node_name} has no podCIDR yet"
         if self._assigned is None:
             self._assigned = _read_results(self._results)
-        pods = locate_pods(self._pods, self._namespaces, self._node_name, self._assigned)
+        policies, relevant = self._objects.select(self._assigned.values())
+        pods = locate_pods(relevant, self._objects.namespaces, self._node_name, self._assigned)
         transaction = self._tables.build_transaction(
-            [*self._policies.values()],
+            policies,
             pods,
             [address for address in self._assigned if address in pods],
             self._ranges,
@@ -145,7 +142,7 @@ class PolicyEnforcer:
             except BaseException:
                 self._tables.forget()
                 raise
-        self._metrics.policies.set(len(self._policies))
+        self._metrics.policies.set(len(self._objects.policies))
         return None
 
     async def _check_tables(self) -> None:
@@ -176,25 +173,17 @@ class PolicyEnforcer:
                 self._changed.set()
 
     def _on_namespace(self, old: Object | None, new: Object | None) -> None:
-        self._namespaces.pop((new or old or {})["metadata"]["name"], None)
-        if new is not None:
-            self._namespaces[new["metadata"]["name"]] = labels_of(new)
+        self._objects.put_namespace((new or old or {})["metadata"]["name"], None if new is None else labels_of(new))
         self._changed.set()
 
     def _on_pod(self, old: Object | None, new: Object | None) -> None:
-        before = None
-        if old is not None:
-            before = self._pods.pop(old["metadata"]["uid"], None)
-        pod = None if new is None else read_pod(new)
-        if new is not None and pod is not None:
-            self._pods[new["metadata"]["uid"]] = pod
-        if pod != before or (old and new and old["metadata"]["uid"] != new["metadata"]["uid"]):
+        uid, pod = (new or old or {})["metadata"]["uid"], None if new is None else read_pod(new)
+        if pod != self._objects.pods.get(uid):
+            self._objects.put_pod(uid, pod)
             self._changed.set()
 
     def _on_policy(self, old: Object | None, new: Object | None) -> None:
-        self._policies.pop(key_of(new or old or {}), None)
-        if new is not None:
-            self._policies[key_of(new)] = read_policy(new)
+        self._objects.put_policy(key_of(new or old or {}), None if new is None else read_policy(new))
         self._changed.set()
 
     def _on_results(self) -> None:

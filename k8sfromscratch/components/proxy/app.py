@@ -5,16 +5,19 @@
 
 `packet_rules` writes the rules of each IP family. After each update, the proxy removes connections to endpoints that no
 longer serve.
+
+An update reads only the Services that have changed. Once in each sync period, it checks the connections of all Services.
 """
 
 import asyncio
 import contextlib
 import logging
+import math
 
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
 
 from k8sfromscratch.api.nodes import node_addresses
-from k8sfromscratch.api.objects import Object, labels_of
+from k8sfromscratch.api.objects import Object, key_of, labels_of
 from k8sfromscratch.api.registry import ENDPOINT_SLICES, NODES, SERVICE_CIDRS, SERVICES
 from k8sfromscratch.client import Client, Informers, KubeconfigError, client_from_kubeconfig
 from k8sfromscratch.client.component_metrics import measure_requests, register_component
@@ -29,7 +32,9 @@ from k8sfromscratch.components.proxy.load_balancers import LoadBalancers
 from k8sfromscratch.components.proxy.packet_rules import PacketRules
 from k8sfromscratch.components.proxy.programming_latency import ProgrammingLatency
 from k8sfromscratch.core.network.families import get_version, parse_network, read_addresses, select_family
+from k8sfromscratch.core.network.load_balancers.addresses import is_assigned
 from k8sfromscratch.core.network.proxy.node_ports import PRIMARY, select_node_port_addresses
+from k8sfromscratch.core.network.service_endpoints import find_service_keys
 from k8sfromscratch.linux.command import CommandError
 from k8sfromscratch.linux.conntrack import set_tcp_timeout
 from k8sfromscratch.linux.interfaces import list_addresses
@@ -75,6 +80,18 @@ class Proxy:
         self._changed = asyncio.Event()
         for informer in (self._services, self._slices, self._nodes, self._service_cidrs):
             informer.add_handler(lambda old, new: self._changed.set())
+        self._balanced: dict[str, Object] = {}
+        """The Services with a load balancer address or a health check, by key."""
+        self._has_balancer_changes = True
+        self._ranges: dict[int, list[str]] | None = None
+        """The ranges of all ServiceCIDRs by IP family, or None after a change."""
+        self._node_ips: list[str] = []
+        self._complete_at_s = -math.inf
+        """When an update last checked all Services. An update that fails resets it."""
+        self._services.add_handler(self._on_service)
+        self._slices.add_handler(self._on_slice)
+        self._nodes.add_handler(self._on_node)
+        self._service_cidrs.add_handler(self._on_service_cidr)
         self._latency = ProgrammingLatency(registry, env.clock)
         self._slices.add_handler(self._latency.record_change)
         self._rules = [PacketRules(cidr, flags, self._services, self._slices) for cidr in flags.cluster_cidr]
@@ -115,6 +132,22 @@ class Proxy:
                         await self._changed.wait()
                     await asyncio.sleep(started + self._flags.nftables_min_sync_period - self._env.clock.monotonic())
 
+    def _on_service(self, old: Object | None, new: Object | None) -> None:
+        key = key_of(new or old or {})
+        self._has_balancer_changes |= self._balanced.pop(key, None) is not None
+        if new is not None and (is_assigned(new) or new["spec"].get("healthCheckNodePort")):
+            self._balanced[key], self._has_balancer_changes = new, True
+
+    def _on_slice(self, old: Object | None, new: Object | None) -> None:
+        keys = (key for each in (old, new) if each is not None for key in find_service_keys(each))
+        self._has_balancer_changes |= any(key in self._balanced for key in keys)
+
+    def _on_node(self, old: Object | None, new: Object | None) -> None:
+        self._has_balancer_changes = True
+
+    def _on_service_cidr(self, old: Object | None, new: Object | None) -> None:
+        self._ranges = None
+
     def _set_timeouts(self) -> None:
         """A machine that is a container may not change them. Services work with the kernel's values too."""
         for state, timeout_s in (
@@ -130,19 +163,30 @@ class Proxy:
     async def _sync(self) -> None:
         node = self._nodes.store.get(self._flags.hostname_override)
         node_ips = await self._find_node_ips(node)
-        services = self._services.store.list()
         zone = labels_of(node or {}).get(ZONE_LABEL, "")
-        ranges = (cidr for each in self._service_cidrs.store.list() for cidr in each["spec"]["cidrs"])
-        cidrs = sorted({str(parse_network(cidr, strict=False)) for cidr in ranges})
+        now_s, complete_at_s, self._complete_at_s = self._env.clock.monotonic(), self._complete_at_s, -math.inf
+        is_complete = now_s >= complete_at_s + self._flags.nftables_sync_period or node_ips != self._node_ips
+        has_balancer_changes, self._has_balancer_changes, self._node_ips = self._has_balancer_changes, False, node_ips
+        cidrs = self._list_ranges()
         for rules in self._rules:
-            if await rules.update(select_family(node_ips, rules.version), zone, select_family(cidrs, rules.version)):
+            if await rules.update(select_family(node_ips, rules.version), zone, cidrs[rules.version]):
                 self._metrics.full.inc()
+                is_complete = True
         self._metrics.services.set(sum(len(rules.ports) for rules in self._rules))
         self._metrics.rejected.set(len({key for rules in self._rules for key in rules.rejected}))
-        ports = {rules.version: rules.ports for rules in self._rules}
-        await self._load_balancers.update(services, ports, node, node_ips)
+        if has_balancer_changes or is_complete:
+            ports = {rules.version: rules.find_ports(self._balanced) for rules in self._rules}
+            await self._load_balancers.update([*self._balanced.values()], ports, node, node_ips)
         for rules in self._rules:
-            await rules.remove_stale_flows(node_ips)
+            await rules.remove_stale_flows(node_ips, is_complete=is_complete)
+        self._complete_at_s = now_s if is_complete else complete_at_s
+
+    def _list_ranges(self) -> dict[int, list[str]]:
+        if self._ranges is None:
+            stated = (cidr for each in self._service_cidrs.store.list() for cidr in each["spec"]["cidrs"])
+            cidrs = sorted({str(parse_network(cidr, strict=False)) for cidr in stated})
+            self._ranges = {rules.version: select_family(cidrs, rules.version) for rules in self._rules}
+        return self._ranges
 
     async def _find_node_ips(self, node: Object | None) -> list[str]:
         """Returns the addresses on which node ports are open, with those of the cluster's first family first."""

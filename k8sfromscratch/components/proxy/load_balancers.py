@@ -68,8 +68,8 @@ class LoadBalancers:
         node: Object | None,
         node_ips: Sequence[str],
     ) -> None:
-        """Applies the current Services. `ports` contains those of each IP family, 4 and 6. `node_ips` are the addresses
-        for node ports, the first one for heartbeats.
+        """Applies the Services with a load balancer. `ports` contains theirs for each IP family, 4 and 6. `node_ips` are the
+        addresses for node ports, the first one for heartbeats.
         """
         self._announceable = find_announceable(services, ports, node)
         if node_ips:

@@ -41,14 +41,21 @@ class PacketRules:
         self._by_service: dict[str, list[ServicePort]] = {}
         self._removed: list[ServicePort] = []
         """Ports whose connections have not been removed yet."""
+        self._unchecked: set[str] = set()
+        """Keys of the Services that have changed since connections were last removed."""
         self._changed: set[str] = set()
         self.rejected: set[str] = set()
         """Keys of the Services that have no rules, because nft rejects them. Each update checks them again."""
         self._zone = ""
         self._written: TableParts | None = None
+        self._settings: ProxySettings | None = None
         slices.store.add_indexers({BY_SERVICE: find_service_keys})
         services.add_handler(lambda old, new: self._changed.add(key_of(new or old or {})))
         slices.add_handler(self._note_slice)
+
+    def find_ports(self, keys: Iterable[str]) -> dict[str, ServicePort]:
+        """Returns the part of `ports` that belongs to these Services."""
+        return {port.name: port for key in keys for port in self._by_service.get(key, ())}
 
     def _note_slice(self, old: Object | None, new: Object | None) -> None:
         for endpoint_slice in filter(None, (old, new)):
@@ -73,14 +80,14 @@ class PacketRules:
             self._flags.iptables_masquerade_bit,
             tuple(service_cidrs),
         )
-        written, self._written = self._written, None
+        written, before, self._written, self._settings = self._written, self._settings, None, settings
         if self.rejected:
             await self._omit_rejected(self.rejected, settings)
         if written is not None:
             # Without changes, adding a chain that exists checks the table. `nft list` would read all its elements.
             check = f"add chain {settings.family.keyword} {TABLE} services\n"
             try:
-                await _write(self._replace(written, changed, settings) or check)
+                await _write(self._replace(written, changed, settings, has_node_part=settings != before) or check)
                 self._written = written
                 return False
             except CommandError as error:
@@ -140,6 +147,7 @@ class PacketRules:
         self._set_ports(key, ports)
 
     def _set_ports(self, key: str, ports: dict[str, ServicePort]) -> None:
+        self._unchecked.add(key)
         for old in self._by_service.pop(key, ()):
             del self.ports[old.name]
             if old.name not in ports:
@@ -148,18 +156,22 @@ class PacketRules:
             self._by_service[key] = [*ports.values()]
             self.ports |= ports
 
-    def _replace(self, parts: TableParts, keys: Iterable[str], settings: ProxySettings) -> str:
+    def _replace(
+        self, parts: TableParts, keys: Iterable[str], settings: ProxySettings, *, has_node_part: bool = True
+    ) -> str:
         services = {key: build_part(self._by_service.get(key, ()), settings) for key in keys}
-        return parts.replace({_NODE: build_node_part(settings), **services})
+        return parts.replace({_NODE: build_node_part(settings), **services} if has_node_part else services)
 
-    async def remove_stale_flows(self, node_ips: Sequence[str]) -> None:
+    async def remove_stale_flows(self, node_ips: Sequence[str], *, is_complete: bool) -> None:
         """Removes connections to Services that reach no endpoint that serves. If this fails, the next update repeats it.
 
-        The rules must be written first, so that the next packet gets an endpoint that serves.
+        Unless `is_complete`, checks only the Services that have changed. The rules must be written first, so that the
+        next packet gets an endpoint that serves.
         """
-        removed, self._removed = self._removed, []
+        removed, keys, self._removed, self._unchecked = self._removed, self._unchecked, [], set()
+        ports = self.ports if is_complete else self.find_ports(keys)
         try:
-            for flow in await remove_stale_flows(self.ports, removed, self.version, node_ips):
+            for flow in await remove_stale_flows(ports, removed, self.version, node_ips):
                 log.info(
                     "removed connections to %s:%d because %s is no endpoint that serves",
                     flow.address,
@@ -168,6 +180,7 @@ class PacketRules:
                 )
         except CommandError as error:
             log.warning("cannot remove connections to endpoints that no longer serve: %s", error)
+            self._unchecked |= keys
 
 
 async def _write(transaction: str, *options: str) -> None:

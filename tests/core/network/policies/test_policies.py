@@ -15,6 +15,7 @@ from k8sfromscratch.core.network.policies.assignments import locate_pods, read_r
 from k8sfromscratch.core.network.policies.objects import PortName, read_pod, read_policy, reduce_pod
 from k8sfromscratch.core.network.policies.planner import LocatedPod, PolicyPlanner
 from k8sfromscratch.core.network.policies.ranges import merge_ranges, read_block
+from k8sfromscratch.core.network.policies.relevance import PolicyObjects
 from k8sfromscratch.core.network.policies.tables import PolicyTables
 from tests.core.network.policies.nft_interpreter import Packet, is_accepted
 from tests.core.network.policies.reference import World, may_connect, pod_addresses
@@ -45,15 +46,22 @@ def policy(namespace: str = "x", name: str = "p", **spec: Any) -> dict[str, Any]
 
 
 def plan(planner: PolicyPlanner, world: World, node: str) -> Table:
-    pods = {p["metadata"]["uid"]: read for p in world.pods if (read := read_pod(p)) is not None}
+    known = PolicyObjects(node)
+    for name, labels in world.namespaces.items():
+        known.put_namespace(name, labels)
+    for each in world.pods:
+        known.put_pod(each["metadata"]["uid"], read_pod(each))
+    for number, each in enumerate(world.policies):
+        known.put_policy(str(number), read_policy(each))
     own = {
         address: p["metadata"]["uid"]
         for p in world.pods
         if p["spec"]["nodeName"] == node
         for address in pod_addresses(p)
     }
+    policies, pods = known.select(own.values())
     located = locate_pods(pods, world.namespaces, node, own)
-    return planner.plan(map(read_policy, world.policies), located, own.keys() & located.keys(), [NODES[node]])
+    return planner.plan(policies, located, own.keys() & located.keys(), [NODES[node]])
 
 
 def connects(tables: dict[str, Table], client: str, server: str, protocol: str, port: int) -> tuple[bool, bool]:
