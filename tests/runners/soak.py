@@ -130,8 +130,11 @@ _SLOW_TESTS = (
         (
             run_pytest("10,000 seeds of Raft", 7200, "tests/sim/test_raft_seeds.py", "--timeout=7000"),
             run_pytest("every planted bug", 3600, "tests/sim/test_raft_mutants.py"),
+            run_pytest(
+                "growth and outages", 7200, "tests/sim/test_growth.py", "tests/sim/test_outages.py", "--timeout=3600"
+            ),
         ),
-        {"KFS_SEEDS": "10000", "KFS_MUTANTS": "all"},
+        {"KFS_SEEDS": "10000", "KFS_MUTANTS": "all", "KFS_APPLICATIONS": "15", "KFS_NODES": "1500"},
     ),
     Group(
         "differential",
