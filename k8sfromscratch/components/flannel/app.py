@@ -92,9 +92,7 @@ class Flannel:
 
     def _on_node(self, old: Object | None, new: Object | None) -> None:
         """Ignores changes of other nodes that cannot affect the overlay, such as heartbeats."""
-        before, after = (
-            node and (annotations_of(node), pod_cidrs(node), node_addresses(node)) for node in (old, new)
-        )
+        before, after = (node and (annotations_of(node), pod_cidrs(node), node_addresses(node)) for node in (old, new))
         if before != after or (new or old or {})["metadata"]["name"] == self._flags.node_name:
             self._wake.set()
 
