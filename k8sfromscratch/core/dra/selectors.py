@@ -72,7 +72,7 @@ def is_match(device: Device, selectors: Iterable[Object], effort: Effort) -> boo
 
 def _remember(device: Device, expression: str, result: bool | str) -> None:
     if len(device.matches) >= CACHED_MAX:
-        del device.matches[next(iter(device.matches))]
+        device.matches.clear()
     device.matches[expression] = result
 
 
