@@ -33,6 +33,7 @@ from k8sfromscratch.client.shared_parts import SharedParts
 from k8sfromscratch.client.store import IndexFunction, Store
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.long_work import Pace
 from k8sfromscratch.component_base.supervision import Supervisor
 from k8sfromscratch.core.backoff import backoff_s
 
@@ -181,10 +182,14 @@ class Informer:
             field_selector=self._fields,
             transform=self._prepare,
         )
-        fresh = set()
+        fresh, pace = set(), Pace()
         for item in listed["items"]:
             fresh.add(key_of(item))
             self._put(item)
+            # The first list of a large cluster takes seconds, in which a leader must renew its lease. After it, plans read
+            # the store and must not see half of a list.
+            if self._shared_parts is not None and not self.synced and pace.is_due():
+                await pace.pause()
         for key in [k for k in self.store.keys() if k not in fresh]:  # noqa: SIM118
             self._notify(self.store.remove(key), None)
         self.resource_version = listed["metadata"]["resourceVersion"]

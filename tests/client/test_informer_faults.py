@@ -201,3 +201,23 @@ def test_an_informer_that_ends_is_restarted_and_reported(virtually: Callable, mo
             assert "+a" in told
 
     virtually(story)
+
+
+def test_other_tasks_run_while_a_compact_informer_stores_its_first_list() -> None:
+    items = [config_map(f"map-{number}") for number in range(300)]
+
+    async def answer(request: Request) -> Response:
+        if "watch" in request.query:
+            await asyncio.sleep(HOUR_S)
+        return Response(200, orjson.dumps({"metadata": {"resourceVersion": "1"}, "items": items}), "application/json")
+
+    async def main(env: Env) -> set[int]:
+        informer = Informers(Client(DirectTransport(answer, None)), env, is_compact=True).get(CONFIG_MAPS)
+        running, sizes = asyncio.ensure_future(informer.run()), set()
+        while not informer.synced:
+            sizes.add(len(informer.store))
+            await asyncio.sleep(0)
+        running.cancel()
+        return sizes
+
+    assert run_virtual(main) & set(range(1, 300))
