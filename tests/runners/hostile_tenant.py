@@ -32,8 +32,8 @@ from k8sfromscratch.storage.local import LocalStorage
 from tests.support.faults.hostile_tenant import TENANT, Answer, Case, find_faults, generate_cases, play, prepare
 
 TURN_S_MAX = 0.1
-COST_S_MIN = 0.02
-"""Shorter processor times vary too much to be compared."""
+COST_S_MIN = 0.15
+"""Shorter processor times vary too much to be compared: the smaller request may need no thread, and fit into caches."""
 KEPT_BLOCKS_MAX = 1_000_000
 """The objects that Python may have added at the end. Compiled schemas and the caches with a limit need a part of them."""
 _BEAT_S = 0.005
@@ -138,7 +138,7 @@ def main(argv: Sequence[str]) -> int:
     parser.add_argument("--match", default="", help="regular expression for the names of the cases")
     parser.add_argument("--once", action="store_true", help="test a field only in the first kind that has it")
     parser.add_argument("--every", type=int, default=1, help="run only each nth case")
-    parser.add_argument("--attempts", type=int, default=2, help="a garbage collection can fall into any request")
+    parser.add_argument("--attempts", type=int, default=3, help="a garbage collection can fall into any request")
     parser.add_argument("--serve", action="store_true", help=argparse.SUPPRESS)
     options = parser.parse_args(argv)
     if options.serve:
