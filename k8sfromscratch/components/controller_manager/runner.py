@@ -7,7 +7,9 @@ informers ──changes──► WorkQueue ──key──► worker ──► a
                            └── when the cache reports the written object: own writes were missing
 
 A Job with 1,000 pods is triggered thousands of times, and each plan reads all its pods. To keep this work linear, a key
-with many inputs pauses after each plan. The changes during the pause need only one plan.
+with many inputs pauses after each plan. The changes during the pause need only one plan. A key with several inputs also
+pauses in proportion to the time that its writes took. A busy apiserver thus gets a few updates of a status or of
+endpoints, instead of one for each pod.
 
 Namespaces take turns in the queue, and one more worker runs than a namespace may use. So a tenant with many keys or a
 slow server does not delay the others. After a long plan, all other tasks run before any controller starts the next one
@@ -33,7 +35,7 @@ from k8sfromscratch.components.controller_manager.controller import Controller, 
 from k8sfromscratch.components.controller_manager.executor import Executor, PlanFailed
 from k8sfromscratch.components.controller_manager.metrics import WorkQueueMetrics
 from k8sfromscratch.components.controller_manager.read_your_writes import Place, ReadYourWrites
-from k8sfromscratch.core.controllers.plan import NOTHING, Plan
+from k8sfromscratch.core.controllers.plan import NOTHING, Plan, Write
 
 log = logging.getLogger(__name__)
 
@@ -43,6 +45,11 @@ BLOCKED_RECHECK_S = 5.0
 REQUEUE_MIN_S = 0.01
 """Shortest delay that a plan can request. A much shorter one could end before the clock has advanced."""
 
+SEVERAL_INPUTS = 20
+PAUSE_IN_WRITES = 10
+"""The pause of a key with several inputs, as a multiple of the time of one write. An idle apiserver causes almost no pause."""
+WRITE_PAUSE_MAX_S = 1.0
+"""Upstream's Job controller collects the changes of pods for this time."""
 MANY_INPUTS = 100
 PAUSE_PER_INPUT_S = 100e-6
 """More than a plan needs for each input, so that a key of any size uses only a part of the processor."""
@@ -122,19 +129,18 @@ class Runner:
         while True:
             key = await self.queue.get()
             name, started = self.controller.name, self._env.clock.monotonic()
-            self._started_at[key] = started
+            self._started_at[key], write_s = started, 0.0
             self._metrics.queue_duration.labels(name).observe(started - self._added_at.pop(key, started))
             try:
                 if await self._wait_for_writes(key):
                     if pace.is_due():
                         set_owner(self.controller.namespace_of(key))
                         await pace.pause()
-                    await self._reconcile(key)
+                    write_s = await self._reconcile(key)
             finally:
                 del self._started_at[key]
                 self._metrics.work_duration.labels(name).observe(self._env.clock.monotonic() - started)
-                inputs = self.controller.count_inputs(key)
-                self.queue.done(key, pause_s=inputs * PAUSE_PER_INPUT_S if inputs >= MANY_INPUTS else 0.0)
+                self.queue.done(key, pause_s=_find_pause_s(self.controller.count_inputs(key), write_s))
 
     async def _wait_for_writes(self, key: str) -> bool:
         """Returns True when the caches contain the writes that the key's plan depends on.
@@ -167,11 +173,17 @@ class Runner:
             if not self._blocked[place]:
                 del self._blocked[place]
 
-    async def _reconcile(self, key: str) -> None:
-        writes_key = SHARED if self.controller.serial else key
+    async def _reconcile(self, key: str) -> float:
+        """Plans the key and executes the plan. Returns the time for each successful write, or 0 if there was none."""
+        started, writes = self._env.clock.monotonic(), 0
+
+        def note(write: Write, answer: Object) -> None:
+            nonlocal writes
+            writes += 1
+            self._writes.note(SHARED if self.controller.serial else key, write, answer)
+
         try:
             plan = await self.controller.plan(key, self._env.clock.now())
-            note = partial(self._writes.note, writes_key)
             await Executor(self._client, self._recorder, note, self.controller.count_creation).run(plan)
         except (PlanFailed, ApiError, TransportError) as error:
             is_conflict = isinstance(error, PlanFailed) and error.is_conflict
@@ -183,6 +195,7 @@ class Runner:
             self._retry(key)
         else:
             self._requeue(key, plan)
+        return (self._env.clock.monotonic() - started) / writes if writes else 0.0
 
     def _requeue(self, key: str, plan: Plan) -> None:
         if key in self._routine:
@@ -210,3 +223,11 @@ class Runner:
             self.queue.add_rate_limited(key)
         else:
             self.queue.add_after(key, delay_s)
+
+
+def _find_pause_s(inputs: int, write_s: float) -> float:
+    """Returns the pause after the plan of a key with so many inputs. `write_s` is the time for each of its writes."""
+    return max(
+        inputs * PAUSE_PER_INPUT_S if inputs >= MANY_INPUTS else 0.0,
+        min(write_s * PAUSE_IN_WRITES, WRITE_PAUSE_MAX_S) if inputs >= SEVERAL_INPUTS else 0.0,
+    )

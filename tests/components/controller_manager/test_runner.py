@@ -6,23 +6,26 @@ import math
 import pytest
 from prometheus_client import CollectorRegistry
 
+from k8sfromscratch.api.registry import ENDPOINTS
 from k8sfromscratch.client import Client, DirectTransport, EventRecorder
+from k8sfromscratch.component_base.http.messages import Response
 from k8sfromscratch.components.controller_manager.controller import Controller
 from k8sfromscratch.components.controller_manager.metrics import WorkQueueMetrics
 from k8sfromscratch.components.controller_manager.runner import Runner
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
-from k8sfromscratch.core.controllers.plan import Plan
+from k8sfromscratch.core.controllers.plan import Plan, Update
 from tests.support.faults.virtual import run_virtual
 
 PLANS_MAX = 1000
 """The planners stop after so many plans, so that a spinning runner fails the test and does not hang it."""
 
 
-def build_runner(env, plan, workers=1, **options):
-    async def reject(request):
-        raise AssertionError("the plans have no steps")
+async def reject(request):
+    raise AssertionError("the plans have no steps")
 
-    client = Client(DirectTransport(reject, LOOPBACK))
+
+def build_runner(env, plan, workers=1, handle=reject, **options):
+    client = Client(DirectTransport(handle, LOOPBACK))
     controller = Controller("test", plan, first_keys=("key",), **options)
     return Runner(
         controller,
@@ -68,6 +71,36 @@ def test_an_infinite_delay_never_ends():
 
 def test_a_failing_plan_is_not_retried_without_a_delay():
     assert 10 < count_plans(lambda: 1 / 0, 3600, retry_after_s=0.0) < 30
+
+
+@pytest.mark.parametrize(
+    ("inputs", "write_s", "expected"),
+    [(50, 0.05, range(4, 6)), (50, 0.0001, range(101, 102)), (3, 0.05, range(38, 44))],
+    ids=["busy apiserver", "idle apiserver", "few inputs"],
+)
+def test_a_busy_apiserver_gets_few_writes_for_a_key_with_several_inputs(inputs, write_s, expected):
+    changes, written = [], []
+
+    async def handle(request):
+        await asyncio.sleep(write_s)
+        return Response(200, request.body)
+
+    async def plan(key, now):
+        written.append(len(changes))
+        return Plan((Update(ENDPOINTS, {"metadata": {"name": "web", "namespace": "default"}}),))
+
+    async def main(env):
+        runner = build_runner(env, plan, handle=handle, count_inputs=lambda key: inputs)
+        task = asyncio.create_task(runner.run())
+        for number in range(100):
+            await asyncio.sleep(0.02)
+            changes.append(number)
+            runner.enqueue("key")
+        await asyncio.sleep(2)
+        task.cancel()
+
+    run_virtual(main, 0)
+    assert len(written) in expected and written[-1] == 100
 
 
 def test_other_tasks_run_between_the_plans_of_a_key_that_triggers_itself():
