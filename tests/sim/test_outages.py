@@ -111,7 +111,9 @@ OUTAGES: tuple[tuple[Callable[[ControlPlane, float], Awaitable[None]], float], .
 )
 
 
-def test_no_node_is_marked_and_no_pod_is_replaced_after_an_outage() -> None:
+def test_no_node_is_marked_and_no_pod_is_replaced_after_an_outage(caplog: pytest.LogCaptureFixture) -> None:
+    caplog.set_level("ERROR", "k8sfromscratch")  # each node logs each failed renewal
+
     async def list_marked(client: Client) -> set[str]:
         nodes, events = (await client.list(NODES))["items"], (await client.list(EVENTS))["items"]
         unready = {node["metadata"]["name"] for node in nodes if not is_condition_true(node, "Ready")}
