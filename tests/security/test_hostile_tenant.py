@@ -57,7 +57,7 @@ def find_case_faults(tenant: Tenant, name: str) -> dict[str, str]:
     send, cases = tenant
     case = next(case for case in cases if str(case) == name)
     # Schemas are compiled at their first use, which would hide the growth.
-    play(case, 0, lambda *request: send(*request[:-1], True))
+    play(case, 0, lambda method, path, headers, body, _: send(method, path, headers, body, True))
     small, large = (play(case, size_bytes, send) for size_bytes in (SMALL_BYTES, 4 * SMALL_BYTES))
     assert len(large) == 4 and all(answer.status != 403 for answer in large.values())
     return find_faults(small, large)

@@ -179,7 +179,7 @@ class ClusterState:
         """
         if len(self.resources) == len(_BASE_RESOURCES):
             return
-        is_kept = self.allocatable.any(axis=0) | self.requested.any(axis=0)
+        is_kept = np.logical_or(self.allocatable.any(axis=0), self.requested.any(axis=0))
         is_kept[: len(_BASE_RESOURCES)] = True
         if not is_kept.all():
             self.resources = {name: column for column, name in enumerate(compress(self.resources, is_kept))}
@@ -355,7 +355,7 @@ class ClusterState:
         self.taints[row] = False
         for taint in wanted:
             self.taints[row, self.taint_id[taint]] = True
-        if had_taints and not (is_kept := self.taints.any(axis=0))[: len(self.taint_id)].all():
+        if had_taints and not (is_kept := np.asarray(self.taints.any(axis=0)))[: len(self.taint_id)].all():
             self.taint_id = {taint: column for column, taint in enumerate(compress(self.taint_id, is_kept))}
             self.taints = self.taints[:, is_kept]
 

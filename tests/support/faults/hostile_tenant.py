@@ -134,7 +134,7 @@ def play(case: Case, size_bytes: int, send: Send) -> dict[str, Answer]:
     if case.change == _JSON:
         second["metadata"]["resourceVersion"] = orjson.loads(created.body)["metadata"]["resourceVersion"]
     elif case.change == _JSON_PATCH:
-        change = [{"op": "add", "path": f"/{case.path[0]}", "value": second[case.path[0]]}]
+        change = [{"op": "add", "path": f"/{case.path[0]}", "value": second[str(case.path[0])]}]
     method = "PUT" if case.change == _JSON else "PATCH"
     answers["change"] = send(method, path, {"content-type": case.change}, orjson.dumps(change), False)
     answers["list"] = send("GET", collection, {"accept": case.format}, b"", False)

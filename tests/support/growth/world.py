@@ -109,7 +109,12 @@ def _replace_kernel(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def _record_instances(monkeypatch: pytest.MonkeyPatch, component: Any, instances: list[object]) -> None:
     run = component.run
-    monkeypatch.setattr(component, "run", lambda self: instances.append(self) or run(self))
+
+    def record_and_run(self: object) -> Any:
+        instances.append(self)
+        return run(self)
+
+    monkeypatch.setattr(component, "run", record_and_run)
 
 
 async def _run_node(world: World, client: Client, env: Env, folder: Path) -> None:

@@ -1,7 +1,6 @@
 """Converts the objects of a request to the version that a webhook or a policy receives, and back."""
 
 from collections.abc import Sequence
-from functools import partial
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.resource import Resource
@@ -36,7 +35,7 @@ class Versions:
         objects = await self.build_review_objects(request, version)
         return {
             **build_condition_values(request, objects, await self.find_requested_kind(request)),
-            **build_values(request, partial(call_on_loop, self._authorize)),
+            **build_values(request, lambda attributes: call_on_loop(self._authorize, attributes)),
         }
 
     async def convert_back(self, request: AdmissionRequest, version: Resource, changed: Object) -> Object:
