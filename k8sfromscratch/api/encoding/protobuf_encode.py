@@ -24,6 +24,8 @@ from k8sfromscratch.api.encoding.protobuf_wire import encode_chunk, encode_integ
 from k8sfromscratch.api.objects import Object
 
 Writer = Callable[[Any], bytes]
+_FieldWriters = tuple[dict[str, Writer], list[tuple[int, Writer]]]
+"""The writers of a message's named fields, and the numbers and writers of its embedded messages."""
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _SCHEMA = "apiextensions.v1.JSONSchemaProps"
@@ -77,23 +79,28 @@ _NO_ENCODING = encode_chunk(3, b"") + encode_chunk(4, b"")
 @cache
 def _create_message_writer(name: str) -> Writer:
     """Returns the function that encodes this message, without a tag."""
-    fields: dict[str, Writer] = {}
-    embedded: list[tuple[int, Writer]] = []
+    writers: _FieldWriters | None = None
 
     def write(obj: Mapping[str, Any]) -> bytes:
-        if not fields:
-            # The fields are not read earlier because a message may contain itself.
-            for number, field in get_fields(name).items():
-                if field.name:
-                    fields[field.name] = _create_field_writer(number, field)
-                else:
-                    embedded.append((number, _create_message_writer(field.type)))
+        nonlocal writers
+        if writers is None:
+            # Not earlier, because a message may contain itself. One assignment, because threads share this function.
+            writers = _create_field_writers(name)
+        fields, embedded = writers
         parts = [fields[key](value) for key, value in obj.items() if value is not None and key in fields]
         for number, write_embedded in embedded:
             parts.append(encode_chunk(number, write_embedded(obj)))
         return b"".join(parts)
 
     return write
+
+
+def _create_field_writers(message: str) -> _FieldWriters:
+    fields = get_fields(message).items()
+    return (
+        {field.name: _create_field_writer(number, field) for number, field in fields if field.name},
+        [(number, _create_message_writer(field.type)) for number, field in fields if not field.name],
+    )
 
 
 def _create_field_writer(number: int, field: Field) -> Writer:
