@@ -1,6 +1,7 @@
 """The pods, images and registries of one tenant do not exhaust the kubelet or delay other tenants."""
 
 import asyncio
+import threading
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -17,7 +18,7 @@ from k8sfromscratch.components.kubelet.images.records import ImageRecords
 from k8sfromscratch.components.kubelet.measurements import Measurements
 from k8sfromscratch.components.kubelet.sources import objects
 from k8sfromscratch.components.kubelet.sources.objects import Sources
-from k8sfromscratch.components.kubelet.volumes import volume_files
+from k8sfromscratch.components.kubelet.volumes import pod_volumes, volume_files
 from k8sfromscratch.core.kubelet.containers.environment import ConfigError, Reference
 from k8sfromscratch.core.kubelet.containers.runtime_config import Resources
 from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
@@ -101,6 +102,29 @@ def test_the_files_of_volumes_have_limits(monkeypatch: pytest.MonkeyPatch) -> No
         await build(second, "secret", 2)
 
     run_virtual(main)
+
+
+def test_a_canceled_set_up_ends_after_the_thread_that_writes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    started, may_end = threading.Event(), threading.Event()
+    monkeypatch.setattr(pod_volumes, "write_files", lambda *_, **__: (started.set(), may_end.wait()))
+
+    async def main() -> None:
+        pod, sources = build_pod("a", "1"), Sources(LargeObjects(), Env())
+        pod["spec"]["volumes"] = [{"name": "v", "configMap": {"name": "large"}}]
+        volumes = pod_volumes.Volumes(tmp_path, sources, None, Measurements(CollectorRegistry()))
+        setting_up = asyncio.create_task(volumes.set_up(pod, {}, ()))
+        try:
+            assert await asyncio.to_thread(started.wait, 120)
+            setting_up.cancel()
+            for _ in range(20):
+                await asyncio.sleep(0)
+            assert not setting_up.done()
+        finally:
+            may_end.set()
+        with pytest.raises(asyncio.CancelledError):
+            await setting_up
+
+    asyncio.run(main())
 
 
 def test_the_kubelet_holds_a_limited_number_of_bytes_of_objects() -> None:

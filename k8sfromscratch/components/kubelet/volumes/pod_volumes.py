@@ -135,7 +135,13 @@ class Volumes:
             self._set_up_empty_dir(pod, volume)
         elif kind in FROM_OBJECTS:
             files, size_bytes = await self._files.build(pod, volume, node_allocatable, host_ips, age_max_s)
-            await run_sized(size_bytes, self._write_files, pod, volume, files)
+            writing = asyncio.create_task(run_sized(size_bytes, self._write_files, pod, volume, files))
+            try:
+                await asyncio.shield(writing)
+            except asyncio.CancelledError:
+                # A thread cannot be canceled. It would create and mount the volume again while it is deleted.
+                await asyncio.gather(writing, return_exceptions=True)
+                raise
 
     def _write_files(self, pod: Object, volume: Object, files: Mapping[str, File]) -> None:
         mount = partial(mounts.mount_tmpfs, mode=0o755) if volume_type(volume) in ON_TMPFS else None
