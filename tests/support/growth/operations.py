@@ -16,6 +16,8 @@ PACKAGE = f"{Path(k8sfromscratch.__file__).parent}/"
 CACHE = "api/bounded_cache.py"
 """The contents of these caches depend on the tests that ran before."""
 STORE = "client/store.py"
+PAUSES = "component_base/long_work.py"
+"""A slice ends after a number of steps, so a pause belongs to all earlier events, and not to the one that meets it."""
 
 is_measured = ContextVar("is_measured", default=False)
 Operations = Counter[tuple[str, int]]
@@ -40,7 +42,7 @@ def count_operations(ignored: Collection[str] = ()) -> Iterator[Operations]:
     def trace_call(frame: FrameType, event: str, argument: Any) -> Any:
         nonlocal is_muted
         frame.f_trace = None  # a coroutine that continues still has the function of an earlier measurement
-        if is_muted or not is_measured.get() or not (name := find_name(frame.f_code)):
+        if is_muted or not is_measured.get() or not (name := find_name(frame.f_code)) or name.startswith(PAUSES):
             return None
         is_muted = name in ignored or name.startswith(CACHE)
         return trace_muted if is_muted else trace_line
