@@ -10,7 +10,8 @@ from tests.e2e.clusters.conftest import clusters as clusters
 from tests.e2e.clusters.versions import NEXT, using_version
 
 pytestmark = [pytest.mark.vm, pytest.mark.timeout(7200)]
-TIMEOUT_S = 2400
+TIMEOUT_S = 3600
+"""Without KVM, the first deployment to a master takes 26 minutes of a free core."""
 
 
 def test_upgrade_backup_and_restore(clusters: Clusters, needs: Callable[..., None], tmp_path: Path) -> None:
