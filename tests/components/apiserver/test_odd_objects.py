@@ -92,9 +92,12 @@ class Trial:
         if response.status != 201:
             return None
         if "status" in obj:
-            version = (await api.json("GET", path, status=200))["metadata"]["resourceVersion"]
-            body = {**obj, "metadata": {**obj["metadata"], "resourceVersion": version}}
-            response = await api.request("PUT", f"{path}/status", body)
+            for _ in range(3):  # the apiserver's controllers also write the status of a new object
+                version = (await api.json("GET", path, status=200))["metadata"]["resourceVersion"]
+                body = {**obj, "metadata": {**obj["metadata"], "resourceVersion": version}}
+                response = await api.request("PUT", f"{path}/status", body)
+                if response.status != 409:
+                    break
             assert response.status in (200, 400, 422), response.body
             if response.status != 200:
                 await self._delete(api, obj)
