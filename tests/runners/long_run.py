@@ -3,19 +3,22 @@
     groups of steps ─► run each (`tests.runners.steps`): log, JUnit, times ─► index.html, junit/*.xml, logs/*.log
                                                                      └► unfinished.json, until all groups have ended
 
-`--group KEY` selects a group and can be repeated. Groups run in the given order. The report is updated after each
-group. The exit code is 0 only if every step passed.
+`--group KEY` selects a group and can be repeated. Groups start in the given order, `--jobs` of them at a time. The
+report is updated after each group. The exit code is 0 only if every step passed.
 
 The next run of the same code keeps the results of the groups that an interrupted run has finished, also the failed
-ones: a test is not repeated until it passes. It starts the interrupted group again.
+ones: a test is not repeated until it passes. It starts the interrupted groups again.
 """
 
 import argparse
 import hashlib
+import os
 import subprocess
 import sys
-from collections.abc import Callable, Sequence
-from contextlib import AbstractContextManager
+import time
+from collections.abc import Callable, Generator, Sequence
+from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
+from contextlib import AbstractContextManager, closing
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -95,8 +98,35 @@ def load_progress(file: Path, version: str, keys: list[str]) -> Progress:
     return earlier
 
 
-def main(argv: Sequence[str], name: str, directory: Path, keys: Sequence[str], prepare: Prepare) -> int:
-    """Runs `make NAME` and returns its exit code. `keys` names all of its groups."""
+def _run_groups(
+    groups: Sequence[Group], directory: Path, jobs: int
+) -> Generator[tuple[str, list[Outcome]], None, None]:
+    """Yields the key and the outcomes of each group when it has ended. If the caller is interrupted or closes the
+    generator, the running groups stop and clean up.
+    """
+    waiting, running = list(groups), dict[Future[list[Outcome]], str]()
+    interrupt = os.eventfd(0)
+    pool = ThreadPoolExecutor(jobs)
+    try:
+        while waiting or running:
+            while waiting and len(running) < jobs:
+                group = waiting.pop(0)
+                running[pool.submit(run, [group], directory, interrupt=interrupt)] = group.key
+            # The kernel may give a signal to another thread. Its handler then runs when this wait ends.
+            for ended in wait(running, timeout=1, return_when=FIRST_COMPLETED).done:
+                yield running.pop(ended), ended.result()
+    finally:
+        os.eventfd_write(interrupt, 1)
+        pool.shutdown()
+        os.close(interrupt)
+
+
+def main(
+    argv: Sequence[str], name: str, directory: Path, keys: Sequence[str], prepare: Prepare, max_jobs: int = 1
+) -> int:
+    """Runs `make NAME` and returns its exit code. `keys` names all of its groups, of which `max_jobs` can run at the
+    same time.
+    """
     parser = argparse.ArgumentParser(
         prog=f"python -m {__package__}.{name}",
         description=f"Run the tests of `make {name}` and write a report to {directory.name}.",
@@ -108,7 +138,15 @@ def main(argv: Sequence[str], name: str, directory: Path, keys: Sequence[str], p
         help="run only this group; can be repeated (default: all groups)",
         dest="groups",
     )
-    selected = list(dict.fromkeys(parser.parse_args(argv).groups or keys))
+    parser.add_argument(
+        "--jobs",
+        type=int,
+        choices=range(1, max_jobs + 1),
+        default=min(max_jobs, len(os.sched_getaffinity(0))),
+        help="number of groups that run at the same time (default: %(default)s)",
+    )
+    options, started_s = parser.parse_args(argv), time.monotonic()
+    selected = list(dict.fromkeys(options.groups or keys))
     (directory / "logs").mkdir(parents=True, exist_ok=True)
     page, file = directory / "index.html", directory / "unfinished.json"
     progress = load_progress(file, read_version(), selected)
@@ -117,16 +155,18 @@ def main(argv: Sequence[str], name: str, directory: Path, keys: Sequence[str], p
     try:
         with prepare(selected) as all_groups:
             groups = {group.key: group for group in all_groups}
-            for key in [key for key in selected if key not in progress.finished]:
-                progress.finished[key] = run([groups[key]], directory)
-                written = file.with_suffix(".new")
-                written.write_text(progress.model_dump_json())
-                written.replace(file)
-                page.write_text(report(name, progress))
+            remaining = [groups[key] for key in selected if key not in progress.finished]
+            with closing(_run_groups(remaining, directory, options.jobs)) as results:
+                for key, outcomes in results:
+                    progress.finished[key] = outcomes
+                    written = file.with_suffix(".new")
+                    written.write_text(progress.model_dump_json())
+                    written.replace(file)
+                    page.write_text(report(name, progress))
     except KeyboardInterrupt:
         print("Interrupted. The cleanup steps have run. Run the same command again to continue.", file=sys.stderr)
         return 130
     file.unlink()
-    minutes = sum(outcome.seconds for outcome in progress.outcomes) / 60
+    minutes = (time.monotonic() - started_s) / 60
     print(f"{name} {progress.result} in {minutes:.0f} minutes. Report: {page}")
     return 0 if progress.result == "passed" else 1

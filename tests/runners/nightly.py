@@ -22,6 +22,9 @@ DIRECTORY = ROOT / ".nightly"
 VAGRANT_HOME = Path("/var/tmp/k8sfromscratch-nightly")
 """Outside of root's home, because libvirt runs QEMU as another user, which must read the box's kernel."""
 
+MAX_JOBS = 2
+"""An emulated master uses one core. The groups have their own names and addresses, so two can run at a time."""
+
 MACHINE = "machine"
 """The mark of tests whose result depends on the machine's kernel, disk or network."""
 
@@ -30,6 +33,7 @@ EMULATED = f"{MACHINE} and not workers"
 
 _OWN = "tests/e2e/vm/test_vm_own_machines.py"
 _DAY_TWO = "tests/e2e/vm/test_vm_day_two.py"
+_VAGRANT = "tests/e2e/vm/test_vm_vagrant.py"
 _BOX = (sys.executable, "-m", "k8sfromscratch.lab.providers.libvirt.box")
 
 
@@ -57,23 +61,16 @@ def plan(driver: str) -> tuple[Group, ...]:
         "VAGRANT_DOTFILE_PATH": str(DIRECTORY / "vagrant"),
         "VAGRANT_CHECKPOINT_DISABLE": "1",
     }
+    elsewhere = [f"--ignore={file}" for file in (_OWN, _DAY_TWO, _VAGRANT)]
+    # The longest groups come first, so that the jobs end at about the same time.
     return (
-        Group(
-            "machines",
-            "Virtual machines",
-            (run_pytest("roles, libvirt, Vagrant", 3600, "tests/e2e/vm", f"--ignore={_OWN}", f"--ignore={_DAY_TWO}"),),
-        ),
-        Group("own-machines", "A cluster on Debian 13 over SSH", (run_pytest("the guide", 3600, _OWN),)),
-        Group("libvirt", "A lab on libvirt", run_in_lab(suite, DIRECTORY / "lab", up_s=2400), libvirt),
-        Group(
-            "day-two",
-            "Upgrade, backup and restore on libvirt",
-            (run_pytest("one master", 7200, _DAY_TWO),),
-        ),
+        Group("day-two", "Upgrade, backup and restore on libvirt", (run_pytest("one master", 7200, _DAY_TWO),)),
         Group(
             "vagrant",
             "A lab on Vagrant",
             (
+                # In this group, because all users of Vagrant share one pool of libvirt.
+                run_pytest("bare machines", 1500, _VAGRANT),
                 Step("make box", _BOX, 1200),
                 Step("vagrant up", ("vagrant", "up", "--provider=libvirt"), 3600, deploys=True),
                 suite if is_fast else network,
@@ -82,6 +79,9 @@ def plan(driver: str) -> tuple[Group, ...]:
             ),
             vagrant,
         ),
+        Group("libvirt", "A lab on libvirt", run_in_lab(suite, DIRECTORY / "lab", up_s=3600), libvirt),
+        Group("machines", "Virtual machines", (run_pytest("roles and libvirt", 2400, "tests/e2e/vm", *elsewhere),)),
+        Group("own-machines", "A cluster on Debian 13 over SSH", (run_pytest("the guide", 2400, _OWN),)),
     )
 
 
@@ -99,7 +99,8 @@ def _prepare(keys: Sequence[str]) -> Iterator[Sequence[Group]]:
 
 
 def main(argv: Sequence[str]) -> int:
-    return long_run.main(argv, "nightly", DIRECTORY, [group.key for group in plan("qemu")], _prepare)
+    keys = [group.key for group in plan("qemu")]
+    return long_run.main(argv, "nightly", DIRECTORY, keys, _prepare, MAX_JOBS)
 
 
 if __name__ == "__main__":

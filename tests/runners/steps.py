@@ -90,7 +90,12 @@ class Outcome:
         return sum(1 for case in self.cases if case.outcome == outcome)
 
 
-def run(groups: Sequence[Group], directory: Path, grace_s: float = GRACE_S) -> list[Outcome]:
+def run(
+    groups: Sequence[Group], directory: Path, grace_s: float = GRACE_S, interrupt: int | None = None
+) -> list[Outcome]:
+    """Runs the groups. Only the main thread receives signals, so others pass the file descriptor `interrupt`. When it
+    becomes readable, the run cleans up and raises KeyboardInterrupt.
+    """
     (directory / "logs").mkdir(parents=True, exist_ok=True)
     (directory / "junit").mkdir(exist_ok=True)
     (directory / "begun").mkdir(exist_ok=True)
@@ -107,7 +112,7 @@ def run(groups: Sequence[Group], directory: Path, grace_s: float = GRACE_S) -> l
                 outcomes.append(Outcome(group.name, step.name, "not run", 0.0))
                 continue
             try:
-                done = _run_step(group, step, directory, grace_s)
+                done = _run_step(group, step, directory, grace_s, interrupt)
             except KeyboardInterrupt:
                 if _take_down(group, directory, grace_s):
                     begun.unlink()
@@ -130,7 +135,7 @@ def _take_down(group: Group, directory: Path, grace_s: float) -> bool:
     return all(outcome == "passed" for outcome in outcomes)
 
 
-def _run_step(group: Group, step: Step, directory: Path, grace_s: float) -> Outcome:
+def _run_step(group: Group, step: Step, directory: Path, grace_s: float, interrupt: int | None = None) -> Outcome:
     label = _label(f"{group.name} {step.name}")
     log, junit = directory / "logs" / f"{label}.log", directory / "junit" / f"{label}.xml"
     junit.unlink(missing_ok=True)
@@ -156,7 +161,7 @@ def _run_step(group: Group, step: Step, directory: Path, grace_s: float) -> Outc
         finally:
             os.close(of_the_step)
         try:
-            outcome = _wait(process, step.timeout_s, grace_s)
+            outcome = _wait(process, step.timeout_s, grace_s, interrupt)
             seconds = time.monotonic() - started_s
         finally:
             reader.join(OUTPUT_S)  # also after an interrupt, because the log should show how the step cleaned up
@@ -171,9 +176,9 @@ def _run_step(group: Group, step: Step, directory: Path, grace_s: float) -> Outc
     )
 
 
-def _wait(process: subprocess.Popen[bytes], timeout_s: float, grace_s: float) -> str:
+def _wait(process: subprocess.Popen[bytes], timeout_s: float, grace_s: float, interrupt: int | None) -> str:
     try:
-        if _ends(process, timeout_s):
+        if _ends(process, timeout_s, interrupt):
             return "passed" if process.wait() == 0 else "failed"
         _terminate(process, grace_s)
         return "timed out"
@@ -188,11 +193,14 @@ def _wait(process: subprocess.Popen[bytes], timeout_s: float, grace_s: float) ->
         process.wait()
 
 
-def _ends(process: subprocess.Popen[bytes], within_s: float) -> bool:
+def _ends(process: subprocess.Popen[bytes], within_s: float, interrupt: int | None = None) -> bool:
     # Popen.wait is not used, because an interrupt can leave its lock held, and the next call would wait forever.
     ended = os.pidfd_open(process.pid)
     try:
-        return bool(select.select([ended], [], [], within_s)[0])
+        readable = select.select([ended] if interrupt is None else [ended, interrupt], [], [], within_s)[0]
+        if interrupt in readable:
+            raise KeyboardInterrupt
+        return bool(readable)
     finally:
         os.close(ended)
 

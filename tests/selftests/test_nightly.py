@@ -223,10 +223,10 @@ def test_no_process_survives_its_step(tmp_path: Path, monkeypatch: pytest.Monkey
     """Neither after a timeout, even if a process ignores SIGTERM, nor after the normal end."""
     log, ends, pause = tmp_path / "logs" / "g-leaves-a-child.log", steps._ends, threading.Event()
 
-    def when_the_child_is_deaf(process: subprocess.Popen[bytes], within_s: float) -> bool:
+    def when_the_child_is_deaf(process: subprocess.Popen[bytes], within_s: float, *more: int | None) -> bool:
         """Reports the timeout when the child is ready."""
         if not then or within_s != step.timeout_s:
-            return ends(process, within_s)
+            return ends(process, within_s, *more)
         while log.read_text().count("\n") < 2:  # its process ID, and that it ignores SIGTERM
             assert process.poll() is None
             pause.wait(0.02)
@@ -322,7 +322,7 @@ class InterruptedRun:
         monkeypatch.setattr(long_run, "read_version", lambda: self.version)
         assert self.run() == 130
 
-    def _run_group(self, groups: list[Group], directory: Path) -> list[Outcome]:
+    def _run_group(self, groups: list[Group], directory: Path, interrupt: int) -> list[Outcome]:
         self.started.append(groups[0].key)
         if self.started == ["a", "b"]:
             raise KeyboardInterrupt
@@ -350,6 +350,31 @@ def test_results_of_other_code_are_not_kept(tmp_path: Path, monkeypatch: pytest.
     night = InterruptedRun(tmp_path, monkeypatch, "passed")
     night.version = "def456"
     assert (night.run(), night.started) == (0, list("ababc"))
+
+
+TWO_JOBS = """
+import sys
+from contextlib import nullcontext
+from pathlib import Path
+from tests.runners import long_run
+from tests.runners.steps import Group, Step
+waits = Step("waits", (sys.executable, "-c", "import signal; print('begun', flush=True); signal.pause()"), 60)
+down = Step("down", (sys.executable, "-c", "print('taken down')"), 60, cleans_up=True)
+groups = [Group(key, key, (waits, down)) for key in "abc"]
+sys.exit(long_run.main(["--jobs=2"], "nightly", Path(sys.argv[1]), list("abc"), lambda _: nullcontext(groups), 2))
+"""
+
+
+def test_two_groups_run_at_a_time_and_both_clean_up_after_an_interrupt(tmp_path: Path) -> None:
+    logs, pause = tmp_path / "logs", threading.Event()
+    with subprocess.Popen([sys.executable, "-c", TWO_JOBS, str(tmp_path)]) as night:
+        while sum("begun" in log.read_text() for log in logs.glob("*-waits.log")) < 2:
+            assert night.poll() is None
+            pause.wait(0.05)
+        night.terminate()
+    assert night.returncode == 130
+    assert sorted(log.stem for log in logs.iterdir()) == ["a-down", "a-waits", "b-down", "b-waits"]
+    assert not (tmp_path / "unfinished.json").exists(), "an interrupted group has no result"
 
 
 def test_the_nightly_run_has_only_virtual_machines() -> None:

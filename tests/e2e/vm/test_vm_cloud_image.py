@@ -119,7 +119,7 @@ def lab(
 
     converted = set((CACHE_DIR / "cloud-image").glob("*"))
     with libvirtd.running(directory):
-        before = libvirtd.things()
+        before = libvirtd.things("kfsi-")
         try:
             run("start", "master-1")
             yield ssh
@@ -127,7 +127,7 @@ def lab(
             run("down")
             for file in set((CACHE_DIR / "cloud-image").glob("*")) - converted:
                 file.unlink()
-        assert libvirtd.things() == before
+        assert libvirtd.things("kfsi-") == before
 
 
 def test_a_cloud_image_becomes_the_configured_machine(lab: Callable[..., str]) -> None:

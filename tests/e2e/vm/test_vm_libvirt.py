@@ -85,13 +85,13 @@ def lab(built_box: Box, needs: Callable[..., None], tmp_path_factory: pytest.Tem
     needs("libvirtd", "virsh", root=True)
     directory = tmp_path_factory.mktemp("libvirt")
     with libvirtd.running(directory):
-        before = libvirtd.things()
+        before = libvirtd.things("kfsv-", "kfsw-")
         made = Lab(directory / "lab")
         try:
             yield made
         finally:
             made("down")
-        assert libvirtd.things() == before
+        assert libvirtd.things("kfsv-", "kfsw-") == before
         assert "No lab exists" in made("down")
 
 

@@ -20,6 +20,8 @@ pytestmark = [pytest.mark.vm, pytest.mark.timeout(1200)]
 
 PREFIX = "kfsvm"
 """Name and address ranges of the tests' objects, which do not conflict with a lab on the same host."""
+OURS = (PREFIX, POOL, "vagrant")
+"""Prefixes of the objects that Vagrant may create in libvirt."""
 
 
 @pytest.fixture(scope="module")
@@ -35,9 +37,9 @@ def environment(
         libvirtd.running(directory),
     ):
         Path(home).chmod(0o755)
-        before = libvirtd.things()
+        before = libvirtd.things(*OURS)
         given = {
-            **os.environ,
+            **{name: value for name, value in os.environ.items() if not name.startswith("LAB_")},
             "VAGRANT_HOME": home,
             "VAGRANT_DOTFILE_PATH": str(directory / "state"),
             "VAGRANT_CHECKPOINT_DISABLE": "1",
@@ -57,14 +59,14 @@ def environment(
         finally:
             vagrant(given, "destroy", "-f", check=False)
             _remove_box_disk(built_box, before)
-        assert libvirtd.things() == before
+        assert libvirtd.things(*OURS) == before
 
 
 def _remove_box_disk(box: Box, before: dict[str, set[str]]) -> None:
     """Removes the box's disk from libvirt's pool, where Vagrant keeps it for further machines, and the pool if the test
     created it. Other new objects stay, because the host's user may have created them meanwhile.
     """
-    now = libvirtd.things()
+    now = libvirtd.things(*OURS)
     for volume in now["volumes"] - before["volumes"]:
         if volume.startswith(f"{POOL}/{box.name}"):
             virsh("vol-delete", "--pool", POOL, volume.partition("/")[2])
@@ -94,9 +96,9 @@ def vagrant(environment: dict[str, str], *words: str, check: bool = True) -> str
 def test_up_reach_destroy(
     environment: dict[str, str], pyinfra: Callable[..., str], built_box: Box, tmp_path: Path
 ) -> None:
-    before = libvirtd.things()
+    before = libvirtd.things(*OURS)
     vagrant(environment, "up", "--provider=libvirt")
-    assert libvirtd.things()["domains"] - before["domains"] == {f"{PREFIX}-master-1"}
+    assert libvirtd.things(*OURS)["domains"] - before["domains"] == {f"{PREFIX}-master-1"}
 
     hostname = pyinfra("inventories/vagrant.py", "fact", "server.Hostname", environment=environment)
     assert '"master-1"' in hostname
@@ -106,7 +108,7 @@ def test_up_reach_destroy(
     assert "uid=0(root)" in pyinfra("inventories/vagrant.py", "exec", "--", "id", environment=environment)
 
     vagrant(environment, "destroy", "-f")
-    left = libvirtd.things()
+    left = libvirtd.things(*OURS)
     assert {kind: left[kind] - before[kind] for kind in ("domains", "networks")} == {
         "domains": set(),
         "networks": set(),
@@ -132,7 +134,7 @@ def test_two_processes_start_machines_one_after_the_other(environment: dict[str,
     said = [each.communicate(timeout=900)[0] for each in ups]
     try:
         assert [each.returncode for each in ups] == [0, 0], said
-        assert {f"{PREFIX}-master-1", f"{PREFIX}-worker-1"} <= libvirtd.things()["domains"]
+        assert {f"{PREFIX}-master-1", f"{PREFIX}-worker-1"} <= libvirtd.things(*OURS)["domains"]
     finally:
         vagrant(given, "destroy", "-f")
 

@@ -38,14 +38,19 @@ def driver() -> str:
     return "kvm" if kvm_works(vm_image.ensure("", DEBIAN)) else "qemu"
 
 
-def things() -> dict[str, set[str]]:
-    """Returns the names of all objects in libvirt, by type. A test must leave them unchanged."""
-    pools = set(virsh("pool-list", "--all", "--name").stdout.split())
-    active = virsh("pool-list", "--name").stdout.split()
+def things(*prefixes: str) -> dict[str, set[str]]:
+    """Returns the names of libvirt's objects that begin with one of the prefixes, and the volumes of these pools, by
+    type. A test must leave them unchanged. Other tests and the host's user may change other objects meanwhile.
+    """
+
+    def list_names(*words: str) -> set[str]:
+        return {name for name in virsh(*words, "--name").stdout.split() if name.startswith(prefixes)}
+
+    active = list_names("pool-list")
     return {
-        "domains": set(virsh("list", "--all", "--name").stdout.split()),
-        "networks": set(virsh("net-list", "--all", "--name").stdout.split()),
-        "pools": pools,
+        "domains": list_names("list", "--all"),
+        "networks": list_names("net-list", "--all"),
+        "pools": list_names("pool-list", "--all"),
         "volumes": {
             f"{pool}/{line.split()[0]}"
             for pool in active
