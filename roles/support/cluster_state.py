@@ -46,7 +46,10 @@ def list_objects(api: Any, path: str) -> list[Any]:
 
 
 def read_stored_secrets(database: Path = DATABASE, encryption: Path = ENCRYPTION) -> Iterator[Any]:
-    """Yields all versions of the Secrets in etcd's file. It works if etcd is stopped or has no quorum."""
+    """Yields all versions of the Secrets in etcd's file. It works if etcd is stopped or has no quorum.
+
+    It skips versions from before a rotation, whose key the master no longer uses.
+    """
     import lmdb
     from nacl.secret import SecretBox
 
@@ -65,7 +68,7 @@ def read_stored_secrets(database: Path = DATABASE, encryption: Path = ENCRYPTION
                     value = raw[_HEADER_BYTES + int.from_bytes(raw[_HEADER_BYTES - 4 : _HEADER_BYTES], "big") :]
                     if value.startswith(b"k8s:enc:"):
                         *_, name, sealed = value.split(b":", 5)
-                        value = boxes[name].decrypt(sealed)
+                        value = boxes[name].decrypt(sealed) if name in boxes else b""
                     if value:
                         yield json.loads(value)
 

@@ -12,6 +12,7 @@ from k8sfromscratch.components.backup.archive import BackupError, Cipher, Manife
 from k8sfromscratch.components.backup.config import BackupFlags
 from k8sfromscratch.components.backup.stores import S3, Bucket, Directory, Store
 from k8sfromscratch.core.lifecycle.backups import name_backup, select_expired
+from k8sfromscratch.core.lifecycle.keys import parse_key_set
 
 ERRORS = (BackupError, etcd_tool.EtcdError, OSError, ValueError)
 
@@ -36,6 +37,10 @@ def back_up(flags: BackupFlags, now: datetime) -> str:
         ):
             if source:
                 shutil.copyfile(source, content / target)
+        try:
+            parse_key_set((content / archive.KEYS).read_text())
+        except ValueError as error:  # no restore would accept this backup, and it would replace a good one
+            raise BackupError(f"{flags.keys_file} is damaged ({error}): deploy the cluster again") from error
         archive.write_backup(content, manifest, folder / name, cipher)
         store.put(name, folder / name)
     print(f"stored {name} in {flags.destination}")

@@ -133,6 +133,7 @@ def test_old_backups_expire_only_after_a_new_one_is_stored(source: Source, tmp_p
     names = [back_up(flags, datetime(2027, 1, day, tzinfo=UTC)) for day in (1, 2, 3)]
     assert sorted(path.name for path in tmp_path.iterdir()) == names[1:]
     assert back_up_now(flags.model_copy(update={"keep": 1, "keys_file": "/missing"}).argv()) == 1
+    assert back_up_now(flags.model_copy(update={"keep": 1, "keys_file": "/dev/null"}).argv()) == 1
     assert sorted(path.name for path in tmp_path.iterdir()) == names[1:]
 
 
@@ -213,6 +214,11 @@ def test_a_copy_in_upstreams_etcd_has_the_same_content(
 def test_a_bug_report_learns_the_secrets_from_etcds_file(source: Source) -> None:
     stored = cluster_state.read_stored_secrets(source.etcd.data_dir / "db", source.encryption)
     assert cluster_state.list_values(stored) == [base64.b64encode(PASSWORD).decode()]
+
+
+def test_a_bug_report_skips_secrets_from_before_a_rotation(source: Source, tmp_path: Path) -> None:
+    (rotated := tmp_path / "rotated").write_text(source.encryption.read_text().replace("key1", "key2"))
+    assert list(cluster_state.read_stored_secrets(source.etcd.data_dir / "db", rotated)) == []
 
 
 def test_extract_overwrites_nothing(source: Source, tmp_path: Path) -> None:
