@@ -27,6 +27,7 @@ STATE = ROOT / "var/lib/k8sfromscratch/release"
 GOOD, UNDO, PREVIOUS = STATE / "good", STATE / "undo", STATE / "previous"
 PACKAGES = "lib/python*/site-packages/k8sfromscratch*"
 UNITS = "etc/systemd/system"
+MANIFESTS = "etc/kubernetes/manifests.d"
 SETTINGS = (
     "etc/containerd/config.toml",
     "etc/docker/daemon.json",
@@ -35,9 +36,12 @@ SETTINGS = (
     "etc/kubernetes/authentication.yaml",
     "etc/kubernetes/proxy.env",
     "etc/kubernetes/scheduler.yaml",
-    "etc/kubernetes/manifests.d/*.yaml",
+    f"{MANIFESTS}/*.yaml",
 )
 """The files of the roles that go back with the units. A test compares them with what the roles write."""
+KUBECONFIGS = ("etc/kubernetes/kubelet.kubeconfig", "etc/kubernetes/kube-proxy.kubeconfig")
+SERVER = re.compile(r"(?<=server: )\S+")
+BALANCER, BALANCER_URL = f"{UNITS}/apiserver-balancer.service", "https://127.0.0.1:6444"
 INPUTS = re.compile(rb"^Environment=KFS_INPUTS=.*\n", re.MULTILINE)
 STOP_CONTAINERS = (
     "systemctl stop kubelet; for task in $(ctr -n k8s.io tasks ls -q); do ctr -n k8s.io tasks kill -a -s KILL $task;"
@@ -136,7 +140,22 @@ def save(target: Path) -> None:
     fresh.mkdir()
     for name in list_files(ROOT):
         copy(ROOT / name, fresh / name)
+    write(fresh / "servers.json", json.dumps(read_servers()))
     move(fresh, target)
+
+
+def read_servers() -> dict:
+    """Returns the URL of the apiserver in each of the node's kubeconfigs."""
+    found = {name: SERVER.search((ROOT / name).read_text()) for name in KUBECONFIGS if (ROOT / name).exists()}
+    return {name: match[0] for name, match in found.items() if match}
+
+
+def restore_servers() -> None:
+    """A worker gets its balancer when the cluster gets more masters. Without it, its kubeconfigs need the earlier URL."""
+    earlier = {} if (ROOT / BALANCER).exists() else read_json(GOOD / "servers.json")
+    for name, url in read_servers().items():
+        if url == BALANCER_URL and name in earlier:
+            write(ROOT / name, SERVER.sub(earlier[name], (ROOT / name).read_text()))
 
 
 def run(*words: str) -> None:
@@ -252,6 +271,7 @@ def undo() -> list:
             copy(GOOD / name, ROOT / name)
     journal = read_json(UNDO / "journal.json")
     if not journal:
+        restore_servers()
         return []
     if journal["is_drained"] and not journal.get("is_undone"):
         subprocess.run(STOP_CONTAINERS, shell=True, check=False)
@@ -263,6 +283,7 @@ def undo() -> list:
             copy(UNDO / name, ROOT / UNITS / name)
         else:
             remove_unit(name)
+    restore_servers()
     restart([] if journal.get("is_undone") else restored)
     write(UNDO / "journal.json", json.dumps(journal | {"is_undone": True}))
     return [check for check in journal["checks"] if check[0] in restored]
@@ -285,6 +306,15 @@ def reopen() -> None:
     move(fresh, UNDO)
 
 
+def record_late_addons() -> None:
+    """After an upgrade with --limit, the add-ons follow in a later deployment. That change belongs to the upgrade."""
+    after = PREVIOUS / "after"
+    if after.exists() and not any(name.startswith(MANIFESTS) for name in list_differences(PREVIOUS, after)):
+        for name in list_differences(ROOT, after):
+            if name.startswith(MANIFESTS) and (ROOT / name).exists():
+                copy(ROOT / name, after / name)
+
+
 def commit() -> None:
     """Records that the machine is healthy as it is."""
     replaced = read_code(UNDO_CODE)
@@ -297,6 +327,7 @@ def commit() -> None:
         save(PREVIOUS / "after")
         if not (PREVIOUS / UNITS / "etcd.service").exists():
             (PREVIOUS / "after" / UNITS / "etcd.service").unlink(missing_ok=True)
+    record_late_addons()
     (STATE / "restored").unlink(missing_ok=True)
     for directory in (UNDO_CODE, UNDO, NEXT):
         remove(directory)

@@ -10,6 +10,8 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.roles.lib import switch_program
+from k8sfromscratch.roles.lib.cluster import BALANCER_PORT
+from k8sfromscratch.roles.lib.files import render
 from k8sfromscratch.roles.lib.installed_code import Installed, parse
 
 UNITS, CONFIG, KEY = "etc/systemd/system", "etc/containerd/config.toml", "etc/kubernetes/pki/sa.key"
@@ -128,6 +130,39 @@ def test_going_back_never_removes_a_member_of_etcd(tree: Tree) -> None:
     tree.switch(a="broken")
     tree.run("undo")
     assert tree.read(f"{UNITS}/etcd.service")
+
+
+@pytest.mark.parametrize("state", ["pending", "switched", "started"])
+def test_a_worker_that_goes_back_uses_no_missing_balancer(tree: Tree, state: str) -> None:
+    def build_kubeconfig(url: str, key: str) -> str:
+        return render("kubeconfig.j2", clusters={"a": url}, ca="ca", user="node", certificate="crt", key=key)
+
+    path, master, local = (
+        "etc/kubernetes/kubelet.kubeconfig",
+        "https://192.0.2.11:6443",
+        f"https://127.0.0.1:{BALANCER_PORT}",
+    )
+    tree.write(path, build_kubeconfig(master, "old"))
+    tree.run("commit")
+    tree.write(path, build_kubeconfig(local, "new"))
+    if state == "switched":
+        tree.switch("p2", **{"apiserver-balancer": "new"})
+    if state == "started":
+        tree.write(f"{UNITS}/apiserver-balancer.service", unit("new"))
+    tree.run("undo")
+    assert tree.read(path) == build_kubeconfig(local if state == "started" else master, "new")
+
+
+def test_addons_that_follow_an_upgrade_with_a_limit_do_not_prevent_a_rollback(tree: Tree) -> None:
+    manifest = "etc/kubernetes/manifests.d/dns.yaml"
+    tree.write(manifest, "old image")
+    tree.run("commit")
+    tree.switch("p2", a="new")
+    tree.run("commit")
+    for text, changed in (("new image", ()), ("another setting", (manifest,))):
+        tree.write(manifest, text)
+        tree.run("commit")
+        assert tree.status().changed_since == changed
 
 
 def test_edited_code_is_noticed(tree: Tree) -> None:
