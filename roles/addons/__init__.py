@@ -39,7 +39,7 @@ CLUSTER = "cluster"
 DIRECTORY = "/etc/kubernetes/manifests.d"
 SCRAPE_INTERVAL_S = 15
 SCRIPT = "/usr/local/lib/k8sfromscratch/apply.py"
-_PROGRAM = Path(__file__).with_name("apply.py").read_text()
+PROGRAM = Path(__file__).with_name("apply.py").read_text()
 
 
 @role(
@@ -98,7 +98,7 @@ def addons() -> None:
     files(
         name="Manifests",
         wanted=[
-            File(SCRIPT, _PROGRAM, mode="755"),
+            File(SCRIPT, PROGRAM, mode="755"),
             kubeconfig("admin", user="kubernetes-admin", at=ADMINISTRATOR),
             kubeconfig("super-admin", user="kubernetes-super-admin", at="/etc/kubernetes/super-admin.conf"),
             *manifests,
@@ -182,7 +182,7 @@ def applied(manifests: Sequence[File]) -> Generator[str, None, None]:
         if not state.is_host_in_limit(each) or each not in state.activated_hosts
     ]
     program = (
-        f"__name__ = 'apply'\n{_PROGRAM}\nobjects = json.loads({json.dumps(objects)!r})\n"
+        f"__name__ = 'apply'\n{PROGRAM}\nobjects = json.loads({json.dumps(objects)!r})\n"
         f"for change in converge(Api(KUBECONFIG), objects, {absent!r}, is_dry=True): print(change)\n"
     )
     changes = host.get_fact(UnappliedObjects, _stdin=program)

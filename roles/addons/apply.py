@@ -2,6 +2,7 @@
 
     apply.py [--absent=NODE,…] MANIFESTS…    creates, updates and deletes objects, and prints `create Kind/name` for each
     apply.py --ready DIRECTORY               fails if a Deployment or DaemonSet of the manifests lacks available pods
+    apply.py --remove-policies DIRECTORY     deletes our admission policies that the manifests do not contain
 
 A dry run sends this program and the wanted manifests to a master, and calls `converge` there.
 
@@ -50,6 +51,10 @@ DECLARED = "k8sfromscratch.io/declared"
 MASTER_ROLE = "node-role.kubernetes.io/control-plane"
 ACTIONS = {"POST": "create", "PATCH": "update", "DELETE": "delete"}
 MERGE_PATCH = "application/merge-patch+json"
+POLICIES = {
+    "ValidatingAdmissionPolicyBinding": "validatingadmissionpolicybindings",
+    "ValidatingAdmissionPolicy": "validatingadmissionpolicies",
+}
 CONFLICTS_MAX = 10
 """Kubelets and controllers write a new Node several times in its first seconds."""
 Object = dict[str, Any]
@@ -211,14 +216,31 @@ def missing_pods(live: Mapping[str, Any]) -> str | None:
 def check_pods(api: Api, directory: Path) -> None:
     """Ends the program with an error if pods are missing."""
     problems = []
-    for file in sorted(directory.glob("*.yaml")):
-        for manifest in read_manifests(file.read_text()):
-            if manifest["kind"] in ("Deployment", "DaemonSet") and not is_removed(manifest):
-                live = api.get(manifest)
-                if live is not None and (problem := missing_pods(live)):
-                    problems.append(problem)
+    for manifest in _read_directory(directory):
+        if manifest["kind"] in ("Deployment", "DaemonSet") and not is_removed(manifest):
+            live = api.get(manifest)
+            if live is not None and (problem := missing_pods(live)):
+                problems.append(problem)
     if problems:
         raise SystemExit("; ".join(problems))
+
+
+def remove_policies(api: Api, directory: Path) -> None:
+    """Deletes the admission policies that only a later release has, because they can reject the earlier add-ons.
+
+    A policy without a hash remains. So does a copy of ours that a user has applied with kubectl.
+    """
+    known = {(manifest["kind"], manifest["metadata"]["name"]) for manifest in _read_directory(directory)}
+    for kind, plural in POLICIES.items():
+        path = f"/apis/admissionregistration.k8s.io/v1/{plural}"
+        for live in (api.request("GET", path) or {}).get("items") or ():
+            name, annotations = live["metadata"]["name"], live["metadata"].get("annotations", {})
+            if ANNOTATION in annotations and LAST_APPLIED not in annotations and (kind, name) not in known:
+                api.request("DELETE", f"{path}/{name}")
+
+
+def _read_directory(directory: Path) -> list[Object]:
+    return [manifest for file in sorted(directory.glob("*.yaml")) for manifest in read_manifests(file.read_text())]
 
 
 def is_removed(manifest: Mapping[str, Any]) -> bool:
@@ -296,6 +318,8 @@ def main(argv: list[str]) -> None:
     api = Api(KUBECONFIG)
     if argv[0] == "--ready":
         return check_pods(api, Path(argv[1]))
+    if argv[0] == "--remove-policies":
+        return remove_policies(api, Path(argv[1]))
     absent = argv.pop(0).partition("=")[2].split(",") if argv[0].startswith("--absent=") else []
     manifests = [manifest for file in argv for manifest in read_manifests(Path(file).read_text())]
     for change in converge(api, manifests, absent, is_dry=False):

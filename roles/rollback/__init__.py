@@ -3,7 +3,7 @@
     pyinfra INVENTORY k8sfromscratch.roles.rollback.rollback
 
 Each machine has kept its earlier code, units and settings (`roles.lib.switch_program`), so the control host does not need that
-version. Objects, keys and certificates stay as they are. It reads no data.
+version. The user's objects, keys and certificates stay as they are. It reads no data.
 """
 
 from collections.abc import Generator

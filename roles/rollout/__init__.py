@@ -7,6 +7,7 @@ The other roles start services that do not run, and leave all restarts to this o
 uses them must therefore call `rollout` after them, and `finish_rollout` at its end. It reads no data.
 """
 
+import shlex
 from collections.abc import Callable, Generator
 from typing import Any
 
@@ -14,10 +15,11 @@ from pyinfra.api import operation
 from pyinfra.context import host, inventory, state
 
 from k8sfromscratch.core.lifecycle.rollout import KUBELET, check_way_back, describe_effect
-from k8sfromscratch.roles.addons import DIRECTORY, SCRIPT
+from k8sfromscratch.roles.addons import DIRECTORY, PROGRAM, SCRIPT
 from k8sfromscratch.roles.lib.artifacts import get_artifacts
-from k8sfromscratch.roles.lib.cluster import masters
+from k8sfromscratch.roles.lib.cluster import masters, node_of
 from k8sfromscratch.roles.lib.component import PYTHON
+from k8sfromscratch.roles.lib.facts import CommandSucceeds
 from k8sfromscratch.roles.lib.installed_code import Installed, change_release
 from k8sfromscratch.roles.lib.pending import forget_pending, get_pending, is_rolling
 from k8sfromscratch.roles.lib.plan import announce, note
@@ -26,7 +28,6 @@ from k8sfromscratch.roles.lib.role import role
 from k8sfromscratch.roles.lib.services import DROP_INS, STOPPED
 from k8sfromscratch.roles.rollout.machines import (
     MachineBroken,
-    is_master,
     list_machines,
     read_histories,
     roll_back,
@@ -57,13 +58,19 @@ def is_first_installation() -> bool:
 
 
 def is_partial_upgrade() -> bool:
-    """Returns whether the current host gets new code while machines take no part. They lack the new add-ons' images."""
+    """Returns whether the current master gets new code or add-ons while machines take no part. They lack the new image.
+
+    The master can have its code from an earlier run with `--limit`. Its manifests then still name the earlier image.
+    """
     current = host.data.get("installed_code", Installed()).current
     if current is None or len(list_machines()) == len(inventory):
         return False
-    if is_upgrade := current.identity != get_artifacts().environment.identity:
-        note("the add-ons keep their version until a deployment reaches all machines")
-    return is_upgrade
+    artifacts = get_artifacts()
+    search = f"grep -qF {shlex.quote(artifacts.image('addons').reference)} {DIRECTORY}/*.yaml"
+    if current.identity == artifacts.environment.identity and host.get_fact(CommandSucceeds, check=search):
+        return False
+    note("the add-ons keep their version until a deployment reaches all machines")
+    return True
 
 
 @operation()
@@ -104,9 +111,11 @@ def commit_all() -> None:
 
 
 def restore_addons() -> None:
-    """Applies the manifests that have gone back with the first master."""
-    if leading := [each for each in list_machines() if is_master(each)]:
-        run_on(leading[0], f"{PYTHON} {SCRIPT} {DIRECTORY}/*.yaml")
+    """Applies the manifests that have gone back with the first master. Those of other masters can be outdated."""
+    for first in (each for each in list_machines() if node_of(each) == masters()[0]):
+        run_on(first, f"{PYTHON} {SCRIPT} {DIRECTORY}/*.yaml")
+        # The installed program can be that of an earlier release, which lacks this option.
+        run_on(first, f"{PYTHON} -I - --remove-policies {DIRECTORY}", stdin=PROGRAM)
 
 
 def _go_back_on_failure(work: Callable[[], None]) -> None:
@@ -126,8 +135,6 @@ def _go_back(broken: str) -> str:
         if problem := check_way_back(changed):
             return f"The deployment cannot go back: {problem}"
         roll_back(list(reversed(changed)), histories, first=broken if broken in changed else "")
-        others = [machine for name, (machine, _, _) in histories.items() if name not in changed]
-        run_on_all(lambda each: change_release(each, "undo"), others)  # only their files have changed
         restore_addons()
         commit_all()
     except StepFailed as error:

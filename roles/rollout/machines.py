@@ -97,8 +97,21 @@ def _drained(machine: Host, is_needed: bool) -> Iterator[None]:
         uncordon(_find_master(machine), node_of(machine).name)
 
 
+def _require_all_prepared() -> None:
+    """pyinfra continues without a host that fails, for example with a full disk. The workers would then be newer than a
+    master, or the add-ons would get an image that a node lacks.
+    """
+    failed = [node_of(each).name for each in inventory if each in state.activated_hosts - state.active_hosts]
+    if failed and any(get_pending(each.name).has_code for each in list_machines()):
+        raise StepFailed(
+            f"the upgrade stops before any restart, because it has failed on {', '.join(failed)}: repair the cause, or"
+            " exclude these machines with --limit"
+        )
+
+
 def roll_forward() -> None:
     """Makes the pending changes. Raises MachineBroken, or another StepFailed if it stops before a machine's change."""
+    _require_all_prepared()
     machines = {node_of(each).name: each for each in list_machines() if get_pending(each.name).has_work}
     leading = [name for name, each in machines.items() if is_master(each)]
     with_etcd = [machines[name] for name in leading if ETCD in get_pending(machines[name].name).units]
@@ -150,6 +163,7 @@ def roll_back(names: Sequence[str], histories: Mapping[str, tuple[Host, Installe
     """Takes the unfinished deployment or the last upgrade back on these machines, in this order.
 
     `first` is a machine that is broken. It goes back before all others and is not drained, since its kubelet may not run.
+    The machines that a deployment has not restarted yet get their earlier files.
     """
     for name in sorted(names, key=lambda name: name != first):
         machine, installed, history = histories[name]
@@ -162,3 +176,5 @@ def roll_back(names: Sequence[str], histories: Mapping[str, tuple[Host, Installe
             wait_until_healthy(machine, [Check(*check) for check in change_release(machine, "undo")])
         if installed.was_drained:
             uncordon(_find_master(machine), name)
+    others = [each for name, (each, _, history) in histories.items() if name not in names and not history.is_unfinished]
+    run_on_all(lambda each: change_release(each, "undo"), others)
