@@ -54,8 +54,9 @@ def things(*prefixes: str) -> dict[str, set[str]]:
         "volumes": {
             f"{pool}/{line.split()[0]}"
             for pool in active
-            for line in virsh("vol-list", pool).stdout.splitlines()[2:]
-            if line.strip()
+            for line in virsh("vol-list", pool, "--details").stdout.splitlines()[2:]
+            # The directories of other pools are in that of the pool `default`, which lists them as volumes.
+            if line.strip() and line.split()[2] != "dir"
         },
     }
 
