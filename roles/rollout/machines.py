@@ -12,6 +12,7 @@ from pyinfra.context import inventory, state
 
 from k8sfromscratch.core.lifecycle.rollout import ETCD, History, check_quorum, order_machines
 from k8sfromscratch.roles.lib.cluster import is_absent, masters, node_of
+from k8sfromscratch.roles.lib.etcd_members import build_member_command, parse_status
 from k8sfromscratch.roles.lib.installed_code import Installed, change_release, read_release
 from k8sfromscratch.roles.lib.nodes import drain, refuse_unmanaged_pods, uncordon
 from k8sfromscratch.roles.lib.pending import Check, get_pending
@@ -70,11 +71,20 @@ def read_members(master: Host, within_s: float = 0) -> dict[str, bool]:
     return {name: name in healthy for name in commands}
 
 
+def _read_former_voters(master: Host) -> dict[str, bool]:
+    """Returns the health of the members that have left the inventory. They count until the deployment's last step."""
+    command = build_member_command(master.data.get("patience") or 1, "status")
+    etcd = parse_status(run_on(master, command, check=False).stdout.splitlines())[1]
+    listed = {each.address for each in masters()}
+    members = etcd.members if etcd else ()  # without a quorum, there is none to lose
+    return {each.address: each.is_healthy for each in members if each.address not in listed and not each.is_learner}
+
+
 def _require_quorum(machine: Host, units: Iterable[str]) -> None:
     if ETCD in units and len(masters()) >= 3:
         name = node_of(machine).name
-        if check_quorum(name, read_members(machine)) and (
-            problem := check_quorum(name, read_members(machine, MEMBER_WAIT_S))
+        if check_quorum(name, read_members(machine) | _read_former_voters(machine)) and (
+            problem := check_quorum(name, read_members(machine, MEMBER_WAIT_S) | _read_former_voters(machine))
         ):
             raise StepFailed(problem)
 

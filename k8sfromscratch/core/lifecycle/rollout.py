@@ -81,8 +81,8 @@ def check_quorum(name: str, is_healthy: Mapping[str, bool]) -> str | None:
         return None
     sick = ", ".join(other for other, healthy in is_healthy.items() if not healthy)
     return (
-        f"etcd would lose its quorum while {name} restarts, because it is not healthy on {sick}: start or replace"
-        " these masters, and deploy again"
+        f"etcd would lose its quorum while {name} restarts, because it is not healthy on {sick}: start these"
+        " masters, or first replace or remove them in a deployment without other changes"
     )
 
 

@@ -14,13 +14,13 @@ from pyinfra.api import Config, Inventory, State
 from pyinfra.context import ctx_host, ctx_inventory, ctx_state
 
 from k8sfromscratch import DATA_FORMAT, Cluster, __version__
-from k8sfromscratch.core.lifecycle.rollout import Release
+from k8sfromscratch.core.lifecycle.rollout import ETCD, Release
 from k8sfromscratch.roles import rollback, rollout
 from k8sfromscratch.roles.addons import apply
 from k8sfromscratch.roles.lib.files import render
 from k8sfromscratch.roles.lib.installed_code import Installed
 from k8sfromscratch.roles.lib.pending import forget_pending, get_pending
-from k8sfromscratch.roles.lib.remote import StepFailed
+from k8sfromscratch.roles.lib.remote import Result, StepFailed
 from k8sfromscratch.roles.rollout import machines
 from tests.roles.shipping import shipping
 
@@ -77,6 +77,19 @@ def test_an_upgrade_continues_without_an_excluded_machine(state: State, commands
     get_pending("master-1").has_code = True
     machines.roll_forward()
     assert commands == [("master-1", "switch")]
+
+
+def test_masters_that_have_left_the_inventory_count_for_the_quorum(
+    state: State, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The recorded members have other addresses than the inventory's masters."""
+    status = (Path(__file__).parents[1] / "recorded" / "installation-three-master-1.txt").read_text()
+    monkeypatch.setattr(machines, "read_members", lambda *_: dict.fromkeys(MASTERS, True))
+    monkeypatch.setattr(machines, "run_on", lambda *_, **__: Result(True, status, ""))
+    machines._require_quorum(state.inventory.get_host("master-1"), [ETCD])
+    status = status.replace(" healthy", "")
+    with pytest.raises(StepFailed, match=r"would lose its quorum .* not healthy on 192\.0\.2\.13, "):
+        machines._require_quorum(state.inventory.get_host("master-1"), [ETCD])
 
 
 def test_a_rollback_takes_back_the_files_of_machines_that_have_not_restarted(
