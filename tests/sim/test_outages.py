@@ -11,8 +11,9 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.api.conditions import is_condition_true
-from k8sfromscratch.api.registry import EVENTS, NODES, PODS, REPLICA_SETS
+from k8sfromscratch.api.registry import EVENTS, LEASES, NODES, PODS, REPLICA_SETS
 from k8sfromscratch.client import Client, DirectTransport, LeaderElector
+from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base import long_work
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.tls import pki
@@ -146,6 +147,35 @@ def test_no_node_is_marked_and_no_pod_is_replaced_after_an_outage(caplog: pytest
             kubelets.cancel()
             await asyncio.sleep(110)
             assert "node-1" in await list_marked(plane.client), "a failed node is noticed although the cache is behind"
+            await plane.stop()
+
+    run_virtual(main)
+
+
+@pytest.mark.parametrize("failure_at_s", [0, 45], ids=["first read", "last read"])
+def test_one_failed_read_of_a_lease_does_not_restart_the_grace_period(
+    monkeypatch: pytest.MonkeyPatch, failure_at_s: float
+) -> None:
+    list_objects, failures = Client.list, []
+
+    async def main(env: Env) -> None:
+        async def fail_once(client: Client, resource: Any, *arguments: Any, **options: Any) -> Any:
+            if resource is LEASES and not failures and env.clock.monotonic() >= ended_s + failure_at_s:
+                failures.append(resource)
+                raise TransportError("the connection broke")
+            return await list_objects(client, resource, *arguments, **options)
+
+        async with asyncio.TaskGroup() as tasks:
+            plane = ControlPlane(env, tasks)
+            await plane.start_apiserver()
+            plane.start_controllers()
+            kubelets = plane.start(run_simulated_nodes(plane.client, env, count=1))
+            await asyncio.sleep(20)
+            kubelets.cancel()
+            ended_s = env.clock.monotonic()
+            monkeypatch.setattr(Client, "list", fail_once)
+            await asyncio.sleep(OPTIONS.monitoring.grace_period_s + 2 * OPTIONS.monitoring.monitor_period_s)
+            assert failures and not is_condition_true(await plane.client.get(NODES, "node-1"), "Ready")
             await plane.stop()
 
     run_virtual(main)

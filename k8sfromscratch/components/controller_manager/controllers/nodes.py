@@ -2,6 +2,7 @@
 
 import asyncio
 import logging
+import math
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from datetime import datetime, timedelta
@@ -40,7 +41,10 @@ class _Heartbeats:
 
     silent for half the grace period    read the node's Lease from the apiserver; one node per monitor period
     silent for the whole grace period   read its Lease from the apiserver, because the cache may be behind
-    such a read fails                   the grace period of all nodes starts again
+    such a read fails                   no node is marked until the next read, one monitor period later
+    the next read fails too             the grace period of all nodes starts again
+
+    Upstream reads only its cache. It relies on the loss of its leadership, which restarts all grace periods.
     """
 
     def __init__(self, context: Context) -> None:
@@ -53,23 +57,39 @@ class _Heartbeats:
         )
         self._outage_at: datetime | None = None
         self._next_read_s = 0.0
+        self._failed_at_s = -math.inf
+        """The end of the last read, if it has failed."""
 
-    async def check(self, node: Object, now: datetime) -> None:
-        """Updates the node's entry in `health`."""
+    async def check(self, node: Object, now: datetime) -> bool:
+        """Updates the node's entry in `health`. Returns False if the node seems silent, but its Lease was not read."""
         name = objects.name(node)
         self._observe(node, self.leases.store.get(f"{LEASE_NAMESPACE}/{name}"), now)
         share = 0.5 if self._clock.monotonic() >= self._next_read_s else 1.0
         if not node_lifecycle.is_silent(node, self.health[name], now, self._options, share=share):
-            return
+            return True
+        if self._clock.monotonic() >= self._failed_at_s + self._options.monitor_period_s:
+            if (listed := await self._list_lease(name)) is not None:
+                self._observe(node, next(iter(listed), None), now)
+                return True
+            self._observe(node, None, now)
+        return not node_lifecycle.is_silent(node, self.health[name], now, self._options)
+
+    async def _list_lease(self, name: str) -> list[Object] | None:
+        """Returns None if the read fails."""
         self._next_read_s = self._clock.monotonic() + self._options.monitor_period_s
         try:
             async with asyncio.timeout(LEASE_READ_S):
                 # Upstream's roles allow the controller manager to list these Leases, but not to get one.
                 listed = await self._client.list(LEASES, LEASE_NAMESPACE, field_selector=f"metadata.name={name}")
         except (ApiError, TransportError, TimeoutError) as error:
-            log.warning("all nodes get a new grace period: reading the Lease %s: %s", name, str(error) or "no response")
-            self._outage_at, listed = self._clock.now(), {"items": []}
-        self._observe(node, next(iter(listed["items"]), None), now)
+            log.warning("reading the Lease %s: %s", name, str(error) or "no response")
+            if self._clock.monotonic() < self._failed_at_s + self._options.grace_period_s:
+                log.warning("all nodes get a new grace period, because the previous read has failed too")
+                self._outage_at = self._clock.now()
+            self._failed_at_s = self._clock.monotonic()
+            return None
+        self._failed_at_s = -math.inf
+        return list(listed["items"])
 
     def _observe(self, node: Object, lease: Object | None, now: datetime) -> None:
         observed = node_lifecycle.observe(self.health.get(objects.name(node)), node, lease, now)
@@ -95,9 +115,11 @@ def node_lifecycle_controller(context: Context) -> Controller:
             removed, text = references.pop(key, None), f"Node {key} event: Removing Node {key} from Controller"
             return Plan((Emit(removed, "Normal", "RemovingNode", text),) if removed is not None else ())
         is_new, references[key] = key not in references, node
-        await heartbeats.check(node, now)
-        health = heartbeats.health[key]
-        result = node_lifecycle.plan(node, health, list_pods(key), zones, now, context.options.monitoring)
+        monitoring = context.options.monitoring
+        if await heartbeats.check(node, now):
+            result = node_lifecycle.plan(node, heartbeats.health[key], list_pods(key), zones, now, monitoring)
+        else:
+            result = Plan(requeue_after_s=monitoring.monitor_period_s)
         if is_new:
             event = Emit(node, "Normal", "RegisteredNode", f"Node {key} event: Registered Node {key} in Controller")
             result = Plan((event, *result.steps), result.conclude, result.requeue_after_s)
