@@ -48,8 +48,8 @@ REQUEUE_MIN_S = 0.01
 SEVERAL_INPUTS = 20
 PAUSE_IN_WRITES = 10
 """The pause of a key with several inputs, as a multiple of the time of one write. An idle apiserver causes almost no pause."""
-WRITE_PAUSE_MAX_S = 1.0
-"""Upstream's Job controller collects the changes of pods for this time."""
+PAUSE_MAX_S = 1.0
+"""Upstream's Job controller collects the changes of pods for this time. Only longer work causes a longer pause."""
 MANY_INPUTS = 100
 PAUSE_PER_INPUT_S = 100e-6
 """More than a plan needs for each input, so that a key of any size uses only a part of the processor."""
@@ -139,8 +139,9 @@ class Runner:
                     write_s = await self._reconcile(key)
             finally:
                 del self._started_at[key]
-                self._metrics.work_duration.labels(name).observe(self._env.clock.monotonic() - started)
-                self.queue.done(key, pause_s=_find_pause_s(self.controller.count_inputs(key), write_s))
+                work_s = self._env.clock.monotonic() - started
+                self._metrics.work_duration.labels(name).observe(work_s)
+                self.queue.done(key, pause_s=_find_pause_s(self.controller.count_inputs(key), work_s, write_s))
 
     async def _wait_for_writes(self, key: str) -> bool:
         """Returns True when the caches contain the writes that the key's plan depends on.
@@ -225,9 +226,9 @@ class Runner:
             self.queue.add_after(key, delay_s)
 
 
-def _find_pause_s(inputs: int, write_s: float) -> float:
-    """Returns the pause after the plan of a key with so many inputs. `write_s` is the time for each of its writes."""
+def _find_pause_s(inputs: int, work_s: float, write_s: float) -> float:
+    """Returns the pause after the plan of a key with so many inputs. It took `work_s`, and `write_s` for each write."""
     return max(
-        inputs * PAUSE_PER_INPUT_S if inputs >= MANY_INPUTS else 0.0,
-        min(write_s * PAUSE_IN_WRITES, WRITE_PAUSE_MAX_S) if inputs >= SEVERAL_INPUTS else 0.0,
+        min(inputs * PAUSE_PER_INPUT_S, max(PAUSE_MAX_S, work_s)) if inputs >= MANY_INPUTS else 0.0,
+        min(write_s * PAUSE_IN_WRITES, PAUSE_MAX_S) if inputs >= SEVERAL_INPUTS else 0.0,
     )

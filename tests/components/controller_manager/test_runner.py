@@ -103,6 +103,26 @@ def test_a_busy_apiserver_gets_few_writes_for_a_key_with_several_inputs(inputs, 
     assert len(written) in expected and written[-1] == 100
 
 
+@pytest.mark.parametrize(("work_s", "pause_s"), [(0.01, 1.0), (4.0, 4.0), (60.0, 15.0)])
+def test_a_key_with_many_inputs_pauses_longer_than_a_second_only_after_long_work(work_s, pause_s):
+    started = []
+
+    async def main(env):
+        async def plan(key, now):
+            started.append(env.clock.monotonic())
+            runner.enqueue(key)
+            await asyncio.sleep(work_s)
+            return Plan()
+
+        runner = build_runner(env, plan, count_inputs=lambda key: 150_000)
+        task = asyncio.create_task(runner.run())
+        await asyncio.sleep(work_s + 20)
+        task.cancel()
+
+    run_virtual(main, 0)
+    assert started[1] - started[0] == pytest.approx(work_s + pause_s, abs=0.1)
+
+
 def test_other_tasks_run_between_the_plans_of_a_key_that_triggers_itself():
     order = []
 
