@@ -387,7 +387,7 @@ class Scheduler:
     async def _report_error(self, pod: PodInfo, message: str, started: float) -> None:
         """Schedules the pod again, and reports why the attempt failed."""
         self._retry(pod, started)
-        if pod.key in self.queue.waiting:
+        if pod.key in self.queue.waiting and not self._is_replaced(pod):
             self._recorders[pod.profile.name].event(_reference(pod), "Warning", "FailedScheduling", message)
             await self._report_unscheduled(pod, {"reason": "SchedulerError", "message": message})
 
@@ -439,11 +439,12 @@ class Scheduler:
             await self._client.create(PODS, binding, namespace=pod.namespace, name=pod.name, subresource="binding")
         except (ApiError, TransportError) as error:
             log.warning("binding %s to %s failed: %s", pod.key, node, error)
-            if isinstance(error, NotFound):
+            if isinstance(error, NotFound) and not self._is_replaced(pod):
                 self.queue.remove(pod.key)
             self._retry(pod, started)
             return False
-        self.queue.in_flight.discard(pod.key)
+        if not self._is_replaced(pod):
+            self.queue.in_flight.discard(pod.key)
         self._recorders[pod.profile.name].event(
             _reference(pod), "Normal", "Scheduled", f"Successfully assigned {pod.namespace}/{pod.name} to {node}"
         )
@@ -452,11 +453,18 @@ class Scheduler:
 
     def _retry(self, pod: PodInfo, started: float) -> None:
         """Removes the pod from its node after a failed bind, and schedules it again if it still exists."""
+        self._metrics.attempt(pod.profile.name, "error", self._now() - started)
+        if self._is_replaced(pod):
+            return
         if self.assumed.pop(pod.key, None) is not None:
             self.cluster.remove_pod(pod.key)
             self._move("node-freed")
         self._queue_again(pod, frozenset())
-        self._metrics.attempt(pod.profile.name, "error", self._now() - started)
+
+    def _is_replaced(self, pod: PodInfo) -> bool:
+        """Returns whether a new pod has the name, as in a StatefulSet. The state under the key then belongs to that pod."""
+        shown = self._pods.store.get(pod.key)
+        return shown is not None and shown["metadata"]["uid"] != pod.uid
 
     async def _refuse(self, pod: PodInfo, refused: Refused, started: float) -> None:
         message = refused.message()

@@ -4,6 +4,7 @@ import asyncio
 
 import pytest
 
+from k8sfromscratch.api.errors import Conflict, NotFound
 from k8sfromscratch.api.registry import DEVICE_CLASSES, PODS, RESOURCE_CLAIMS, RESOURCE_SLICES
 from k8sfromscratch.client import Client
 from k8sfromscratch.component_base.clock import Env
@@ -51,6 +52,36 @@ def test_a_failed_decision_is_reported_and_repeated(monkeypatch: pytest.MonkeyPa
             await running(client, "early", 1, timeout_s=60)
 
     monkeypatch.setattr(nominations, "schedule", fail_for_some)
+    run_virtual(main)
+
+
+@pytest.mark.parametrize("error", [NotFound, Conflict])
+def test_a_late_failure_of_a_bind_does_not_affect_a_new_pod_with_the_name(
+    monkeypatch: pytest.MonkeyPatch, error: type[Exception]
+) -> None:
+    """The bind of the first pod fails while that of the second one runs. The second one fails once, too."""
+    create, binds, errors = Client.create, [], [error, Conflict]
+
+    async def main(env: Env) -> None:
+        async def bind_slowly(client, resource, obj, **options):
+            if options.get("subresource") == "binding":
+                binds.append(obj)
+                if errors:
+                    failure = errors.pop(0)
+                    await asyncio.sleep(10)
+                    raise failure("the bind has failed")
+            return await create(client, resource, obj, **options)
+
+        async with full_cluster(env, 1) as client:
+            monkeypatch.setattr(Client, "create", bind_slowly)
+            await client.create(PODS, a_pod("web-0", "1"))
+            await asyncio.sleep(5)
+            await client.delete(PODS, "web-0", "default")
+            await client.create(PODS, a_pod("web-0", "1"))
+            await asyncio.sleep(9)
+            assert len(binds) == 2, "the second pod is not scheduled again while it is bound"
+            await running(client, "web-0", 1, timeout_s=60)
+
     run_virtual(main)
 
 
