@@ -40,9 +40,10 @@ class PacketRules:
         """The Service ports of the last update, by name."""
         self._by_service: dict[str, list[ServicePort]] = {}
         self._removed: list[ServicePort] = []
-        """Ports whose connections have not been removed yet."""
+        """Removed ports, and former states of changed ones, whose connections have not been checked yet."""
         self._unchecked: set[str] = set()
         """Keys of the Services that have changed since connections were last removed."""
+        self._has_failed_check = False
         self._changed: set[str] = set()
         self.rejected: set[str] = set()
         """Keys of the Services that have no rules, because nft rejects them. Each update checks them again."""
@@ -150,7 +151,7 @@ class PacketRules:
         self._unchecked.add(key)
         for old in self._by_service.pop(key, ()):
             del self.ports[old.name]
-            if old.name not in ports:
+            if ports.get(old.name) != old:  # it may have lost an address or a node port
                 self._removed.append(old)
         if ports:
             self._by_service[key] = [*ports.values()]
@@ -169,7 +170,7 @@ class PacketRules:
         next packet gets an endpoint that serves.
         """
         removed, keys, self._removed, self._unchecked = self._removed, self._unchecked, [], set()
-        ports = self.ports if is_complete else self.find_ports(keys)
+        ports = self.ports if is_complete or self._has_failed_check else self.find_ports(keys)
         try:
             for flow in await remove_stale_flows(ports, removed, self.version, node_ips):
                 log.info(
@@ -180,7 +181,10 @@ class PacketRules:
                 )
         except CommandError as error:
             log.warning("cannot remove connections to endpoints that no longer serve: %s", error)
-            self._unchecked |= keys
+            # They are kept only once, so that a machine on which each check fails does not collect them.
+            self._removed, self._has_failed_check = [] if self._has_failed_check else removed, True
+        else:
+            self._has_failed_check = False
 
 
 async def _write(transaction: str, *options: str) -> None:

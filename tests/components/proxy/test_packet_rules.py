@@ -14,6 +14,7 @@ from k8sfromscratch.client.store import Store
 from k8sfromscratch.components.proxy import packet_rules
 from k8sfromscratch.components.proxy.config import ProxyFlags
 from k8sfromscratch.components.proxy.packet_rules import PacketRules
+from k8sfromscratch.core.network.proxy.conntrack import Flow, find_stale_flows
 from k8sfromscratch.core.network.proxy.services import build_service_ports
 from k8sfromscratch.linux.command import CommandError
 from tests.support.runtimes.nft_listing import normalize_listing
@@ -215,3 +216,41 @@ def test_a_removed_table_is_written_again(node: None, has_change: bool) -> None:
         services.set(build_service(1))
     assert asyncio.run(rules.update(NODE_IPS, ""))
     assert len(list_cluster_ips()) == 1 + has_change
+
+
+@pytest.mark.parametrize("is_deleted", [False, True], ids=["address removed", "Service deleted"])
+@pytest.mark.parametrize("failures", [0, 1])
+def test_flows_to_a_former_address_are_removed(
+    monkeypatch: pytest.MonkeyPatch, is_deleted: bool, failures: int
+) -> None:
+    flow, found, errors = Flow("tcp", "198.51.100.7", 80, "10.244.0.2"), [], []
+
+    async def write(*_: str) -> None:
+        pass
+
+    async def remove_flows(ports, removed, version, node_ips) -> list[Flow]:
+        if errors:
+            raise errors.pop()
+        found.extend(find_stale_flows([flow], ports, removed, node_ips))
+        return []
+
+    async def main() -> None:
+        async def sync() -> None:
+            await rules.update(NODE_IPS, "")
+            await rules.remove_stale_flows(NODE_IPS, is_complete=False)
+
+        services, slices = Objects(), Objects()
+        rules = PacketRules("10.244.0.0/16", FLAGS, services, slices)
+        services.set(build_service(0, externalIPs=[flow.address]))
+        slices.set(build_slice("a", 0, [2]))
+        await sync()
+        assert found == []
+        services.set(build_service(0), is_deleted=is_deleted)
+        errors.extend([CommandError("conntrack has failed")] * failures)
+        for _ in range(3):
+            await sync()
+
+    monkeypatch.setattr(packet_rules, "_write", write)
+    monkeypatch.setattr(packet_rules, "remove_stale_flows", remove_flows)
+    asyncio.run(main())
+    assert found == [flow]
