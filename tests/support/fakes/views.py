@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.registry import find_kind
+from k8sfromscratch.api.registry import PODS, find_kind
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.core.apiserver.authz.view import Delta
 
@@ -37,6 +37,9 @@ class MemoryView:
     def list(self, resource: Resource, namespace: str | None = None) -> Sequence[Object]:
         objects = self._objects.get(resource, {}).values()
         return [obj for obj in objects if namespace is None or obj["metadata"].get("namespace") == namespace]
+
+    def list_pods_on(self, node: str) -> Sequence[Object]:
+        return [pod for pod in self.list(PODS) if pod["spec"].get("nodeName") == node]
 
     def changes(self, resource: Resource) -> int:
         return len(self._log.get(resource, ())) + self._epoch

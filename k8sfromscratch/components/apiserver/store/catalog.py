@@ -180,6 +180,15 @@ class CacheView:
         cache = self._catalog.get(resource).cache
         return [self._decode(resource, entry) for entry in call_on_loop(cache.entries, namespace)] if len(cache) else []
 
+    def list_pods_on(self, node: str) -> Sequence[Object]:
+        """Decodes only the pods of this node. The entries keep its name, because kubelets select their pods by it."""
+        cache = self._catalog.get(PODS).cache
+        return [
+            self._decode(PODS, entry)
+            for entry in call_on_loop(cache.entries, None)
+            if entry.selectable(cache.read_fields)[1]["spec.nodeName"] == node
+        ]
+
     def _decode(self, resource: Resource, entry: Entry) -> Object:
         """Returns the shared object. Only recent pods stay decoded, because the token of each pod needs it once."""
         if resource is not PODS:

@@ -8,6 +8,7 @@ import pytest
 from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.components.apiserver.store import catalog as catalog_module
 from k8sfromscratch.components.apiserver.store.catalog import CacheView, Catalog
+from k8sfromscratch.components.apiserver.store.entries import Entry
 
 COUNT, POD_BYTES = 200, 10_000
 
@@ -32,3 +33,13 @@ def test_reading_all_pods_needs_the_memory_of_a_few(reader: str, monkeypatch: py
         tracemalloc.stop()
     assert found == names
     assert peak_bytes < COUNT * POD_BYTES / 2
+
+
+def test_only_the_pods_of_one_node_are_decoded(monkeypatch: pytest.MonkeyPatch) -> None:
+    catalog, decode, decoded = Catalog((PODS,)), Entry.decode, []
+    for revision, spec in enumerate(({"nodeName": "a"}, {"nodeName": "b"}, {}), 1):
+        pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": f"web-{revision}"}, "spec": spec}
+        catalog.get(PODS).cache.put(f"default/web-{revision}", orjson.dumps(pod), revision)
+    monkeypatch.setattr(Entry, "decode", lambda entry: decoded.append(entry.key) or decode(entry))
+    assert [pod["metadata"]["name"] for pod in CacheView(catalog).list_pods_on("b")] == ["web-2"]
+    assert decoded == ["default/web-2"]

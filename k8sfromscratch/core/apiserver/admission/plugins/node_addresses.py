@@ -6,20 +6,32 @@ receive the packets of other pods, or pass their NetworkPolicies.
 Only new values are checked. An existing conflict therefore never blocks another update.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
+from typing import Protocol, cast
 
 from k8sfromscratch.api.bounded_cache import cached
 from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.nodes import node_addresses, pod_cidrs
-from k8sfromscratch.api.objects import Object, annotations_of, key_of, spec_of, status_of
+from k8sfromscratch.api.objects import Object, annotations_of, key_of, status_of
 from k8sfromscratch.api.pods.spec import is_terminal
-from k8sfromscratch.api.registry import NODES, PODS
+from k8sfromscratch.api.registry import NODES
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
 from k8sfromscratch.core.network.families import parse_network, read_addresses, unmap_address
 from k8sfromscratch.core.network.overlay.entries import BACKEND_TYPE, PUBLIC_IP, list_claims
 from k8sfromscratch.core.view import View
 
+_CLONE = "; if this machine is a clone of it, create a new /etc/machine-id and reboot"
+"""systemd derives the MAC address of a virtual device from this file (`MACAddressPolicy=persistent`)."""
+
 _parse_range = cached()(parse_network)
+
+
+class PodView(View, Protocol):
+    """The apiserver's view."""
+
+    def list_pods_on(self, node: str) -> Sequence[Object]:
+        """Returns the pods of a node. `list` would decode those of all nodes."""
+        ...
 
 
 def check_node_addresses(request: AdmissionRequest, node: str, view: View) -> None:
@@ -37,7 +49,8 @@ def check_node_addresses(request: AdmissionRequest, node: str, view: View) -> No
             if key_of(other) != node and (kind != PUBLIC_IP or _is_reachable_at(other, value)):
                 raise request.forbidden(
                     f'node "{node}" is not allowed to use the {kind} {value} of node "{key_of(other)}";'
-                    " delete that node if its machine no longer exists"
+                    f" if that machine no longer exists or has a new name, run `kubectl delete node {key_of(other)}`"
+                    + (_CLONE if kind == "VtepMAC" else "")
                 )
 
 
@@ -87,5 +100,4 @@ def _find_owner(text: str, nodes: Iterable[Object]) -> Object | None:
 
 
 def _has_pod_with(node: str, address: str, view: View) -> bool:
-    pods = (pod for pod in view.list(PODS) if spec_of(pod).get("nodeName") == node)
-    return any(address in _list_addresses(pod) for pod in pods)
+    return any(address in _list_addresses(pod) for pod in cast(PodView, view).list_pods_on(node))

@@ -89,6 +89,13 @@ def test_a_node_cannot_use_the_tunnel_of_another(annotations: dict[str, str], me
         write(build_node(1, annotations), old, old, *others, subresource=subresource)
 
 
+def test_a_renamed_or_cloned_machine_gets_instructions_and_can_follow_them() -> None:
+    new, old = build_node(1, announce(2)), build_node(1)
+    with expect("VtepMAC .* new name, run `kubectl delete node n2`; .* clone .* /etc/machine-id"):
+        write(new, old, old, build_node(2, announce(2)))
+    write(new, old, old)
+
+
 def test_an_existing_conflict_blocks_no_update() -> None:
     write(build_node(1, announce(2) | {"a": "b"}), build_node(1, announce(2)), build_node(2, announce(2)))
     pod = build_pod("n1", "10.244.2.5")
