@@ -11,7 +11,6 @@ import asyncio
 import contextlib
 import logging
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from itertools import chain
 
 import aiohttp
 from prometheus_client import CollectorRegistry, Counter, Gauge
@@ -135,15 +134,10 @@ class IngressController:
         await asyncio.sleep(COLLECT_S)
 
     async def _update(self) -> None:
-        ingresses = select_ingresses(
-            self._ingresses.store.list(), self._classes.store.list(), self._flags.controller_class
-        )
-        gateways = self._api.list_own_gateways()
-        grants = self._api.list(GRANTS, OLD_GRANTS)
-        used = [*map(list_ingress_secrets, ingresses), *(list_gateway_secrets(item, grants) for item in gateways)]
-        await self._secrets.follow(chain.from_iterable(used), is_start=not self.is_ready)
+        objects = await self._select_objects()
+        ingresses = [item for item in objects if item["kind"] == INGRESSES.kind]
+        gateways = [item for item in objects if item["kind"] == GATEWAYS.kind]
         self._gateways = build_gateway_routing(gateways, self._api.list(*ROUTES.values()), self._sources())
-        objects = [*ingresses, *gateways]
         routing = self._route(objects)
         wanted = await self._nginx.build_files(routing)
         if wanted != self._wanted:
@@ -164,6 +158,20 @@ class IngressController:
         errors = {key_of(item): text for item, text in self._find_problems(gateways)}
         report = build_report(self._api, self._gateways, errors, self._services.store.list(), front)
         self._gateway_reporter.publish(report)
+
+    async def _select_objects(self) -> list[Object]:
+        """Returns the Ingresses and Gateways of this controller, in the states whose Secrets are known."""
+        ingresses = select_ingresses(
+            self._ingresses.store.list(), self._classes.store.list(), self._flags.controller_class
+        )
+        grants = self._api.list(GRANTS, OLD_GRANTS)
+        return await self._secrets.select(
+            [*ingresses, *self._api.list_own_gateways()],
+            lambda item: (
+                list_ingress_secrets(item) if item["kind"] == INGRESSES.kind else list_gateway_secrets(item, grants)
+            ),
+            is_start=not self.is_ready,
+        )
 
     async def _find_rejected(self, objects: Sequence[Object], routing: Routing) -> dict[str, str]:
         """Returns the errors of the Ingresses and Gateways that nginx rejects, by their uids. Raises Rejected if it

@@ -10,8 +10,10 @@ import logging
 import ssl
 import tempfile
 from collections import Counter
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
+from functools import partial
+from itertools import chain
 from weakref import WeakValueDictionary
 
 from k8sfromscratch.api.errors import ApiError, NotFound
@@ -32,7 +34,7 @@ POLL_PAUSE_S = 0.02
 """Time between two such requests for one namespace."""
 RETRY_S = 2.0
 NEW_SECRETS_S = 5.0
-"""Longest time for which a new configuration waits for the watches of its Secrets."""
+"""Longest time for which a new or changed Ingress or Gateway waits for the watches of its Secrets."""
 START_S = 60.0
 """Longest time for which a new pod waits for all Secrets."""
 
@@ -41,7 +43,8 @@ START_S = 60.0
 class _Followed:
     is_watched: bool
     secret: Object | None = None
-    known: asyncio.Event = field(default_factory=asyncio.Event)
+    settled: asyncio.Event = field(default_factory=asyncio.Event)
+    """Set when the Secret is known, or is no longer awaited."""
     task: asyncio.Task[None] = field(init=False)
 
 
@@ -53,34 +56,58 @@ class UsedSecrets:
         self._followed: dict[SecretName, _Followed] = {}
         self._tasks = asyncio.TaskGroup()
         self._polls: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
+        self._selected: dict[str, Object] = {}
+        """The last result of `select`, by uid."""
 
     def get(self, namespace: str, name: str) -> Object | None:
         followed = self._followed.get((namespace, name))
         return None if followed is None else followed.secret
 
     async def run(self) -> None:
-        """Owns the tasks of `follow` until canceled."""
+        """Owns the tasks of `select` until canceled."""
         async with self._tasks:
             await asyncio.Event().wait()
 
-    async def follow(self, names: Iterable[SecretName], *, is_start: bool) -> None:
-        """Follows these Secrets and forgets all others. Waits for new ones, so that no host gets a wrong certificate."""
-        wanted = dict.fromkeys(names)
-        for key in self._followed.keys() - wanted.keys():
+    async def select(
+        self, objects: Sequence[Object], list_names: Callable[[Object], Iterable[SecretName]], *, is_start: bool
+    ) -> list[Object]:
+        """Follows the Secrets of these Ingresses and Gateways and forgets all others. Returns the objects to serve.
+
+        While a new Secret is not known, its objects keep their previous state, or are omitted if they are new. So no host
+        gets a wrong certificate, and no other change waits. With `is_start`, waits for all Secrets instead.
+        """
+        names = [[*list_names(item)] for item in objects]
+        self._follow(chain.from_iterable(names), is_start=is_start)
+        if is_start:
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(START_S):
+                    for followed in self._followed.values():
+                        await followed.settled.wait()
+            for followed in self._followed.values():
+                followed.settled.set()
+        previous, self._selected, used = self._selected, {}, set(chain.from_iterable(names))
+        for item, keys in zip(objects, names, strict=True):
+            uid = item["metadata"]["uid"]
+            if all(self._followed[key].settled.is_set() for key in keys if key in self._followed):
+                self._selected[uid] = item
+            elif uid in previous:
+                self._selected[uid] = previous[uid]
+                used.update(list_names(previous[uid]))
+        for key in self._followed.keys() - used:
             self._followed.pop(key).task.cancel()
+        return [*self._selected.values()]
+
+    def _follow(self, names: Iterable[SecretName], *, is_start: bool) -> None:
         watches = Counter(namespace for (namespace, _), followed in self._followed.items() if followed.is_watched)
-        awaited = []
-        for key in wanted:
+        for key in names:
             if key not in self._followed and not check_dns_subdomain(key[1]):
                 watches[key[0]] += 1
                 followed = self._followed[key] = _Followed(watches[key[0]] <= WATCHES_MAX)
                 followed.task = self._tasks.create_task(self._keep(*key, followed))
-                if followed.is_watched or is_start:
-                    awaited.append(followed.known)
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(START_S if is_start else NEW_SECRETS_S):
-                for known in awaited:
-                    await known.wait()
+                if followed.is_watched and not is_start:
+                    self._env.clock.call_later(NEW_SECRETS_S, partial(self._settle, followed))
+                elif not is_start:
+                    followed.settled.set()
 
     async def _keep(self, namespace: str, name: str, followed: _Followed) -> None:
         """Keeps the last known content after an error."""
@@ -113,9 +140,14 @@ class UsedSecrets:
             await asyncio.sleep(POLL_S)
 
     def _store(self, followed: _Followed, secret: Object | None) -> None:
-        followed.known.set()
         if secret != followed.secret:
             followed.secret = secret
+            self._on_change()
+        self._settle(followed)
+
+    def _settle(self, followed: _Followed) -> None:
+        if not followed.settled.is_set():
+            followed.settled.set()
             self._on_change()
 
 

@@ -15,7 +15,7 @@ from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.components.ingress import secrets
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
 from k8sfromscratch.core.network.gateway.references import GATEWAYS, GRANTS, GROUP
-from k8sfromscratch.core.network.gateway.secret_names import AUTH_SECRET
+from k8sfromscratch.core.network.gateway.secret_names import AUTH_SECRET, list_ingress_secrets
 from k8sfromscratch.roles.addons.gateway_api import build_definitions
 from k8sfromscratch.storage.local import LocalStorage
 from tests.components.ingress.permissions import connect_controller
@@ -47,6 +47,11 @@ async def create_ingress(client: Client, *names: str, users: str = "") -> None:
     spec = {"defaultBackend": backend, "tls": [{"secretName": name} for name in names]}
     metadata = {"name": "web", "annotations": {AUTH_SECRET: users}}
     await client.create(INGRESSES, {"metadata": metadata, "spec": spec}, namespace="default")
+
+
+def build_user(uid: str, *names: str) -> Object:
+    """Builds the parts of an Ingress that UsedSecrets reads."""
+    return {"metadata": {"namespace": "default", "uid": uid}, "spec": {"tls": [{"secretName": name} for name in names]}}
 
 
 async def list_readable(client: Client) -> list[str]:
@@ -127,7 +132,7 @@ def test_secrets_beyond_the_limit_of_watches_are_polled(monkeypatch: pytest.Monk
         async with asyncio.TaskGroup() as tasks:
             running = tasks.create_task(used.run())
             await asyncio.sleep(0)
-            await used.follow([("default", name) for name in ("a", "", "x,y", "d", "b")], is_start=True)
+            await used.select([build_user("web", "a", "", "x,y", "d", "b")], list_ingress_secrets, is_start=True)
             assert read() == [b"first", None, b"first"]
             await admin.delete(SECRETS, "a", "default")
             await admin.create(SECRETS, {"metadata": {"name": "d"}, "stringData": {"auth": "new"}}, namespace="default")
@@ -136,8 +141,37 @@ def test_secrets_beyond_the_limit_of_watches_are_polled(monkeypatch: pytest.Monk
             assert read() == [None, b"new", b"first"]
             await asyncio.sleep(secrets.POLL_S)
             assert read() == [None, b"new", b"second"]
-            await used.follow([], is_start=False)
+            await used.select([], list_ingress_secrets, is_start=False)
             assert read() == [None, None, None]
+            running.cancel()
+
+    play(story)
+
+
+def test_a_new_secret_delays_only_the_objects_that_use_it() -> None:
+    async def story(admin: Client, controller: Client, env: Env) -> None:
+        async def select(*objects: Object) -> list[Object]:
+            changed.clear()
+            started_s = env.clock.monotonic()
+            selected = await used.select(objects, list_ingress_secrets, is_start=False)
+            assert env.clock.monotonic() == started_s
+            return selected
+
+        await create_ingress(admin, "a", "b")  # the controller may not read c
+        changed = asyncio.Event()
+        used = secrets.UsedSecrets(controller, env, changed.set)
+        old, new, plain = build_user("web", "a"), build_user("web", "b"), build_user("plain")
+        refused = build_user("refused", "c")
+        async with asyncio.TaskGroup() as tasks:
+            running = tasks.create_task(used.run())
+            await asyncio.sleep(0)
+            assert await used.select([old], list_ingress_secrets, is_start=True) == [old]
+            assert await select(new, refused, plain) == [old, plain] and used.get("default", "a")
+            await asyncio.sleep(1)
+            assert changed.is_set() and await select(new, refused, plain) == [new, plain]
+            assert used.get("default", "b") and not used.get("default", "a")
+            await asyncio.sleep(secrets.NEW_SECRETS_S)
+            assert changed.is_set() and await select(new, refused, plain) == [new, refused, plain]
             running.cancel()
 
     play(story)
