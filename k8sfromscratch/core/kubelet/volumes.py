@@ -137,16 +137,16 @@ def build_volume_files(pod: Object, volume: Object, sources: VolumeSources) -> d
     for path, file in _list_files(pod, volume, sources):
         if path.startswith("/") or ".." in path.split("/"):
             raise ConfigError(f"volume {volume['name']!r}: path {path!r} must stay within the volume")
-        size_bytes += measure_file(path, file)
+        size_bytes += measure_file(path, len(file.content))
         if size_bytes > POD_BYTES_MAX:
             raise ConfigError(f"volume {volume['name']!r}: its files need more than {POD_BYTES_MAX >> 20} MiB")
         files[path] = file
     return files
 
 
-def measure_file(path: str, file: File) -> int:
+def measure_file(path: str, content_bytes: int) -> int:
     """Returns the bytes that a file needs. It and each directory of its path count with one more page."""
-    return len(file.content) + PAGE_BYTES * (1 + path.count("/"))
+    return content_bytes + PAGE_BYTES * (1 + path.count("/"))
 
 
 def _list_files(pod: Object, volume: Object, sources: VolumeSources) -> Files:

@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 from prometheus_client import CollectorRegistry
 
+from k8sfromscratch.api.errors import NotFound
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.cri_dockerd.docker_state import convert_image
@@ -19,6 +20,7 @@ from k8sfromscratch.components.kubelet.measurements import Measurements
 from k8sfromscratch.components.kubelet.sources import objects
 from k8sfromscratch.components.kubelet.sources.objects import Sources
 from k8sfromscratch.components.kubelet.volumes import pod_volumes, volume_files
+from k8sfromscratch.components.kubelet.volumes.mount_failure import MountFailure
 from k8sfromscratch.core.kubelet.containers.environment import ConfigError, Reference
 from k8sfromscratch.core.kubelet.containers.runtime_config import Resources
 from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
@@ -100,6 +102,46 @@ def test_the_files_of_volumes_have_limits(monkeypatch: pytest.MonkeyPatch) -> No
         await build(build_pod("b", "3"), "secret", 2)
         files.forget_pod("1")
         await build(second, "secret", 2)
+
+    run_virtual(main)
+
+
+def test_a_restarted_kubelet_counts_existing_volumes_and_updates_them(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Each volume needs 8 KiB and 3 bytes. The running pod has two, and the Secret of the first one is deleted."""
+    monkeypatch.setattr(pod_volumes.mounts, "mount_tmpfs", lambda *_, **__: None)
+    contents = {"deleted": "AAAA", "token": "AAAA"}
+
+    async def get(resource: object, name: str, namespace: str) -> Object:
+        if name not in contents:
+            raise NotFound(name)
+        return {"data": {"k": contents[name]}}
+
+    def build(uid: str, *names: str) -> Object:
+        pod, items = build_pod("a", uid), [{"key": "k", "path": "folder/k"}]
+        pod["spec"]["volumes"] = [{"name": name, "secret": {"secretName": name, "items": items}} for name in names]
+        return pod
+
+    async def main(env: Env) -> None:
+        def start() -> pod_volumes.Volumes:
+            sources = Sources(SimpleNamespace(get=get), env)
+            return pod_volumes.Volumes(tmp_path, sources, None, Measurements(CollectorRegistry()))
+
+        running, new = build("1", "deleted", "token"), build("2", "token")
+        await start().set_up(running, {}, ())
+        del contents["deleted"]
+        contents["token"] = "bmV3"
+        monkeypatch.setattr(volume_files, "NAMESPACE_MEMORY_BYTES_MAX", 1)
+        volumes = start()
+        with pytest.raises(MountFailure, match='"deleted" not found'):
+            await volumes.set_up(running, {}, (), is_refresh=True)
+        assert (tmp_path / "pods/1/volumes/kubernetes.io~secret/token/folder/k").read_text() == "new"
+        monkeypatch.setattr(volume_files, "NAMESPACE_MEMORY_BYTES_MAX", 3 * 8195 - 1)
+        with pytest.raises(MountFailure, match='namespace "a" need more than'):
+            await volumes.set_up(new, {}, ())
+        monkeypatch.setattr(volume_files, "NAMESPACE_MEMORY_BYTES_MAX", 3 * 8195)
+        await volumes.set_up(new, {}, ())
 
     run_virtual(main)
 

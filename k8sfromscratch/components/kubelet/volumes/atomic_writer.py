@@ -16,7 +16,7 @@ import secrets
 import stat
 from collections.abc import Mapping
 
-from k8sfromscratch.core.kubelet.volumes import File
+from k8sfromscratch.core.kubelet.volumes import File, measure_file
 from k8sfromscratch.linux.beneath import Directory
 
 DATA = "..data"
@@ -49,6 +49,22 @@ def write_files(volume: Directory, files: Mapping[str, File], *, owner_gid: int 
     for name in set(volume.entries()) - _top_level_names(files) - {DATA, new_name}:
         volume.delete(name)
     return True
+
+
+def measure_files(volume: Directory) -> int:
+    """Returns the sum of `measure_file` for the files that `write_files` has written."""
+    current = _find_current(volume)
+    size_bytes, pending = 0, [] if current is None else [""]
+    while pending:
+        prefix = pending.pop()
+        with volume.open_directory(f"{current}/{prefix}.") as directory:
+            for name in directory.entries():
+                status = directory.status(name)
+                if status is not None and stat.S_ISDIR(status.st_mode):
+                    pending.append(f"{prefix}{name}/")
+                elif status is not None:
+                    size_bytes += measure_file(prefix + name, status.st_size)
+    return size_bytes
 
 
 def _find_current(volume: Directory) -> str | None:

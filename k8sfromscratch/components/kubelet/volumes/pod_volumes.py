@@ -29,7 +29,7 @@ from k8sfromscratch.component_base.long_work import Pace, run_sized, set_owner
 from k8sfromscratch.components.kubelet.log_files import delete_logs
 from k8sfromscratch.components.kubelet.measurements import Measurements
 from k8sfromscratch.components.kubelet.sources.objects import FRESH_S, Sources
-from k8sfromscratch.components.kubelet.volumes.atomic_writer import write_files
+from k8sfromscratch.components.kubelet.volumes.atomic_writer import measure_files, write_files
 from k8sfromscratch.components.kubelet.volumes.host_paths import check_host_path
 from k8sfromscratch.components.kubelet.volumes.mount_failure import MountFailure
 from k8sfromscratch.components.kubelet.volumes.persistent_volumes import PersistentVolumes
@@ -92,7 +92,7 @@ class Volumes:
         """Creates missing volumes and updates the others.
 
         `is_refresh` is true if containers already use the volumes. Raises MountFailure for the first volume that the pod
-        cannot get.
+        cannot get. A refresh updates the other volumes first, so that a deleted ConfigMap does not let a token expire.
         """
         uid = pod["metadata"]["uid"]
         self._pod(uid).close()
@@ -100,6 +100,7 @@ class Volumes:
         present = self._present.setdefault(uid, set())
         set_owner(pod["metadata"]["namespace"])
         mounted, pace = [], Pace()
+        failure: MountFailure | None = None
         for volume in self._wanted[uid]:
             if pace.is_due():
                 await pace.pause()
@@ -111,11 +112,13 @@ class Volumes:
                     await self._set_up_own(pod, volume, node_allocatable, host_ips, age_max_s)
                 present.add(volume["name"])
             except (ConfigError, OSError, ApiError, TransportError) as error:
-                raise MountFailure.of_step("MountVolume.SetUp", volume["name"], error) from error
+                failure = failure or MountFailure.of_step("MountVolume.SetUp", volume["name"], error)
+                if not is_refresh:
+                    raise failure from error
         results = await asyncio.gather(
             *(self._persistent.set_up(pod, volume, is_refresh=is_refresh) for volume in mounted), return_exceptions=True
         )
-        for problem in results:
+        for problem in (failure, *results):
             if problem is not None:
                 raise problem
 
@@ -134,6 +137,8 @@ class Volumes:
         elif kind == "emptyDir":
             self._set_up_empty_dir(pod, volume)
         elif kind in FROM_OBJECTS:
+            if not self._files.is_counted(pod, volume):
+                self._files.count(pod, volume, self._measure(pod, volume))
             files, size_bytes = await self._files.build(pod, volume, node_allocatable, host_ips, age_max_s)
             writing = asyncio.create_task(run_sized(size_bytes, self._write_files, pod, volume, files))
             try:
@@ -142,6 +147,14 @@ class Volumes:
                 # A thread cannot be canceled. It would create and mount the volume again while it is deleted.
                 await asyncio.gather(writing, return_exceptions=True)
                 raise
+
+    def _measure(self, pod: Object, volume: Object) -> int:
+        """Returns the size of the files that the kubelet has written before its restart."""
+        try:
+            with self._pod(pod["metadata"]["uid"]) as directory, directory.open_directory(_path(volume)) as found:
+                return measure_files(found)
+        except FileNotFoundError:
+            return 0
 
     def _write_files(self, pod: Object, volume: Object, files: Mapping[str, File]) -> None:
         mount = partial(mounts.mount_tmpfs, mode=0o755) if volume_type(volume) in ON_TMPFS else None

@@ -1,7 +1,7 @@
 """Provides the files of configMap, secret, downwardAPI and projected volumes, and limits their size.
 
 The kubelet writes these files, so no limit of the pod applies to them. A small pod could name one large key thousands
-of times, and fill the node's memory.
+of times, and fill the node's memory. The limits apply only to growth, so that a running pod keeps getting its tokens.
 """
 
 from collections.abc import Mapping
@@ -73,14 +73,30 @@ class VolumeFiles:
         )
         input_bytes = len(str(volume)) + sum(map(measure_object, (*config_maps.values(), *secrets.values())))
         files = await run_sized(input_bytes, build_volume_files, pod, volume, found)
-        size_bytes = sum(measure_file(path, file) for path, file in files.items())
-        self._reserve(pod, volume, size_bytes)
+        size_bytes = sum(measure_file(path, len(file.content)) for path, file in files.items())
+        self._check(pod, volume, size_bytes)
+        self.count(pod, volume, size_bytes)
         return files, size_bytes
 
-    def _reserve(self, pod: Object, volume: Object, size_bytes: int) -> None:
-        namespace = pod["metadata"]["namespace"]
-        own = self._pods.setdefault(pod["metadata"]["uid"], _Usage(namespace))
+    def is_counted(self, pod: Object, volume: Object) -> bool:
+        return volume["name"] in self._find_usage(pod).volumes
+
+    def count(self, pod: Object, volume: Object, size_bytes: int) -> None:
+        """Records the size of a volume, also if it exceeds a limit."""
+        own = self._find_usage(pod)
         more_bytes = size_bytes - own.volumes.get(volume["name"], 0)
+        own.memory_bytes += more_bytes if volume_type(volume) in ON_TMPFS else 0
+        own.total_bytes += more_bytes
+        own.volumes[volume["name"]] = size_bytes
+
+    def _find_usage(self, pod: Object) -> _Usage:
+        return self._pods.setdefault(pod["metadata"]["uid"], _Usage(pod["metadata"]["namespace"]))
+
+    def _check(self, pod: Object, volume: Object, size_bytes: int) -> None:
+        namespace, own = pod["metadata"]["namespace"], self._find_usage(pod)
+        more_bytes = size_bytes - own.volumes.get(volume["name"], 0)
+        if more_bytes <= 0:
+            return
         if own.total_bytes + more_bytes > POD_BYTES_MAX:
             raise ConfigError(
                 f"the pod's volumes from ConfigMaps, Secrets and fields need more than {POD_BYTES_MAX >> 20} MiB"
@@ -92,9 +108,6 @@ class VolumeFiles:
                     f'the secret and projected volumes of the namespace "{namespace}" need more than'
                     f" {NAMESPACE_MEMORY_BYTES_MAX >> 20} MiB of this node's memory"
                 )
-            own.memory_bytes += more_bytes
-        own.total_bytes += more_bytes
-        own.volumes[volume["name"]] = size_bytes
 
     def forget_pod(self, uid: str) -> None:
         self._pods.pop(uid, None)
