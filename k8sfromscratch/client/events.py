@@ -8,11 +8,11 @@ drops events if an object has many.
 import asyncio
 import hashlib
 import logging
-from collections import OrderedDict
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Literal
 
+from k8sfromscratch.api.bounded_cache import RecentCache
 from k8sfromscratch.api.errors import AlreadyExists, ApiError, Forbidden, NotFound
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.records import record
@@ -21,14 +21,12 @@ from k8sfromscratch.api.times import format_time
 from k8sfromscratch.client.rest import Client
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.telemetry.event_limits import COMBINED, EventLimits
+from k8sfromscratch.core.telemetry.event_limits import COMBINED, REMEMBERED_BYTES_MAX, REMEMBERED_MAX, EventLimits
 
 log = logging.getLogger(__name__)
 
 WAITING_MAX = 1000
 """Size of the queue, the same as in upstream's broadcaster. Further events are dropped and counted."""
-REMEMBERED_MAX = 4096
-"""Number of events whose repetitions are recognized. This is the size of upstream's cache."""
 MESSAGE_MAX = 1024
 """Upstream's limit for the length of a message."""
 NAME_MAX = 253
@@ -63,7 +61,7 @@ class EventRecorder:
     def __init__(self, client: Client, component: str, env: Env, *, host: str = "") -> None:
         self._client, self._component, self._env, self._host = client, component, env, host
         self._waiting: asyncio.Queue[_QueuedEvent] = asyncio.Queue(WAITING_MAX)
-        self._known: OrderedDict[_EventKey, tuple[str, int]] = OrderedDict()
+        self._known = RecentCache[_EventKey, tuple[str, int]](REMEMBERED_MAX, REMEMBERED_BYTES_MAX)
         """The name and the count of each recent event."""
         self._limits = EventLimits()
         self.dropped = 0
@@ -125,9 +123,9 @@ class EventRecorder:
             event = replace(event, key=reason, message=(COMBINED + event.message)[:MESSAGE_MAX])
         if self._limits.accept(reason, now_s):
             return event
-        if event.key in self._known:
-            name, count = self._known[event.key]
-            self._remember(event.key, name, count + 1)  # the next accepted event writes it
+        if (known := self._known.get(event.key)) is not None:
+            name, count = known
+            self._known.put(event.key, (name, count + 1))  # the next accepted event writes it
         return None
 
     async def _persist(self, event: _QueuedEvent) -> None:
@@ -151,15 +149,15 @@ class EventRecorder:
             try:
                 patch = {"count": count + 1, "lastTimestamp": event.at, "message": event.message}
                 await self._client.patch(EVENTS, name, patch, namespace)
-                self._remember(key, name, count + 1)
+                self._known.put(key, (name, count + 1))
                 return
             except NotFound:
-                del self._known[key]  # the event has expired: create a new one
+                self._known.pop(key)  # the event has expired: create a new one
         try:
             await self._client.create(EVENTS, self._object(event, new_name, namespace))
         except AlreadyExists:
             log.debug("event %s was already created by a request whose response was lost", new_name)
-        self._remember(key, new_name, 1)
+        self._known.put(key, (new_name, 1))
 
     def _object(self, event: _QueuedEvent, name: str, namespace: str) -> Object:
         source = {"component": self._component, **({"host": self._host} if self._host else {})}
@@ -184,9 +182,3 @@ class EventRecorder:
         stamp = f"{event.key}{self._env.clock.now().timestamp()}{self._env.rng.random()}"
         suffix = hashlib.sha256(stamp.encode()).hexdigest()[:16]
         return f"{event.about['name'][: NAME_MAX - len(suffix) - 1].rstrip('.-')}.{suffix}"
-
-    def _remember(self, key: _EventKey, name: str, count: int) -> None:
-        self._known[key] = (name, count)
-        self._known.move_to_end(key)
-        if len(self._known) > REMEMBERED_MAX:
-            self._known.popitem(last=False)

@@ -7,7 +7,7 @@ from contextlib import suppress
 import pytest
 
 from k8sfromscratch.api import names, quantity, regexes, urls
-from k8sfromscratch.api.bounded_cache import BoundedCache, cached
+from k8sfromscratch.api.bounded_cache import BoundedCache, RecentCache, cached
 from k8sfromscratch.api.defaults.images import choose_pull_policy
 from k8sfromscratch.api.records import record
 
@@ -15,6 +15,23 @@ from k8sfromscratch.api.records import record
 @record
 class Wrapped:
     texts: tuple[str, ...]
+
+
+def test_a_recent_cache_drops_its_oldest_entries_by_number_and_by_size() -> None:
+    dropped: list[str] = []
+    cache = RecentCache[str, int](3, 1000, dropped.append)
+    for number, key in enumerate("aabc"):
+        cache.put(key, number)
+    assert (cache.use("a"), cache.get("b")) == (1, 2)
+    cache.put("d", 4)
+    assert dropped == ["b"]
+    cache.put("e", 5, 850)
+    assert dropped == ["b", "c", "a"] and cache.values() == [4, 5]
+    cache.put("f" * 2000, 6)
+    assert cache.values() == [6] and cache.pop("f" * 2000) == 6
+    cache.put("g", 7)
+    cache.put("h", 8)
+    assert cache.values() == [7, 8]
 
 
 def test_a_function_runs_once_for_equal_arguments() -> None:

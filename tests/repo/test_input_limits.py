@@ -20,19 +20,6 @@ FIXED_ARGUMENTS = {
     "provisioning/sections/addresses.py: resolve_machine",
 }
 """Functions that may use `functools.cache`, because no client chooses their arguments, or unknown ones raise an error."""
-LIMITED_ENTRIES = {
-    "cli/console/openid_sessions.py",
-    "client/events.py",
-    "components/apiserver/encryption/kms.py",
-    "components/controller_manager/controllers/resource_claims.py",
-    "core/apiserver/admission/plugins/event_rate_limit.py",
-    "core/dns/cache.py",
-    "core/scheduler/device_filters.py",
-    "core/scheduler/domain_counts.py",
-    "core/scheduler/template_cache.py",
-    "core/telemetry/event_limits.py",
-}
-"""Modules that drop their oldest entries by number. A new cache must use `api.bounded_cache`."""
 
 
 @pytest.fixture(scope="module")
@@ -46,9 +33,9 @@ def test_no_cache_is_limited_only_by_its_number_of_entries(sources: Mapping[str,
     assert users == {"api/bounded_cache.py"}, "use api.bounded_cache"
 
 
-def test_no_further_cache_drops_its_oldest_entries_by_number(sources: Mapping[str, str]) -> None:
+def test_no_cache_drops_its_oldest_entries_by_number(sources: Mapping[str, str]) -> None:
     pattern = re.compile(r"\.popitem\(last=False\)|del ([\w.]+)\[next\(iter\(\1\)\)\]")
-    assert {name for name, text in sources.items() if pattern.search(text)} <= LIMITED_ENTRIES, "use api.bounded_cache"
+    assert not {name for name, text in sources.items() if pattern.search(text)}, "use api.bounded_cache"
 
 
 def test_caches_without_a_limit_have_fixed_arguments(sources: Mapping[str, str]) -> None:

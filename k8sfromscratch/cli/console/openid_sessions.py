@@ -18,10 +18,10 @@ import logging
 import secrets
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
-from typing import TypeVar
 
 import orjson
 
+from k8sfromscratch.api.bounded_cache import RecentCache
 from k8sfromscratch.api.errors import BadRequest, ServiceUnavailable, Unauthorized
 from k8sfromscratch.cli.console.openid_provider import (
     BegunSignIn,
@@ -46,8 +46,6 @@ SKEW_S_MIN = 5.0
 REVIEW_PATH = "/apis/authentication.k8s.io/v1/selfsubjectreviews"
 REVIEW = orjson.dumps({"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"})
 
-T = TypeVar("T")
-
 
 @dataclass(slots=True)
 class _Session:
@@ -62,18 +60,18 @@ class OpenIdSessions:
     def __init__(self, provider: Provider, transport: Transport, clock: Clock = SystemClock()) -> None:
         self.provider = provider
         self._transport, self._clock = transport, clock
-        self._attempts: dict[str, BegunSignIn] = {}
-        self._sessions: dict[str, _Session] = {}
+        self._attempts = RecentCache[str, BegunSignIn](ATTEMPTS_MAX)
+        self._sessions = RecentCache[str, _Session](SESSIONS_MAX)
 
     def begin(self, redirect_uri: str) -> dict[str, str]:
         """Returns the secret of a new attempt, and the URL at which the user signs in."""
         attempt, begun = secrets.token_urlsafe(32), self.provider.begin(redirect_uri)
-        _add(self._attempts, attempt, begun, ATTEMPTS_MAX)
+        self._attempts.put(attempt, begun, len(redirect_uri))
         return {"attempt": attempt, "url": begun.url}
 
     async def finish(self, attempt: str, query: str) -> str:
         """Returns the token of a new session. `query` is that of the provider's redirect. Raises ApiError."""
-        begun = self._attempts.pop(attempt, None)
+        begun = self._attempts.pop(attempt)
         if begun is None:
             raise BadRequest("this sign-in did not begin in this tab, or has already ended: sign in again")
         try:
@@ -84,7 +82,7 @@ class OpenIdSessions:
             raise BadRequest(str(error)) from error
         await self._check_with_cluster(tokens)
         token = secrets.token_urlsafe(32)
-        _add(self._sessions, token, _Session(tokens, tokens.refresh_at_s), SESSIONS_MAX)
+        self._sessions.put(token, _Session(tokens, tokens.refresh_at_s))
         return token
 
     async def get_id_token(self, token: str) -> str | None:
@@ -104,12 +102,12 @@ class OpenIdSessions:
             return session.tokens.id_token
         if session.tokens.refresh_token:
             raise ServiceUnavailable(f"your sign-in cannot be renewed: {self.provider.issuer_url} does not answer")
-        self._sessions.pop(token, None)
+        self._sessions.pop(token)
         raise Unauthorized(f"your sign-in with {self.provider.issuer_url} has expired: sign in again")
 
     async def end(self, token: str) -> None:
         """Forgets the session, and revokes its refresh token."""
-        session = self._sessions.pop(token, None)
+        session = self._sessions.pop(token)
         if session is None:
             return
         if session.renewal is not None:
@@ -165,10 +163,3 @@ class OpenIdSessions:
             f"the cluster rejects your ID token of {issuer_url}: the apiserver must accept this issuer with the audience"
             f" {client_id!r}, and the token must contain the claim with your name. The apiserver's log contains the reason"
         )
-
-
-def _add(kept: dict[str, T], key: str, value: T, length_max: int) -> None:
-    """Removes the oldest entry if there are too many."""
-    if len(kept) >= length_max:
-        del kept[next(iter(kept))]
-    kept[key] = value

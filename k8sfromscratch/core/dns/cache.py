@@ -8,10 +8,11 @@ There are two caches, each with its own capacity and limits of the time to live 
 Truncated answers and answers with other errors than SERVFAIL are not cached. The caller passes the time in seconds.
 """
 
-from collections import OrderedDict
 from collections.abc import Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
+from functools import partial
 
+from k8sfromscratch.api.bounded_cache import RecentCache, measure
 from k8sfromscratch.core.dns.corefile import Directive, Line
 from k8sfromscratch.core.dns.message import NOERROR, NXDOMAIN, SERVFAIL, Answer, Query
 from k8sfromscratch.core.dns.names import Name, find_zone, is_below
@@ -26,6 +27,10 @@ from k8sfromscratch.core.dns.records import ANY, CNAME, SOA, ResourceRecord
 
 SUCCESS, DENIAL = "success", "denial"
 SERVFAIL_MAX_S = 300
+ANSWER_BYTES = 2048
+"""The size for which each place of the capacity has room. A tenant's server can send answers of 64 KiB."""
+RECORD_BYTES = 200
+"""The memory of a record without its texts."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,13 +82,19 @@ class CachedAnswer:
     """Seconds for which the answer does not change."""
 
 
-@dataclass(slots=True)
 class ResponseCache:
-    settings: CacheSettings
-    entries: dict[str, OrderedDict[object, _Entry]] = field(
-        default_factory=lambda: {SUCCESS: OrderedDict(), DENIAL: OrderedDict()}
-    )
-    evictions: dict[str, int] = field(default_factory=lambda: {SUCCESS: 0, DENIAL: 0})
+    def __init__(self, settings: CacheSettings) -> None:
+        self.settings = settings
+        self.entries = {
+            kind: RecentCache[object, _Entry](
+                limits.capacity, limits.capacity * ANSWER_BYTES, partial(self._count_eviction, kind)
+            )
+            for kind, limits in ((SUCCESS, settings.success), (DENIAL, settings.denial))
+        }
+        self.evictions = {SUCCESS: 0, DENIAL: 0}
+
+    def _count_eviction(self, kind: str, key: object) -> None:
+        self.evictions[kind] += 1
 
     def get(self, query: Query, now_s: float) -> CachedAnswer | None:
         key, settings = _key(query), self.settings
@@ -118,13 +129,11 @@ class ResponseCache:
         kind, ttl_s = found
         entries, key = self.entries[kind], _key(query)
         for other in self.entries.values():
-            other.pop(key, None)
+            other.pop(key)
         # CoreDNS marks all cached answers as authoritative, because old C libraries discard others.
-        entries[key] = _Entry(replace(answer, authoritative=True), now_s, ttl_s, last_hit_s=now_s)
-        limits = self.settings.success if kind == SUCCESS else self.settings.denial
-        if len(entries) > limits.capacity:
-            entries.popitem(last=False)
-            self.evictions[kind] += 1
+        entry = _Entry(replace(answer, authoritative=True), now_s, ttl_s, last_hit_s=now_s)
+        records = (*answer.records, *answer.authority, *answer.additional)
+        entries.put(key, entry, sum(RECORD_BYTES + measure((record.name, record.data)) for record in records))
         return answer if self.settings.keeps_ttl else _with_ttl(answer, int(ttl_s))
 
     def _classify(self, query: Query, answer: Answer) -> tuple[str, float] | None:

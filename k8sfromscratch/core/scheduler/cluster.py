@@ -20,6 +20,7 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
+from k8sfromscratch.api.bounded_cache import RecentCache
 from k8sfromscratch.api.objects import Object, labels_of, spec_of, status_of
 from k8sfromscratch.core.dra.inventory import Inventory
 from k8sfromscratch.core.pods.requests import AMOUNT_MAX, amount_of
@@ -37,7 +38,7 @@ from k8sfromscratch.core.scheduler.domain_counts import (
 from k8sfromscratch.core.scheduler.label_columns import LabelColumn, replace_labels
 from k8sfromscratch.core.scheduler.pod import AffinityTerm, Group, PodInfo
 from k8sfromscratch.core.scheduler.storage import Storage
-from k8sfromscratch.core.scheduler.template_cache import TemplateCache
+from k8sfromscratch.core.scheduler.template_cache import KEYS_BYTES_MAX, TemplateCache
 
 Mask = npt.NDArray[np.bool_]
 
@@ -45,6 +46,8 @@ _BASE_RESOURCES = ("cpu", "memory", "ephemeral-storage", "pods")
 _INITIAL_ROWS = 16
 
 UNSCHEDULABLE_TAINT = ("node.kubernetes.io/unschedulable", "", "NoSchedule")
+DEVICE_RESULTS_MAX = 64
+"""Maximum number of different claims whose results are cached."""
 
 
 class ClusterState:
@@ -87,7 +90,7 @@ class ClusterState:
         self.last_volume_search: tuple[object, Any] | None = None
         """The last result of `volume_filters.find_volumes`."""
         self.devices = Inventory()
-        self.device_results: dict[bytes, Any] = {}
+        self.device_results = RecentCache[bytes, Any](DEVICE_RESULTS_MAX, KEYS_BYTES_MAX)
         """Results of `device_filters.DeviceCheck`, by the specs of the claims."""
         self.namespace_labels: dict[str, Mapping[str, str]] = {}
         self.budgets: dict[str, dict[str, Budget]] = {}

@@ -33,8 +33,6 @@ NOT_ALLOCATED = "cannot allocate all claims"
 Refused: TypeAlias = tuple[str, Mask]
 """A reason, and the rows that were refused for it."""
 
-CACHED_MAX = 64
-"""Maximum number of different claims whose results are cached."""
 RANKS_MAX = 8
 """Maximum number of options of a request (FirstAvailableDeviceRequestMaxSize). The first one has this score."""
 
@@ -193,10 +191,8 @@ class DeviceCheck:
     def _find_results(self, wanted: Sequence[Object]) -> _Results:
         cache = self._cluster.device_results
         signature = orjson.dumps([claim["spec"] for claim in wanted], option=orjson.OPT_SORT_KEYS)
-        results: _Results = cache.pop(signature, None) or _Results()
-        if len(cache) >= CACHED_MAX:
-            del cache[next(iter(cache))]
-        cache[signature] = results
+        results: _Results = cache.get(signature) or _Results()
+        cache.put(signature, results)
         return results
 
 

@@ -18,9 +18,11 @@ from typing import Any, NamedTuple
 import numpy as np
 import numpy.typing as npt
 
+from k8sfromscratch.api.bounded_cache import BoundedCache, RecentCache
 from k8sfromscratch.api.selectors.indexes import LabelIndex, SelectorIndex
 from k8sfromscratch.api.selectors.labels import matches, parse_object
 from k8sfromscratch.core.scheduler.pod import AffinityTerm, Group
+from k8sfromscratch.core.scheduler.template_cache import KEYS_BYTES_MAX
 
 Ints = npt.NDArray[np.int64]
 Rows = dict[int, int]
@@ -29,10 +31,8 @@ Rows = dict[int, int]
 SUMS_MAX = 512
 """Maximum number of sums to keep; the least recently used one is dropped. 512 sums of 5,000 nodes need 20 MB."""
 
-GROUPS_MAX = 4096
-"""Maximum number of groups whose selecting terms are cached. Each Job has its own group, so their number grows over
-time.
-"""
+GROUPS_BYTES_MAX = 1024**2
+"""For the groups whose selecting terms are cached, about 4,000. Each Job has its own, so their number grows over time."""
 
 
 class Domains(NamedTuple):
@@ -76,22 +76,17 @@ class SumCache:
 
     def __init__(self, on_drop: Callable[[Hashable], None] = lambda key: None) -> None:
         """`on_drop` receives the key of a sum that is dropped because the cache is full."""
-        self._kept: dict[Hashable, tuple[Ints, Ints]] = {}
-        self._on_drop = on_drop
+        self._kept = RecentCache[Hashable, tuple[Ints, Ints]](SUMS_MAX, KEYS_BYTES_MAX, on_drop)
 
     def get(self, key: Hashable, domains: Domains, count_pods: Callable[[], Iterable[Rows]]) -> Ints:
         """Returns the sums per domain. The caller must not change them."""
-        kept = self._kept.pop(key, None)
+        kept = self._kept.use(key)
         if kept is None:
-            if len(self._kept) >= SUMS_MAX:
-                oldest = next(iter(self._kept))
-                del self._kept[oldest]
-                self._on_drop(oldest)
             kept = domains.ids, np.zeros(domains.size + 1, dtype=np.int64)
             for rows in count_pods():
                 np.add.at(kept[1], domains.ids[list(rows)], list(rows.values()))
             kept[1][-1] = 0
-        self._kept[key] = kept
+            self._kept.put(key, kept)
         return kept[1]
 
     def change(self, key: Hashable, row: int, difference: int) -> None:
@@ -165,7 +160,7 @@ class TermCounts:
         self.rows: dict[tuple[str, int], tuple[AffinityTerm, Rows]] = {}
         """(identity, weight) -> term and pods per row."""
         self._sums, self._selectors = SumCache(), _Selectors()
-        self._selecting: dict[Group, list[tuple[AffinityTerm, Rows]]] = {}
+        self._selecting = BoundedCache[Group, list[tuple[AffinityTerm, Rows]]](GROUPS_BYTES_MAX)
         """Cache of the terms that select a group, since the terms last changed."""
 
     def change(self, term: AffinityTerm, row: int, difference: int) -> None:
@@ -187,10 +182,9 @@ class TermCounts:
     ) -> list[tuple[AffinityTerm, Rows]]:
         found = self._selecting.get(group)
         if found is None:
-            if len(self._selecting) >= GROUPS_MAX:
-                self._selecting.clear()
             entries = (self.rows[key] for key in self._selectors.find_for(group))
-            found = self._selecting[group] = [entry for entry in entries if accepts(entry[0], group)]
+            found = [entry for entry in entries if accepts(entry[0], group)]
+            self._selecting.put(group, found)
         return found
 
     def sums(self, term: AffinityTerm, rows: Rows, domains: Domains) -> Ints:

@@ -16,12 +16,16 @@ from typing import Any, TypeAlias, TypeVar
 import numpy as np
 import numpy.typing as npt
 
+from k8sfromscratch.api.bounded_cache import RecentCache
+
 T = TypeVar("T")
 Rows: TypeAlias = slice | npt.NDArray[np.int64]
 """The rows to compute: a slice for all nodes, or an array of rows."""
 
 TEMPLATES_MAX = 128
 """Maximum number of cached templates. Each needs about 0.2 MB for 5,000 nodes."""
+KEYS_BYTES_MAX = 4 * 1024**2
+"""For the keys of each cache of the scheduler. They contain parts of pods, which can be as large as a request."""
 CHANGES_MAX = 1024
 """After more changes than this, computing all nodes again is about as fast."""
 
@@ -30,7 +34,7 @@ class TemplateCache:
     """LRU cache of the results of filters and scores, by pod template and name of the filter or score."""
 
     def __init__(self) -> None:
-        self._templates: dict[Hashable, dict[Any, Any]] = {}
+        self._templates = RecentCache[Hashable, dict[Any, Any]](TEMPLATES_MAX, KEYS_BYTES_MAX)
         self._changes: list[int] = []
         """The rows whose pods changed, in order."""
         self._dropped = 0
@@ -78,10 +82,8 @@ class TemplateCache:
         return values
 
     def _results(self, template: Hashable) -> dict[Any, Any]:
-        results = self._templates.pop(template, None)
+        results = self._templates.use(template)
         if results is None:
             results = {}
-            if len(self._templates) >= TEMPLATES_MAX:
-                del self._templates[next(iter(self._templates))]
-        self._templates[template] = results
+            self._templates.put(template, results)
         return results

@@ -8,20 +8,19 @@ Upstream counts the 25 events for all reasons together. An autoscaler without me
 Without these limits, a Deployment with 1,000 pods has 1,000 events, and each is one write to etcd.
 """
 
-from collections import OrderedDict
 from collections.abc import Hashable
 from dataclasses import field
-from typing import TypeVar
 
+from k8sfromscratch.api.bounded_cache import RecentCache
 from k8sfromscratch.api.records import mutable_record
-
-Value = TypeVar("Value")
 
 SIMILAR_MAX = 10
 SIMILAR_S = 600.0
 BURST = 25
 REFILL_S = 300.0
 REMEMBERED_MAX = 4096
+"""Number of events whose repetitions are recognized. This is the size of upstream's cache."""
+REMEMBERED_BYTES_MAX = 512 * REMEMBERED_MAX
 COMBINED = "(combined from similar events): "
 """Prefix of the message of a combined event."""
 
@@ -42,35 +41,27 @@ class EventLimits:
     """All times are in seconds of a clock that never goes back."""
 
     def __init__(self) -> None:
-        self._similar: OrderedDict[Hashable, _Similar] = OrderedDict()
-        self._budgets: OrderedDict[Hashable, _Budget] = OrderedDict()
+        self._similar = RecentCache[Hashable, _Similar](REMEMBERED_MAX, REMEMBERED_BYTES_MAX)
+        self._budgets = RecentCache[Hashable, _Budget](REMEMBERED_MAX, REMEMBERED_BYTES_MAX)
 
     def must_combine(self, reason: Hashable, message: str, now_s: float) -> bool:
         """Returns whether an event is combined with earlier ones. `reason` identifies the object, type and reason."""
         similar = self._similar.get(reason)
         if similar is None or now_s - similar.seen_s > SIMILAR_S:
             similar = _Similar(now_s)
-        _remember(self._similar, reason, similar)
         similar.seen_s = now_s
-        if message not in similar.messages and len(similar.messages) >= SIMILAR_MAX - 1:
-            return True
-        similar.messages.add(message)
-        return False
+        if len(similar.messages) < SIMILAR_MAX - 1:
+            similar.messages.add(message)
+        self._similar.put(reason, similar, sum(map(len, similar.messages)))
+        return message not in similar.messages
 
     def accept(self, reason: Hashable, now_s: float) -> bool:
         """Returns whether an event is written. `reason` is the same as for `must_combine`."""
         budget = self._budgets.get(reason) or _Budget(now_s)
-        _remember(self._budgets, reason, budget)
+        self._budgets.put(reason, budget)
         budget.left = min(BURST, budget.left + (now_s - budget.filled_s) / REFILL_S)
         budget.filled_s = now_s
         if budget.left < 1:
             return False
         budget.left -= 1
         return True
-
-
-def _remember(known: OrderedDict[Hashable, Value], key: Hashable, value: Value) -> None:
-    known[key] = value
-    known.move_to_end(key)
-    if len(known) > REMEMBERED_MAX:
-        known.popitem(last=False)

@@ -112,6 +112,13 @@ def test_stale_answers_and_prefetches() -> None:
     assert cache.get(query("a"), 200.0) is None and cache.evictions["success"] == 1
 
 
+def test_large_answers_fill_the_cache_before_its_capacity() -> None:
+    cache = ResponseCache(server("cache 100 {\n success 100\n}").cache)
+    for name in "abcdefgh":
+        cache.put(query(name), Answer(records=[ResourceRecord((name,), A, 100, "192.0.2.1")] * 300), 0.0)
+    assert len(cache.entries["success"]) <= 3 and cache.get(query("h"), 1.0) is not None
+
+
 def test_hosts() -> None:
     settings = server("hosts /x example {\n 192.0.2.1 a.example *.w.example\n fallthrough b.example\n}").hosts
     table = build_table(settings, "192.0.2.9 a.example\n192.0.2.8 other.example c # comment\nnonsense\n")

@@ -13,10 +13,10 @@ expires.
 
 import asyncio
 import logging
-from collections import OrderedDict
 from dataclasses import dataclass
 from typing import Any
 
+from k8sfromscratch.api.bounded_cache import RecentCache
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.encryption.providers import ENCRYPTED
 from k8sfromscratch.core.apiserver.encryption.ciphers import SEED_BYTES, Cipher, DecryptionError
@@ -35,6 +35,7 @@ therefore knows when the apiserver no longer uses the old one.
 """
 CIPHERS_MAX = 1000
 """The number of decrypted seeds in memory. Each start of an apiserver and each new key ID creates a seed."""
+CIPHERS_BYTES_MAX = 4096 * CIPHERS_MAX
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,7 +97,7 @@ class KmsProvider:
         self._env = env
         self._plugin = KmsPlugin(config, env)
         self._current: _Current | None = None
-        self._ciphers: OrderedDict[tuple[object, ...], Cipher] = OrderedDict()
+        self._ciphers = RecentCache[tuple[object, ...], Cipher](CIPHERS_MAX, CIPHERS_BYTES_MAX)
 
     # The seed for writes
 
@@ -133,7 +134,7 @@ class KmsProvider:
         if problem := key.find_problem():
             return problem
         self._current = _Current(key, key.create_cipher(seed), expires_s)
-        self._remember(key, self._current.cipher)
+        self._ciphers.put(key.identity, self._current.cipher)
         log.info("kmsv2 provider %s: created a new seed for writes", self.name)
         return None
 
@@ -147,10 +148,10 @@ class KmsProvider:
 
     async def decrypt(self, stored: bytes, etcd_key: bytes) -> bytes:
         key, encrypted = unpack(stored)
-        cipher = self._ciphers.get(key.identity)
+        cipher = self._ciphers.use(key.identity)
         if cipher is None:
             cipher = key.create_cipher(await self._plugin.unwrap(key))
-        self._remember(key, cipher)
+            self._ciphers.put(key.identity, cipher)
         return cipher.decrypt(encrypted, etcd_key)
 
     def is_current(self, stored: bytes) -> bool:
@@ -159,13 +160,6 @@ class KmsProvider:
         except DecryptionError:
             return False
         return self._current is None or (key.is_seed and key.key_id == self._current.key.key_id)
-
-    def _remember(self, key: WrappedKey, cipher: Cipher) -> None:
-        """Adds a cipher to the cache. Removes the least recently used one if the cache is full."""
-        self._ciphers[key.identity] = cipher
-        self._ciphers.move_to_end(key.identity)
-        if len(self._ciphers) > CIPHERS_MAX:
-            self._ciphers.popitem(last=False)
 
     async def close(self) -> None:
         await self._plugin.close()

@@ -3,6 +3,7 @@
 from collections.abc import Iterable
 from datetime import datetime
 
+from k8sfromscratch.api.bounded_cache import RecentCache
 from k8sfromscratch.api.errors import NotFound
 from k8sfromscratch.api.objects import Object, controller_of, key_of, spec_of, status_of
 from k8sfromscratch.api.registry import PODS, RESOURCE_CLAIM_TEMPLATES, RESOURCE_CLAIMS
@@ -27,7 +28,7 @@ DELETED_MAX = 500
 def resource_claim_controller(context: Context) -> Controller:
     pods, claims = context.informer(PODS), context.informer(RESOURCE_CLAIMS)
     templates = context.informer(RESOURCE_CLAIM_TEMPLATES)
-    deleted: dict[str, None] = {}
+    deleted = RecentCache[str, None](DELETED_MAX)
     """The uids of the last deleted pods with claims."""
 
     def keys_of_pod(old: Object | None, new: Object | None) -> Iterable[str]:
@@ -36,9 +37,7 @@ def resource_claim_controller(context: Context) -> Controller:
         if not uses_claims(pod):
             return ()
         if new is None:
-            deleted[objects.uid(pod)] = None
-            if len(deleted) > DELETED_MAX:
-                del deleted[next(iter(deleted))]
+            deleted.put(objects.uid(pod), None)
         if new is None or is_pod_done(new):
             return [f"claim:{objects.namespace(pod)}/{name}" for name in list_created_claims(pod)]
         is_changed = old is None or (find_claim_names(old), spec_of(old)) != (find_claim_names(new), new["spec"])

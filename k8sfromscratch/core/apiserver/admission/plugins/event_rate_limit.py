@@ -9,12 +9,12 @@ Source: plugin/pkg/admission/eventratelimit.
 """
 
 import hashlib
-from collections import OrderedDict
 from collections.abc import Callable, Mapping
 from typing import Any, Literal
 
 from pydantic import Field
 
+from k8sfromscratch.api.bounded_cache import ENTRY_BYTES, RecentCache
 from k8sfromscratch.api.errors import TooManyRequests
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import EVENTS
@@ -61,7 +61,10 @@ class EventRateLimit(Plugin):
 class _Enforcer:
     def __init__(self, limit: Limit, monotonic: Monotonic) -> None:
         self._limit, self._monotonic = limit, monotonic
-        self._buckets: OrderedDict[bytes, tuple[float, float]] = OrderedDict()
+        size = limit.cache_size or CACHE_SIZE
+        self._buckets = RecentCache[bytes, tuple[float, float]](
+            size, size * (ENTRY_BYTES + hashlib.sha256().digest_size)
+        )
         """The buckets by the hash of their key, which can be long: (number of tokens, time at which it was counted)."""
 
     def take(self, request: AdmissionRequest) -> str | None:
@@ -69,12 +72,10 @@ class _Enforcer:
         limit, now_s = self._limit, self._monotonic()
         key = _KEYS[limit.type](request)
         digest = hashlib.sha256(key.encode()).digest()
-        tokens, then_s = self._buckets.pop(digest, (float(limit.burst), now_s))
+        tokens, then_s = self._buckets.get(digest) or (float(limit.burst), now_s)
         tokens = min(float(limit.burst), tokens + (now_s - then_s) * limit.qps)
         has_token = tokens >= 1
-        self._buckets[digest] = (tokens - 1 if has_token else tokens, now_s)
-        if len(self._buckets) > (limit.cache_size or CACHE_SIZE):
-            self._buckets.popitem(last=False)
+        self._buckets.put(digest, (tokens - 1 if has_token else tokens, now_s))
         return None if has_token else f"limit reached on type {limit.type} for key {key}"
 
 
