@@ -23,6 +23,7 @@ from k8sfromscratch.components.kubelet.volumes import pod_volumes, volume_files
 from k8sfromscratch.components.kubelet.volumes.mount_failure import MountFailure
 from k8sfromscratch.core.kubelet.containers.environment import ConfigError, Reference
 from k8sfromscratch.core.kubelet.containers.runtime_config import Resources
+from k8sfromscratch.linux import mounts
 from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
 from k8sfromscratch.node_interfaces.cri.cri_messages import messages
 from k8sfromscratch.node_interfaces.cri.interface import RuntimeFailure
@@ -110,7 +111,7 @@ def test_a_restarted_kubelet_counts_existing_volumes_and_updates_them(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Each volume needs 8 KiB and 3 bytes. The running pod has two, and the Secret of the first one is deleted."""
-    monkeypatch.setattr(pod_volumes.mounts, "mount_tmpfs", lambda *_, **__: None)
+    monkeypatch.setattr(mounts, "mount_tmpfs", lambda *_, **__: None)
     contents = {"deleted": "AAAA", "token": "AAAA"}
 
     async def get(resource: object, name: str, namespace: str) -> Object:
