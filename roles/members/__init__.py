@@ -24,7 +24,7 @@ from k8sfromscratch.roles.lib.role import role, select_defaults
 from k8sfromscratch.roles.lib.services import removed_services
 from k8sfromscratch.roles.members.etcd_steps import POLL_S, SETTLE_S, converge
 from k8sfromscratch.roles.members.machines import Machines, MemberFiles, list_locked_out, member_files
-from k8sfromscratch.roles.preflight.known_machines import remember_machines
+from k8sfromscratch.roles.preflight.known_machines import announce_retired_keys, remember_machines
 from k8sfromscratch.roles.preflight.survey import Survey, get_survey
 
 _DEFAULTS = select_defaults("admin_kubeconfig", "pki_directory")
@@ -70,6 +70,8 @@ def changes(planned: Sequence[Step], function: Callable[[], None], is_uncertain:
     for step in planned:
         verb, subject, effect = step.action.value
         announce(verb, subject, effect, machine=step.name)
+        if step.action is Action.FORGET:
+            announce_retired_keys(step.name)
     if planned:
         yield from once._inner(function)
     elif is_uncertain and state.is_executing:

@@ -4,12 +4,16 @@ With them, the masters renew certificates and write backups, and another adminis
 writes the control host's keys to the masters. Before that, its preflight replaces them if a master has newer ones.
 """
 
+from pathlib import Path
+
 from pyinfra import logger
 from pyinfra.api import Host
-from pyinfra.context import ctx_host
+from pyinfra.context import ctx_host, host, inventory, state
 
 from k8sfromscratch.core.lifecycle.keys import KeySet, format_key_set, is_outdated, parse_key_set
-from k8sfromscratch.roles.lib.commands import File
+from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.provisioning.keys import record_changes
+from k8sfromscratch.roles.lib.commands import FRESH, File
 from k8sfromscratch.roles.lib.plan import THIS_HOST, announce, is_dry_run
 from k8sfromscratch.roles.lib.remote import StepFailed, run_on
 from k8sfromscratch.roles.pki.directory import read_keys, replace_keys
@@ -19,6 +23,26 @@ COPY = "/etc/kubernetes/keys.json"
 
 def build_copy(keys: KeySet) -> File:
     return File(COPY, format_key_set(keys))
+
+
+def write_copy(master: Host, keys: KeySet) -> None:
+    """Replaces the copy of a connected master at once. Raises StepFailed."""
+    write = f"umask 077 && cat >{COPY}{FRESH} && sync {COPY}{FRESH} && mv {COPY}{FRESH} {COPY}"
+    run_on(master, write, stdin=build_copy(keys).content, timeout_s=60)
+
+
+def list_active_masters() -> list[Host]:
+    return [each for each in inventory.get_group("masters") if each in state.active_hosts]
+
+
+def update_copies() -> None:
+    """Writes keys that have changed after the role `pki` to the masters of this run. Raises StepFailed."""
+    try:
+        keys = record_changes(Path(host.data.pki_directory))
+    except (LabError, OSError) as error:
+        raise StepFailed(str(error)) from error
+    for master in list_active_masters():
+        write_copy(master, keys)
 
 
 def read_masters_keys(master: Host) -> KeySet | None:

@@ -23,7 +23,9 @@ from k8sfromscratch.provisioning.permissions import ensure_private_directory
 from k8sfromscratch.roles.lib.cluster import node_of
 from k8sfromscratch.roles.lib.commands import File
 from k8sfromscratch.roles.lib.files import write_on_control_host
+from k8sfromscratch.roles.lib.plan import THIS_HOST, announce
 from k8sfromscratch.roles.lib.remote import StepFailed
+from k8sfromscratch.roles.pki.copies import COPY, list_active_masters, update_copies
 
 ACCESS = (
     *(f"ssh_{name}" for name in ("hostname", "port", "user", "key", "config_file", "allow_agent", "look_for_keys")),
@@ -120,10 +122,29 @@ def remember_machines(known: Iterable[KnownMachine]) -> None:
     _write(machines.values())
 
 
+def _list_unused_certificates(name: str) -> list[str]:
+    """Returns the paths in the pki directory that the certificates of a former machine may have."""
+    if any(node_of(each).name == name for each in inventory):
+        return []
+    files = (pattern.format(name) for pattern in CERTIFICATES)
+    return [file for file in files if file not in ("apiserver-etcd-client.crt", "apiserver-kubelet-client.crt")]
+
+
+def announce_retired_keys(name: str) -> None:
+    """Adds the files that `forget_machine` changes to the plan."""
+    certificates = [Path(host.data.pki_directory, file) for file in _list_unused_certificates(name)]
+    for certificate in certificates:
+        for file in filter(Path.exists, (certificate, certificate.with_suffix(".key"))):
+            announce("delete", str(file), f"the key of {name} is archived", machine=THIS_HOST)
+    for master in list_active_masters() if certificates else ():
+        announce("update", COPY, "content", machine=node_of(master).name)
+
+
 def forget_machine(name: str, address: str) -> None:
     """Also retires the certificates of the name, so that a later machine gets other keys, which are not revoked."""
-    if all(node_of(each).name != name for each in inventory):
-        for pattern in CERTIFICATES:
-            if (file := pattern.format(name)) not in ("apiserver-etcd-client.crt", "apiserver-kubelet-client.crt"):
-                retire_certificate(Path(host.data.pki_directory), file)
+    certificates = _list_unused_certificates(name)
+    for file in certificates:
+        retire_certificate(Path(host.data.pki_directory), file)
+    if certificates:
+        update_copies()
     _write(each for each in read_known_machines() if (each.name, each.address) != (name, address))

@@ -23,13 +23,12 @@ from k8sfromscratch.core.lifecycle.keys import NEXT, KeySet, Part, list_encrypti
 from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.provisioning.keys import create_successors
 from k8sfromscratch.roles.cluster import cluster
-from k8sfromscratch.roles.lib.commands import FRESH
 from k8sfromscratch.roles.lib.component import PYTHON
 from k8sfromscratch.roles.lib.host_data import complete_host_data
 from k8sfromscratch.roles.lib.remote import StepFailed, once, run_on
 from k8sfromscratch.roles.lib.role import role
 from k8sfromscratch.roles.pki import get_keys
-from k8sfromscratch.roles.pki.copies import COPY, build_copy
+from k8sfromscratch.roles.pki.copies import write_copy
 from k8sfromscratch.roles.pki.directory import read_keys, replace_keys
 from k8sfromscratch.roles.preflight import has_passed
 
@@ -89,8 +88,7 @@ def _advance(keys: KeySet, parts: tuple[Part, ...]) -> None:
             following = rotation.advance(keys)
         # If this process is killed in between, the next run takes the stage from the masters.
         for master in masters:
-            write = f"umask 077 && cat >{COPY}{FRESH} && sync {COPY}{FRESH} && mv {COPY}{FRESH} {COPY}"
-            run_on(master, write, stdin=build_copy(following).content, timeout_s=60)
+            write_copy(master, following)
         replace_keys(masters[0].data.pki_directory, following)
     except (LabError, PyinfraError) as error:
         raise StepFailed(str(error)) from error
