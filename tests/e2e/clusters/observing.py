@@ -39,12 +39,17 @@ def observe(cluster: Cluster) -> Observation:
             found[machine, kind, subject] = value
     keys = (path for path in (cluster.directory / "pki").rglob("*") if path.suffix in (".crt", ".key", ".secret"))
     for path in filter(Path.exists, (*keys, cluster.kubeconfig)):
-        found["this host", "file", str(path)] = str(path.stat().st_mtime_ns)
+        if "retired" not in path.parts:  # the plan names an archived key by its old path
+            found["this host", "file", str(path)] = str(path.stat().st_mtime_ns)
     for item in _list_objects(cluster):
         metadata = item["metadata"]
         value = metadata.get("annotations", {}).get("k8sfromscratch.io/manifest-hash")
         if item["kind"] == "Node" and metadata["name"] == "master-1":
-            value = json.dumps([metadata["labels"], item["spec"].get("taints")], sort_keys=True)
+            # The node controller sets these taints at its own times, for example while the runtime is stopped.
+            taints = [
+                each for each in item["spec"].get("taints", ()) if not each["key"].startswith("node.kubernetes.io/")
+            ]
+            value = json.dumps([metadata["labels"], taints], sort_keys=True)
         if value:
             found["cluster", "object", f"{item['kind']}/{metadata['name']}"] = metadata["uid"] + value
     return found

@@ -95,6 +95,7 @@ def check_plan(cluster: Cluster) -> None:
     # The steps on a machine that is created or deleted cannot be observed one by one.
     whole = {machine for machine, _, subject in predicted if subject == "machine"}
     predicted = {change for change in predicted if change[0] not in whole or change[2] == "machine"}
+    predicted -= {("cluster", "create", f"Node/{machine}") for machine in whole}
     done = set(list_changes(before, observe(cluster)))
     assert predicted == done, f"only predicted: {predicted - done}; only done: {done - predicted}"
 
