@@ -101,7 +101,7 @@ def ensure(debian: str, runtime: str) -> Path:
             building = image.with_suffix(".building")
             make_root(debian, building, (*PACKAGES, *MORE_PACKAGES[runtime]), FILES, SETUP)
             building.rename(image)
-            layers.prune(image.parent, (image,))
+            layers.prune(image.parent, [path(release, each) for release in PYTHONS for each in MORE_PACKAGES])
     return image
 
 

@@ -55,7 +55,7 @@ _LOCK = threading.Lock()
 
 def ensure(node_image: Path, images: Collection[Image]) -> Path:
     """Returns the data directory for this node image and these images. Creates it if it does not exist, and removes
-    older ones.
+    older ones, and those of deleted node images.
     """
     with _LOCK, cache_lock("containerd"):
         return _ensure(node_image, images)
@@ -64,7 +64,8 @@ def ensure(node_image: Path, images: Collection[Image]) -> Path:
 def _ensure(node_image: Path, images: Collection[Image]) -> Path:
     inputs = [node_image.name, CONFIG, MAKE, *KEPT, *(f"{image.reference} {image.digest}" for image in images)]
     directory = CACHE_DIR / "containerd"
-    store = directory / hashlib.sha256("\n".join(inputs).encode()).hexdigest()[:16]
+    digest = hashlib.sha256("\n".join(inputs).encode()).hexdigest()[:16]
+    store = directory / f"{node_image.name}-{digest}"
     if store.exists():
         return store
     scratch = store.with_suffix(".scratch")
@@ -92,8 +93,10 @@ def _ensure(node_image: Path, images: Collection[Image]) -> Path:
         if part.name not in KEPT:
             shutil.rmtree(part)
     (scratch / "store").rename(store)
+    # A lab with another node image may be copying its store now.
+    other_images = {image.name for image in node_image.parent.iterdir()} - {node_image.name}
     for other in directory.iterdir():
-        if other != store:
+        if other != store and other.name.rpartition("-")[0] not in other_images:
             shutil.rmtree(other, ignore_errors=True)
     return store
 

@@ -81,3 +81,15 @@ def test_changed_images_create_another_store_and_remove_the_old_one(made: list[l
     first = store_of("sha256:1")
     second = store_of("sha256:2")
     assert len(made) == 2 and list((tmp_path / "containerd").iterdir()) == [second] != [first]
+
+
+def test_the_store_of_another_node_image_remains_as_long_as_that_image(made: list[list[str]], tmp_path: Path) -> None:
+    def store_of(node_image: str, digest: str) -> Path:
+        (tmp_path / node_image).mkdir(exist_ok=True)
+        return image_store.ensure(tmp_path / node_image, [Image("pause", "pause:1", tmp_path / "pause.tar", digest)])
+
+    first = store_of("bookworm", "sha256:1")
+    store_of("trixie", "sha256:1")
+    assert first.exists()
+    (tmp_path / "bookworm").rmdir()
+    assert [store_of("trixie", "sha256:2")] == list((tmp_path / "containerd").iterdir())
