@@ -2,21 +2,26 @@
 
 The context, its cluster and its user are named `kfs-NAME`. The file `merged` in the cluster's home lists the changed
 kubeconfigs, so that later commands find them also with another $KUBECONFIG.
+
+Another cluster can have the same name, for example one of another computer. Entries therefore belong to a cluster only
+if they have its CA or its address. One of both remains after a rotation, a new port, or the loss of the home.
 """
 
 import os
 from collections.abc import Mapping
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-import yaml
-
-from k8sfromscratch.api.encoding import yaml_limits
-from k8sfromscratch.cli.cluster.selection import AnyCluster
+from k8sfromscratch.api.encoding import yaml_body
+from k8sfromscratch.api.encoding.yaml_text import to_yaml
+from k8sfromscratch.api.errors import BadRequest
+from k8sfromscratch.cli.cluster.selection import AnyCluster, ManagedCluster
 from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.provisioning.permissions import ensure_private_directory, write_private
 
 LISTS = ("clusters", "users", "contexts")
+IDENTIFYING = ("server", "certificate-authority-data")
 
 
 def list_user_files(cluster: AnyCluster) -> list[Path]:
@@ -44,14 +49,24 @@ def list_merged_files(cluster: AnyCluster) -> list[Path]:
 
 
 def merge_context(cluster: AnyCluster) -> Path:
-    """Adds the context to the user's first kubeconfig and makes it the current one. Returns the file."""
+    """Adds the context to the user's first kubeconfig and makes it the current one. Returns the file.
+
+    Raises LabError if this would replace or hide the entries of another cluster.
+    """
     cluster.require_kubeconfig()
-    file, name = list_user_files(cluster)[0], cluster.context
+    files, name = list_user_files(cluster), cluster.context
+    for each in filter(Path.is_file, files):
+        if _list_entries(config := _read(each), name) and not _has_own_entries(config, cluster):
+            raise LabError(
+                f"{each} already has entries named {name}, which belong to another cluster: rename or delete its"
+                f" context, cluster and user, or use this cluster with: export KUBECONFIG={cluster.kubeconfig}"
+            )
+    file = files[0]
     config = _replace_entries(_read(file), name, _build_entries(cluster)) | {"current-context": name}
     ensure_private_directory(cluster.home)
     write_private(cluster.home / "merged", "".join(f"{each}\n" for each in {*list_merged_files(cluster), file}))
     file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-    write_private(file, yaml.safe_dump(config))
+    _write(file, config)
     return file
 
 
@@ -68,8 +83,9 @@ def refresh_contexts(cluster: AnyCluster) -> None:
     name = cluster.context
     for file in list_merged_files(cluster) if cluster.kubeconfig.exists() else ():
         config = _read(file)
-        if _has_entry(config, name) and (wanted := _replace_entries(config, name, _build_entries(cluster))) != config:
-            write_private(file, yaml.safe_dump(wanted))
+        wanted = _replace_entries(config, name, _build_entries(cluster))
+        if wanted != config and _has_own_entries(config, cluster):
+            _write(file, wanted)
 
 
 def find_files_with_context(cluster: AnyCluster) -> list[Path]:
@@ -77,7 +93,7 @@ def find_files_with_context(cluster: AnyCluster) -> list[Path]:
     merged, found = list_merged_files(cluster), []
     for file in dict.fromkeys((*merged, *list_user_files(cluster))):
         try:
-            if _has_entry(_read(file), cluster.context):
+            if _has_own_entries(_read(file), cluster):
                 found.append(file)
         except (LabError, OSError):
             if file in merged:
@@ -89,7 +105,7 @@ def remove_context(cluster: AnyCluster, file: Path) -> None:
     config = _replace_entries(_read(file), cluster.context, {})
     if config.get("current-context") == cluster.context:
         config["current-context"] = ""
-    write_private(file, yaml.safe_dump(config))
+    _write(file, config)
 
 
 def _build_entries(cluster: AnyCluster) -> dict[str, Any]:
@@ -102,8 +118,25 @@ def _build_entries(cluster: AnyCluster) -> dict[str, Any]:
     }
 
 
-def _has_entry(config: Mapping[str, Any], name: str) -> bool:
-    return any(entry.get("name") == name for listed in LISTS for entry in config.get(listed) or ())
+def _list_entries(config: Mapping[str, Any], name: str) -> dict[str, dict[str, Any]]:
+    """Returns the fields of the entries with this name, by their kind: `cluster`, `user` and `context`."""
+    found = {
+        listed[:-1]: entry.get(listed[:-1])
+        for listed in LISTS
+        for entry in config.get(listed) or ()
+        if entry.get("name") == name
+    }
+    return {kind: fields if isinstance(fields, dict) else {} for kind, fields in found.items()}
+
+
+def _has_own_entries(config: Mapping[str, Any], cluster: AnyCluster) -> bool:
+    entries = _list_entries(config, cluster.context)
+    if "cluster" not in entries or entries.get("context", {}).get("cluster", cluster.context) != cluster.context:
+        return False
+    own = {"server": cluster.api_url} if isinstance(cluster, ManagedCluster) else {}
+    with suppress(LabError, LookupError):  # the administrator's kubeconfig is lost or damaged
+        own = _read(cluster.kubeconfig)["clusters"][0]["cluster"]
+    return any(key in own and own[key] == entries["cluster"].get(key) for key in IDENTIFYING)
 
 
 def _replace_entries(config: Mapping[str, Any], name: str, entries: Mapping[str, Any]) -> dict[str, Any]:
@@ -121,12 +154,23 @@ def _replace_entries(config: Mapping[str, Any], name: str, entries: Mapping[str,
 
 
 def _read(file: Path) -> dict[str, Any]:
+    """Uses kubectl's rules for YAML, so that names such as `"1e3"` and `"n"` stay texts when the file is written again."""
+    if file.exists() and not file.is_file():
+        raise LabError(f"{file} is not a regular file: name another one in KUBECONFIG")
     try:
-        config = (yaml_limits.load(file.read_bytes()) if file.exists() else None) or {}
-    except (yaml.YAMLError, ValueError) as error:
+        config = (yaml_body.parse(file.read_bytes())[0] if file.exists() else None) or {}
+    except BadRequest as error:
         # The parser's message would quote a line, which may contain a key.
         raise LabError(f"{file} is not valid YAML: correct it, or name another file in KUBECONFIG") from error
     lists = [config.get(listed) or [] for listed in LISTS] if isinstance(config, dict) else [None]
     if not all(isinstance(each, list) and all(isinstance(entry, dict) for entry in each) for each in lists):
         raise LabError(f"{file} is not a kubeconfig: correct it, or name another file in KUBECONFIG")
     return {"apiVersion": "v1", "kind": "Config", **config}
+
+
+def _write(file: Path, config: Mapping[str, Any]) -> None:
+    """The file keeps its owner, because a command with sudo can change the kubeconfig of another user."""
+    before = file.stat() if file.exists() else None
+    write_private(file, to_yaml(config).decode())
+    if before is not None and os.geteuid() == 0:
+        os.chown(file, before.st_uid, before.st_gid)

@@ -38,6 +38,9 @@ class LabCluster(ManagedCluster):
     def machine_names(self) -> list[str]:
         return [machine.name for machine in self.spec.machines]
 
+    def build_host_data(self) -> dict[str, Any]:
+        return self.provider.build_host_data()
+
     def build_ssh_command(self, machine: str, command: str) -> list[str]:
         program, *words = self.build_root_command(machine, command or "exec bash --login")
         return [program, *([] if command else ["-t"]), *words]

@@ -36,6 +36,9 @@ class OwnCluster(ManagedCluster):
     def machine_names(self) -> list[str]:
         return [machine.name for machine in (*self.spec.masters, *self.spec.workers)]
 
+    def build_host_data(self) -> dict[str, Any]:
+        return self.spec.cluster_data()
+
     def build_ssh_command(self, machine: str, command: str) -> list[str]:
         return [*self._build_login(machine, is_interactive=True), *([command] if command else [])]
 

@@ -93,6 +93,17 @@ class ManagedCluster(ABC):
     def kubeconfig(self) -> Path:
         return self.directory / "admin.kubeconfig"
 
+    @abstractmethod
+    def build_host_data(self) -> dict[str, Any]:
+        """Returns the data that the roles read for each machine."""
+
+    @property
+    def api_url(self) -> str:
+        """The server that the administrator's kubeconfig has, according to the file."""
+        data = self.build_host_data()
+        ports = list(data.get("published_api_ports", {}).values())
+        return f"https://127.0.0.1:{ports[0]}" if ports else f"https://{data['api_address']}:6443"
+
     def require_kubeconfig(self) -> Path:
         """Returns the kubeconfig. Renews its certificate if it expires soon."""
         from k8sfromscratch.provisioning.keys import renew_kubeconfig
