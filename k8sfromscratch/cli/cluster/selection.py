@@ -244,6 +244,13 @@ def parse_name(text: str) -> str:
     return text
 
 
+def add_node_arguments(parser: argparse.ArgumentParser) -> None:
+    """Adds the arguments of a subcommand for some machines of a cluster."""
+    add_cluster_arguments(parser)
+    parser.add_argument("nodes", nargs="*", metavar="NODE", help="names of machines (default: all)")
+    add_json(parser)
+
+
 def add_limit(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--limit",
@@ -281,6 +288,15 @@ def add_json(parser: argparse.ArgumentParser) -> None:
 
 def print_json(value: Any) -> None:
     print(json.dumps(value, indent=2), flush=True)
+
+
+def report(arguments: argparse.Namespace, message: str, status: int = 0, /, **details: Any) -> int:
+    """Prints the details with `--json`, and otherwise the message if the command has succeeded. Returns `status`."""
+    if arguments.json:
+        print_json({"succeeded": status == 0, **details})
+    elif status == 0:
+        print(message)
+    return status
 
 
 def confirm(question: str, arguments: argparse.Namespace) -> bool:

@@ -4,7 +4,7 @@ import argparse
 import sys
 import time
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from k8sfromscratch.cli.cluster import selection
 from k8sfromscratch.provisioning.errors import LabError
@@ -62,7 +62,7 @@ def _save(arguments: argparse.Namespace) -> int:
     with lock_lab():
         print("Stopping the machines, copying them, and starting them again.", file=sys.stderr)
         operations.save(provider, catalog, name)
-    return _report(arguments, f"The snapshot {name} is saved.", name=cluster.name, snapshot=name)
+    return selection.report(arguments, f"The snapshot {name} is saved.", name=cluster.name, snapshot=name)
 
 
 def _restore(arguments: argparse.Namespace) -> int:
@@ -102,7 +102,9 @@ def _restore(arguments: argparse.Namespace) -> int:
         f"The cluster {cluster} has the state of the snapshot {name} after {took_s} s. Use it with:\n\n"
         f"    kfs cluster kubectl --name {cluster} get pods --all-namespaces\n"
     )
-    return _report(arguments, message, name=cluster, snapshot=name, took_s=took_s, kubeconfig=str(provider.kubeconfig))
+    return selection.report(
+        arguments, message, name=cluster, snapshot=name, took_s=took_s, kubeconfig=str(provider.kubeconfig)
+    )
 
 
 def _write_applied_file(snapshot: "Snapshot", spec: "ClusterSpec", source: "ClusterFile | None", home: Path) -> None:
@@ -130,7 +132,7 @@ def _export(arguments: argparse.Namespace) -> int:
     operations.export(catalog, name, file)
     size_bytes = file.stat().st_size
     message = f"{file} has {size_bytes >> 20} MB. It contains the cluster's keys and Secrets."
-    return _report(arguments, message, snapshot=name, file=str(file.absolute()), size_bytes=size_bytes)
+    return selection.report(arguments, message, snapshot=name, file=str(file.absolute()), size_bytes=size_bytes)
 
 
 def _list(arguments: argparse.Namespace) -> int:
@@ -164,7 +166,7 @@ def _delete(arguments: argparse.Namespace) -> int:
     if not selection.confirm(f"Delete the snapshot {name}?", arguments):
         return _report_refusal(arguments)
     operations.delete(catalog, name)
-    return _report(arguments, f"The snapshot {name} is deleted.", snapshot=name)
+    return selection.report(arguments, f"The snapshot {name} is deleted.", snapshot=name)
 
 
 def _has_snapshot(arguments: argparse.Namespace, name: str) -> bool:
@@ -193,14 +195,6 @@ def _find_catalog(arguments: argparse.Namespace, default: str = "") -> "tuple[Ca
     name, source = _find_cluster(arguments, default)
     selection.point_to(name)
     return Catalog(SNAPSHOTS_DIR / name), source
-
-
-def _report(arguments: argparse.Namespace, message: str, **details: Any) -> int:
-    if arguments.json:
-        selection.print_json({"succeeded": True, **details})
-    else:
-        print(message)
-    return 0
 
 
 def _report_refusal(arguments: argparse.Namespace) -> int:

@@ -12,19 +12,14 @@ CHECKS = "k8sfromscratch.roles.checks.checks"
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    selection.add_cluster_arguments(parser)
-    parser.add_argument("nodes", nargs="*", metavar="NODE", help="names of machines (default: all)")
-    selection.add_json(parser)
+    selection.add_node_arguments(parser)
 
 
 def run(arguments: argparse.Namespace) -> int:
     if process := selection.select_process(arguments):
         process.start()
-        if arguments.json:
-            selection.print_json({"name": process.name, "succeeded": True})
-        else:
-            print(f"The cluster {process.name} is running.\nexport KUBECONFIG={process.kubeconfig}")
-        return 0
+        message = f"The cluster {process.name} is running.\nexport KUBECONFIG={process.kubeconfig}"
+        return selection.report(arguments, message, name=process.name)
     cluster = selection.select(arguments, as_applied=True)
     from k8sfromscratch.cli.cluster.labs import find_machines
     from k8sfromscratch.lab.deployment.run import build_call
@@ -40,8 +35,4 @@ def run(arguments: argparse.Namespace) -> int:
             # Without the limit, connecting would create the machines that are only in the file.
             existing = [name for name in cluster.machine_names if name in running]
             status = cluster.build_pyinfra(limit=existing).run(build_call(CHECKS, {}), {}).status
-    if arguments.json:
-        selection.print_json({"name": cluster.name, "succeeded": status == 0, "started": names})
-    elif status == 0:
-        print(f"Running: {', '.join(names)}.")
-    return status
+    return selection.report(arguments, f"Running: {', '.join(names)}.", status, name=cluster.name, started=names)

@@ -7,19 +7,14 @@ from k8sfromscratch.cli.cluster import selection
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    selection.add_cluster_arguments(parser)
-    parser.add_argument("nodes", nargs="*", metavar="NODE", help="names of machines (default: all)")
-    selection.add_json(parser)
+    selection.add_node_arguments(parser)
 
 
 def run(arguments: argparse.Namespace) -> int:
     if process := selection.select_process(arguments):
         process.stop()
-        if arguments.json:
-            selection.print_json({"name": process.name, "succeeded": True})
-        else:
-            print(f"The cluster {process.name} is stopped. `kfs cluster start --name {process.name}` starts it again.")
-        return 0
+        message = f"The cluster {process.name} is stopped. `kfs cluster start --name {process.name}` starts it again."
+        return selection.report(arguments, message, name=process.name)
     cluster = selection.select(arguments, as_applied=True)
     from k8sfromscratch.cli.cluster.labs import find_machines
     from k8sfromscratch.lab.lifecycle import lock_lab
@@ -30,8 +25,5 @@ def run(arguments: argparse.Namespace) -> int:
         for role in ("worker", "master"):
             list(pool.map(provider.stop, [machine for machine in machines if machine.role == role]))
     names = [machine.name for machine in machines]
-    if arguments.json:
-        selection.print_json({"name": cluster.name, "succeeded": True, "stopped": names})
-    else:
-        print(f"Stopped: {', '.join(names)}. `kfs cluster start` starts the machines again.")
-    return 0
+    message = f"Stopped: {', '.join(names)}. `kfs cluster start` starts the machines again."
+    return selection.report(arguments, message, name=cluster.name, stopped=names)
