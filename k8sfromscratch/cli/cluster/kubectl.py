@@ -8,7 +8,12 @@ from k8sfromscratch.cli.cluster import selection
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     selection.add_cluster_arguments(parser)
-    parser.add_argument("words", nargs=argparse.REMAINDER, metavar="ARGUMENT", help="arguments of kubectl")
+    parser.add_argument(
+        "words",
+        nargs=argparse.REMAINDER,
+        metavar="ARGUMENT",
+        help="arguments of kubectl; write `--` before them if the first is an option",
+    )
 
 
 def run(arguments: argparse.Namespace) -> int:

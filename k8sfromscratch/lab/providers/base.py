@@ -38,10 +38,11 @@ class Access:
     def argv(self, command: str) -> list[str]:
         """Returns the ssh command line that runs this shell command as root."""
         options = [
-            f"-oUserKnownHostsFile={self.known_hosts}",
+            f'-oUserKnownHostsFile="{self.known_hosts}"',  # without quotes, a space separates two files
             "-oStrictHostKeyChecking=yes",
             "-oBatchMode=yes",
             "-oLogLevel=ERROR",
+            "-oIdentitiesOnly=yes",  # the server ends the login after six keys of the user's agent
             f"-i{self.key}",
         ]
         as_root = command if self.user == "root" else f"sudo sh -c {shlex.quote(command)}"
