@@ -19,6 +19,7 @@ import yaml
 from k8sfromscratch.api.encoding import yaml_limits
 from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.permissions import write_private
+from k8sfromscratch.provisioning.plan import hide_secrets
 from k8sfromscratch.provisioning.settings import describe_problem
 
 OWN_PROVIDER = "ssh"
@@ -110,7 +111,7 @@ class ClusterFile:
                 close = get_close_matches(str(problem["loc"][0]), fields, 1, 0.75)
                 hint = f": do you mean {close[0]}?" if close else ": this provider has no such field"
         elif problem["loc"] and isinstance(problem["input"], str | int | float | None):
-            hint = f" (got {problem['input']!r})"
+            hint = f" (got {hide_secrets(repr(problem['input']))})"
         return f"{self.locate(problem)}: {describe_problem(problem)}{hint}"
 
 

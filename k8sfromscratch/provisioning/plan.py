@@ -96,12 +96,13 @@ def build_diff(before: str, after: str) -> str:
     """Returns the changed lines in the unified format, without the names of the files. Hides what looks like a secret,
     and replaces control characters, which a terminal would execute.
     """
-    old, new = (_hide_secrets(text).splitlines() for text in (before, after))
+    old, new = (hide_secrets(text).splitlines() for text in (before, after))
     lines = list(difflib.unified_diff(old, new, lineterm="", n=1))[2:]
     return re.sub(r"[\x00-\x08\x0b-\x1f\x7f-\x9f]", "?", "\n".join(lines)) or "(only secrets or line ends differ)"
 
 
-def _hide_secrets(text: str) -> str:
+def hide_secrets(text: str) -> str:
+    """Replaces private keys, the credentials in URLs, and the values of fields such as `password`."""
     for pattern, replacement in _SECRETS:
         text = pattern.sub(replacement, text)
     return text

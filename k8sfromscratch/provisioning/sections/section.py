@@ -10,7 +10,7 @@ from k8sfromscratch.provisioning.paths import resolve_path
 
 
 class Section(BaseModel):
-    model_config = ConfigDict(extra="forbid", frozen=True)
+    model_config = ConfigDict(extra="forbid", frozen=True, allow_inf_nan=False)
 
 
 def _parse_yaml(value: Any) -> Any:

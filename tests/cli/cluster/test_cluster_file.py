@@ -45,6 +45,7 @@ def parse(path: Path, text: str | bytes) -> Any:
         (OWN + "workers:\n  - {name: first, address: 192.0.2.2}\n", ":6: name first is used twice"),
         (OWN + "ssh: {port: none}\n", ":5: ssh of first: port: "),
         (OWN + "directory: ~no-such-user/keys\n", ":5: directory: ~no-such-user/keys names the home directory"),
+        (OWN + "patience: .inf\n", ":5: patience: Input should be a finite number"),
         ("provider: ssh\nmasters: 3\n", ":2: masters: Input should be a valid list (got 3)"),
     ],
 )
@@ -52,6 +53,11 @@ def test_errors_name_the_line(tmp_path: Path, text: str | bytes, message: str) -
     with pytest.raises(SpecError) as raised:
         parse(tmp_path / "cluster.yaml", text)
     assert str(raised.value).startswith(f"{tmp_path / 'cluster.yaml'}{message}")
+
+
+def test_an_error_does_not_repeat_the_password_of_a_url(tmp_path: Path) -> None:
+    with pytest.raises(SpecError, match=r"\(got 'socks5://\(hidden\)@proxy:1080'\)"):
+        parse(tmp_path / "cluster.yaml", OWN + "http_proxy: socks5://me:hunter2@proxy:1080\n")
 
 
 def test_paths_are_relative_to_the_file_also_in_its_copy(tmp_path: Path) -> None:
