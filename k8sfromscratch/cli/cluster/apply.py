@@ -6,7 +6,6 @@ deploy ─► the roles report removals ─► ask ─► deploy again with `pru
 import argparse
 import shlex
 import shutil
-from pathlib import Path
 from typing import Any
 
 from k8sfromscratch.cli.cluster import selection
@@ -23,7 +22,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(arguments: argparse.Namespace) -> int:
     cluster = selection.select(arguments)
-    if (other := _find_other_file(cluster)) and not selection.confirm(
+    from k8sfromscratch.cli.cluster import sources
+
+    if (other := sources.find_other_file(cluster.source)) and not selection.confirm(
         f"The cluster {cluster.name} was last applied from another file, {other}. A second cluster needs another"
         f" `name`.\nChange the existing cluster so that it matches {cluster.source.path}?",
         arguments,
@@ -56,13 +57,3 @@ def run(arguments: argparse.Namespace) -> int:
             f"    export KUBECONFIG={shlex.quote(str(cluster.kubeconfig))}\n    {kubectl} get nodes\n"
         )
     return status
-
-
-def _find_other_file(cluster: selection.ManagedCluster) -> Path | None:
-    """Two projects can have the same name by accident. The machines of the second would then join the first cluster."""
-    from k8sfromscratch.cli.cluster import sources
-
-    if cluster.name not in sources.list_names():
-        return None
-    other = sources.find_by_name(cluster.name).path.resolve()
-    return None if other in (cluster.applied_file.resolve(), cluster.source.original.resolve()) else other

@@ -21,6 +21,10 @@ def run(arguments: argparse.Namespace) -> int:
     cluster = selection.select_any(arguments)
     from k8sfromscratch.cli.cluster import contexts
 
+    if arguments.name is None:
+        from k8sfromscratch.cli.cluster import sources
+
+        sources.refuse_namesake(sources.read(arguments.file))
     kubeconfigs = contexts.find_files_with_context(cluster)
     place = "" if isinstance(cluster, ProcessCluster) else f" on {', '.join(cluster.machine_names)}"
     question = f"Destroy the cluster {cluster.name}{place}, with its keys, objects and volumes?"

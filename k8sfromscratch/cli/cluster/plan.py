@@ -1,6 +1,7 @@
 """`kfs cluster plan`: lists what `apply` would change. It runs `pyinfra --dry`, which writes the plan to a file."""
 
 import argparse
+import os
 import subprocess
 import tempfile
 from dataclasses import replace
@@ -46,7 +47,9 @@ def _run_dry(cluster: selection.ManagedCluster, arguments: argparse.Namespace) -
     from k8sfromscratch.lab.deployment.events import build_fatal_event
 
     bundle = selection.read_bundle(arguments, cluster)
-    pyinfra = cluster.build_pyinfra(limit=arguments.limit, options=["--dry", "--yes", *["--diff"] * arguments.diff])
+    # Without --config, pyinfra would execute a config.py next to the cluster file, which may be any program.
+    options = ["--dry", "--yes", f"--config={os.devnull}", *["--diff"] * arguments.diff]
+    pyinfra = cluster.build_pyinfra(limit=arguments.limit, options=options)
     with tempfile.TemporaryDirectory(prefix="kfs-plan-") as directory:
         file = Path(directory, "plan.json")
         done = subprocess.run(

@@ -77,11 +77,13 @@ def _restore(arguments: argparse.Namespace) -> int:
             description = read_description(file)
     catalog, source = _find_catalog(arguments, description.settings.get("name", "") if description else "")
     cluster = catalog.directory.name
+    from k8sfromscratch.cli.cluster import sources
     from k8sfromscratch.cli.cluster.contexts import refresh_contexts
     from k8sfromscratch.lab.lifecycle import lock_lab
     from k8sfromscratch.lab.snapshots import operations
 
-    if source is not None and source.lists_own_machines:
+    # Another file can have the name of an existing cluster, whose keys the restore would replace.
+    if any(each and each.lists_own_machines for each in (source, sources.read_copy(cluster))):
         raise LabError(f"the cluster {cluster} runs on your own machines: choose another name with --name")
     saved = description or catalog.get(name).description
     provider = operations.build_target(saved, cluster, None if source is None else source.values)

@@ -31,6 +31,8 @@ def read(file: Path | None) -> ClusterFile:
         names = sorted([*list_names(), *processes.list_names()])
         others = f", or choose a cluster with --name: {', '.join(names)}" if names else ""
         raise SpecError(f"there is no {FILE_NAME} here: write one with `kfs cluster init`, name one with -f{others}")
+    if file is not None and file.exists() and not file.is_file():
+        raise SpecError(f"{file} is not a regular file: the deployment and later commands read the cluster file again")
     return ClusterFile.read(file or Path(FILE_NAME))
 
 
@@ -52,6 +54,27 @@ def find_by_name(name: str) -> ClusterFile:
         return original if read_name(original) == name else copy
     except SpecError:
         return copy
+
+
+def find_other_file(file: ClusterFile) -> Path | None:
+    """Returns the file from which a cluster with this file's name was applied, if that is another one that still exists.
+
+    Two projects can have the same name by accident. A command for the second would then change the first cluster.
+    """
+    if (name := read_name(file)) not in list_names():
+        return None
+    other = find_by_name(name).path.resolve()
+    return None if other in ((CLUSTERS_DIR / name / FILE_NAME).resolve(), file.original.resolve()) else other
+
+
+def refuse_namesake(file: ClusterFile) -> None:
+    """Raises SpecError if the cluster with this file's name was applied from another file with other values."""
+    name = read_name(file)
+    if (other := find_other_file(file)) and (copy := read_copy(name)) and copy.values != file.values:
+        raise SpecError(
+            f"the cluster {name} was applied from another file, {other}, which differs from {file.path}: to select that"
+            f" cluster, use --name {name}"
+        )
 
 
 def is_applied(file: Path) -> bool:
