@@ -76,7 +76,7 @@ def _read_former_voters(master: Host) -> dict[str, bool]:
     command = build_member_command(master.data.get("patience") or 1, "status")
     etcd = parse_status(run_on(master, command, check=False).stdout.splitlines())[1]
     listed = {each.address for each in masters()}
-    members = etcd.members if etcd else ()  # without a quorum, there is none to lose
+    members = etcd.members if etcd else ()  # etcd has no quorum, so a restart cannot harm it
     return {each.address: each.is_healthy for each in members if each.address not in listed and not each.is_learner}
 
 

@@ -12,11 +12,13 @@ from tests.e2e.clusters.versions import NEXT, using_version
 pytestmark = [pytest.mark.vm, pytest.mark.timeout(7200)]
 TIMEOUT_S = 3600
 """Without KVM, the first deployment to a master takes 26 minutes of a free core."""
+ADDONS = {"ingress": False, "gateway_api": False, "local_path": False}
+"""With all add-ons, an emulated processor is busy even without a deployment, and the controllers lose their leases."""
 
 
 def test_upgrade_backup_and_restore(clusters: Clusters, needs: Callable[..., None], tmp_path: Path) -> None:
     needs("virsh", root=True)
-    cluster = clusters.lab(provider="libvirt", cpus=1)
+    cluster = clusters.lab(provider="libvirt", cpus=1, addons=ADDONS)
     cluster.apply(timeout_s=TIMEOUT_S)
     cluster.kubectl("create", "secret", "generic", "kept", "--from-literal=a=b")
     with using_version(cluster, tmp_path, NEXT):
