@@ -13,6 +13,7 @@ from pyinfra.api.command import FunctionCommand
 from pyinfra.api.operation import operation
 from pyinfra.context import host
 
+from k8sfromscratch.api.encoding.yaml_body import resolve_plain
 from k8sfromscratch.provisioning.plan import build_diff
 from k8sfromscratch.roles.lib.commands import FRESH, File, Steps
 from k8sfromscratch.roles.lib.facts import Files, FileState, ReadableFiles, Texts
@@ -40,7 +41,12 @@ def quote_for_systemd(word: str) -> str:
     return '"' + word.replace("\\", "\\\\").replace('"', '\\"') + '"'
 
 
-TEMPLATES.filters["systemd_word"] = quote_for_systemd
+def quote_for_yaml(name: str) -> str:
+    """Returns a name with quotes if kubectl would otherwise read a number or a constant, such as `2024` or `no`."""
+    return name if resolve_plain(name) == name else f'"{name}"'
+
+
+TEMPLATES.filters |= {"systemd_word": quote_for_systemd, "yaml_name": quote_for_yaml}
 
 
 def render(template: str, **values: Any) -> str:

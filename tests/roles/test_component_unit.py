@@ -1,9 +1,10 @@
-"""The command line and the order in the systemd unit of a component."""
+"""The command line and the order in the systemd unit of a component, and its kubeconfig."""
 
 import pytest
 
+from k8sfromscratch.api.encoding import yaml_body
 from k8sfromscratch.roles.lib.component import component_unit
-from k8sfromscratch.roles.lib.files import quote_for_systemd
+from k8sfromscratch.roles.lib.files import quote_for_systemd, render
 
 pytestmark = pytest.mark.usefixtures("in_a_role")
 
@@ -41,3 +42,11 @@ def test_a_service_stops_before_those_that_it_needs(unit: str, needs: set[str]) 
 )
 def test_systemd_does_not_interpret_the_characters_of_a_flag(word: str, text: str) -> None:
     assert quote_for_systemd(word) == text
+
+
+@pytest.mark.parametrize("name", ["kfs", "2024", "1e3", "no", "y", "null"])
+def test_a_kubeconfig_keeps_the_name_of_the_cluster_as_a_text(name: str) -> None:
+    text = render("kubeconfig.j2", clusters={name: "https://a"}, ca="ca", user="admin", certificate="crt", key="key")
+    config = yaml_body.parse(text.encode())[0]
+    assert config["clusters"][0]["name"] == config["contexts"][0]["context"]["cluster"] == name
+    assert ('"' in text) == (name != "kfs"), "a changed file would restart the components of existing clusters"
