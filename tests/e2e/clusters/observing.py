@@ -37,6 +37,8 @@ def observe(cluster: Cluster) -> Observation:
         found[machine, "machine", "machine"] = "exists"
         for kind, subject, value in map(str.split, cluster.ssh(machine, _SCRIPT).splitlines()):
             found[machine, kind, subject] = value
+    for known in json.loads((cluster.directory / "pki.machines.json").read_text()):
+        found[known["name"], "known", "machine"] = "listed"
     keys = (path for path in (cluster.directory / "pki").rglob("*") if path.suffix in (".crt", ".key", ".secret"))
     for path in filter(Path.exists, (*keys, cluster.kubeconfig)):
         if "retired" not in path.parts:  # the plan names an archived key by its old path
@@ -67,7 +69,7 @@ def list_changes(before: Observation, after: Observation) -> Iterator[Triple]:
     for key in before.keys() | after.keys():
         (machine, kind, subject), old, new = key, before.get(key), after.get(key)
         whole, unit = (machine, "machine", "machine"), (machine, "unit", subject.removeprefix(UNITS))
-        is_implied = (kind != "machine" and before.get(whole) != after.get(whole)) or (
+        is_implied = (subject != "machine" and before.get(whole) != after.get(whole)) or (
             kind == "file" and unit in before and unit not in after
         )
         if old != new and not is_implied:
@@ -76,7 +78,7 @@ def list_changes(before: Observation, after: Observation) -> Iterator[Triple]:
 
 def _select_action(kind: str, old: str | None, new: str | None) -> str:
     if new is None:
-        return "delete"
+        return "forget" if kind == "known" else "delete"
     if kind == "unit":
         old_process, new_process = ((value or "0").partition("-")[0] for value in (old, new))
         return "start" if old_process == "0" else "enable" if old_process == new_process else "restart"
