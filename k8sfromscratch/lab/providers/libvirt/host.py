@@ -17,7 +17,7 @@ from xml.etree import ElementTree
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 from k8sfromscratch.provisioning.errors import CommandFailed, LabError, MissingTool
-from k8sfromscratch.provisioning.paths import ROOT
+from k8sfromscratch.provisioning.paths import PACKAGE
 
 log = logging.getLogger(__name__)
 
@@ -29,7 +29,7 @@ SENT_AT_ONCE_BYTES = 1 << 18
 T = TypeVar("T")
 
 _templates = Environment(
-    loader=FileSystemLoader(ROOT / "templates" / "libvirt"), undefined=StrictUndefined, autoescape=True
+    loader=FileSystemLoader(PACKAGE / "templates" / "libvirt"), undefined=StrictUndefined, autoescape=True
 )
 
 
