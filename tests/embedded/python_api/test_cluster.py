@@ -84,7 +84,8 @@ def test_a_wait_that_fails_explains_the_object(cluster: BlockingCluster) -> None
     cluster.apply(
         {**pod, "spec": {"containers": [{"name": "c", "image": "i", "resources": {"requests": {"cpu": "9k"}}}]}}
     )
-    cluster.wait_for("pod/big", "PodScheduled=False")
+    # The first attempt can fail for another reason, because a new node has the taint `not-ready`.
+    cluster.wait_for("pod/big", lambda found: "Insufficient cpu" in str(found["status"]))
     while not any(event["involvedObject"]["name"] == "big" for event in cluster.list("events")):
         threading.Event().wait(0.02)
     with pytest.raises(NotInTime, match="Insufficient cpu") as caught:
