@@ -17,7 +17,7 @@ def test_that_fails(kfs_cluster, kfs_namespace):
     pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "big"}, "spec": {"containers": [
         {"name": "c", "image": "i", "resources": {"requests": {"cpu": "9k"}}}]}}
     kfs_cluster.apply(pod, namespace=kfs_namespace)
-    kfs_cluster.wait_for("pod/big", "PodScheduled=False", namespace=kfs_namespace)
+    kfs_cluster.wait_for("pod/big", lambda found: "Insufficient" in str(found["status"]), namespace=kfs_namespace)
     assert False
 """
 
