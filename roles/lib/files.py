@@ -13,7 +13,6 @@ from pyinfra.api.command import FunctionCommand
 from pyinfra.api.operation import operation
 from pyinfra.context import host
 
-from k8sfromscratch.api.encoding.yaml_body import resolve_plain
 from k8sfromscratch.provisioning.plan import build_diff
 from k8sfromscratch.roles.lib.commands import FRESH, File, Steps
 from k8sfromscratch.roles.lib.facts import Files, FileState, ReadableFiles, Texts
@@ -42,8 +41,8 @@ def quote_for_systemd(word: str) -> str:
 
 
 def quote_for_yaml(name: str) -> str:
-    """Returns a name with quotes if kubectl would otherwise read a number or a constant, such as `2024` or `no`."""
-    return name if resolve_plain(name) == name else f'"{name}"'
+    """Returns a lowercase name, with quotes if YAML could read a number or a constant, such as `2024` or `no`."""
+    return f'"{name}"' if re.fullmatch(r"y|n|yes|no|on|off|true|false|null|[-0-9][-0-9a-fox]*", name) else name
 
 
 TEMPLATES.filters |= {"systemd_word": quote_for_systemd, "yaml_name": quote_for_yaml}
