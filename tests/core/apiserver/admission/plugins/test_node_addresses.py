@@ -97,9 +97,15 @@ def test_a_renamed_or_cloned_machine_gets_instructions_and_can_follow_them() -> 
 
 
 def test_an_existing_conflict_blocks_no_update() -> None:
-    write(build_node(1, announce(2) | {"a": "b"}), build_node(1, announce(2)), build_node(2, announce(2)))
-    pod = build_pod("n1", "10.244.2.5")
-    write(pod, pod, build_node(1, announce(1)), build_node(2))
+    """The same writes are rejected if they cause the conflict."""
+    node, other = build_node(1, announce(2) | {"a": "b"}), build_node(2, announce(2))
+    write(node, build_node(1, announce(2)), other)
+    with expect("VtepMAC"):
+        write(node, build_node(1), other)
+    pod, nodes = build_pod("n1", "10.244.2.5"), (build_node(1, announce(1)), build_node(2))
+    write(pod, pod, *nodes)
+    with expect("of node"):
+        write(pod, build_pod("n1"), *nodes)
 
 
 @pytest.mark.parametrize(
