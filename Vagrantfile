@@ -78,6 +78,7 @@ Vagrant.configure("2") do |config|
   config.vm.provider :libvirt do |libvirt|
     libvirt.driver = spec["driver"]
     libvirt.cpu_mode = "maximum" if spec["driver"] == "qemu"
+    libvirt.cmd_line = spec["kernel_options"] if spec["kernel_options"]
     libvirt.memory = spec["memory_mb"]
     libvirt.cpus = spec["cpus"]
     libvirt.default_prefix = "#{spec["name"]}-"

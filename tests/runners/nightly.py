@@ -31,6 +31,9 @@ MACHINE = "machine"
 EMULATED = f"{MACHINE} and not workers"
 """Selects the lab's tests on emulated machines. Python runs 13 times slower there, so that labs have only one worker."""
 
+EMULATED_ADDONS = "{ingress: false, gateway_api: false, metrics: false, service_sla: false}"
+"""These tests do not use them. With all add-ons, an emulated master is busy even without work."""
+
 _OWN = "tests/e2e/vm/test_vm_own_machines.py"
 _DAY_TWO = "tests/e2e/vm/test_vm_day_two.py"
 _VAGRANT = "tests/e2e/vm/test_vm_vagrant.py"
@@ -47,7 +50,7 @@ def plan(driver: str) -> tuple[Group, ...]:
         "the lab's network", 3600, "tests/e2e/lab/network/test_lab_network.py", "--timeout=1800", f"-m={EMULATED}"
     )
     # QEMU emulates one processor more efficiently than two, and a busy master then leaves a core to the worker.
-    size = {"LAB_WORKERS": "2"} if is_fast else {"LAB_WORKERS": "1", "LAB_CPUS": "1"}
+    size = {"LAB_WORKERS": "2"} if is_fast else {"LAB_WORKERS": "1", "LAB_CPUS": "1", "LAB_ADDONS": EMULATED_ADDONS}
     libvirt = {**build_lab_variables("libvirt", "kfsn", "10.83.0.0/24", DIRECTORY / "lab"), **size}
     vagrant = {
         **size,
@@ -65,6 +68,7 @@ def plan(driver: str) -> tuple[Group, ...]:
     # The longest groups come first, so that the jobs end at about the same time.
     return (
         Group("day-two", "Upgrade, backup and restore on libvirt", (run_pytest("one master", 7200, _DAY_TWO),)),
+        Group("libvirt", "A lab on libvirt", run_in_lab(suite, DIRECTORY / "lab", up_s=3600), libvirt),
         Group(
             "vagrant",
             "A lab on Vagrant",
@@ -79,7 +83,6 @@ def plan(driver: str) -> tuple[Group, ...]:
             ),
             vagrant,
         ),
-        Group("libvirt", "A lab on libvirt", run_in_lab(suite, DIRECTORY / "lab", up_s=3600), libvirt),
         Group("machines", "Virtual machines", (run_pytest("roles and libvirt", 2400, "tests/e2e/vm", *elsewhere),)),
         Group("own-machines", "A cluster on Debian 13 over SSH", (run_pytest("the guide", 2400, _OWN),)),
     )

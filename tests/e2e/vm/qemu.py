@@ -102,7 +102,7 @@ def running(made: Box, directory: Path) -> Iterator[VirtualMachine]:
             "-no-reboot",
         ),
         *("-display", "none", "-serial", "stdio", "-kernel", made.kernel, "-initrd", made.initrd),
-        *("-append", f"{box.KERNEL_OPTIONS} systemd.show_status=1"),
+        *("-append", f"{box.get_kernel_options('qemu')} systemd.show_status=1"),
         *("-drive", f"file={disk},if=virtio,cache=unsafe", "-device", "virtio-rng-pci"),
         *("-netdev", f"user,id=net,hostfwd=tcp:127.0.0.1:{port}-:22", "-device", "virtio-net-pci,netdev=net"),
     ]

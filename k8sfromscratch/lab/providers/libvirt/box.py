@@ -29,6 +29,9 @@ from k8sfromscratch.provisioning.shell import run
 
 PACKAGES = ("linux-image-cloud-amd64", "initramfs-tools", "udev", "sudo")
 DEBIAN = "bookworm"
+PREFIX = "kfs-node-"
+"""The start of the name of every box that this module builds."""
+
 USER = "vagrant"
 """User with sudo and without a password, which Vagrant expects in a box."""
 
@@ -102,6 +105,15 @@ class Box:
     vagrant_box: Path
 
 
+def get_kernel_options(driver: str) -> str:
+    """Returns the command line of the box's kernel for a domain of libvirt with the driver `kvm` or `qemu`.
+
+    Emulated machines load programs at fixed addresses, so that QEMU reuses their translated code. With QEMU 7.2, a
+    small program then starts four times as fast.
+    """
+    return KERNEL_OPTIONS if driver == "kvm" else f"{KERNEL_OPTIONS} norandmaps"
+
+
 def name(debian: str = DEBIAN) -> str:
     """Returns the name of the box, which need not exist. It contains a hash of the recipe, because libvirt stores a
     box's disk under the box's name and never checks whether it has changed.
@@ -110,7 +122,7 @@ def name(debian: str = DEBIAN) -> str:
         [debian, KEY_OPTIONS, node_image.PACKAGES, node_image.FILES, PACKAGES, FILES, SETUP, VAGRANTFILE, DISK_GB],
         sort_keys=True,
     )
-    return f"kfs-node-{hashlib.sha256(recipe.encode()).hexdigest()[:12]}"
+    return f"{PREFIX}{hashlib.sha256(recipe.encode()).hexdigest()[:12]}"
 
 
 def ensure(debian: str = DEBIAN) -> Box:

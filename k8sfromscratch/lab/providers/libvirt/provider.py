@@ -98,7 +98,7 @@ class LibvirtProvider(Provider):
             cpus=self.spec.cpus,
             kernel=self._volume_path(f"vmlinuz-{image.tag}") if image.kernel else "",
             initrd=self._volume_path(f"initrd-{image.tag}") if image.kernel else "",
-            kernel_options=box.KERNEL_OPTIONS,
+            kernel_options=box.get_kernel_options(driver),
             disk=self._ensure_disk(machine, image),
             seed=self._ensure_seed(machine),
             network=self._network,
