@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from k8sfromscratch.lab.providers.libvirt import box
 from k8sfromscratch.lab.providers.vagrant.settings import build_settings
 from k8sfromscratch.lab.spec import load_spec
 
@@ -24,6 +25,7 @@ def test_the_variables_configure_the_machines() -> None:
         "name": "kfs",
         "box": "mine",
         "driver": "qemu",
+        "kernel_options": None,
         "memory_mb": 2048,
         "cpus": 2,
         "management_cidr": "10.71.0.0/24",
@@ -42,6 +44,12 @@ def test_the_variables_configure_the_machines() -> None:
 def test_the_driver_in_the_file_applies(tmp_path: Path, driver: str, has_kvm: bool, expected: str) -> None:
     (tmp_path / "lab.yaml").write_text(f"driver: {driver}")
     assert build_settings(load_spec(tmp_path / "lab.yaml", {}), has_kvm)["driver"] == expected
+
+
+@pytest.mark.parametrize(("driver", "is_fixed"), [("qemu", True), ("kvm", False)])
+def test_only_emulated_machines_load_programs_at_fixed_addresses(driver: str, is_fixed: bool) -> None:
+    spec = load_spec(environ={"LAB_DRIVER": driver, "LAB_BOX": box.name()})
+    assert ("norandmaps" in build_settings(spec, has_kvm=True)["kernel_options"].split()) == is_fixed
 
 
 def test_each_invalid_value_is_reported() -> None:
