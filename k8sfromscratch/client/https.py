@@ -4,6 +4,10 @@ or a bearer token.
 Token and certificate files are reloaded regularly, because both are renewed while the process runs. A credential plugin
 runs before the first request, and again if its credentials have expired.
 
+A process opens a connection for each watch when it starts. On a slow master, so many handshakes at once all exceed their
+time limit and are repeated, until the leaders lose their leases. Therefore only a few run at a time, and requests for
+leases have a pool of their own.
+
 aiohttp's own total timeout is not used. If it expires at the same time as the caller's deadline, aiohttp suppresses the
 caller's cancellation and the deadline has no effect. `asyncio.timeout` handles this case correctly.
 """
@@ -32,6 +36,9 @@ log = logging.getLogger(__name__)
 IDLE_S = 60.0
 """An unused connection stays open for this time. Our servers close it after 75 s, and upstream's apiserver after 90 s."""
 CONNECT_S = 10.0
+HANDSHAKES_MAX = 4
+"""Connections that a pool opens at the same time. `CONNECT_S` starts when it is a connection's turn."""
+_LEASES_PATH = "/apis/coordination.k8s.io/"
 _TIMEOUT = aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_S)
 UNTAKEN_S = 30.0
 """A server that acknowledges no data for this time counts as dead."""
@@ -45,6 +52,18 @@ class Refused(TransportError):
     def __init__(self, status: int, message: str) -> None:
         super().__init__(message)
         self.status = status
+
+
+class _PacedConnector(aiohttp.TCPConnector):
+    """A request that waits for its turn can often use a connection that has become free meanwhile."""
+
+    def __init__(self, **options: Any) -> None:
+        super().__init__(**options)
+        self._turns = asyncio.Semaphore(HANDSHAKES_MAX)
+
+    async def connect(self, *arguments: Any, **keywords: Any) -> aiohttp.connector.Connection:
+        async with self._turns:
+            return await super().connect(*arguments, **keywords)
 
 
 class HttpsTransport:
@@ -73,7 +92,8 @@ class HttpsTransport:
         self._issued: IssuedCredentials | None = None
         self._proxy_url, self._tls_server_name = proxy_url or None, tls_server_name or None
         self._read_at = float("-inf")
-        self._session: aiohttp.ClientSession | None = None
+        self._sessions: dict[bool, aiohttp.ClientSession] = {}
+        """By whether they serve leases."""
         self._retired: list[aiohttp.ClientSession] = []
         """Sessions with earlier client certificates. They stay open until their requests and watches end."""
 
@@ -91,7 +111,7 @@ class HttpsTransport:
         try:
             async with (
                 asyncio.timeout(timeout_s),
-                self._open().request(
+                self._open(is_for_leases=path.startswith(_LEASES_PATH)).request(
                     method,
                     self._url(path, query),
                     headers=authorized,
@@ -128,7 +148,7 @@ class HttpsTransport:
             raise _failure(f"GET {self._server}{path}", error) from error
 
     async def close(self) -> None:
-        self._retire_session()
+        self._retire_sessions()
         while self._retired:
             await self._retired.pop().close()
 
@@ -155,28 +175,27 @@ class HttpsTransport:
         finally:
             response.close()
 
-    def _open(self) -> aiohttp.ClientSession:
-        if self._session is None:
-            connector = aiohttp.TCPConnector(
+    def _open(self, *, is_for_leases: bool = False) -> aiohttp.ClientSession:
+        if is_for_leases not in self._sessions:
+            connector = _PacedConnector(
                 limit=0,  # each watch keeps a connection, so with a limit they could block all requests
                 keepalive_timeout=IDLE_S,
                 ssl=self._tls if self._tls is not None else True,
                 ttl_dns_cache=30,
                 socket_factory=_socket,
             )
-            self._session = aiohttp.ClientSession(
+            self._sessions[is_for_leases] = aiohttp.ClientSession(
                 connector=connector,
                 timeout=_TIMEOUT,
                 cookie_jar=aiohttp.DummyCookieJar(),
                 read_bufsize=2**18,
                 proxy=self._proxy_url,
             )
-        return self._session
+        return self._sessions[is_for_leases]
 
-    def _retire_session(self) -> None:
-        if self._session is not None:
-            self._retired.append(self._session)
-            self._session = None
+    def _retire_sessions(self) -> None:
+        self._retired += self._sessions.values()
+        self._sessions.clear()
 
     def _url(self, path: str, query: Query) -> URL:
         return (
@@ -210,7 +229,7 @@ class HttpsTransport:
             except TlsError as error:
                 plugin.discard(issued)
                 raise CredentialPluginError(f"the certificate of the credential plugin is invalid: {error}") from error
-            self._retire_session()
+            self._retire_sessions()
         self._issued, self._token = issued, issued.token
 
     def _note_status(self, status: int) -> None:
@@ -236,7 +255,7 @@ class HttpsTransport:
         if isinstance(self._tls, ReloadingContext) and (loaded := self._tls.load_current()) is not self._loaded:
             self._loaded = loaded
             # The server refuses requests on a connection whose certificate has expired.
-            self._retire_session()
+            self._retire_sessions()
 
 
 def _socket(address: Any) -> socket.socket:

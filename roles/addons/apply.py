@@ -26,13 +26,14 @@ declared belong to this program (`build_node_patch`).
 import base64
 import contextlib
 import hashlib
+import http.client
 import json
 import ssl
 import sys
 import tempfile
-import urllib.error
+import time
 import urllib.parse
-import urllib.request
+import weakref
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -55,8 +56,11 @@ POLICIES = {
     "ValidatingAdmissionPolicyBinding": "validatingadmissionpolicybindings",
     "ValidatingAdmissionPolicy": "validatingadmissionpolicies",
 }
+WORKLOADS = ("Deployment", "DaemonSet")
 CONFLICTS_MAX = 10
 """Kubelets and controllers write a new Node several times in its first seconds."""
+REUSE_S = 1.0
+"""A handshake costs more than a request. But after a longer pause, the server may have closed the connection."""
 Object = dict[str, Any]
 
 
@@ -74,37 +78,40 @@ class Api:
     def __init__(self, kubeconfig: Path, timeout_s: float = 30) -> None:
         config = yaml.safe_load(kubeconfig.read_text())
         cluster, user = config["clusters"][0]["cluster"], config["users"][0]["user"]
-        self._server, self._timeout_s = cluster["server"], timeout_s
-        self._tls = ssl.create_default_context(cadata=_decoded(cluster["certificate-authority-data"]))
+        server = urllib.parse.urlsplit(cluster["server"])
+        tls = ssl.create_default_context(cadata=_decoded(cluster["certificate-authority-data"]))
         self._headers = {"Authorization": f"Bearer {user['token']}"} if "token" in user else {}
         if not self._headers:
             with tempfile.NamedTemporaryFile("w") as pair:
                 pair.write(_decoded(user["client-certificate-data"]) + _decoded(user["client-key-data"]))
                 pair.flush()
-                self._tls.load_cert_chain(pair.name)
-        # The machine's HTTP proxy, if it has one, does not reach the cluster.
-        self._opener = urllib.request.build_opener(
-            urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=self._tls)
-        )
+                tls.load_cert_chain(pair.name)
+        # Unlike urllib, this ignores the machine's HTTP proxy, which does not reach the cluster.
+        self._connection = http.client.HTTPSConnection(server.netloc, timeout=timeout_s, context=tls)
+        weakref.finalize(self, self._connection.close)
+        self._prefix, self._answered_s = server.path.rstrip("/"), 0.0
         self._plurals: dict[tuple[str, str], tuple[str, bool]] = {}
 
     def request(self, method: str, path: str, body: Any = None, content_type: str = "application/json") -> Any:
         """Returns the parsed JSON of the response, or None for 404. Raises ApiFailure, and OSError."""
         data = None if body is None else json.dumps(body).encode()
-        request = urllib.request.Request(
-            self._server + path, data=data, method=method, headers={"Content-Type": content_type, **self._headers}
-        )
+        if time.monotonic() - self._answered_s > REUSE_S:
+            self._connection.close()  # the request opens another one
         try:
-            with self._opener.open(request, timeout=self._timeout_s) as answer:
-                return json.load(answer)
-        except urllib.error.HTTPError as error:
-            with error:
-                text = error.read().decode(errors="replace")
-            if error.code == 404:
-                return None
-            with contextlib.suppress(ValueError, KeyError, TypeError):
-                text = json.loads(text)["message"]
-            raise ApiFailure(error.code, f"{method} {path.partition('?')[0]}: {error.code} {text}") from error
+            self._connection.request(method, self._prefix + path, data, {"Content-Type": content_type, **self._headers})
+            answer = self._connection.getresponse()
+            text = answer.read().decode(errors="replace")
+        except (OSError, http.client.HTTPException) as error:
+            self._connection.close()
+            raise OSError(f"{method} {path.partition('?')[0]}: {error}") from error
+        self._answered_s = time.monotonic()
+        if answer.status == 404:
+            return None
+        if answer.status < 300:
+            return json.loads(text)
+        with contextlib.suppress(ValueError, KeyError, TypeError):
+            text = json.loads(text)["message"]
+        raise ApiFailure(answer.status, f"{method} {path.partition('?')[0]}: {answer.status} {text}")
 
     def collection(self, manifest: Mapping[str, Any]) -> str | None:
         """Returns the path of the collection for objects of this kind, or None if the apiserver does not serve it."""
@@ -216,8 +223,8 @@ def missing_pods(live: Mapping[str, Any]) -> str | None:
 def check_pods(api: Api, directory: Path) -> None:
     """Ends the program with an error if pods are missing."""
     problems = []
-    for manifest in _read_directory(directory):
-        if manifest["kind"] in ("Deployment", "DaemonSet") and not is_removed(manifest):
+    for manifest in _read_directory(directory, WORKLOADS):
+        if manifest["kind"] in WORKLOADS and not is_removed(manifest):
             live = api.get(manifest)
             if live is not None and (problem := missing_pods(live)):
                 problems.append(problem)
@@ -230,7 +237,7 @@ def remove_policies(api: Api, directory: Path) -> None:
 
     A policy without a hash remains. So does a copy of ours that a user has applied with kubectl.
     """
-    known = {(manifest["kind"], manifest["metadata"]["name"]) for manifest in _read_directory(directory)}
+    known = {(manifest["kind"], manifest["metadata"]["name"]) for manifest in _read_directory(directory, POLICIES)}
     for kind, plural in POLICIES.items():
         path = f"/apis/admissionregistration.k8s.io/v1/{plural}"
         for live in (api.request("GET", path) or {}).get("items") or ():
@@ -239,8 +246,10 @@ def remove_policies(api: Api, directory: Path) -> None:
                 api.request("DELETE", f"{path}/{name}")
 
 
-def _read_directory(directory: Path) -> list[Object]:
-    return [manifest for file in sorted(directory.glob("*.yaml")) for manifest in read_manifests(file.read_text())]
+def _read_directory(directory: Path, kinds: Collection[str]) -> list[Object]:
+    """Returns the manifests of all files that mention one of the kinds."""
+    texts = (file.read_text() for file in sorted(directory.glob("*.yaml")))
+    return [manifest for text in texts if any(kind in text for kind in kinds) for manifest in read_manifests(text)]
 
 
 def is_removed(manifest: Mapping[str, Any]) -> bool:

@@ -43,7 +43,7 @@ def connect() -> Iterator[Path]:
             try:
                 Api(kubeconfig, ANSWER_S * get_patience()).request("GET", "/api")
             except (OSError, ApiFailure) as error:
-                problems.append(f"{server}: {getattr(error, 'reason', error)}")
+                problems.append(f"{server}: {error}")
                 continue
             yield kubeconfig
             return

@@ -30,7 +30,7 @@ from k8sfromscratch.roles.lib.commands import File
 from k8sfromscratch.roles.lib.component import component_unit
 from k8sfromscratch.roles.lib.files import files
 from k8sfromscratch.roles.lib.role import role, select_defaults
-from k8sfromscratch.roles.lib.services import build_http_check, healthy, services
+from k8sfromscratch.roles.lib.services import build_http_check, get_patience, healthy, services
 from k8sfromscratch.roles.lib.settings import list_taints, uses_flannel
 from k8sfromscratch.roles.pki import REMOTE, authority, certificate, kubeconfig
 from k8sfromscratch.roles.runtime import uses_docker
@@ -104,7 +104,7 @@ def node() -> None:
 
 def _build_units(serving: list[File], configs: Mapping[str, File]) -> dict[str, str]:
     """`serving` is the kubelet's certificate and key, and `configs` has the kubeconfigs by component."""
-    own_node = node_of(host)
+    own_node, patience = node_of(host), get_patience()
     # Docker has no CRI socket, but cri-dockerd has one.
     runtime = {"container_runtime_endpoint": DockerFlags().container_runtime_endpoint} if uses_docker() else {}
     proxy = ProxyFlags(
@@ -123,6 +123,10 @@ def _build_units(serving: list[File], configs: Mapping[str, File]) -> dict[str, 
         cluster_cidr=host.data.pod_cidr.split(","),
         backend=get_setting("backend"),
         direct_routing=bool(get_setting("direct_routing")),
+        # Each check starts seven programs.
+        **(
+            {"iptables_resync": FlannelFlags.model_fields["iptables_resync"].default * patience} if patience > 1 else {}
+        ),
         **runtime,
     )
     return {

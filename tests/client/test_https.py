@@ -81,6 +81,32 @@ def test_a_request_to_a_silent_server_times_out() -> None:
     asyncio.run(main())
 
 
+def test_few_handshakes_run_at_once_and_a_lease_waits_for_none() -> None:
+    """On an emulated master, the handshakes of 50 informers all timed out, and the leaders lost their leases."""
+    lease = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/kube-scheduler"
+    accepted: asyncio.Queue[asyncio.StreamWriter] = asyncio.Queue()
+
+    async def main() -> None:
+        server = await asyncio.start_server(lambda _, writer: accepted.put_nowait(writer), "127.0.0.1", 0)
+        transport = HttpsTransport(f"https://127.0.0.1:{server.sockets[0].getsockname()[1]}")
+        requests = [asyncio.create_task(transport.request("GET", "/api")) for _ in range(50)]
+        silent = [await accepted.get() for _ in range(https.HANDSHAKES_MAX)]
+        renewal = asyncio.create_task(transport.request("GET", lease))
+        (await accepted.get()).close()
+        with pytest.raises(TransportError):
+            await renewal
+        assert accepted.empty()
+        assert not any(request.done() for request in requests)
+        for _ in requests:
+            (silent.pop() if silent else await accepted.get()).close()
+        results = await asyncio.gather(*requests, return_exceptions=True)
+        assert all(isinstance(result, TransportError) for result in results)
+        await transport.close()
+        server.close()
+
+    asyncio.run(asyncio.wait_for(main(), 60))
+
+
 def test_connections_detect_a_dead_server(monkeypatch: pytest.MonkeyPatch) -> None:
     made: list[socket.socket] = []
     inner = https._socket

@@ -32,7 +32,7 @@ EMULATED = f"{MACHINE} and not workers"
 """Selects the lab's tests on emulated machines. Python runs 13 times slower there, so that labs have only one worker."""
 
 EMULATED_ADDONS = "{ingress: false, gateway_api: false, metrics: false, service_sla: false}"
-"""These tests do not use them. With all add-ons, an emulated master is busy even without work."""
+"""These tests do not use them. They would add minutes on an emulated processor."""
 
 _OWN = "tests/e2e/vm/test_vm_own_machines.py"
 _DAY_TWO = "tests/e2e/vm/test_vm_day_two.py"

@@ -12,8 +12,8 @@ from tests.e2e.clusters.versions import NEXT, using_version
 pytestmark = [pytest.mark.vm, pytest.mark.timeout(7200)]
 TIMEOUT_S = 3600
 """Without KVM, the first deployment to a master takes 26 minutes of a free core."""
-ADDONS = {"ingress": False, "gateway_api": False, "local_path": False}
-"""With all add-ons, an emulated processor is busy even without a deployment, and the controllers lose their leases."""
+ADDONS = {"ingress": False, "gateway_api": False, "local_path": False, "metrics": False, "service_sla": False}
+"""Each of them would add minutes on an emulated processor."""
 
 
 def test_upgrade_backup_and_restore(clusters: Clusters, needs: Callable[..., None], tmp_path: Path) -> None:

@@ -50,6 +50,7 @@ def environment(
             "LAB_NAME": PREFIX,
             "LAB_WORKERS": "0",
             "LAB_MEMORY_MB": "1024",
+            "LAB_CPUS": "1",
             "LAB_MACHINE_CIDR": "10.88.77.0/24",
             "LAB_MANAGEMENT_CIDR": "10.88.78.0/24",
         }
@@ -57,7 +58,7 @@ def environment(
         try:
             yield given
         finally:
-            vagrant(given, "destroy", "-f", check=False)
+            vagrant(given | {"LAB_WORKERS": "1"}, "destroy", "-f", check=False)  # also of an interrupted test
             _remove_box_disk(built_box, before)
         assert libvirtd.things(*OURS) == before
 

@@ -56,7 +56,7 @@ def things(*prefixes: str) -> dict[str, set[str]]:
             for pool in active
             for line in virsh("vol-list", pool, "--details").stdout.splitlines()[2:]
             # The directories of other pools are in that of the pool `default`, which lists them as volumes.
-            if line.strip() and line.split()[2] != "dir"
+            if line.split()[2:3] == ["file"]
         },
     }
 

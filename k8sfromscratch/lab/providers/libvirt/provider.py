@@ -21,7 +21,7 @@ from urllib.parse import urlsplit
 
 from k8sfromscratch.lab import fixed_fields, keys, network, seed
 from k8sfromscratch.lab.private import protect_lab
-from k8sfromscratch.lab.providers.base import CONTROL_PLANE_WEIGHT, Provider, answers_ssh
+from k8sfromscratch.lab.providers.base import VM_MASTER_WEIGHT, Provider, answers_ssh
 from k8sfromscratch.lab.providers.libvirt import box
 from k8sfromscratch.lab.providers.libvirt import image as vm_image
 from k8sfromscratch.lab.providers.libvirt.host import Host, read_in_chunks, render
@@ -107,7 +107,7 @@ class LibvirtProvider(Provider):
         )
         started = self._host.ensure_domain(self._domain_name(machine.name), self.spec.name, xml)
         if started and machine.role == "master":
-            self._host.multiply_processor_weight(self._domain_name(machine.name), CONTROL_PLANE_WEIGHT)
+            self._host.multiply_processor_weight(self._domain_name(machine.name), VM_MASTER_WEIGHT)
         self._wait_ready(machine)
         if not started:
             self._check_key(machine)

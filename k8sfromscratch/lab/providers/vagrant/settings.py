@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from k8sfromscratch.lab.providers.base import CONTROL_PLANE_WEIGHT
+from k8sfromscratch.lab.providers.base import VM_MASTER_WEIGHT
 from k8sfromscratch.lab.providers.libvirt import box
 from k8sfromscratch.lab.spec import ClusterSpec, explain_problem, load_spec
 from k8sfromscratch.provisioning.errors import SpecError
@@ -15,7 +15,7 @@ KVM_DEVICE = Path("/dev/kvm")
 
 
 def build_settings(spec: ClusterSpec, has_kvm: bool) -> dict[str, Any]:
-    weights = {"master": CONTROL_PLANE_WEIGHT, "worker": 1}
+    weights = {"master": VM_MASTER_WEIGHT, "worker": 1}
     driver = spec.driver if spec.driver != "auto" else "kvm" if has_kvm else "qemu"
     return spec.model_dump(mode="json", include={"name", "box", "memory_mb", "cpus", "management_cidr"}) | {
         "driver": driver,

@@ -31,7 +31,7 @@ def test_the_variables_configure_the_machines() -> None:
         "management_cidr": "10.71.0.0/24",
         "netmask": "255.255.254.0",
         "machines": [
-            {"name": "master-1", "role": "master", "address": "10.70.0.11", "weight": 8},
+            {"name": "master-1", "role": "master", "address": "10.70.0.11", "weight": 2},
             {"name": "worker-1", "role": "worker", "address": "10.70.0.101", "weight": 1},
         ],
     }
