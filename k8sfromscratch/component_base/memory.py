@@ -21,12 +21,13 @@ KEPT_BYTES = 32 * 1024**2
 _M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD = -1, -3
 
 
-def tune() -> None:
+def tune(*, collects: bool = True) -> None:
     """Applies the settings. Call it after a service has started.
 
-    Existing objects are then excluded from all later searches for cycles.
+    Existing objects are then excluded from all later searches for cycles. `collects` runs a last one.
     """
-    gc.collect()
+    if collects:
+        gc.collect()
     gc.freeze()
     gc.set_threshold(YOUNG_MAX, OLDER_EVERY, OLDER_EVERY)
     mallopt = getattr(ctypes.CDLL(None), "mallopt", None)

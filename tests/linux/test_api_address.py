@@ -1,5 +1,5 @@
 """api-address on two masters in one network. A server of files stands for each apiserver: it is ready while the file
-`readyz` exists. `tests/e2e/clusters/test_settings_network.py` has real ones.
+`readyz` exists. `tests/e2e/clusters/settings/test_settings_network.py` has real ones.
 """
 
 import signal

@@ -16,6 +16,7 @@ from k8sfromscratch.roles.addons.apply import MERGE_PATCH, Api, Object, converge
 from k8sfromscratch.roles.lib.files import render
 from k8sfromscratch.roles.manifests import releases
 from k8sfromscratch.roles.manifests.steps import RECORD, Manifests, list_contents
+from tests.support.programs.chart_repository import VERSIONS, serve_charts
 
 SPACE = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}}
 CLAIM = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Mi"}}}
@@ -141,6 +142,15 @@ def test_a_release_is_upgraded_only_after_a_change_and_leaves_its_volumes(site: 
     assert site.deploy() == ["delete HelmRelease/shop in shop"] and site.has(settings)
     site.deploy(prune=True)
     assert [site.has(each) for each in (settings, old, new)] == [False, True, True]
+
+
+def test_a_chart_of_a_repository_follows_its_version(site: Site) -> None:
+    with serve_charts(site.directory) as url:
+        for version, action in zip(VERSIONS, ("create", "update"), strict=True):
+            source = Source(chart="shop", release="shop", namespace="shop", repository=url, version=version)
+            assert site.deploy(source) == [f"{action} HelmRelease/shop in shop"]
+            assert site.cluster.get("configmap/shop", namespace="shop")["data"] == {"version": version}
+    assert site.deploy(source) == [], "an unchanged release needs no repository"
 
 
 def test_a_kustomization_is_built(site: Site) -> None:

@@ -2,6 +2,7 @@
 
 import argparse
 import os
+import re
 import subprocess
 import tempfile
 from dataclasses import replace
@@ -13,6 +14,7 @@ from k8sfromscratch.provisioning.plan import Plan
 
 HAS_CHANGES = 4
 """Exit code. The lower ones have other meanings in all subcommands."""
+_HOST_LINE = re.compile(r"^\s*\[@\w+/([^]]+)\] +(?!Connected$)(.+)$", re.MULTILINE)
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -67,5 +69,7 @@ def _run_dry(cluster: selection.ManagedCluster, arguments: argparse.Namespace) -
     if plan is None or (done.returncode != 0 and not plan.problems):
         cause = build_fatal_event(done.stdout).cause
         # Only the log has the reasons why no machine could be reached.
-        raise LabError(done.stdout.strip() if "No hosts remaining" in cause else cause)
+        if "No hosts remaining" in cause and (reasons := _HOST_LINE.findall(done.stdout)):
+            cause = "\n".join(("no machine can be read:", *(f"  {name}: {text}" for name, text in reasons)))
+        raise LabError(cause)
     return plan

@@ -17,6 +17,7 @@ from pyinfra.api.exceptions import PyinfraError
 from pyinfra.api.host import Host
 from pyinfra.api.state import BaseStateCallback, State
 
+from k8sfromscratch.component_base import memory
 from k8sfromscratch.lab.deployment.events import (
     CONNECT_REMEDY,
     EVENTS_VARIABLE,
@@ -53,6 +54,7 @@ def attach() -> None:
     descriptor = int(os.environ[EVENTS_VARIABLE])
     os.set_inheritable(descriptor, False)
     logger.addHandler(LogReader(Reporter(EventWriter(os.fdopen(descriptor, "w")))))
+    memory.tune(collects=False)
     if module := os.environ.get(PRELOAD_VARIABLE):
         import_module(module)
     if not sys.stdin.readline():

@@ -150,6 +150,13 @@ def test_an_empty_name_does_not_select_the_file_in_the_directory(user: User) -> 
         assert "--name: the name is empty" in user.kfs(*command, "--name=", status=2).stderr
 
 
+def test_a_plan_names_the_machines_that_it_cannot_reach(user: User, needs) -> None:
+    needs("ssh")
+    (user.home / "cluster.yaml").write_text(OWN)
+    heading, reason = user.kfs("plan", status=1).stderr.splitlines()
+    assert heading == "kfs: no machine can be read:" and reason.startswith("  m: ") and "Connection refused" in reason
+
+
 def test_own_machines_cannot_be_stopped(user: User) -> None:
     pretend_applied(user)
     assert "runs on your own machines" in user.kfs("stop", status=1).stderr
