@@ -14,6 +14,7 @@ import pytest
 from k8sfromscratch.api import errors
 from k8sfromscratch.api.encoding.protobuf_encode import encode
 from k8sfromscratch.api.encoding.yaml_text import to_yaml
+from k8sfromscratch.api.openapi import documents
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.component_base.long_work import INLINE_BYTES_MAX, SLICE_STEPS
@@ -174,6 +175,20 @@ def test_the_steps_of_large_requests_run_in_a_thread(monkeypatch: pytest.MonkeyP
                 on_loop = {step: {ident == threading.get_ident() for ident in calls} for step, calls in threads.items()}
                 expected = {step: {name == "small"} for step in threads}
                 assert on_loop == (expected if name == "large" else {**expected, "compress": set()})
+
+    asyncio.run(main())
+
+
+def test_openapi_documents_are_built_in_a_thread_and_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    """On an emulated master, the first `kubectl apply` blocked the apiserver until the leaders lost their leases."""
+    v2, v3 = (record_calls(monkeypatch, documents, f"build_openapi_{v}", threading.get_ident) for v in ("v2", "v3"))
+
+    async def main() -> None:
+        async with serving(Env()) as api:
+            for _ in range(2):
+                index = await api.json("GET", "/openapi/v3", status=200)
+                assert (await api.request("GET", "/openapi/v2")).status == 200
+            assert (len(v2), len(v3)) == (1, len(index["paths"])) and threading.get_ident() not in v2 + v3
 
     asyncio.run(main())
 

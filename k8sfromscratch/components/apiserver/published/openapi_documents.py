@@ -5,7 +5,8 @@
     /openapi/v3/apis/apps/v1     the schemas of one group version
 
 Most commands of kubectl read one of them, and building one can take seconds on a slow machine. Each document is built
-at the first request. It is cached until its custom resources change, compressed to a tenth of its size: 0.7 MB for all.
+in a thread at the first request. It is cached until its custom resources change, compressed to a tenth of its size: 0.7 MB
+for all.
 """
 
 import gzip
@@ -21,6 +22,7 @@ from k8sfromscratch.api.openapi import protobuf as openapi_protobuf
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.component_base.http.messages import Request, Response
+from k8sfromscratch.component_base.long_work import offload
 from k8sfromscratch.components.apiserver.aggregation.proxy import Aggregation
 from k8sfromscratch.components.apiserver.requests.accept import parse
 from k8sfromscratch.components.apiserver.requests.responses import accepts_gzip
@@ -42,29 +44,51 @@ class _Document:
     compressed: bytes
 
 
+@record
+class _Recipe:
+    """How a document is built from the resources of one moment, and the cache for that moment."""
+
+    cache: dict[str, _Document]
+    key: str
+    build: Callable[[], bytes]
+
+    async def find(self) -> _Document:
+        return self.cache.get(self.key) or await offload(self._build_once)
+
+    def _build_once(self) -> _Document:
+        """Stores the result in the thread, so that a client that has given up finds it at its next attempt."""
+        if self.key not in self.cache:
+            body = self.build()
+            digest = hashlib.sha256(body).hexdigest().upper()
+            self.cache[self.key] = _Document(digest, gzip.compress(body, compresslevel=1, mtime=0))
+        return self.cache[self.key]
+
+
 class OpenApiDocuments:
     def __init__(self, catalog: Catalog, aggregation: Aggregation) -> None:
         self._catalog, self._aggregation = catalog, aggregation
-        self._cache: dict[str, _Document] = {}
-        """Cached documents. The keys are the paths below /openapi/v3/, `v2`, and `v2.pb` for protobuf."""
-        self._custom_keys: set[str] = {"v2", "v2.pb"}
-        """The keys of documents that contain custom resources."""
+        self._built_in: dict[str, _Document] = {}
+        """Documents without custom resources, by their paths below /openapi/v3/."""
+        self._custom: dict[str, _Document] = {}
+        """All others, with `v2`, and `v2.pb` for protobuf. A change replaces the dict, since threads may still fill it."""
         self._cached_changes = -1
 
-    def respond(self, request: Request) -> Response:
+    async def respond(self, request: Request) -> Response:
         """Returns the document of a path under /openapi. Raises NotFound, NotAcceptable."""
+        if self._cached_changes != self._catalog.changes:
+            self._custom, self._cached_changes = {}, self._catalog.changes
         if request.path == "/openapi/v2" and _prefers_protobuf(request):
-            document = self._find_document("v2.pb", lambda: openapi_protobuf.encode(self._build_v2()))
+            document = await self._plan_v2("v2.pb", openapi_protobuf.encode).find()
             return _build_response(request, document, openapi_protobuf.CONTENT_TYPE)
         _require_json(request)
         if request.path == "/openapi/v2":
-            return _build_response(request, self._find_document("v2", lambda: orjson.dumps(self._build_v2())))
+            return _build_response(request, await self._plan_v2("v2", orjson.dumps).find())
         if request.path == _ROOT:
-            return Response(200, orjson.dumps(self._build_index()))
+            return Response(200, orjson.dumps(await self._build_index()))
         contents = self._find_contents().get(request.path.removeprefix(f"{_ROOT}/"))
         if contents is None or not request.path.startswith(f"{_ROOT}/"):
             raise NotFound("the server could not find the requested resource")
-        return _build_response(request, self._find_v3(*contents))
+        return _build_response(request, await self._plan_v3(*contents).find())
 
     def _find_contents(self) -> dict[str, tuple[str, str, _CustomSchemas]]:
         """Returns the group, the version and the custom resources of each document, by its path."""
@@ -76,41 +100,24 @@ class OpenApiDocuments:
                 customs.append((served.resource, served.custom.schema.raw))
         return contents
 
-    def _build_index(self) -> dict[str, Any]:
+    async def _build_index(self) -> dict[str, Any]:
+        recipes = {path: self._plan_v3(*contents) for path, contents in sorted(self._find_contents().items())}
         paths = {}
-        for path, contents in sorted(self._find_contents().items()):
-            paths[path] = {"serverRelativeURL": f"{_ROOT}/{path}?hash={self._find_v3(*contents).hash}"}
+        for path, recipe in recipes.items():
+            paths[path] = {"serverRelativeURL": f"{_ROOT}/{path}?hash={(await recipe.find()).hash}"}
         return {"paths": {**self._aggregation.openapi_index(), **paths}}
 
-    def _build_v2(self) -> openapi.Document:
-        return openapi.build_openapi_v2(
-            [(served.resource, served.custom.schema.raw) for served in self._catalog if served.custom is not None],
-            [
-                served.resource
-                for served in self._catalog
-                if served.custom is None and "beta" in served.resource.version
-            ],
+    def _plan_v2(self, key: str, encode: Callable[[openapi.Document], bytes]) -> _Recipe:
+        customs = [(served.resource, served.custom.schema.raw) for served in self._catalog if served.custom is not None]
+        betas = [each.resource for each in self._catalog if each.custom is None and "beta" in each.resource.version]
+        return _Recipe(self._custom, key, lambda: encode(openapi.build_openapi_v2(customs, betas)))
+
+    def _plan_v3(self, group: str, version: str, customs: _CustomSchemas) -> _Recipe:
+        return _Recipe(
+            self._custom if customs else self._built_in,
+            _build_path(group, version),
+            lambda: orjson.dumps(openapi.build_openapi_v3(group, version, customs)),
         )
-
-    def _find_v3(self, group: str, version: str, customs: _CustomSchemas) -> _Document:
-        path = _build_path(group, version)
-        if customs:
-            self._custom_keys.add(path)
-        return self._find_document(path, lambda: orjson.dumps(openapi.build_openapi_v3(group, version, customs)))
-
-    def _find_document(self, key: str, build: Callable[[], bytes]) -> _Document:
-        """Returns the cached document, or builds it."""
-        if self._cached_changes != self._catalog.changes:
-            for custom_key in self._custom_keys:
-                self._cache.pop(custom_key, None)
-            self._cached_changes = self._catalog.changes
-        document = self._cache.get(key)
-        if document is None:
-            body = build()
-            document = self._cache[key] = _Document(
-                hashlib.sha256(body).hexdigest().upper(), gzip.compress(body, compresslevel=1, mtime=0)
-            )
-        return document
 
 
 def _build_response(request: Request, document: _Document, content_type: str = "application/json") -> Response:

@@ -49,7 +49,7 @@ class Paths:
         if first in ("api", "apis"):
             return self._discovery.respond(request)
         if first == "openapi":
-            return self._documents.respond(request)
+            return await self._documents.respond(request)
         if first == "version":
             return responses.indent(build_version())
         if first == "metrics":
