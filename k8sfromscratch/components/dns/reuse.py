@@ -10,11 +10,16 @@ address, and they take turns.
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 
+from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.components.dns.metrics import TIME_BUCKETS_S, ResponseTally
 from k8sfromscratch.core.dns.message import Answer
 from k8sfromscratch.core.dns.records import AAAA, MX, A, ResourceRecord
 
-ENTRIES_MAX = 10_000
+STORE_BYTES_MAX = 16 * 1024**2
+RESPONSE_BYTES = 1000
+"""Memory of a `StoredResponse` and its parsed query."""
+RECORD_BYTES = 300
+"""Memory of a record as Python objects. `StoredResponse.build` keeps all records, also those that did not fit."""
 QUERY_SIZE_MAX_BYTES = 512
 VERSIONS_MAX = 64
 
@@ -66,35 +71,41 @@ class StoredResponse:
         self.count_hits(hits)
 
 
+class _Entries(BoundedCache[bytes, StoredResponse]):
+    def count(self) -> None:
+        for response in self.values():
+            response.add_hits_to_metrics()
+
+    def clear(self) -> None:
+        self.count()
+        super().clear()
+
+
 class ResponseStore:
     """The stored responses of one port."""
 
     def __init__(self) -> None:
-        self.entries: dict[bytes, StoredResponse] = {}
+        self.entries = _Entries(STORE_BYTES_MAX)
         self.generation = 0
         """Number of changes. A response that was computed before a change must not be stored after it."""
 
-    def put(self, packet: bytes, response: StoredResponse, generation: int) -> None:
+    def put(self, packet: bytes, response: StoredResponse, generation: int, record_count: int) -> None:
         if generation != self.generation or len(packet) > QUERY_SIZE_MAX_BYTES:
             return
-        if len(self.entries) >= ENTRIES_MAX:
-            self.clear()
-        old = self.entries.get(packet[2:])
+        old = self.entries.pop(packet[2:], None)
         if old is not None:
             old.add_hits_to_metrics()
-        self.entries[packet[2:]] = response
+        size_bytes = response.count * len(response.versions[0]) + record_count * RECORD_BYTES + RESPONSE_BYTES
+        self.entries.put(packet[2:], response, size_bytes)
 
     def clear(self) -> None:
         """Forgets all responses, because data has changed."""
         self.generation += 1
-        if self.entries:
-            self.count()
-            self.entries.clear()
+        self.entries.clear()
 
     def count(self) -> None:
         """Adds the responses since the last call to the metrics."""
-        for response in self.entries.values():
-            response.add_hits_to_metrics()
+        self.entries.count()
 
 
 def count_versions(answer: Answer) -> int:

@@ -89,7 +89,7 @@ class Router:
                 len(packet),
                 lambda hits: chain.count_hits(reply.cache_kind, hits) if reply.cache_kind else None,
             )
-            self.store.put(packet, stored, generation)
+            self.store.put(packet, stored, generation, len(answer.records))
         return response
 
     async def resolve(self, query: Query, client: Client, aliases: tuple[Name, ...]) -> Reply:
