@@ -65,10 +65,12 @@ def plan(driver: str) -> tuple[Group, ...]:
         "VAGRANT_CHECKPOINT_DISABLE": "1",
     }
     elsewhere = [f"--ignore={file}" for file in (_OWN, _DAY_TWO, _VAGRANT)]
-    # The longest groups come first, so that the jobs end at about the same time.
+    # The two labs are far apart. Each needs a core even without work, so together they would make no progress.
     return (
         Group("day-two", "Upgrade, backup and restore on libvirt", (run_pytest("one master", 7200, _DAY_TWO),)),
         Group("libvirt", "A lab on libvirt", run_in_lab(suite, DIRECTORY / "lab", up_s=3600), libvirt),
+        Group("machines", "Virtual machines", (run_pytest("roles and libvirt", 2400, "tests/e2e/vm", *elsewhere),)),
+        Group("own-machines", "A cluster on Debian 13 over SSH", (run_pytest("the guide", 2400, _OWN),)),
         Group(
             "vagrant",
             "A lab on Vagrant",
@@ -83,8 +85,6 @@ def plan(driver: str) -> tuple[Group, ...]:
             ),
             vagrant,
         ),
-        Group("machines", "Virtual machines", (run_pytest("roles and libvirt", 2400, "tests/e2e/vm", *elsewhere),)),
-        Group("own-machines", "A cluster on Debian 13 over SSH", (run_pytest("the guide", 2400, _OWN),)),
     )
 
 
