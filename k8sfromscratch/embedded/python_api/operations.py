@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from pathlib import Path
 
 from k8sfromscratch.api.conditions import condition_of
-from k8sfromscratch.api.errors import Gone
+from k8sfromscratch.api.errors import Forbidden, Gone
 from k8sfromscratch.api.objects import Object, metadata_of
 from k8sfromscratch.api.registry import CUSTOM_RESOURCE_DEFINITIONS, NODES
 from k8sfromscratch.api.resource import Resource
@@ -20,6 +20,9 @@ from k8sfromscratch.embedded.running import Running
 
 FIELD_MANAGER = "kfs"
 CRD_READY_S = 30.0
+ACCOUNT_READY_S = 120.0
+"""On a slow machine, the controllers start long after the apiserver."""
+_NO_DEFAULT_ACCOUNT = 'serviceaccount "default" not found'
 
 Condition = str | Callable[[Object], bool]
 
@@ -41,7 +44,8 @@ class AsyncCluster:
 
         `manifest` is the path of a file or folder, YAML or JSON text, a dict, or an iterable of dicts. `namespace` is
         for objects that name none. Objects with `generateName` are always created. After a CustomResourceDefinition,
-        `apply` waits until its resource is served, so that the next object may use it.
+        `apply` waits until its resource is served, so that the next object may use it. A pod waits for the default
+        service account of a new namespace.
         Raises ApiError, UnknownResource, OSError and ValueError.
         """
         return [await self._apply(obj, namespace) for obj in read_manifest(manifest)]
@@ -129,6 +133,16 @@ class AsyncCluster:
         if resource.namespaced:
             metadata.setdefault("namespace", namespace)
         obj = {**obj, "metadata": metadata}
+        try:
+            return await self._write(resource, obj)
+        except Forbidden as error:
+            if _NO_DEFAULT_ACCOUNT not in str(error):
+                raise
+        await self.wait_for("serviceaccounts/default", namespace=metadata["namespace"], timeout_s=ACCOUNT_READY_S)
+        return await self._write(resource, obj)
+
+    async def _write(self, resource: Resource, obj: Object) -> Object:
+        metadata = obj["metadata"]
         if not metadata.get("name") and metadata.get("generateName"):
             return await self._client.create(resource, obj)
         if not metadata.get("name"):

@@ -175,6 +175,8 @@ def test_a_volume_is_attached_to_the_node_of_its_pod(cluster: BlockingCluster) -
     attached = cluster.wait_for("node/node-1", lambda n: n["status"].get("volumesAttached"))
     handle = cluster.get(f"pv/{claim['spec']['volumeName']}")["spec"]["csi"]["volumeHandle"]
     assert attached["status"]["volumesAttached"] == [{"name": f"kubernetes.io/csi/{DRIVER}^{handle}", "devicePath": ""}]
+    (attachment,) = cluster.list("volumeattachments")
     cluster.delete("pod/web")
     cluster.wait_for("node/node-1", lambda n: not n["status"].get("volumesAttached"))
+    cluster.wait_for(f"volumeattachments/{attachment['metadata']['name']}", "deleted")
     assert cluster.list("volumeattachments") == []
