@@ -161,6 +161,8 @@ def test_a_storage_class_that_disappears_during_the_creation_can_return(cluster:
     uid = cluster.apply(claim)[0]["metadata"]["uid"]
     until(lambda: "ProvisioningFailed" in read_reasons(cluster, "early"), "the event")
     cluster.delete("pvc/early")
+    held = cluster.get("pvc/early")["metadata"]
+    assert "deletionTimestamp" in held and "k8sfromscratch.io/volume-creation" in held["finalizers"]
     cluster.apply({**CLASS, "metadata": {"name": "late"}})
     cluster.wait_for("pvc/early", "deleted", timeout_s=60)
     cluster.wait_for(f"pv/pvc-{uid}", "deleted", timeout_s=60)
