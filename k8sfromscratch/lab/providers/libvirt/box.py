@@ -42,6 +42,14 @@ DISK_GB = 10
 POOL = "default"
 """Storage pool that vagrant-libvirt uses by default."""
 KERNEL_OPTIONS = "root=/dev/vda rw console=ttyS0 net.ifnames=0"
+EMULATED_OPTIONS = "norandmaps highres=off tsc=reliable mitigations=off"
+"""Make an emulated machine faster. The figures are those of QEMU 7.2.
+
+`norandmaps` loads programs at fixed addresses, so that QEMU reuses their translated code: a small program starts four times
+as fast. `highres=off` rounds timers up to the kernel's tick. Programs in Go wake a thread every 20 µs while system calls are
+slow, which is always here: containerd then unpacks an image in 91 s instead of 152 s. `tsc=reliable` keeps the
+kernel from changing to a slower clock when the host is busy. `mitigations=off` omits the defenses against speculative execution.
+"""
 
 FILES = {
     "/etc/sudoers.d/lab": f"{USER} ALL=(ALL) NOPASSWD: ALL\n",
@@ -108,10 +116,9 @@ class Box:
 def get_kernel_options(driver: str) -> str:
     """Returns the command line of the box's kernel for a domain of libvirt with the driver `kvm` or `qemu`.
 
-    Emulated machines load programs at fixed addresses, so that QEMU reuses their translated code. With QEMU 7.2, a
-    small program then starts four times as fast.
+    Emulated machines get EMULATED_OPTIONS.
     """
-    return KERNEL_OPTIONS if driver == "kvm" else f"{KERNEL_OPTIONS} norandmaps"
+    return KERNEL_OPTIONS if driver == "kvm" else f"{KERNEL_OPTIONS} {EMULATED_OPTIONS}"
 
 
 def name(debian: str = DEBIAN) -> str:

@@ -49,7 +49,8 @@ def test_the_driver_in_the_file_applies(tmp_path: Path, driver: str, has_kvm: bo
 @pytest.mark.parametrize(("driver", "is_fixed"), [("qemu", True), ("kvm", False)])
 def test_only_emulated_machines_load_programs_at_fixed_addresses(driver: str, is_fixed: bool) -> None:
     spec = load_spec(environ={"LAB_DRIVER": driver, "LAB_BOX": box.name()})
-    assert ("norandmaps" in build_settings(spec, has_kvm=True)["kernel_options"].split()) == is_fixed
+    options = build_settings(spec, has_kvm=True)["kernel_options"].split()
+    assert {option in options for option in ("norandmaps", "highres=off", "mitigations=off")} == {is_fixed}
 
 
 def test_each_invalid_value_is_reported() -> None:
