@@ -64,7 +64,7 @@ def measure(cluster: Cluster, size: Size) -> Figures:
 
     def phase(name: str, count: int, requests: int) -> dict[str, float]:
         before = cluster.cpu_s()
-        found = _generate(cluster, name, count, size.pods)
+        found = generate_load(cluster, name, count, size.pods)
         note(name.replace("-", "_"), before, requests, found["generator_cpu_us"])
         return found
 
@@ -82,7 +82,7 @@ def measure(cluster: Cluster, size: Size) -> Figures:
     return figures
 
 
-def _generate(cluster: Cluster, phase: str, count: int, pods: int) -> dict[str, float]:
+def generate_load(cluster: Cluster, phase: str, count: int, pods: int) -> dict[str, float]:
     argv = [
         sys.executable,
         str(HERE / "http_load.py"),

@@ -18,6 +18,7 @@ import os
 import signal
 import socket
 from collections.abc import Callable
+from functools import cache
 from types import FrameType
 
 log = logging.getLogger(__name__)
@@ -32,17 +33,25 @@ _STDERR = 2
 def watch_event_loop(name: str, stop: Callable[[signal.Signals], object]) -> None:
     """Watches the running loop of the process `name`, and calls `stop` in it after SIGTERM or SIGINT.
 
-    Call it once, from the main thread. Removes systemd's variables from the environment, so that child processes do not
-    use them.
+    Call it once, from the main thread.
     """
     faulthandler.enable(_STDERR)
-    address, limit_us, pid = (os.environ.pop(key, "") for key in ("NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID"))
-    period_s = 0.0
-    if address and limit_us.isdecimal() and int(limit_us) > 0 and pid in ("", str(os.getpid())):
-        period_s = int(limit_us) / 1e6 / BEATS_PER_LIMIT
+    address, limit_s = read_settings()
+    if period_s := limit_s / BEATS_PER_LIMIT:
         _beat("\0" + address[1:] if address.startswith("@") else address, period_s)
     # Units on slow machines have a longer WatchdogSec.
     _handle_signals(name, stop, max(REACTION_S, period_s))
+
+
+@cache
+def read_settings() -> tuple[str, float]:
+    """Returns the address of systemd's socket and WatchdogSec, which is 0 if systemd does not watch this process.
+
+    Removes systemd's variables from the environment, so that child processes do not use them.
+    """
+    address, limit_us, pid = (os.environ.pop(key, "") for key in ("NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID"))
+    is_watched = address and limit_us.isdecimal() and pid in ("", str(os.getpid()))
+    return address, int(limit_us) / 1e6 if is_watched else 0.0
 
 
 def _beat(address: str, period_s: float) -> None:

@@ -30,7 +30,7 @@ from k8sfromscratch.provisioning.paths import resolve_path
 from k8sfromscratch.provisioning.registries import check_registries
 from k8sfromscratch.provisioning.sections.addons import Addons
 from k8sfromscratch.provisioning.sections.addresses import CertificateName, DirectHost, OptionalHost, ProxyUrl
-from k8sfromscratch.provisioning.sections.flags import ComponentFlags
+from k8sfromscratch.provisioning.sections.flags import ComponentFlags, read_flags
 from k8sfromscratch.provisioning.sections.hooks import Hook
 from k8sfromscratch.provisioning.sections.manifests import Sources
 from k8sfromscratch.provisioning.sections.nodes import Labels, NodeSettings, Taints
@@ -244,6 +244,13 @@ class ClusterSettings(ComponentFlags):
         low, high = map(int, self.node_port_range.split("-"))
         if not 1 <= low <= high <= 65535:
             raise ValueError(f"node_port_range {self.node_port_range} is not a range of ports")
+        return self
+
+    @model_validator(mode="after")
+    def _check_workers(self) -> Self:
+        texts = (each.apiserver_flags for each in (self, *self.nodes.values()))
+        if self.control_plane == "single" and any("workers" in read_flags("apiserver_flags", text) for text in texts):
+            raise ValueError("apiserver_flags: --workers needs control_plane: separate")
         return self
 
     def __hash__(self) -> int:

@@ -23,6 +23,7 @@ CHART = {"chart": "oci://registry.example.org/shop", "release": "shop", "version
         ({"etcd_flags": "--data-dir /srv"}, "--data-dir cannot be set"),
         ({"apiserver_flags": "--event-ttl=soon"}, "invalid value for --event-ttl"),
         ({"apiserver_flags": "--profiling=perhaps"}, "neither true nor false"),
+        ({"control_plane": "single", "nodes": {"m": {"apiserver_flags": "--workers=2"}}}, "control_plane: separate"),
         ({"kube_proxy_flags": ["--cluster-cidr=10.0.0.0/8"]}, "set pod_cidr instead"),
         ({"scheduler_flags": "--help"}, "--help is no setting"),
         ({"scheduler_flags": "--config='a"}, "No closing quotation"),

@@ -15,13 +15,17 @@ _MAPPED = "::ffff:"
 
 
 async def create_server(
-    protocol_factory: Callable[[], asyncio.BaseProtocol], host: str, port: int, tls: SSLContext | None = None
+    protocol_factory: Callable[[], asyncio.BaseProtocol],
+    host: str,
+    port: int,
+    tls: SSLContext | None = None,
+    opened: socket.socket | None = None,
 ) -> asyncio.base_events.Server:
-    """Listens for TCP connections. Raises OSError if the address is not available."""
+    """Listens for TCP connections, on `opened` if it is set. Raises OSError if the address is not available."""
     loop = asyncio.get_running_loop()
-    if host not in WILDCARDS:
+    if opened is None and host not in WILDCARDS:
         return await loop.create_server(protocol_factory, host, port, ssl=tls, backlog=BACKLOG)
-    opened = open_wildcard(socket.SOCK_STREAM, port)
+    opened = opened or open_wildcard(socket.SOCK_STREAM, port)
     try:
         return await loop.create_server(protocol_factory, sock=opened, ssl=tls, backlog=BACKLOG)
     except BaseException:

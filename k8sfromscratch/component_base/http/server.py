@@ -6,6 +6,7 @@
 import asyncio
 import contextlib
 import logging
+import socket
 
 from k8sfromscratch.component_base.http.connection import HttpConnection, Shared
 from k8sfromscratch.component_base.http.listening import create_server
@@ -35,6 +36,11 @@ class Server:
     ) -> None:
         self._shared, self._listener, self._renewing = shared, listener, renewing
         self.port = int(listener.sockets[0].getsockname()[1])
+
+    @property
+    def descriptor(self) -> int:
+        """The file descriptor of the listening socket."""
+        return self._listener.sockets[0].fileno()
 
     @property
     def connections(self) -> int:
@@ -86,13 +92,15 @@ async def serve(
     client_ca_file: str = "",
     body_max_bytes: int = BODY_MAX_BYTES,
     protocol: TlsProtocol = TlsProtocol(),
+    opened: socket.socket | None = None,
 ) -> Server:
     """Starts a server. With port 0, the system chooses a free port. The hosts `0.0.0.0` and `::` stand for all addresses
-    of both IP families. Changed certificate files are reloaded. Raises OSError if the address is not available, and TlsError if the certificate cannot be used.
+    of both IP families. A socket that is already `opened` replaces the host and the port. Changed certificate files are
+    reloaded. Raises OSError if the address is not available, and TlsError if the certificate cannot be used.
     """
     context = server_context(tls, client_ca_file=client_ca_file, protocol=protocol) if tls is not None else None
     shared = Shared(handler, body_max_bytes)
-    listener = await create_server(lambda: HttpConnection(shared), host, port, context)
+    listener = await create_server(lambda: HttpConnection(shared), host, port, context, opened)
     renewing = (
         asyncio.create_task(_renew(CertificateReload(context, tls)), name="certificate")
         if context is not None and tls is not None

@@ -3,7 +3,7 @@
 run(flags, env)             a separate process with etcd and TLS
 running(flags, env)         the same during an `async with` block, for programs that also run other components
 
-`embedded` creates an apiserver that is part of another process.
+`embedded` creates an apiserver that is part of another process, and `workers` runs one as several processes.
 """
 
 import asyncio
@@ -22,7 +22,7 @@ from k8sfromscratch.component_base import memory
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.configuration_file import decode_yaml, read_content
 from k8sfromscratch.component_base.errors import StartError
-from k8sfromscratch.component_base.http.server import serve
+from k8sfromscratch.component_base.http.server import Server, serve
 from k8sfromscratch.component_base.telemetry.profiling import Profiling
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.component_base.tls.contexts import TlsError, TlsFiles, reloading_client_context
@@ -57,6 +57,7 @@ from k8sfromscratch.storage.remote import RemoteStorage
 
 if TYPE_CHECKING:
     from k8sfromscratch.components.apiserver.audit.auditor import MakeAuditor
+    from k8sfromscratch.components.apiserver.published.other_workers import OtherWorkers
     from k8sfromscratch.core.telemetry.tracing.configuration import TracingConfiguration
 
 log = logging.getLogger(__name__)
@@ -83,12 +84,32 @@ async def running(
     `ApiServerOptions` describes `simulated_pods`. With it, the caller runs the controllers and the scheduler.
     `kubelets` replaces the --kubelet-… flags.
     """
+    if flags.workers > 1:
+        raise StartError(
+            f"--workers={flags.workers} needs an apiserver that shares its process with no other component"
+        )
+    async with serving(flags, env, simulated_pods=simulated_pods, kubelets=kubelets) as (server, _):
+        yield server
+
+
+@asynccontextmanager
+async def serving(
+    flags: ApiServerFlags,
+    env: Env,
+    *,
+    simulated_pods: IPv4Network | None = None,
+    kubelets: Kubelets | None = None,
+    other_workers: "OtherWorkers | None" = None,
+    opened: socket.socket | None = None,
+) -> AsyncIterator[tuple[ApiServer, Server]]:
+    """Is `running` for one of several `workers`, and also yields its listener. `opened` is the first worker's socket."""
     if flags.v >= _V_REQUESTS:
         requests_log.setLevel(logging.DEBUG)
     version = get_version(next(iter(flags.service_cluster_ip_range), ""))
     address = flags.advertise_address or _find_address(flags.bind_address, version)
     guard = security_flags.from_flags(flags, env, address=format_host(address, flags.secure_port))
     options = build_options(flags, env, guard, kubelets)
+    options.other_workers = other_workers
     if (family := options.ranges.families[0]) != name_family(address):
         raise StartError(
             f"--service-cluster-ip-range: the first range is {family}, but clients reach this apiserver at {address}: set"
@@ -110,6 +131,7 @@ async def running(
                 tls=_find_certificate(flags, env, address, options.ranges),
                 client_ca_file=client_ca_file,
                 protocol=protocol_of(flags.tls_min_version, flags.tls_cipher_suites),
+                opened=opened,
             )
     except TlsError as error:
         await storage.close()
@@ -120,7 +142,7 @@ async def running(
         await server.start()
         memory.tune()
         log.info("serving on %s:%d, address for clients: %s", flags.bind_address, listener.port, address)
-        yield server
+        yield server, listener
     finally:
         await asyncio.shield(_shut_down(server, listener.close, storage, flags.shutdown_delay_duration))
 

@@ -152,6 +152,11 @@ class ApiServerFlags(Flags):
     max_mutating_requests_inflight: int = Field(
         200, ge=0, description="largest number of concurrent changing requests; 0 for no limit"
     )
+    workers: int = Field(
+        1,
+        ge=1,
+        description="number of processes that serve requests; each uses one core, and has its own caches and limits",
+    )
     delete_collection_workers: int = Field(
         16, gt=0, description="number of objects of a collection that are deleted at the same time"
     )
@@ -209,6 +214,8 @@ class ApiServerFlags(Flags):
             raise ValueError("--oidc-issuer-url and --oidc-client-id must be specified together")
         if self.authentication_config and self.oidc_issuer_url:
             raise ValueError("--authentication-config and --oidc-* cannot be specified together")
+        if self.workers > 1 and self.audit_log_path == "-":
+            raise ValueError("--workers would mix the lines of --audit-log-path=-: name a file")
         if self.endpoint_reconciler_type not in ("lease", "none"):
             raise ValueError("--endpoint-reconciler-type must be lease or none")
         return self

@@ -88,6 +88,7 @@ if TYPE_CHECKING:
     from k8sfromscratch.components.apiserver.admission.webhooks import Webhooks
     from k8sfromscratch.components.apiserver.audit.auditor import MakeAuditor
     from k8sfromscratch.components.apiserver.encryption.service import EncryptionService
+    from k8sfromscratch.components.apiserver.published.other_workers import OtherWorkers
     from k8sfromscratch.core.telemetry.tracing.configuration import TracingConfiguration
 
 log = logging.getLogger(__name__)
@@ -161,6 +162,7 @@ class ApiServerOptions:
     """
     betas: Sequence[Resource] = ()
     """The served resources of `api.schema.beta_versions`."""
+    other_workers: "OtherWorkers | None" = None
     event_ttl_s: int = 3600
     compaction_interval_s: float = compaction.INTERVAL_S
     max_requests_inflight: int = 400
@@ -191,7 +193,9 @@ class ApiServer:
         self.feed = Feed(self.storage, self.catalog.caches)
         is_stale = None if self.encryption is None else self.encryption.storage.is_stale
         self.store = Store(self.storage, self.feed, EventLeases(self.storage, env.clock, options.event_ttl_s), is_stale)
-        self.create_default = self._select_creation()
+        # The audit log contains only requests.
+        creator = self.loopback if self.auditor else DefaultObjects(self.catalog, self.store, env, _AGENT)
+        self.create_default: Callable[[Resource, Object], Awaitable[object]] = creator.create
         """Creates a default object, which must contain the default values of its fields. Raises AlreadyExists."""
         self.allocations = Allocations(self.catalog, options.ranges, env)
 
@@ -223,11 +227,6 @@ class ApiServer:
             env,
         )
         self.handler = self._create_handler()
-
-    def _select_creation(self) -> Callable[[Resource, Object], Awaitable[object]]:
-        if self.auditor is not None:
-            return self.loopback.create  # the audit log contains requests
-        return DefaultObjects(self.catalog, self.store, self.env, _AGENT).create
 
     def _create_admission(self) -> Admission:
         def create_versions() -> "Versions":
@@ -298,8 +297,9 @@ class ApiServer:
             Discovery(self.catalog, self.aggregation),
             OpenApiDocuments(self.catalog, self.aggregation),
             self.health.checks,
-            self._collect_metrics,
+            self.collect_metrics,
             self.options.paths,
+            self.options.other_workers,
         )
         return RequestHandler(
             clock=self.env.clock,
@@ -390,7 +390,7 @@ class ApiServer:
         if self.encryption is not None:
             await self.encryption.stop()
 
-    def _collect_metrics(self) -> "CollectorRegistry":
+    def collect_metrics(self) -> "CollectorRegistry":
         """Returns the metrics, with the current numbers of requests and objects."""
         for kind, count in self.handler.inflight.items():
             self.metrics.set_inflight(kind, count)

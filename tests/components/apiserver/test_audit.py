@@ -169,19 +169,31 @@ def test_a_request_without_an_identity_is_logged(audited: Callable[..., None], t
     assert (event["stage"], event["sourceIPs"]) == ("ResponseStarted", ["192.0.2.1"])
 
 
+class Ticking:
+    """A clock that advances by a second with each call."""
+
+    moment = datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC)
+
+    def now(self) -> datetime:
+        self.moment += timedelta(seconds=1)
+        return self.moment
+
+    def monotonic(self) -> float:
+        return 0.0
+
+
+def test_workers_share_the_log_and_its_rotation(tmp_path: Path) -> None:
+    clock = Ticking()
+    logs = [LogFile(str(tmp_path / "audit.log"), clock, size_max_mb=1) for _ in range(2)]
+    for number in range(7):
+        logs[number % 2].write(b"%d" % number + b"." * (MB // 4))
+    for log in logs:
+        asyncio.run(log.close())
+    files = [path.read_bytes().replace(b".", b"").split() for path in sorted(tmp_path.iterdir())]
+    assert files == [[b"0", b"1", b"2"], [b"3", b"4", b"5"], [b"6"]]
+
+
 def test_the_log_is_rotated_by_size_and_readable_by_its_owner_only(tmp_path: Path) -> None:
-    class Ticking:
-        """A clock that advances by a second with each call."""
-
-        moment = datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC)
-
-        def now(self) -> datetime:
-            self.moment += timedelta(seconds=1)
-            return self.moment
-
-        def monotonic(self) -> float:
-            return 0.0
-
     log = LogFile(str(tmp_path / "audit.log"), Ticking(), size_max_mb=1, backups_max=2)
     for number in range(5):
         log.write(b"%d" % number + b"." * (MB // 2))

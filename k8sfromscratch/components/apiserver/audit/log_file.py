@@ -4,10 +4,11 @@
     audit-2026-01-02T03-04-05.678.log          a full file, renamed at that time (UTC); deleted by age and by number
 
 The file names and the limits are those of lumberjack, which upstream uses. The apiserver writes each event before it
-sends the response.
+sends the response. Several workers can share the file: each appends whole lines, and notices if another one has renamed it.
 """
 
 import asyncio
+import fcntl
 import logging
 import os
 import re
@@ -42,20 +43,19 @@ class LogFile:
         self._clock = clock
         self._size_max = (size_max_mb or 100) * MB
         self._age_max, self._backups_max = timedelta(days=age_max_days), backups_max
-        self._size = 0
         try:
             self._file = sys.stdout.fileno() if self._path is None else self._open(self._path)
         except OSError as error:
             raise Fatal(f"the audit log {path} cannot be written: {error.strerror}") from error
 
     def write(self, event: bytes) -> None:
-        if self._path is not None and self._size and self._size + len(event) >= self._size_max:
-            self._rotate(self._path)
+        if self._path is not None:
+            size = self._measure(self._path)
+            if size is None or (size and size + len(event) >= self._size_max):
+                self._rotate(self._path)
         line = memoryview(event + b"\n")
         while line:
-            written = os.write(self._file, line)
-            self._size += written
-            line = line[written:]
+            line = line[os.write(self._file, line) :]
 
     async def run(self) -> None:
         """Deletes old backups periodically, even if no events are written."""
@@ -86,12 +86,26 @@ class LogFile:
     def _open(self, path: Path) -> int:
         path.parent.mkdir(parents=True, exist_ok=True)
         file = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, MODE)
-        self._size = os.fstat(file).st_size
+        self._opened = os.fstat(file)
         return file
+
+    def _measure(self, path: Path) -> int | None:
+        """Returns the size in bytes, or None if the open file no longer has this name."""
+        try:
+            status = path.stat()
+        except FileNotFoundError:
+            return None
+        return status.st_size if os.path.samestat(status, self._opened) else None
 
     def _rotate(self, path: Path) -> None:
         now = self._clock.now().astimezone(UTC)
-        path.rename(path.with_name(f"{path.stem}-{now.strftime(_STAMP)}.{now.microsecond // 1000:03d}{path.suffix}"))
+        backup = path.with_name(f"{path.stem}-{now.strftime(_STAMP)}.{now.microsecond // 1000:03d}{path.suffix}")
+        fcntl.flock(self._file, fcntl.LOCK_EX)
+        try:
+            if self._measure(path) is not None:
+                path.rename(backup)
+        finally:
+            fcntl.flock(self._file, fcntl.LOCK_UN)
         full, self._file = self._file, self._open(path)
         os.close(full)
         self.prune()

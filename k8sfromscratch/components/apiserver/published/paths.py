@@ -1,5 +1,6 @@
 """Serves the paths that are not resources: discovery, OpenAPI, health, metrics, version."""
 
+import asyncio
 from collections.abc import Awaitable, Callable, Mapping
 from typing import TYPE_CHECKING
 
@@ -16,6 +17,8 @@ from k8sfromscratch.core.apiserver.authz.types import UserInfo
 if TYPE_CHECKING:
     from prometheus_client import CollectorRegistry
 
+    from k8sfromscratch.components.apiserver.published.other_workers import OtherWorkers
+
 PathHandler = Callable[[Request, UserInfo], Awaitable[Response]]
 
 
@@ -28,10 +31,12 @@ class Paths:
         health_checks: Callable[[str], Awaitable[Mapping[str, health.Check]]],
         registry: "Callable[[], CollectorRegistry]",
         handlers: Mapping[str, PathHandler],
+        other_workers: "OtherWorkers | None",
     ) -> None:
         """`registry` returns the current metrics. `handlers` contains the handlers of additional paths."""
         self._catalog, self._discovery, self._documents = catalog, discovery, documents
         self._health_checks, self._registry, self._handlers = health_checks, registry, handlers
+        self._other_workers = other_workers
 
     async def respond(self, request: Request, user: UserInfo) -> Response:
         """Returns the response for a path. Raises NotFound, MethodNotAllowed."""
@@ -52,11 +57,15 @@ class Paths:
             return await self._documents.respond(request)
         if first == "version":
             return responses.indent(build_version())
+        others = self._other_workers
         if first == "metrics":
-            return health.metrics(self._registry())
+            return health.metrics(self._registry() if others is None else await others.join_metrics(self._registry()))
         if first == "":
             return responses.indent({"paths": self._list_paths()})
-        return health.report(request, await self._health_checks(first))
+        if others is None:
+            return health.report(request, await self._health_checks(first))
+        checks, problem = await asyncio.gather(self._health_checks(first), others.find_problem(first))
+        return health.report(request, {**checks, "workers": lambda: problem})
 
     def _list_paths(self) -> list[str]:
         groups = {f"/apis/{served.resource.group}" for served in self._catalog if served.resource.group}
