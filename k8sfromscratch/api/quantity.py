@@ -116,3 +116,16 @@ def _format_binary(amount: int) -> str:
             break
         amount, suffix = quotient, candidate
     return f"{amount}{suffix}"
+
+
+def read_int64(text: str) -> int | None:
+    """Returns the integer in a client's text, or None if it is no integer or needs more than 64 bits.
+
+    `int` accepts other digits and separators, and rejects some texts for which `isdigit` is true.
+    """
+    digits = text[1:] if text.startswith(("+", "-")) else text
+    significant = digits.lstrip("0") or "0"
+    if not digits.isascii() or not digits.isdigit() or len(significant) > 19:
+        return None
+    number = -int(significant) if text[0] == "-" else int(significant)
+    return number if -(1 << 63) <= number < 1 << 63 else None

@@ -20,7 +20,9 @@ from ipaddress import IPv4Network
 from urllib.parse import quote
 
 from k8sfromscratch.api.errors import BadRequest, ServiceUnavailable, not_found
+from k8sfromscratch.api.names import check_port_number
 from k8sfromscratch.api.objects import status_of
+from k8sfromscratch.api.quantity import read_int64
 from k8sfromscratch.api.registry import NODES, PODS, SERVICES
 from k8sfromscratch.component_base.http.messages import Response
 from k8sfromscratch.component_base.tls.contexts import client_context
@@ -87,8 +89,8 @@ class Proxy:
         if not address:
             raise BadRequest(f"pod {name} has no address yet")
         ports = [p for container in pod["spec"].get("containers") or () for p in container.get("ports") or ()]
-        if port.isdigit():
-            return address, int(port)
+        if (stated := read_int64(port)) and not check_port_number(stated):
+            return address, stated
         if port:
             number = next((p["containerPort"] for p in ports if p.get("name") == port), None)
             if number is None:

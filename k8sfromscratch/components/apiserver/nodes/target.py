@@ -13,6 +13,7 @@ from urllib.parse import quote, urlencode
 from k8sfromscratch.api.errors import BadRequest, Cause, invalid
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods.spec import CONTAINER_FIELDS
+from k8sfromscratch.api.quantity import read_int64
 from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.core.protocols.streams.remotecommand import RequestedStreams
 
@@ -88,12 +89,12 @@ def build_log_target(pod: Object, container: str, request: Request) -> str:
         text = request.arg(name)
         if not text:
             continue
-        if not text.lstrip("-").isdigit():
+        if (number := read_int64(text)) is None:
             raise BadRequest(f'{name}: "{text}" is not a number')
-        if int(text) < minimum:
+        if number < minimum:
             problem = "must be greater than or equal to 0" if minimum == 0 else "must be greater than 0"
             causes.append(Cause("FieldValueInvalid", f"Invalid value: {text}: {problem}", name))
-        query.append((name, text))
+        query.append((name, str(number)))
     if request.arg("sinceTime"):
         if request.arg("sinceSeconds"):
             causes.append(

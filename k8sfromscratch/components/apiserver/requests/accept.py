@@ -11,6 +11,8 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 _NUMBER = re.compile(r"[+-]?(\d++\.?\d*+|\.\d+)([eE][+-]?\d+)?")
+INSERTED_MAX = 64
+"""The insertion sort needs quadratic time. More clauses are sorted by `q`, and then by their wildcards."""
 
 
 class Clause(NamedTuple):
@@ -43,7 +45,10 @@ def parse(header: str) -> Sequence[Clause]:
         quality = parameters.pop("q", "1")
         clause = Clause(type_, subtype, {name: value.strip(" ") for name, value in parameters.items() if value})
         clauses.append((float(quality) if _NUMBER.fullmatch(quality) else 0.0, clause))
-        _move_forward(clauses)
+        if len(clauses) <= INSERTED_MAX:
+            _move_forward(clauses)
+    if len(clauses) > INSERTED_MAX:
+        clauses.sort(key=lambda each: (-each[0], each[1].type == "*", each[1].subtype == "*"))
     return [clause for _, clause in clauses]
 
 

@@ -18,6 +18,7 @@ from collections.abc import Iterable, Mapping
 from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.api.errors import NotFound
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.quantity import read_int64
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import FLOW_SCHEMAS, PRIORITY_LEVEL_CONFIGURATIONS
 from k8sfromscratch.component_base.clock import Clock
@@ -158,9 +159,8 @@ class FlowControl:
             count = len(self._catalog.find(info.group, info.version, info.resource).cache)
         except NotFound:
             return 1
-        limit = request.arg("limit")
-        if limit.isdecimal() and int(limit):
-            count = min(count, int(limit))
+        if (limit := read_int64(request.arg("limit")) or 0) > 0:
+            count = min(count, limit)
         seats_max = min(_SEATS_MAX, math.ceil(level.nominal * 0.15))
         return max(1, min(seats_max, math.ceil(count / _OBJECTS_PER_SEAT)))
 

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 
 from k8sfromscratch.api.errors import ApiError, BadRequest, Forbidden, InternalError, NotFound, not_found
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.quantity import read_int64
 from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.api.subresource_kinds import describe_subresource
 from k8sfromscratch.component_base.http.messages import Response, Upgrade
@@ -152,7 +153,7 @@ def _build_options(call: Call) -> Object:
         if name in ("stdin", "stdout", "stderr", "tty"):
             options[name] = values[-1] in ("true", "1")
         elif name == "ports":
-            options[name] = [int(port) for value in values for port in value.split(",") if port.isdigit()]
+            options[name] = [port for port in map(read_int64, ",".join(values).split(",")) if port is not None]
         else:
             options[name] = values if name == "command" else values[-1]
     return options

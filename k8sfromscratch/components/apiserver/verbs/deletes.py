@@ -24,7 +24,7 @@ from k8sfromscratch.components.apiserver.store.catalog import Served
 from k8sfromscratch.components.apiserver.store.entries import Entry
 from k8sfromscratch.components.apiserver.store.feed import Feed
 from k8sfromscratch.components.apiserver.store.objects import Delete, Outcome, Store, Write
-from k8sfromscratch.components.apiserver.verbs.reads import Reads
+from k8sfromscratch.components.apiserver.verbs.reads import Reads, parse_integer
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
 from k8sfromscratch.core.apiserver.verbs import deletion
 from k8sfromscratch.core.apiserver.verbs.deletion import DeleteOptions
@@ -235,10 +235,7 @@ def parse_body_options(body: Any, request: Request) -> DeleteOptions:
         raise errors.BadRequest(f"the body of a DELETE must be a DeleteOptions object, not {kind}")
     grace: Any = body.get("gracePeriodSeconds")
     if grace is None and request.arg("gracePeriodSeconds"):
-        grace = request.arg("gracePeriodSeconds")
-        if not grace.removeprefix("-").isdigit():
-            raise errors.BadRequest(f'strconv.ParseInt: parsing "{grace[:64]}": invalid syntax')
-        grace = int(grace)
+        grace = parse_integer(request.arg("gracePeriodSeconds"))
     if grace is not None and (isinstance(grace, bool) or not isinstance(grace, int) or abs(grace) >= 1 << 31):
         raise errors.BadRequest("gracePeriodSeconds: Invalid value: must be a number of seconds")
     policy = body.get("propagationPolicy") or request.arg("propagationPolicy")

@@ -18,6 +18,7 @@ import orjson
 
 from k8sfromscratch.api import errors
 from k8sfromscratch.api.encoding.protobuf_encode import encode_envelope
+from k8sfromscratch.api.quantity import read_int64
 from k8sfromscratch.component_base.http.messages import Response
 from k8sfromscratch.component_base.long_work import Pace, collect, map_sized, run_sized
 from k8sfromscratch.components.apiserver.requests import responses
@@ -269,12 +270,7 @@ def _build_match_error(reason: str, message: str) -> errors.Invalid:
 
 def parse_seconds(text: str) -> float:
     """Parses timeoutSeconds. Returns 0 if the parameter is missing. Raises BadRequest."""
-    if not text:
-        return 0.0
-    try:
-        return max(0.0, float(int(text)))
-    except ValueError as error:
-        raise errors.BadRequest(f'strconv.ParseInt: parsing "{text[:64]}": invalid syntax') from error
+    return max(0.0, float(parse_integer(text))) if text else 0.0
 
 
 def parse_revision(text: str) -> int | None:
@@ -311,11 +307,12 @@ def decode_continue(token: str) -> tuple[int, str]:
         raise errors.BadRequest(f"continue key is not valid: {error}") from error
 
 
+def parse_integer(text: str) -> int:
+    """Parses a parameter of the query. Raises BadRequest."""
+    if (number := read_int64(text)) is None:
+        raise errors.BadRequest(f'strconv.ParseInt: parsing "{text[:64]}": invalid syntax')
+    return number
+
+
 def _parse_limit(text: str) -> int:
-    if not text:
-        return 0
-    try:
-        limit = int(text)
-    except ValueError as error:
-        raise errors.BadRequest(f'strconv.ParseInt: parsing "{text[:64]}": invalid syntax') from error
-    return min(max(limit, 0), _LIMIT_MAX)
+    return min(max(parse_integer(text), 0), _LIMIT_MAX) if text else 0

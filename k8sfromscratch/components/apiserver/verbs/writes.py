@@ -350,7 +350,7 @@ class Writes:
 
 def _parse_version(text: str) -> int:
     """Returns the number of a resourceVersion, or 0 for other text. Upstream ignores such text in new objects."""
-    return int(text) if text.isascii() and text.isdigit() and int(text) < 1 << 64 else 0
+    return int(text) if text.isascii() and text.isdigit() and len(text) <= 20 and int(text) < 1 << 64 else 0
 
 
 def _get_admitted_object(request: AdmissionRequest) -> Object:

@@ -6,6 +6,7 @@ The apiserver sends `input`, `output` and `error`. Other clients may use the nam
 from datetime import timedelta
 
 from k8sfromscratch.api.errors import BadRequest
+from k8sfromscratch.api.quantity import read_int64
 from k8sfromscratch.api.times import parse_optional_time
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Request
@@ -56,6 +57,6 @@ def _flag(request: Request, name: str) -> bool:
 
 def number(name: str, text: str) -> int:
     """Parses the parameter `name`, which must be a whole number. Raises BadRequest."""
-    if not text.isascii() or not text.isdigit():
+    if (value := read_int64(text)) is None or not text.isdigit():
         raise BadRequest(f"{name} {text!r} is not a number")
-    return int(text)
+    return value
