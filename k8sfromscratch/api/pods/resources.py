@@ -91,15 +91,17 @@ def add_amounts(*parts: Mapping[str, N]) -> dict[str, N]:
 def _sum_containers(spec: Mapping[str, Any], read: Callable[[Object], dict[str, N]]) -> dict[str, N]:
     running = add_amounts(*map(read, spec.get("containers") or ()))
     sidecars: dict[str, N] = {}
-    steps = []
+    peaks: list[tuple[str, N]] = []
     for container in spec.get("initContainers") or ():
-        own = read(container)
-        if is_sidecar(container):
-            running, sidecars = add_amounts(running, own), add_amounts(sidecars, own)
-        else:
-            steps.append(add_amounts(own, sidecars))
-    for step in steps:
-        running |= {name: amount for name, amount in step.items() if name not in running or running[name] < amount}
+        for name, amount in read(container).items():
+            with_sidecars = amount + sidecars[name] if name in sidecars else amount
+            if is_sidecar(container):
+                running[name], sidecars[name] = running[name] + amount if name in running else amount, with_sidecars
+            else:
+                peaks.append((name, with_sidecars))
+    for name, amount in peaks:
+        if name not in running or running[name] < amount:
+            running[name] = amount
     return running
 
 

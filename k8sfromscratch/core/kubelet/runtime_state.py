@@ -6,6 +6,7 @@ the highest `attempt` is the current one.
 """
 
 import enum
+from dataclasses import field
 from datetime import datetime
 
 from k8sfromscratch.api.objects import Object
@@ -78,6 +79,8 @@ class PodRuntime:
 
     sandboxes: tuple[Sandbox, ...] = ()
     containers: tuple[Container, ...] = ()
+    _by_name: dict[str, list[Container]] = field(default_factory=dict, init=False, repr=False, compare=False)
+    """The containers by name, newest first. The first search fills it."""
 
     @property
     def sandbox(self) -> Sandbox | None:
@@ -86,9 +89,10 @@ class PodRuntime:
 
     def history(self, name: str) -> list[Container]:
         """Returns the containers with this name, newest first."""
-        return sorted(
-            (c for c in self.containers if c.name == name), key=lambda c: (c.attempt, c.created_at), reverse=True
-        )
+        if not self._by_name:
+            for container in sorted(self.containers, key=lambda c: (c.attempt, c.created_at), reverse=True):
+                self._by_name.setdefault(container.name, []).append(container)
+        return list(self._by_name.get(name, ()))
 
     def latest(self, name: str) -> Container | None:
         return next(iter(self.history(name)), None)

@@ -9,7 +9,7 @@ from k8sfromscratch.api.times import format_time
 from k8sfromscratch.core.kubelet.lifecycle.probes import health_before_probes
 from k8sfromscratch.core.kubelet.lifecycle.report import Report
 from k8sfromscratch.core.kubelet.lifecycle.resize import PodResources, desired_resources
-from k8sfromscratch.core.kubelet.lifecycle.restarts import awaits_restart, is_restarted
+from k8sfromscratch.core.kubelet.lifecycle.restarts import find_restart_of_all, is_restarted
 from k8sfromscratch.core.kubelet.runtime_state import Container, ContainerState, Waiting
 
 LOST_EXIT_CODE = 137
@@ -27,11 +27,22 @@ RESTARTING_ALL = Waiting("RestartingAllContainers", "The container is removed be
 """The state of a container that a restart of all containers has stopped. Users search for upstream's message."""
 
 
-def build_container_status(pod: Object, container: Object, report: Report) -> Object:
+class PodFacts:
+    """What the status of each container needs from the whole pod. A pod can have thousands of containers."""
+
+    def __init__(self, pod: Object, report: Report) -> None:
+        self.old_statuses = {each.get("name"): each for each in reversed(list_container_statuses(pod))}
+        self.init_names = dict.fromkeys(each["name"] for each in spec.init_containers(pod))
+        self.regular_names = {each["name"] for each in spec.regular_containers(pod)}
+        self.allocated = allocated_to(pod, report)
+        self.restart_of_all = find_restart_of_all(pod, report.runtime)
+
+
+def build_container_status(pod: Object, container: Object, report: Report, facts: PodFacts) -> Object:
     """Returns the status of a regular container, an init container or a sidecar."""
-    status = _build_base_status(pod, container, report)
-    current, old = report.runtime.latest(container["name"]), find_container_status(pod, container["name"])
-    is_init = any(c["name"] == container["name"] for c in spec.init_containers(pod)) and not spec.is_sidecar(container)
+    status = _build_base_status(pod, container, report, facts)
+    current, old = report.runtime.latest(container["name"]), facts.old_statuses.get(container["name"], {})
+    is_init = container["name"] in facts.init_names and not spec.is_sidecar(container)
     status["started"] = False
     if current is not None and current.state is ContainerState.RUNNING:
         health = report.health.get(current.id) or health_before_probes(container)
@@ -41,20 +52,20 @@ def build_container_status(pod: Object, container: Object, report: Report) -> Ob
         status["ready"] = True
     if current is None:
         return status | {key: old[key] for key in ("resources", "allocatedResources") if key in old}
-    return status | _reported_resources(allocated_to(pod, report)[container["name"]], current)
+    return status | _reported_resources(facts.allocated[container["name"]], current)
 
 
-def build_ephemeral_status(pod: Object, container: Object, report: Report) -> Object:
+def build_ephemeral_status(pod: Object, container: Object, report: Report, facts: PodFacts) -> Object:
     """Returns the status of an ephemeral container. It is never ready, because it does not serve clients."""
-    return _build_base_status(pod, container, report) | {"resources": {}}
+    return _build_base_status(pod, container, report, facts) | {"resources": {}}
 
 
-def _build_base_status(pod: Object, container: Object, report: Report) -> Object:
+def _build_base_status(pod: Object, container: Object, report: Report, facts: PodFacts) -> Object:
     """Returns the fields that the statuses of all types of containers have."""
     name = container["name"]
     history = report.runtime.history(name)
     current = history[0] if history else None
-    old = find_container_status(pod, name)
+    old = facts.old_statuses.get(name, {})
     status: Object = {
         "name": name,
         "image": container.get("image", ""),
@@ -73,7 +84,7 @@ def _build_base_status(pod: Object, container: Object, report: Report) -> Object
             "containerID": f"{report.runtime_name}://{current.id}",
         }
     dead = [c for c in history[1:] if c.state is ContainerState.EXITED]
-    status["state"] = _container_state(pod, container, current, old, report)
+    status["state"] = _container_state(pod, container, current, report, facts)
     if "waiting" in status["state"] and current is not None and current.state is ContainerState.EXITED:
         dead.insert(0, current)
     if dead:
@@ -118,19 +129,21 @@ def _started_after_deletion(pod: Object, container: Object, old: Object) -> bool
     return is_deleting(pod) and not container.get("readinessProbe") and not old.get("ready")
 
 
-def _container_state(pod: Object, container: Object, current: Container | None, old: Object, report: Report) -> Object:
-    waiting = report.waiting.get(container["name"])
+def _container_state(
+    pod: Object, container: Object, current: Container | None, report: Report, facts: PodFacts
+) -> Object:
+    waiting, old = report.waiting.get(container["name"]), facts.old_statuses.get(container["name"], {})
     if current is None:
         if "terminated" in (old.get("state") or {}):
             return dict(old["state"])
-        if report.ended and ("running" in (old.get("state") or {}) or _had_its_turn(pod, container, old)):
+        if report.ended and ("running" in (old.get("state") or {}) or _had_its_turn(container, old, facts)):
             return {"terminated": dict(_LOST)}
-        default = Waiting(_INITIALIZING if spec.init_containers(pod) else "ContainerCreating")
+        default = Waiting(_INITIALIZING if facts.init_names else "ContainerCreating")
         return _waiting(waiting or default)
     if current.state is ContainerState.RUNNING:
         return {"running": {"startedAt": format_time(current.started_at or current.created_at)}}
     if current.state is ContainerState.EXITED:
-        if not report.ended and waiting is None and awaits_restart(pod, container, report.runtime):
+        if not report.ended and waiting is None and facts.restart_of_all and facts.restart_of_all.affects(current):
             waiting = RESTARTING_ALL
         if (
             waiting is not None
@@ -144,15 +157,17 @@ def _container_state(pod: Object, container: Object, current: Container | None, 
     return _waiting(waiting or Waiting("ContainerCreating"))
 
 
-def _had_its_turn(pod: Object, container: Object, old: Object) -> bool:
+def _had_its_turn(container: Object, old: Object, facts: PodFacts) -> bool:
     """Returns whether a container that has never run was not held back by an init container.
 
     After the end of its pod, it counts as failed. Jobs can match its exit code.
     """
-    init = [each["name"] for each in spec.init_containers(pod)]
-    if all(each["name"] != container["name"] for each in spec.regular_containers(pod)):
-        return init[:1] == [container["name"]]
-    return not init or (old.get("state") or {}).get("waiting", {}).get("reason", _INITIALIZING) != _INITIALIZING
+    if container["name"] not in facts.regular_names:
+        return bool(next(iter(facts.init_names), None) == container["name"])
+    return (
+        not facts.init_names
+        or (old.get("state") or {}).get("waiting", {}).get("reason", _INITIALIZING) != _INITIALIZING
+    )
 
 
 def _waiting(waiting: Waiting) -> Object:

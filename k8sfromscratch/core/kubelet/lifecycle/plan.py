@@ -169,9 +169,9 @@ def _stop_in_order(pod: Object, alive: list[Container], situation: Situation, no
 
 
 def _next_to_end(pod: Object, alive: list[Container]) -> list[Container]:
-    order = [c["name"] for c in spec.sidecars(pod)]
+    order = {c["name"]: position for position, c in enumerate(spec.sidecars(pod))}
     others = [c for c in alive if c.name not in order]
-    return others or [max(alive, key=lambda c: (order.index(c.name), c.attempt))]
+    return others or [max(alive, key=lambda c: (order[c.name], c.attempt))]
 
 
 def _stop(
@@ -241,6 +241,7 @@ class _ContainerPass:
         self.waiting: dict[str, Waiting] = {}
         self.wake_at: datetime | None = None
         self._pod = pod
+        self._containers = {container["name"]: container for container in spec.all_containers(pod)}
         self._situation = situation
         self._runtime = situation.runtime
         self._backoff = backoff
@@ -306,13 +307,12 @@ class _ContainerPass:
     def _check_running(self, container: Object, last: Container) -> bool:
         health = self._situation.health.get(last.id) or health_before_probes(container)
         grace_s: float = spec.grace_s(self._pod)
-        restart = spec.container_policy(self._pod, container) != "Never"
-        change = find_change(container, last.resources)
+        change, is_changed = find_change(container, last.resources), False
         if last.state is ContainerState.UNKNOWN:
             message = f"Container {last.name} is in an unknown state, will be restarted"
         elif last.spec_hash and last.spec_hash != spec.spec_hash(container):
             message = f"Container {last.name} definition changed, will be restarted"
-            restart = True
+            is_changed = True
         elif health.failed:
             message = self._describe_failure(container, last, health.failed)
             grace_s = grace_s if health.failed_grace_s is None else min(health.failed_grace_s, spec.GRACE_MAX_S)
@@ -324,6 +324,7 @@ class _ContainerPass:
             return health.started
         due = self._now + timedelta(seconds=max(grace_s, GRACE_MIN_S))
         if last.id not in self._situation.stopping:
+            restart = is_changed or spec.container_policy(self._pod, container) != "Never"
             self.actions.append(StopContainer(last.id, last.name, (due - self._now).total_seconds(), message, restart))
         return False
 
@@ -340,7 +341,7 @@ class _ContainerPass:
     def is_delayed(self, ended: Container) -> bool:
         """Returns whether an ended container must not start again yet, because it has often been restarted."""
         name = ended.name
-        container = spec.find_container(self._pod, name) or {}
+        container = self._containers.get(name, {})
         due = self._backoff.until(container, ended.finished_at or ended.created_at, self._now)
         if due is None:
             return False

@@ -91,12 +91,6 @@ def is_restarting_all(pod: Object, runtime: PodRuntime) -> bool:
     return restart is not None and all(restart.affects(c) for c in runtime.containers)
 
 
-def awaits_restart(pod: Object, container: Object, runtime: PodRuntime) -> bool:
-    """Returns whether a restart of all containers will start this one again."""
-    restart, last = find_restart_of_all(pod, runtime), runtime.latest(container["name"])
-    return restart is not None and last is not None and restart.affects(last)
-
-
 # The end of the pod
 
 

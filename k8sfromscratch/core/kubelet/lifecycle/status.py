@@ -14,6 +14,7 @@ from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.pods.resources import compute_qos_class
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.core.kubelet.lifecycle.container_status import (
+    PodFacts,
     allocated_to,
     build_container_status,
     build_ephemeral_status,
@@ -34,9 +35,10 @@ def build_pod_status(pod: Object, report: Report, now: datetime) -> Object:
     if spec.is_terminal(pod) and not old.get("containerStatuses") and not report.runtime.containers:
         # The kubelet rejected this pod before its last restart, or a controller marked it as failed before it started.
         return dict(old)
-    init = [build_container_status(pod, c, report) for c in spec.init_containers(pod)]
-    regular = [build_container_status(pod, c, report) for c in spec.regular_containers(pod)]
-    ephemeral = [build_ephemeral_status(pod, c, report) for c in spec.ephemeral_containers(pod)]
+    facts = PodFacts(pod, report)
+    init = [build_container_status(pod, c, report, facts) for c in spec.init_containers(pod)]
+    regular = [build_container_status(pod, c, report, facts) for c in spec.regular_containers(pod)]
+    ephemeral = [build_ephemeral_status(pod, c, report, facts) for c in spec.ephemeral_containers(pod)]
     phase = _phase(pod, init, regular, report)
     status: Object = {
         "phase": phase,

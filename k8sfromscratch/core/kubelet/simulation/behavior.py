@@ -213,23 +213,34 @@ SETTINGS: Mapping[str, Setting] = {
 
 def behavior_of(pod: Object, container: Object) -> Behavior:
     """Returns the behavior of a container of the pod. Raises InvalidBehavior."""
-    is_regular = any(each["name"] == container["name"] for each in spec.regular_containers(pod))
-    is_init = any(each["name"] == container["name"] for each in spec.init_containers(pod))
-    ends = spec.container_policy(pod, container) != "Always" if is_regular else not spec.is_sidecar(container)
-    behavior = Behavior(ends=ends, run_s=0.0 if is_init and ends else None)
-    found: dict[str, Any] = {}
-    for key, text in annotations_of(pod).items():
-        if not key.startswith(PREFIX):
-            continue
-        name, dot, of = key.removeprefix(PREFIX).partition(".")
-        setting = SETTINGS.get(name)
-        if setting is None:
-            raise InvalidBehavior(f"annotation {key}: unknown name; known names are {', '.join(SETTINGS)}")
-        if dot and spec.find_container(pod, of) is None:
-            raise InvalidBehavior(f"annotation {key}: the pod has no container {of!r}")
-        if (dot and of == container["name"]) or (not dot and is_regular and setting.attribute not in found):
-            try:
-                found[setting.attribute] = setting.parse(text)
-            except ValueError as error:
-                raise InvalidBehavior(f"annotation {key}: {text[:60]!r} {error}") from error
-    return replace(behavior, **found) if found else behavior
+    return Behaviors(pod).read(container)
+
+
+class Behaviors:
+    """Reads the behaviors of several containers of a pod, without a search in the pod for each one."""
+
+    def __init__(self, pod: Object) -> None:
+        self._restart_policy = spec.restart_policy(pod)
+        self._fields = {each["name"]: field for field in spec.CONTAINER_FIELDS for each in pod["spec"].get(field) or ()}
+        self._annotations = {key: text for key, text in annotations_of(pod).items() if key.startswith(PREFIX)}
+
+    def read(self, container: Object) -> Behavior:
+        """Raises InvalidBehavior."""
+        is_regular, is_init = (self._fields.get(container["name"]) == each for each in ("containers", "initContainers"))
+        policy = container.get("restartPolicy") or self._restart_policy
+        ends = policy != "Always" if is_regular else not spec.is_sidecar(container)
+        behavior = Behavior(ends=ends, run_s=0.0 if is_init and ends else None)
+        found: dict[str, Any] = {}
+        for key, text in self._annotations.items():
+            name, dot, of = key.removeprefix(PREFIX).partition(".")
+            setting = SETTINGS.get(name)
+            if setting is None:
+                raise InvalidBehavior(f"annotation {key}: unknown name; known names are {', '.join(SETTINGS)}")
+            if dot and of not in self._fields:
+                raise InvalidBehavior(f"annotation {key}: the pod has no container {of!r}")
+            if (dot and of == container["name"]) or (not dot and is_regular and setting.attribute not in found):
+                try:
+                    found[setting.attribute] = setting.parse(text)
+                except ValueError as error:
+                    raise InvalidBehavior(f"annotation {key}: {text[:60]!r} {error}") from error
+        return replace(behavior, **found) if found else behavior

@@ -42,13 +42,19 @@ from k8sfromscratch.core.kubelet.runtime_state import (
     Sandbox,
     Waiting,
 )
-from k8sfromscratch.core.kubelet.simulation.behavior import Behavior, InvalidBehavior, behavior_of
+from k8sfromscratch.core.kubelet.simulation.behavior import Behavior, Behaviors, InvalidBehavior
 
 RUNTIME_NAME = "simulated"
 TERMINATED, KILLED = 143, 137
 """Exit codes of containers that SIGTERM or SIGKILL ends."""
 
 CONFIG_ERROR = "CreateContainerConfigError"
+
+INSTANT_INITS_MAX = 32
+START_PER_INIT_S = 0.02
+"""In a pod with more init containers, each one starts after this time for each of them. Each needs its own plan of the
+whole pod, so that starting thousands in one step would block all simulated nodes.
+"""
 
 
 @record
@@ -76,6 +82,9 @@ class SimulatedPod:
     host_ips: tuple[str, ...]
     failed_before: int = 0
     _runtime: PodRuntime = field(init=False)
+    _containers: dict[str, Container] = field(default_factory=dict)
+    """The containers of the runtime by id, while actions change them."""
+    _specs: dict[str, Object] = field(default_factory=dict)
     _behaviors: dict[str, Behavior] = field(default_factory=dict)
     _problems: dict[str, str] = field(default_factory=dict)
     _waiting: dict[str, Waiting] = field(default_factory=dict)
@@ -98,7 +107,9 @@ class SimulatedPod:
             self._end_containers(now)
             planned = plan(pod, self._situation(), self._backoff, now)
             self._note_ending(planned, now)
+            self._containers = {container.id: container for container in self._runtime.containers}
             changes = [self._perform(action, now) for action in planned.actions]
+            self._runtime = replace(self._runtime, containers=tuple(self._containers.values()))
             if not any(changes):
                 break
         for name, waiting in planned.waiting.items():
@@ -120,9 +131,14 @@ class SimulatedPod:
 
         A container with an invalid annotation cannot start or restart. If it is running, it keeps its last behavior.
         """
-        for container in spec.all_containers(self.pod):
+        behaviors, inits = Behaviors(self.pod), len(spec.init_containers(self.pod))
+        self._specs = {container["name"]: container for container in spec.all_containers(self.pod)}
+        for position, container in enumerate(self._specs.values()):
             try:
-                self._behaviors[container["name"]] = behavior_of(self.pod, container)
+                behavior = behaviors.read(container)
+                if inits > INSTANT_INITS_MAX and position < inits:
+                    behavior = replace(behavior, start_s=max(behavior.start_s, inits * START_PER_INIT_S))
+                self._behaviors[container["name"]] = behavior
             except InvalidBehavior as error:
                 self._problems["Failed"] = f"Error: {error}"
                 self._waiting[container["name"]] = Waiting(CONFIG_ERROR, str(error))
@@ -155,7 +171,7 @@ class SimulatedPod:
             case StartContainer():
                 return self._start(action, now)
             case ResizeContainer(container_id, name):
-                resources = (spec.find_container(self.pod, name) or {}).get("resources") or {}
+                resources = self._specs.get(name, {}).get("resources") or {}
                 self._change_container(container_id, resources=resources)
             case StopContainer(container_id, name, grace_s, restart=restart):
                 self._change_container(container_id, must_restart=restart)
@@ -168,14 +184,10 @@ class SimulatedPod:
                 stopped = (replace(s, ready=False) if s.id == sandbox_id else s for s in runtime.sandboxes)
                 self._runtime = replace(runtime, sandboxes=tuple(stopped))
             case RemoveContainer(container_id):
-                self._runtime = replace(
-                    runtime, containers=tuple(c for c in runtime.containers if c.id != container_id)
-                )
+                self._containers.pop(container_id, None)
             case RemoveSandbox(sandbox_id):
-                self._runtime = PodRuntime(
-                    tuple(s for s in runtime.sandboxes if s.id != sandbox_id),
-                    tuple(c for c in runtime.containers if c.sandbox_id != sandbox_id),
-                )
+                self._runtime = replace(runtime, sandboxes=tuple(s for s in runtime.sandboxes if s.id != sandbox_id))
+                self._containers = {c.id: c for c in self._containers.values() if c.sandbox_id != sandbox_id}
         return True
 
     def _start(self, action: StartContainer, now: datetime) -> bool:
@@ -187,7 +199,7 @@ class SimulatedPod:
             self._waiting[name] = Waiting(behavior.start_error, "simulated by an annotation of the pod")
             self._problems["Failed"] = f"Error: {behavior.start_error}"
             return False
-        container = spec.find_container(self.pod, name) or {}
+        container = self._specs.get(name, {})
         if action.attempt == 0:
             startable_at = self._startable_at.setdefault(name, now + timedelta(seconds=behavior.start_s))
             if now < startable_at:
@@ -208,12 +220,11 @@ class SimulatedPod:
             spec_hash=spec.spec_hash(container),
             resources=container.get("resources") or {},
         )
-        self._runtime = replace(self._runtime, containers=(*self._runtime.containers, started))
+        self._containers[started.id] = started
         return True
 
     def _change_container(self, container_id: str, **changes: Any) -> None:
-        containers = (replace(c, **changes) if c.id == container_id else c for c in self._runtime.containers)
-        self._runtime = replace(self._runtime, containers=tuple(containers))
+        self._containers[container_id] = replace(self._containers[container_id], **changes)
 
     # Time
 
@@ -270,7 +281,7 @@ def runtime_from_status(pod: Object, ips: tuple[str, ...]) -> PodRuntime:
     if began is None or not any(str(s.get("containerID", "")).startswith(f"{RUNTIME_NAME}://") for s in listed):
         return PodRuntime()
     sandbox = Sandbox(f"{pod['metadata']['uid']}-0", 0, True, began, ips)
-    containers = []
+    containers, specs = [], {container["name"]: container for container in spec.all_containers(pod)}
     for each in listed:
         attempt = int(each.get("restartCount") or 0)
         current, last = each.get("state") or {}, each.get("lastState") or {}
@@ -278,13 +289,15 @@ def runtime_from_status(pod: Object, ips: tuple[str, ...]) -> PodRuntime:
             # The last run has ended and the next one has not started.
             current, last = last, {}
         containers += [
-            _container(pod, each, sandbox, current, attempt),
-            _container(pod, each, sandbox, last, attempt - 1),
+            _container(specs, each, sandbox, current, attempt),
+            _container(specs, each, sandbox, last, attempt - 1),
         ]
     return PodRuntime((sandbox,), tuple(c for c in containers if c is not None))
 
 
-def _container(pod: Object, status: Object, sandbox: Sandbox, state: Object, attempt: int) -> Container | None:
+def _container(
+    specs: Mapping[str, Object], status: Object, sandbox: Sandbox, state: Object, attempt: int
+) -> Container | None:
     """Returns the container that a ContainerState describes, or None if it describes none."""
     details = state.get("running") or state.get("terminated")
     if not details:
@@ -301,7 +314,7 @@ def _container(pod: Object, status: Object, sandbox: Sandbox, state: Object, att
         started_at=started,
         image=status.get("image", ""),
         image_ref=status.get("imageID", ""),
-        spec_hash=spec.spec_hash(spec.find_container(pod, status["name"]) or status),
+        spec_hash=spec.spec_hash(specs.get(status["name"], status)),
         resources=status.get("resources"),
     )
     if "running" in state:
