@@ -237,10 +237,14 @@ class Zone:
         """Returns the addresses of SRV and NS targets, so that the client needs no second query."""
         extra: dict[tuple[Name, object], ResourceRecord] = {}
         list_hosts = functools.cache(self._list_addresses_by_label)
+        seen: set[object] = set()  # all ports of a Service have the same target
         for record in records:
             if record.type in (SRV, NS):
                 assert isinstance(record.data, tuple)
                 target = record.data[3] if record.type == SRV else record.data
+                if target in seen:
+                    continue
+                seen.add(target)
                 match target[: -len(zone)]:
                     case (label, name, namespace, "svc"):
                         addresses = self._list_addresses(target, list_hosts(namespace, name).get(label, ()))

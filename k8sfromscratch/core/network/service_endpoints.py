@@ -52,6 +52,21 @@ def find_port_endpoints(
                 break
 
 
+def split_by_port(slices: Iterable[Mapping[str, Any]]) -> dict[str, list[Mapping[str, Any]]]:
+    """Returns the slices for each name of a port, each with only the ports of this name.
+
+    Use it before `find_port_endpoints` for each port of a Service, which would read all ports each time.
+    """
+    found: dict[str, list[Mapping[str, Any]]] = {}
+    for item in slices:
+        by_name: dict[str, list[Object]] = {}
+        for port in item.get("ports") or ():
+            by_name.setdefault(port.get("name") or "", []).append(port)
+        for name, ports in by_name.items():
+            found.setdefault(name, []).append(item if len(by_name) == 1 else {**item, "ports": ports})
+    return found
+
+
 def is_ready(endpoint: Mapping[str, Any]) -> bool:
     """Returns whether the endpoint gets new connections. With publishNotReadyAddresses, a terminating one does too."""
     return (endpoint.get("conditions") or {}).get("ready") is not False

@@ -1,6 +1,6 @@
 """Finds the pods of a Service and their port numbers, for the Endpoints and EndpointSlice controllers."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from typing import Any
 
 from k8sfromscratch.api.conditions import condition_of
@@ -50,9 +50,12 @@ def ports(service: Object, pod: Object) -> list[dict[str, Any]]:
     A target port can be the name of a container port. If no container or sidecar of the pod has this name, the port is
     omitted.
     """
-    served = []
+    served, named = [], None
     for port in spec_of(service).get("ports") or ():
-        number = _target_number(port, pod)
+        number = port.get("targetPort") or port["port"]
+        if isinstance(number, str):
+            named = _index_ports(pod) if named is None else named
+            number = named.get((number, port.get("protocol", "TCP")))
         if number is None:
             continue
         entry = {"name": port.get("name", ""), "protocol": port.get("protocol", "TCP"), "port": number}
@@ -62,15 +65,10 @@ def ports(service: Object, pod: Object) -> list[dict[str, Any]]:
     return served
 
 
-def _target_number(port: Mapping[str, Any], pod: Object) -> int | None:
-    target = port.get("targetPort", port["port"])
-    if isinstance(target, int):
-        return target or port["port"]
-    for container in long_running_containers(pod):
-        for candidate in container.get("ports") or ():
-            if candidate.get("name") == target and candidate.get("protocol", "TCP") == port.get("protocol", "TCP"):
-                return candidate["containerPort"]
-    return None
+def _index_ports(pod: Object) -> dict[tuple[str, str], int]:
+    """Returns the number of the pod's first port with each name and protocol."""
+    listed = [port for container in long_running_containers(pod) for port in container.get("ports") or ()]
+    return {(port.get("name", ""), port.get("protocol", "TCP")): port["containerPort"] for port in reversed(listed)}
 
 
 def hostname(service: Object, pod: Object) -> str:

@@ -2,18 +2,21 @@
 
 import hashlib
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from k8sfromscratch.api.objects import Object, spec_of
 from k8sfromscratch.core.network.families import format_host
-from k8sfromscratch.core.network.service_endpoints import find_port_endpoints, is_draining, is_ready
+from k8sfromscratch.core.network.service_endpoints import find_port_endpoints, is_draining, is_ready, split_by_port
 
 FILE_NAME_MAX = 200
 """Length of a file name without its suffix."""
 
 
 EXTERNAL_NAME = "ExternalName"
+
+_ServicePorts = tuple[dict[object, Object], dict[str, list[Mapping[str, Any]]]]
+"""The ports of a Service by name and by number, and its slices by the name of the port."""
 
 
 class MissingPort(Exception):
@@ -44,7 +47,11 @@ def find_port(cluster: ObjectLookup, namespace: str, name: str, wanted: str | in
             return port
     if service["spec"].get("type") == EXTERNAL_NAME and not ports and isinstance(wanted, int):
         return {"port": wanted}
-    raise MissingPort(f'the Service "{name}" has no port {wanted}')
+    raise _build_missing_port(name, wanted)
+
+
+def _build_missing_port(name: str, wanted: str | int) -> MissingPort:
+    return MissingPort(f'the Service "{name}" has no port {wanted}')
 
 
 def find_backends(cluster: ObjectLookup, namespace: str, name: str, port: Mapping[str, Any]) -> tuple[str, ...]:
@@ -55,6 +62,33 @@ def find_backends(cluster: ObjectLookup, namespace: str, name: str, port: Mappin
     target = port.get("targetPort")
     number = target if isinstance(target, int) and target else port["port"]
     return tuple(format_host(address, number) for address in cluster.external(spec["externalName"]))
+
+
+class Backends:
+    """Finds the backends for many references to the ports of Services. Reads each Service and each of its ports once."""
+
+    def __init__(self, cluster: ObjectLookup) -> None:
+        self._cluster = cluster
+        self._services: dict[tuple[str, str], _ServicePorts] = {}
+        self._found: dict[tuple[str, str, str | int], tuple[str, ...]] = {}
+
+    def find(self, namespace: str, name: str, wanted: str | int) -> tuple[str, ...]:
+        """Returns the result of `find_backends` for the port with the name or number `wanted`. Raises MissingPort."""
+        if (namespace, name, wanted) not in self._found:
+            ports, slices = self._read_service(namespace, name)
+            if ports and wanted not in ports:
+                raise _build_missing_port(name, wanted)
+            port = ports.get(wanted) or find_port(self._cluster, namespace, name, wanted)
+            of_port = replace(self._cluster, slices=lambda *_: slices.get(port.get("name") or "", ()))
+            self._found[namespace, name, wanted] = find_backends(of_port, namespace, name, port)
+        return self._found[namespace, name, wanted]
+
+    def _read_service(self, namespace: str, name: str) -> _ServicePorts:
+        if (namespace, name) not in self._services:
+            ports = spec_of(self._cluster.service(namespace, name) or {}).get("ports") or ()
+            first = {key: port for port in reversed(ports) for key in (port["port"], port.get("name"))}
+            self._services[namespace, name] = first, split_by_port(self._cluster.slices(namespace, name))
+        return self._services[namespace, name]
 
 
 def find_servers(cluster: ObjectLookup, namespace: str, name: str, port: Mapping[str, Any]) -> tuple[str, ...]:

@@ -15,7 +15,7 @@ from typing import Any
 
 from k8sfromscratch.api.objects import Object, annotations_of, key_of, spec_of
 from k8sfromscratch.core.network.ingress.annotations import Invalid, Options, read_options
-from k8sfromscratch.core.network.ingress.cluster import MissingPort, ObjectLookup, find_backends, find_port, name_file
+from k8sfromscratch.core.network.ingress.cluster import Backends, MissingPort, ObjectLookup, name_file
 
 EXACT, PREFIX, REGEX = "Exact", "Prefix", "Regex"
 HOST = re.compile(r"(\*\.)?[a-z0-9]([a-z0-9.-]*[a-z0-9])?")
@@ -23,8 +23,12 @@ REJECTED = "Rejected"
 """Reason of problems because of which an Ingress is not served."""
 UNSUPPORTED = "unsupported"
 """Backend without endpoints, for references to other objects than Services."""
+NAMES_SHOWN_MAX = 50
+"""An event's message has no room for more host names."""
 RANGE_USES_MAX = 50_000
 """nginx's configuration repeats the allowed networks of an Ingress for each of its hosts and paths."""
+TEXT_USES_BYTES_MAX = 8 * 1024**2
+"""The same applies to the texts in its annotations."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,10 +107,10 @@ def build_routing(ingresses: Iterable[Object], cluster: ObjectLookup) -> Routing
         ingresses,
         key=lambda i: (i["metadata"].get("creationTimestamp") or "", i["metadata"]["namespace"], i["metadata"]["name"]),
     )
-    canaries = []
+    canaries, backends = [], Backends(cluster)
     for ingress in ordered:
         key = key_of(ingress)
-        reader = _Reader(ingress, cluster, routing, routing.problems.setdefault(key, []))
+        reader = _Reader(ingress, cluster, backends, routing, routing.problems.setdefault(key, []))
         try:
             reader.check_rules()
             options, ignored = read_options(annotations_of(ingress))
@@ -114,6 +118,7 @@ def build_routing(ingresses: Iterable[Object], cluster: ObjectLookup) -> Routing
                 reader.report(
                     "UnsupportedAnnotation", f"these annotations have no effect: {', '.join(sorted(ignored))}"
                 )
+            reader.check_repetitions(options)
             if options.canary:  # its main Ingress can be younger
                 canaries.append((reader, options))
             else:
@@ -128,10 +133,12 @@ def build_routing(ingresses: Iterable[Object], cluster: ObjectLookup) -> Routing
 class _Reader:
     """Adds one Ingress to the routing."""
 
-    def __init__(self, ingress: Object, cluster: ObjectLookup, routing: Routing, problems: list[Problem]) -> None:
+    def __init__(
+        self, ingress: Object, cluster: ObjectLookup, backends: Backends, routing: Routing, problems: list[Problem]
+    ) -> None:
         self._namespace, self._spec = ingress["metadata"]["namespace"], spec_of(ingress)
         self._owner = f"{self._namespace}/{ingress['metadata']['name']}"
-        self._cluster, self._routing, self._problems = cluster, routing, problems
+        self._cluster, self._backends, self._routing, self._problems = cluster, backends, routing, problems
 
     def report(self, reason: str, message: str) -> None:
         self._problems.append(Problem(reason, message))
@@ -147,11 +154,17 @@ class _Reader:
                 if not (item.get("path") or "/").startswith("/"):
                     raise Invalid(f"the path {item['path']!r} does not begin with /")
 
+    def check_repetitions(self, options: Options) -> None:
+        """Raises Invalid if the options, repeated for each host and path, would make nginx's configuration too large."""
+        places = sum(1 + len((rule.get("http") or {}).get("paths") or ()) for rule in self._spec.get("rules") or ())
+        if not options.canary and places * len(options.whitelist_source_range) > RANGE_USES_MAX:
+            raise Invalid(f"the number of allowed networks times that of hosts and paths is above {RANGE_USES_MAX}")
+        texts = (options.rewrite_target, options.auth_realm, options.canary_by_header_value)
+        if places * sum(map(len, (*texts, options.canary_by_header_pattern))) > TEXT_USES_BYTES_MAX:
+            raise Invalid(f"the length of the annotations times the number of paths is above {TEXT_USES_BYTES_MAX}")
+
     def add(self, options: Options) -> None:
         """Raises Invalid before it changes the routing."""
-        places = sum(1 + len((rule.get("http") or {}).get("paths") or ()) for rule in self._spec.get("rules") or ())
-        if places * len(options.whitelist_source_range) > RANGE_USES_MAX:
-            raise Invalid(f"the number of allowed networks times that of hosts and paths is above {RANGE_USES_MAX}")
         users_file = self._add_users(options)
         fallback = None
         if self._spec.get("defaultBackend"):
@@ -209,8 +222,7 @@ class _Reader:
         wanted: str | int = stated.get("name") or stated.get("number") or 0
         name = f"{self._namespace}.{service_name}.{wanted}"
         try:
-            port = find_port(self._cluster, self._namespace, service_name, wanted)
-            self._routing.backends[name] = find_backends(self._cluster, self._namespace, service_name, port)
+            self._routing.backends[name] = self._backends.find(self._namespace, service_name, wanted)
         except MissingPort as error:
             self._routing.backends[name] = ()
             self.report("ServiceNotFound", f"{error}; its requests are answered with 503")
@@ -219,13 +231,20 @@ class _Reader:
     def _add_certificates(self) -> None:
         """Sets the certificates of the hosts in the Ingress's own rules, so that it cannot change those of others."""
         hosts = [rule.get("host") or "" for rule in self._spec.get("rules") or ()] or [""]
+        matching: dict[str, list[str]] = {}
+        for name in hosts:
+            for pattern in (name, f"*.{name.partition('.')[2]}"):
+                matching.setdefault(pattern, []).append(name)
+        # The first entry with a certificate decides. Later ones cannot change its hosts, and need not read them again.
+        handled: set[tuple[str | None, bool]] = set()
         for entry in self._spec.get("tls") or ():
-            names = entry.get("hosts") or hosts
-            file = self._add_certificate(entry.get("secretName") or "", names)
-            for name in hosts:
-                if name in names or f"*.{name.partition('.')[2]}" in names:
-                    host = self._routing.hosts[name]
-                    host.has_tls, host.certificate = True, host.certificate or file
+            file = self._add_certificate(entry.get("secretName") or "", entry.get("hosts") or hosts)
+            for stated in entry.get("hosts") or (None,):
+                if (stated, bool(file)) not in handled:
+                    handled.add((stated, bool(file)))
+                    for name in hosts if stated is None else matching.get(stated, ()):
+                        host = self._routing.hosts[name]
+                        host.has_tls, host.certificate = True, host.certificate or file
 
     def _add_certificate(self, secret_name: str, names: Sequence[str]) -> str:
         """Returns the name of the file, or "" for the default certificate."""
@@ -234,7 +253,9 @@ class _Reader:
         data = (self._cluster.secret(self._namespace, secret_name) or {}).get("data") or {}
         if not data.get("tls.crt") or not data.get("tls.key"):
             missing = f'there is no Secret "{secret_name}" with a valid certificate and its key'
-            self.report("CertificateNotFound", f"{missing}; {', '.join(names)} has the default certificate")
+            self.report(
+                "CertificateNotFound", f"{missing}; {', '.join(names[:NAMES_SHOWN_MAX])} has the default certificate"
+            )
             return ""
         file = name_file(self._namespace, secret_name, "pem")
         self._routing.files[file] = data["tls.crt"].rstrip() + b"\n" + data["tls.key"]

@@ -61,12 +61,14 @@ class NamedPortSet:
 
     def list_elements(self, address: str, pod: PolicyPod, namespace_labels: Labels) -> list[str]:
         numbers = dict(pod.ports)
+        wanted = {peers for name, peers in self.names if name in numbers}
+        included = {
+            peers for peers in wanted if peers.include_pod(pod, namespace_labels) or peers.include_address(address)
+        }
         return [
             f"{address} . {protocol} . {number}"
             for protocol, number in {
-                (name.protocol, numbers[name])
-                for name, peers in self.names
-                if name in numbers and (peers.include_pod(pod, namespace_labels) or peers.include_address(address))
+                (name.protocol, numbers[name]) for name, peers in self.names if name in numbers and peers in included
             }
         ]
 
@@ -113,16 +115,23 @@ def build_chains(allowed: Allowed, direction: Direction, family: Family, title: 
 
     rules = [*allow(allowed.all_ports)]
     if allowed.names:
-        name = f"ports-{_hash(sorted(f'{port} {_describe(peers)}' for port, peers in allowed.names))}"
+        hashes = {peers: _hash([_describe(peers)]) for peers in {peers for _, peers in allowed.names}}
+        name = f"ports-{_hash(sorted(f'{port} {hashes[peers]}' for port, peers in allowed.names))}"
         sets[name] = NamedPortSet(allowed.names)
         # nft cannot combine the connection's port with other values, so these rules read the packet.
         rules += [
             f"ct direction original {family.keyword} daddr . meta l4proto . th dport @{name} return",
             f"ct direction reply {family.keyword} saddr . meta l4proto . th sport @{name} return",
         ]
+    verdicts = {peers: find_verdict(peers) for peers in dict.fromkeys(peers for _, peers in allowed.ports)}
     for protocol, parts in groupby(allowed.ports, lambda part: part[0].protocol):
-        ports = ", ".join(f"{port.numbers} : {find_verdict(peers)}" for port, peers in parts)
+        ports = ", ".join(f"{port.numbers} : {verdicts[peers]}" for port, peers in parts)
         rules.append(f"ct protocol {protocol} ct reply proto-src vmap {{ {ports} }}")
+    for peers, ranges in allowed.unmerged:
+        checks = ["return"] if peers.everyone else [*allow(peers)]
+        for protocol, of_protocol in groupby(ranges, lambda port: port.protocol):
+            numbers = ", ".join(port.numbers for port in of_protocol)
+            rules += [f"ct protocol {protocol} ct reply proto-src {{ {numbers} }} {check}" for check in checks]
     rules.append(denied)
     first = f"{direction.name}-{_hash(rules)}-{title}"[:NAME_LENGTH_MAX]
     return Chains(f"goto {first}", {**chains, first: tuple(rules)}, sets)

@@ -134,7 +134,8 @@ class PolicyPlanner:
                     for state in (self._pods, pods)
                 )
                 if old != new:
-                    elements = {key: "" for key in elements if key not in old} | dict.fromkeys(new, "")
+                    removed = set(old)
+                    elements = {key: "" for key in elements if key not in removed} | dict.fromkeys(new, "")
             self._sets[name] = elements
 
     def _build_table(

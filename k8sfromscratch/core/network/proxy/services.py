@@ -23,6 +23,7 @@ from k8sfromscratch.core.network.service_endpoints import (
     find_service_keys,
     is_draining,
     is_ready,
+    split_by_port,
 )
 
 Object = Mapping[str, Any]
@@ -117,9 +118,13 @@ def _build_ports_of_service(
         affinity_s = int(
             ((spec.get("sessionAffinityConfig") or {}).get("clientIP") or {}).get("timeoutSeconds") or 10800
         )
-    service_slices = by_service.get(f"{meta['namespace']}/{meta['name']}", [])
+    slices_of_port = split_by_port(by_service.get(f"{meta['namespace']}/{meta['name']}", []))
+    external_ips = tuple(sorted(_read_addresses(spec.get("externalIPs") or (), version)))
+    balancer_ips = tuple(sorted(_read_addresses(balanced, version)))
+    source_ranges = _read_ranges(spec.get("loadBalancerSourceRanges") or ())
     for port in spec.get("ports") or ():
-        found = _find_endpoints(service_slices, port.get("name") or "", port.get("protocol") or "TCP", node, version)
+        name = port.get("name") or ""
+        found = _find_endpoints(slices_of_port.get(name, ()), name, port.get("protocol") or "TCP", node, version)
         closest = _select_closest([(e, hints) for e, ready, _, hints in found if ready], node, zone)
         usable = closest or [e for e, _, serving, _ in found if serving]
         local_endpoints = [e for e, ready, _, _ in found if ready and e.local] or [
@@ -133,9 +138,9 @@ def _build_ports_of_service(
             port=int(port["port"]),
             cluster_ip=cluster_ip,
             node_port=int(port.get("nodePort") or 0),
-            external_ips=tuple(sorted(_read_addresses(spec.get("externalIPs") or (), version))),
-            balancer_ips=tuple(sorted(_read_addresses(balanced, version))),
-            source_ranges=_read_ranges(spec.get("loadBalancerSourceRanges") or ()),
+            external_ips=external_ips,
+            balancer_ips=balancer_ips,
+            source_ranges=source_ranges,
             affinity_timeout_s=affinity_s,
             cluster_endpoints=tuple(
                 sorted(local_endpoints if spec.get("internalTrafficPolicy") == "Local" else usable)

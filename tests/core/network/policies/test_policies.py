@@ -4,6 +4,7 @@ import json
 import re
 from collections.abc import Iterable
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 from hypothesis import given, settings
@@ -11,6 +12,7 @@ from hypothesis import strategies as st
 
 from k8sfromscratch.api.defaults.network import set_network_policy_defaults
 from k8sfromscratch.core.network.nft_table import IPV4, IPV6, Table, update_transaction
+from k8sfromscratch.core.network.policies import rules as merging
 from k8sfromscratch.core.network.policies.assignments import locate_pods, read_result
 from k8sfromscratch.core.network.policies.objects import PortName, read_pod, read_policy, reduce_pod
 from k8sfromscratch.core.network.policies.planner import LocatedPod, PolicyPlanner
@@ -175,6 +177,14 @@ worlds = st.builds(lambda found, running: World(tuple(found), running, NAMESPACE
 @given(worlds)
 def test_the_rules_allow_what_the_policies_allow(world: World) -> None:
     tables = {node: plan(PolicyPlanner(IPV4, "cni0"), world, node) for node in NODES}
+    assert list(differences(world, tables)) == []
+
+
+@settings(max_examples=30)
+@given(worlds)
+def test_rules_that_are_not_merged_allow_the_same(world: World) -> None:
+    with patch.multiple(merging, REPETITIONS_MAX=0, SPARE_PEERS=0):
+        tables = {node: plan(PolicyPlanner(IPV4, "cni0"), world, node) for node in NODES}
     assert list(differences(world, tables)) == []
 
 
