@@ -34,7 +34,8 @@ def read_selector(term: Mapping[str, Any], labels: Mapping[str, str]) -> Object 
     Such keys belong to pod templates, to default constraints, and to pods of earlier releases.
     """
     merged = {expression.get("key") for expression in (term.get("labelSelector") or {}).get("matchExpressions") or ()}
-    return merge_label_keys(term, {key: labels[key] for key in labels.keys() - merged} if merged else labels)
+    keys = (key for field in _OPERATORS for key in term.get(field) or ())
+    return merge_label_keys(term, {key: labels[key] for key in keys if key in labels and key not in merged})
 
 
 def apply_label_keys(pod: Object) -> None:

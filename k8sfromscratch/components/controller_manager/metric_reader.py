@@ -8,6 +8,8 @@ The apiserver passes the requests to the server that an APIService names. `core.
 answers.
 """
 
+import asyncio
+from collections.abc import Sequence
 from urllib.parse import quote
 
 from k8sfromscratch.api.errors import ApiError, NotFound
@@ -21,6 +23,15 @@ from k8sfromscratch.core.controllers.autoscaling.types import MetricUnavailable
 
 CUSTOM_VERSIONS = ("v1beta2", "v1beta1")
 """Both have the same fields, except for the name of the metric, which the controller does not need."""
+
+
+async def read_metrics(client: Client, metrics: Sequence[Object], namespace: str, pod_selector: str) -> list[Answer]:
+    """Returns the answer for each entry of `spec.metrics`. One request reads the resources of all containers."""
+    keys = [-1 if each.get("type") in ("Resource", "ContainerResource") else at for at, each in enumerate(metrics)]
+    distinct = dict(zip(keys, metrics, strict=True))
+    answers = await asyncio.gather(*(read_metric(client, each, namespace, pod_selector) for each in distinct.values()))
+    by_key = dict(zip(distinct, answers, strict=True))
+    return [by_key[key] for key in keys]
 
 
 async def read_metric(client: Client, metric: Object, namespace: str, pod_selector: str) -> Answer:

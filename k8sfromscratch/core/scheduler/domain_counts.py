@@ -21,7 +21,7 @@ import numpy.typing as npt
 from k8sfromscratch.api.bounded_cache import BoundedCache, RecentCache
 from k8sfromscratch.api.selectors.indexes import LabelIndex, SelectorIndex
 from k8sfromscratch.api.selectors.labels import matches, parse_object
-from k8sfromscratch.core.scheduler.pod import AffinityTerm, Group
+from k8sfromscratch.core.scheduler.pod import AffinityTerm, Group, ManyLabels
 from k8sfromscratch.core.scheduler.template_cache import KEYS_BYTES_MAX
 
 Ints = npt.NDArray[np.int64]
@@ -217,4 +217,4 @@ def selects(
     is_in_scope = namespace in namespaces
     if not is_in_scope and namespace_selector is not None:
         is_in_scope = matches(namespace_selector, namespace_labels.get(namespace, {}))
-    return is_in_scope and matches(selector, dict(labels))
+    return is_in_scope and matches(selector, labels.by_key if isinstance(labels, ManyLabels) else dict(labels))

@@ -26,6 +26,17 @@ from k8sfromscratch.core.scheduler.profile import DEFAULT_PROFILE, Profile
 
 Group: TypeAlias = tuple[str, tuple[tuple[str, str], ...]]
 """Namespace and labels of pods. A selector matches either all pods of a group or no pod."""
+FEW_LABELS_MAX = 32
+
+
+class ManyLabels(tuple[tuple[str, str], ...]):
+    """The labels of a group, if it has many. A pod can have as many terms, so a term must not read all labels."""
+
+    def __init__(self, items: Iterable[tuple[str, str]]) -> None:
+        self.by_key, self._hash = dict(self), super().__hash__()
+
+    def __hash__(self) -> int:
+        return self._hash
 
 
 @dataclass(frozen=True, slots=True)
@@ -167,7 +178,7 @@ def read_pod(obj: Object, profile: Profile = DEFAULT_PROFILE) -> PodInfo:
         device_resources=read_uses(spec) if any("/" in name for name in requests) else (),
         gated=bool(spec.get("schedulingGates")) or None in resource_claims.values(),
         preemption_policy=spec.get("preemptionPolicy") or "PreemptLowerPriority",
-        group=(namespace, tuple(sorted(labels.items()))),
+        group=(namespace, (tuple if len(labels) <= FEW_LABELS_MAX else ManyLabels)(sorted(labels.items()))),
         template=shrink(orjson.dumps(template, option=orjson.OPT_SORT_KEYS)),
         is_deleting=bool(meta.get("deletionTimestamp")),
         profile=profile,

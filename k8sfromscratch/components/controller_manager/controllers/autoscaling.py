@@ -1,6 +1,5 @@
 """Controller for HorizontalPodAutoscalers: reads the scale and the metrics of each target once in a sync period."""
 
-import asyncio
 from collections.abc import Iterable
 from dataclasses import replace
 from datetime import datetime
@@ -13,7 +12,7 @@ from k8sfromscratch.api.selectors.indexes import SelectorIndex
 from k8sfromscratch.client import TransportError
 from k8sfromscratch.components.controller_manager.controller import Context, Controller, Trigger, find_labeled
 from k8sfromscratch.components.controller_manager.discovery import find_by_kind
-from k8sfromscratch.components.controller_manager.metric_reader import read_metric
+from k8sfromscratch.components.controller_manager.metric_reader import read_metrics
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.autoscaling import horizontal
 from k8sfromscratch.core.controllers.autoscaling.behavior import History
@@ -50,9 +49,7 @@ def horizontal_pod_autoscaler_controller(context: Context) -> Controller:
         selector = _parse(target.selector)
         index.put(key, [namespace], [] if selector is None else [selector])
         metrics = horizontal.list_needed_metrics(autoscaler, target)
-        answers = await asyncio.gather(
-            *(read_metric(context.client, metric, namespace, target.selector) for metric in metrics)
-        )
+        answers = await read_metrics(context.client, metrics, namespace, target.selector)
         nearby = find_labeled(pods, namespace, selector)
         rivals = {
             other: selectors[other] for pod in nearby for other in index.find(namespace, labels_of(pod)) if other != key

@@ -156,7 +156,7 @@ def assign_claims(
                 f"PersistentVolumeClaim {objects.name(claim)} has another controller, the retention policy is ignored"
             )
             steps.append(Emit(stateful_set, "Warning", "ConflictingController", text))
-        if [owner for owner in present if owner not in others] != ours:
+        if [owner for owner in present if owner["uid"] in uids.values()] != ours:
             changed = objects.copy_with(claim)
             changed["metadata"]["ownerReferences"] = others + ours
             steps.append(Update(PERSISTENT_VOLUME_CLAIMS, changed))

@@ -14,7 +14,10 @@ from k8sfromscratch.api.registry import (
     HORIZONTAL_POD_AUTOSCALERS,
 )
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.client import Client, DirectTransport
 from k8sfromscratch.component_base.http.messages import Request, Response
+from k8sfromscratch.components.controller_manager.metric_reader import read_metrics
+from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
 
 FARMS = Resource("example.com", "v1", "Farm", "farms")
 LOAD = "k8sfromscratch.io/simulated-load-cpu"
@@ -108,6 +111,18 @@ def test_without_metrics_the_size_stays_until_there_are_some(play: Any, make_wor
         return (await cluster.get(DEPLOYMENTS, "web"))["status"].get("readyReplicas") == count
 
     play(story)
+
+
+def test_one_request_reads_all_metrics_of_resources() -> None:
+    paths = []
+
+    async def answer(request: Request) -> Response:
+        paths.append(request.path)
+        return Response(200, b'{"items": []}')
+
+    metrics = [{"type": "Resource"}, {"type": "Other"}, {"type": "ContainerResource"}]
+    first, other, last = asyncio.run(read_metrics(Client(DirectTransport(answer, LOOPBACK)), metrics, "a", ""))
+    assert len(paths) == 1 and first == last == {"items": []} and isinstance(other, Exception)
 
 
 def test_two_autoscalers_do_not_fight_for_the_same_pods(play: Any, make_workload: Any) -> None:
