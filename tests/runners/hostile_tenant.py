@@ -1,134 +1,151 @@
-"""Sends the requests of the hostile tenant to an apiserver in another process, and measures its processor time.
+"""Sends the requests of the hostile tenant to a cluster of separate processes, and measures their processor time.
 
     python -m tests.runners.hostile_tenant --bytes 32768 --every 10 --match "Pod spec.volumes"
 
-A case fails if four times the size costs more than six times as much, if the server answers with 5xx, or if its event loop
-has no turn for TURN_S_MAX of processor time. The run also fails if the server keeps memory after all deletions.
-`tests.support.faults.hostile_tenant` generates the cases. The server has the security and the admission of `kfs up`, and its
-store is in memory.
+A case fails if four times the size costs a component more than six times as much, if an event loop has no turn for
+TURN_S_MAX of processor time, if the apiserver answers with 5xx, or if a component logs an exception. The run also fails if
+a component ends, loses its lease or keeps memory after all deletions, or if a second tenant waits too long.
+`tests.support.tenant` contains the cases and the cluster.
 """
 
 import argparse
-import asyncio
-import gc
-import http.client
 import re
-import subprocess
 import sys
-import time
-from collections.abc import Mapping, Sequence
+import tempfile
+import threading
+from collections.abc import Iterator, Sequence
+from pathlib import Path
 
 import orjson
-import uvloop
 
-from k8sfromscratch.component_base import memory
-from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.component_base.http.messages import Request, Response, Upgrade, json_response
-from k8sfromscratch.component_base.http.server import serve
-from k8sfromscratch.component_base.tls import pki
-from k8sfromscratch.components.apiserver.embedded import embedded
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
-from k8sfromscratch.storage.local import LocalStorage
-from tests.support.faults.hostile_tenant import TENANT, Answer, Case, find_faults, generate_cases, play, prepare
+from tests.support.recorded.generated import path_of
+from tests.support.tenant import namespace
+from tests.support.tenant.cases import Answer, Case, find_faults, select_once
+from tests.support.tenant.combinations import generate_combinations
+from tests.support.tenant.components import COMPONENTS
+from tests.support.tenant.neighbor import Waits, compare_waits
+from tests.support.tenant.objects import generate_object_cases
+from tests.support.tenant.parameters import SIZE_BYTES_MAX, ParameterCase, generate_parameter_cases
+from tests.support.tenant.processes import Cluster, ClusterFailed, Work, run_cluster
+from tests.support.tenant.subresources import generate_body_cases
 
 TURN_S_MAX = 0.1
 COST_S_MIN = 0.15
 """Shorter processor times vary too much to be compared: the smaller request may need no thread, and fit into caches."""
-KEPT_BLOCKS_MAX = 1_000_000
-"""The objects that Python may have added at the end. Compiled schemas and the caches with a limit need a part of them."""
-_BEAT_S = 0.005
+KEPT_BLOCKS_MAX = {"apiserver": 1_000_000, "": 300_000}
+"""The objects that Python may have added at the end, in the apiserver and in each other process. Compiled schemas and
+the caches with a limit need a part of them.
+"""
+LEADERS = {"kube-controller-manager", "kube-scheduler", "ingress-nginx-leader"}
+WARM_UP_S = 3.0
+_pause = threading.Event().wait
+
+Steps = dict[str, tuple[Answer, dict[str, Work]]]
+Faults = dict[tuple[str, str], str]
+"""Descriptions by step and component."""
 
 
-async def run_server() -> None:
-    """Serves the API and the measurements, and prints the port."""
-    env, longest_s = Env(), 0.0
-    server = embedded(LocalStorage.memory(env), env, signing_key=pki.make_key(), tokens={"t": TENANT, "a": LOOPBACK})
-
-    async def handle(request: Request) -> Response | Upgrade:
-        nonlocal longest_s
-        if request.path == "/blocks":
-            gc.collect()
-            return json_response(sys.getallocatedblocks())
-        if request.path != "/meter":
-            return await server.handle(request)
-        await server.feed.caught_up()
-        turn_s, longest_s = max(longest_s, time.process_time() - beat_s), 0.0
-        return json_response([time.process_time(), turn_s])
-
-    await server.start()
-    listening = await serve(handle, host="127.0.0.1", port=0)
-    memory.tune()
-    print(listening.port, flush=True)
-    while True:
-        beat_s = time.process_time()
-        await asyncio.sleep(_BEAT_S)
-        longest_s = max(longest_s, time.process_time() - beat_s)
+def play(cluster: Cluster, case: Case, size_bytes: int) -> Steps:
+    """Plays a case, and removes the objects that it leaves."""
+    cluster.work.clear()
+    answers = case.play(size_bytes, cluster.send)
+    cluster.settle()
+    for path in namespace.list_dependents(cluster.send):
+        namespace.remove(path, cluster.send)
+    return dict(zip(answers, zip(answers.values(), cluster.work, strict=True), strict=True))
 
 
-class Connection:
-    """Sends requests to the server. `turns_s` contains the longest turn of each one that the tenant has sent."""
-
-    def __init__(self, port: int) -> None:
-        self._connection = http.client.HTTPConnection("127.0.0.1", port, timeout=600)
-        self.turns_s: list[float] = []
-
-    def send(self, method: str, path: str, headers: Mapping[str, str], body: bytes, is_admin: bool) -> Answer:
-        headers = {**headers, "authorization": "Bearer a" if is_admin else "Bearer t"}
-        if is_admin:
-            return self._request(method, f"{path}?fieldManager=tenant", headers, body)
-        before_s, _ = orjson.loads(self.read("/meter"))
-        answer = self._request(method, f"{path}?fieldManager=tenant", headers, body)
-        after_s, turn_s = orjson.loads(self.read("/meter"))
-        self.turns_s.append(turn_s)
-        return answer._replace(cost=after_s - before_s)
-
-    def read(self, path: str) -> bytes:
-        return self._request("GET", path, {}, b"").body
-
-    def _request(self, method: str, path: str, headers: Mapping[str, str], body: bytes) -> Answer:
-        self._connection.request(method, path, body, dict(headers))
-        response = self._connection.getresponse()
-        return Answer(response.status, response.read())
+def judge(small: Steps, large: Steps, turn_s_max: float) -> Faults:
+    """Returns the faults of a case with the sizes n and 4n."""
+    faults: Faults = {}
+    for name in next(iter(large.values()))[1]:
+        before, after = (
+            {step: answer._replace(cost=work[name].processor_s) for step, (answer, work) in steps.items()}
+            for steps in (small, large)
+        )
+        for step, fault in find_faults(before, after, COST_S_MIN).items():
+            faults[step, "apiserver" if fault.startswith("status") else name] = fault
+        for step, (answer, work) in large.items():
+            total_s, turn_s, error = work[name]
+            if error:
+                faults[step, name] = error
+            elif turn_s > turn_s_max:
+                fault = f"one turn takes {turn_s:.3f} s of {total_s:.3f} s (status {answer.status})"
+                faults.setdefault((step, name), fault)
+    return faults
 
 
-def measure(connection: Connection, case: Case, size_bytes: int, turn_s_max: float) -> tuple[dict[str, str], float]:
-    """Returns the faults of a case by their steps, and its longest turn."""
-    small = play(case, size_bytes // 4, connection.send)
-    connection.turns_s.clear()
-    large = play(case, size_bytes, connection.send)
-    faults = find_faults(small, large, COST_S_MIN)
-    for (step, answer), turn_s in zip(large.items(), connection.turns_s, strict=True):
-        if turn_s > turn_s_max:
-            faults.setdefault(step, f"one turn takes {turn_s:.3f} s of {answer.cost:.3f} s (status {answer.status})")
-    return faults, max(connection.turns_s)
+def run_case(cluster: Cluster, case: Case, options: argparse.Namespace) -> tuple[Faults, Steps]:
+    """Returns the faults that occur in all attempts, and the last steps with the larger size."""
+    size_bytes = min(options.bytes, SIZE_BYTES_MAX) if isinstance(case, ParameterCase) else options.bytes
+    faults: Faults = {}
+    for attempt in range(options.attempts):
+        # Each attempt has its own size, and thus its own names.
+        small, large = (play(cluster, case, size - attempt) for size in (size_bytes // 4, size_bytes))
+        found = judge(small, large, options.turn_s)
+        faults = {key: fault for key, fault in found.items() if key in faults or not attempt}
+        if not faults:
+            break
+    return faults, large
 
 
-def select(cases: Sequence[Case], options: argparse.Namespace) -> Sequence[Case]:
-    cases = [case for case in cases if re.search(options.match, str(case))]
-    if options.once:
-        cases = list({(case.field, case.shape): case for case in reversed(cases)}.values())[::-1]
-    return cases[:: options.every]
+def select(rights: namespace.Rights, options: argparse.Namespace) -> Sequence[Case]:
+    generated: list[Case] = [
+        *generate_combinations(),
+        *generate_parameter_cases(rights),
+        *generate_body_cases(rights),
+        *generate_object_cases(rights),
+    ]
+    cases = [case for case in generated if re.search(options.match, str(case))]
+    return (select_once(cases) if options.once else cases)[:: options.every]
 
 
-def run_cases(connection: Connection, options: argparse.Namespace) -> int:
-    """Prints each fault and a summary. Returns the exit code."""
-    cases = select(list(generate_cases(prepare(connection.send))), options)
-    blocks, failed, longest_s = int(connection.read("/blocks")), 0, 0.0
-    print(f"{len(cases)} cases", flush=True)
+def start_components(cluster: Cluster) -> None:
+    """Starts the components besides the apiserver, and waits until they have done their first work."""
+    for name in [name for name in COMPONENTS if name not in ("apiserver", "neighbor")]:
+        cluster.start(name)
+    while not (cluster.settle() and cluster.read_leases().keys() > LEADERS and _is_available(cluster)):
+        _pause(0.2)
+
+
+def start_neighbor(cluster: Cluster, idle_s: float) -> Waits:
+    """Starts the second tenant. Returns its waits in the idle cluster."""
+    cluster.start("neighbor", is_measured=False)
+    for duration_s in (0, WARM_UP_S, idle_s):
+        _pause(duration_s)
+        waits: Waits = cluster.ask("waits", ["neighbor"])["neighbor"]
+    return waits
+
+
+def _is_available(cluster: Cluster) -> bool:
+    deployment = orjson.loads(cluster.send("GET", path_of("Deployment", "a"), {}, is_admin=True).body)
+    return bool(deployment["status"].get("readyReplicas") == deployment["spec"]["replicas"])
+
+
+def run_cases(cluster: Cluster, options: argparse.Namespace) -> Iterator[tuple[str, bool]]:
+    """Yields the lines of the report, and whether each one is a failure."""
+    cases = select(namespace.prepare(cluster.send), options)
+    yield f"{len(cases)} cases", not cases
+    start_components(cluster)
+    leases, blocks, started = cluster.read_leases(), cluster.ask("blocks", cluster.components), cluster.settle()
+    idle = start_neighbor(cluster, options.idle_s)
+    failed, turns_s = 0, dict.fromkeys(cluster.components, 0.0)
     for number, case in enumerate(cases, 1):
-        if number % 100 == 0:
-            print(f"case {number}", flush=True)
-        for _ in range(options.attempts):
-            faults, turn_s = measure(connection, case, options.bytes, options.turn_s)
-            if not faults:
-                break
-        failed, longest_s = failed + bool(faults), max(longest_s, turn_s)
-        for step, fault in faults.items():
-            form = {"create": case.encoding, "change": case.change, "list": case.format}.get(step, "")
-            print(f"{case}: {step} {form}: {fault}", flush=True)
-    kept = int(connection.read("/blocks")) - blocks
-    print(f"{failed} of {len(cases)} cases failed; the longest turn took {longest_s:.3f} s; {kept} objects remain")
-    return int(bool(failed) or kept > KEPT_BLOCKS_MAX)
+        faults, steps = run_case(cluster, case, options)
+        failed += bool(faults)
+        turns_s = {name: max(old, *(work[name].turn_s for _, work in steps.values())) for name, old in turns_s.items()}
+        if options.verbose or number % 100 == 0:
+            total_s = sum(each.processor_s for _, work in steps.values() for each in work.values())
+            yield f"{number}. {case}: {[answer.status for answer, _ in steps.values()]} in {total_s:.2f} s", False
+        yield from ((f"{case}: {step}: {name}: {fault}", True) for (step, name), fault in faults.items())
+    yield f"{failed} of {len(cases)} cases failed", False
+    yield from compare_waits(idle, cluster.ask("waits", ["neighbor"])["neighbor"])
+    present, ended = cluster.read_leases(), cluster.settle()
+    yield from ((f"{name} has lost its lease", True) for name in leases if present.get(name) != leases[name])
+    for name, count in cluster.ask("blocks", cluster.components).items():
+        kept, used_s = count - blocks[name], ended[name].processor_s - started[name].processor_s
+        line = f"{name}: {used_s:.1f} s of processor time; longest turn: {turns_s[name]:.3f} s; {kept} objects remain"
+        yield line, kept > KEPT_BLOCKS_MAX.get(name, KEPT_BLOCKS_MAX[""])
 
 
 def main(argv: Sequence[str]) -> int:
@@ -136,20 +153,25 @@ def main(argv: Sequence[str]) -> int:
     parser.add_argument("--bytes", type=int, default=65536, help="the larger of the two sizes")
     parser.add_argument("--turn-s", type=float, default=TURN_S_MAX, help="the longest turn that is allowed")
     parser.add_argument("--match", default="", help="regular expression for the names of the cases")
-    parser.add_argument("--once", action="store_true", help="test a field only in the first kind that has it")
+    parser.add_argument("--once", action="store_true", help="test a field only in one of the kinds that have it")
     parser.add_argument("--every", type=int, default=1, help="run only each nth case")
     parser.add_argument("--attempts", type=int, default=3, help="a garbage collection can fall into any request")
-    parser.add_argument("--serve", action="store_true", help=argparse.SUPPRESS)
-    options = parser.parse_args(argv)
-    if options.serve:
-        uvloop.run(run_server())
-    command = (sys.executable, "-m", "tests.runners.hostile_tenant", "--serve")
-    with subprocess.Popen(command, stdout=subprocess.PIPE) as server:
+    parser.add_argument("--idle-s", type=float, default=20, help="how long the second tenant measures the idle cluster")
+    parser.add_argument("--patience", type=float, default=1, help="factor for leases and periods on a busy machine")
+    parser.add_argument("--verbose", action="store_true", help="print a line for each case")
+    options, has_failed = parser.parse_args(argv), False
+    with (
+        tempfile.TemporaryDirectory(prefix="tenant-") as folder,
+        run_cluster(Path(folder), options.patience) as cluster,
+    ):
         try:
-            assert server.stdout is not None
-            return run_cases(Connection(int(server.stdout.readline())), options)
-        finally:
-            server.kill()
+            for line, is_failure in run_cases(cluster, options):
+                print(f"FAILED {line}" if is_failure else line, flush=True)
+                has_failed |= is_failure
+        except ClusterFailed as error:
+            print(f"FAILED {error}")
+            return 1
+    return int(has_failed)
 
 
 if __name__ == "__main__":

@@ -17,6 +17,7 @@ from tests.support.docker_host import DockerHost
 
 DIRECTORY = ROOT / ".soak"
 _TENANT = (sys.executable, "-m", "tests.runners.hostile_tenant")
+_SAMPLE = ("--match=^(?!combination)", "--once", "--every=47")
 
 
 def plan() -> tuple[Group, ...]:
@@ -186,10 +187,10 @@ _SLOW_TESTS = (
         "tenant",
         "A hostile tenant's requests",
         (
-            Step("each place with 16 KiB", (*_TENANT, "--bytes=16384"), 7200),
-            Step("each field with 256 KiB", (*_TENANT, "--bytes=262144", "--once"), 14400),
+            Step("each field with 64 KiB", (*_TENANT, "--bytes=65536", "--once"), 3600),
             # A thread does not help within one call of orjson, pydantic-core or the garbage collector.
-            Step("a sample with 2.5 MB", (*_TENANT, "--bytes=2500000", "--once", "--every=23", "--turn-s=1"), 7200),
+            Step("combinations with 256 KiB", (*_TENANT, "--bytes=262144", "--match=^combination", "--turn-s=1"), 1800),
+            Step("a sample with 2.5 MB", (*_TENANT, "--bytes=2500000", *_SAMPLE, "--turn-s=1"), 3600),
         ),
     ),
     Group(

@@ -1,0 +1,87 @@
+"""Measures the process in which it runs, and answers the commands of the parent.
+
+settle     waits until the process has no work, and returns a Reading
+blocks     returns the number of Python's objects after a garbage collection
+"""
+
+import asyncio
+import gc
+import logging
+import signal
+import socket
+import sys
+import time
+from collections.abc import Awaitable, Callable, Mapping
+from typing import NamedTuple
+
+import orjson
+
+from k8sfromscratch.component_base.long_work import has_long_work
+
+Command = Callable[[], Awaitable[object]]
+
+BEAT_S = 0.01
+"""The processor time after which the event loop gets a signal. A turn appears longer by at most this time."""
+QUIET_TURNS = 10
+QUIET_S = 0.001
+"""The process has no work if QUIET_TURNS turns of its loop need less processor time."""
+
+
+class Reading(NamedTuple):
+    """`turn_s` and `error` are those since the previous reading."""
+
+    processor_s: float
+    turn_s: float
+    """The longest time for which the event loop served nobody else, in processor time."""
+    error: str
+    """A logged exception, which shows a bug."""
+    requests: int
+    """The number of requests that the tenant has caused in the apiserver. It is 0 in other processes."""
+
+
+class Meter(logging.Handler):
+    def __init__(self) -> None:
+        super().__init__(logging.ERROR)
+        self.count_requests: Callable[[], Awaitable[int]] | None = None
+        """Waits until no request runs, and returns their number."""
+        self._beat_s, self._turn_s, self._error = time.process_time(), 0.0, ""
+
+    def emit(self, record: logging.LogRecord) -> None:
+        if record.exc_info:
+            self._error = f"{record.getMessage()[:200]}: {record.exc_info[1]!r:.200}"
+
+    async def run(self, parent: socket.socket, more: Mapping[str, Command]) -> None:
+        """Answers commands, also those in `more`, until the parent closes the connection."""
+        logging.getLogger().addHandler(self)
+        commands = {"settle": self._settle, "blocks": self._count_blocks, **more}
+        lines, answers = await asyncio.open_unix_connection(sock=parent)
+        asyncio.get_running_loop().add_signal_handler(signal.SIGPROF, self._note_turn)
+        signal.setitimer(signal.ITIMER_PROF, BEAT_S, BEAT_S)
+        try:
+            async for line in lines:
+                answers.write(orjson.dumps(await commands[line.decode().strip()]()) + b"\n")
+        finally:
+            signal.setitimer(signal.ITIMER_PROF, 0)
+
+    def _note_turn(self) -> None:
+        now_s = time.process_time()
+        self._beat_s, self._turn_s = now_s, max(self._turn_s, now_s - self._beat_s)
+
+    async def _settle(self) -> tuple[object, ...]:
+        while True:
+            requests = await self.count_requests() if self.count_requests else 0
+            started_s = time.process_time()
+            for _ in range(QUIET_TURNS):
+                await asyncio.sleep(0)
+            if time.process_time() - started_s < QUIET_S and not has_long_work():
+                break
+            await asyncio.sleep(QUIET_S)
+        self._note_turn()
+        reading = Reading(self._beat_s, self._turn_s, self._error, requests)
+        self._turn_s, self._error = 0.0, ""
+        return tuple(reading)
+
+    async def _count_blocks(self) -> int:
+        gc.collect()
+        self._beat_s = time.process_time()
+        return sys.getallocatedblocks()
