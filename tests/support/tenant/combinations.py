@@ -218,7 +218,8 @@ class Combination(NamedTuple):
     def play(self, size_bytes: int, send: Send) -> dict[str, Answer]:
         """Creates the objects, gives each a new annotation, and deletes them. The largest one has the size."""
         item_bytes = max(len(orjson.dumps(obj)) for obj in self.build(list_names(100, 0)).values()) // 100
-        objs, answers = self.build(list_names(size_bytes // max(item_bytes, 20) + 1, size_bytes)), {}
+        objs = self.build(list_names(size_bytes // max(item_bytes, 20) + 1, size_bytes))
+        answers: dict[str, Answer] = {}
         for kind, obj in objs.items():
             body = orjson.dumps({**obj, "metadata": {**obj.get("metadata", {}), "name": NAME}})
             answers[f"create {kind}"] = created = send("POST", path_of(kind), {"content-type": JSON}, body)

@@ -50,7 +50,8 @@ def ports(service: Object, pod: Object) -> list[dict[str, Any]]:
     A target port can be the name of a container port. If no container or sidecar of the pod has this name, the port is
     omitted.
     """
-    served, named = [], None
+    served = []
+    named: dict[tuple[str, str], int] | None = None
     for port in spec_of(service).get("ports") or ():
         number = port.get("targetPort") or port["port"]
         if isinstance(number, str):

@@ -281,7 +281,8 @@ def runtime_from_status(pod: Object, ips: tuple[str, ...]) -> PodRuntime:
     if began is None or not any(str(s.get("containerID", "")).startswith(f"{RUNTIME_NAME}://") for s in listed):
         return PodRuntime()
     sandbox = Sandbox(f"{pod['metadata']['uid']}-0", 0, True, began, ips)
-    containers, specs = [], {container["name"]: container for container in spec.all_containers(pod)}
+    specs = {container["name"]: container for container in spec.all_containers(pod)}
+    containers = []
     for each in listed:
         attempt = int(each.get("restartCount") or 0)
         current, last = each.get("state") or {}, each.get("lastState") or {}

@@ -114,7 +114,7 @@ def test_without_metrics_the_size_stays_until_there_are_some(play: Any, make_wor
 
 
 def test_one_request_reads_all_metrics_of_resources() -> None:
-    paths = []
+    paths: list[str] = []
 
     async def answer(request: Request) -> Response:
         paths.append(request.path)
