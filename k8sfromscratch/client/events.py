@@ -92,7 +92,7 @@ class EventRecorder:
             f"{reference['kind']}/{namespace}/{meta['name']}",
             type,
             reason,
-            message[:MESSAGE_MAX],
+            message[:MESSAGE_MAX].encode(errors="replace").decode(),  # JSON cannot contain a lone surrogate
             field_path,
         )
         try:

@@ -4,6 +4,7 @@ A container is a process that the kernel shows only a part of the machine. Read 
 
     specification      what describes a container
     layers, images     the files of an image, from an archive to directories; `registry` downloads them
+    pull_process       keeps a download and its unpacking apart from the service
     namespaces         the part of the machine that a process sees
     control_group      how much of the machine it may use
     root               its own files, mounted from layers and volumes

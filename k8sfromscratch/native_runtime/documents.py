@@ -15,6 +15,8 @@ from typing import Any, Self, TypeVar
 INDEX_TYPES = ("application/vnd.oci.image.index.v1+json", "application/vnd.docker.distribution.manifest.list.v2+json")
 INDEX_DEPTH_MAX = 8
 """An index can contain indexes. Real images have at most two levels."""
+LAYERS_MAX = 500
+"""overlayfs combines no more, so no runtime can use a larger image."""
 SIZE_BYTES_MAX = 1 << 44
 """Larger than any layer, and small enough that the sum of all images fits into the 64 bits of CRI."""
 _TEXTS, _LISTS = ("User", "WorkingDir", "StopSignal"), ("Entrypoint", "Cmd", "Env")
@@ -93,6 +95,8 @@ def parse_manifest(content: bytes) -> Manifest | Index:
 def parse_configuration(content: bytes) -> Configuration:
     document = parse_object(content, "the configuration")
     diff_ids = _expect(_expect(document.get("rootfs"), dict, "rootfs").get("diff_ids") or [], list, "rootfs.diff_ids")
+    if len(diff_ids) > LAYERS_MAX:
+        raise InvalidDocument(f"rootfs.diff_ids must have at most {LAYERS_MAX} layers")
     return Configuration(
         tuple(Digest(diff_id, "rootfs.diff_ids") for diff_id in diff_ids), check_defaults(document.get("config") or {})
     )

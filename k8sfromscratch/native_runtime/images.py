@@ -1,6 +1,7 @@
 """Stores images on disk: unpacked layers, and one file for each image.
 
     ROOT/images/CONFIG_DIGEST.json    names, digests, layers, and the configuration (command, variables, user)
+    ROOT/images/CONFIG_DIGEST.config  a large configuration, so that it does not slow down each list of the images
     ROOT/images/.NUMBER.claim         the layers that a pull needs; locked while it runs
     ROOT/layers/CHAIN_ID/             the files of one layer; images share them
 
@@ -36,6 +37,8 @@ from k8sfromscratch.native_runtime.layers import InvalidLayer, unpack_layer
 log = logging.getLogger(__name__)
 
 ARCHITECTURE = {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine(), platform.machine())
+INLINE_BYTES_MAX = 16 * 1024
+"""The largest configuration in the file of an image."""
 
 
 class ImageError(Exception):
@@ -47,7 +50,7 @@ class StoredImage:
     """An image. `id` is the digest of its configuration. `digests` are names with the digest of the manifest.
 
     `layers` are chain ids, the uppermost first. An image that `is_pinned` must not be deleted to free space, because
-    no registry provides it.
+    no registry provides it. `config` always has the user. `ImageStore.complete` adds the rest of a large one.
     """
 
     id: str
@@ -70,7 +73,7 @@ class Layer:
 
 class ImageStore:
     def __init__(self, root: Path) -> None:
-        self._images, self._layers = root / "images", root / "layers"
+        self.root, self._images, self._layers = root, root / "images", root / "layers"
         for directory in (self._images, self._layers):
             directory.mkdir(parents=True, exist_ok=True, mode=0o700)
 
@@ -98,6 +101,24 @@ class ImageStore:
         except ValueError:
             return None
         return next((image for image in images if wanted in (*image.names, *image.digests)), None)
+
+    def complete(self, image: StoredImage) -> StoredImage:
+        """Returns the image with its whole configuration, which a container needs."""
+        try:
+            return replace(image, config=json.loads(self._config_path(image.id).read_text()))
+        except FileNotFoundError:
+            return image
+
+    def _config_path(self, image_id: str) -> Path:
+        return self._images / f"{Digest(image_id).hex}.config"
+
+    def _store_config(self, image_id: str, config: dict[str, Any]) -> dict[str, Any]:
+        """Returns the part of a configuration for the file of the image. Writes a large one to its own file."""
+        text = json.dumps(config)
+        if len(text) <= INLINE_BYTES_MAX:
+            return config
+        _replace_file(self._config_path(image_id), text)
+        return {"User": (config.get("User") or "")[:INLINE_BYTES_MAX]}
 
     def load_archive(self, path: Path, name: str = "", *, is_pinned: bool = True) -> list[StoredImage]:
         """Stores the images of an archive (`docker save`, OCI layout). Raises ImageError."""
@@ -151,7 +172,7 @@ class ImageStore:
                     digests=_merge(known.digests if known else (), (digest,)),
                     layers=tuple(reversed(chain)),
                     size_bytes=min(sum(layer.size_bytes for layer in layers) + len(config), SIZE_BYTES_MAX),
-                    config=configuration.defaults,
+                    config=self._store_config(identity, configuration.defaults),
                     is_pinned=is_pinned or (known is not None and known.is_pinned),
                 )
                 for other in self.list_images():
@@ -213,7 +234,9 @@ class ImageStore:
 
     def remove(self, image_id: str) -> None:
         """Removes an image with all its names. Its layers stay until `delete_unused_layers`."""
-        (self._images / f"{Digest(image_id).hex}.json").unlink(missing_ok=True)
+        with self._locked():
+            (self._images / f"{Digest(image_id).hex}.json").unlink(missing_ok=True)
+            self._config_path(image_id).unlink(missing_ok=True)
 
     def delete_unused_layers(self) -> None:
         """Deletes the layers that belong to no image, container or running pull."""
@@ -223,19 +246,19 @@ class ImageStore:
             for description in self._layers.parent.glob("*/*/config.json"):
                 with suppress(FileNotFoundError):
                     kept |= {Path(layer).name for layer in json.loads(description.read_text()).get("layers", ())}
-            for name in os.listdir(self._layers):
-                if name not in kept:
-                    self._delete_layer(name)
+            unused = {name: f".{secrets.token_hex(8)}" for name in set(os.listdir(self._layers)) - kept}
+            for name, hidden in unused.items():
+                with suppress(FileNotFoundError):  # another caller has finished its deletion
+                    (self._layers / name).rename(self._layers / hidden)
+        for hidden in unused.values():  # without the lock, because a layer can have millions of files
+            self._delete_layer(hidden)
 
     def _delete_layer(self, name: str) -> None:
         with Directory.at(self._layers) as layers:
             layers.delete(name)
 
     def _write(self, image: StoredImage) -> None:
-        path = self._images / f"{image.id.removeprefix('sha256:')}.json"
-        fresh = path.with_suffix(".new")
-        fresh.write_text(json.dumps(asdict(image)))
-        fresh.replace(path)
+        _replace_file(self._images / f"{image.id.removeprefix('sha256:')}.json", json.dumps(asdict(image)))
 
     @contextmanager
     def _locked(self) -> Iterator[None]:
@@ -243,6 +266,12 @@ class ImageStore:
         with (self._images / ".lock").open("w") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
             yield
+
+
+def _replace_file(path: Path, text: str) -> None:
+    fresh = path.with_suffix(".new")
+    fresh.write_text(text)
+    fresh.replace(path)
 
 
 def _read(path: Path) -> StoredImage:

@@ -24,6 +24,8 @@ from typing import IO
 from k8sfromscratch.linux.beneath import Directory
 
 CHUNK_BYTES = 1 << 20
+INPUT_BYTES = 16 * 1024
+"""zlib copies the rest of its input after each call, and after each compressed part."""
 _REMOVED, _OPAQUE = ".wh.", ".wh..wh..opq"
 _GZIP, _ZSTD = b"\x1f\x8b", b"\x28\xb5\x2f\xfd"
 _GZIP_FORMAT = 31
@@ -54,11 +56,12 @@ def unpack_layer(archive: IO[bytes], target: Path, diff_id: str, lower: Sequence
                     unpacking.add(tar, member)
                     size_bytes += member.size
             unpacking.finish()
+            found_id = content.finish()
         except (tarfile.TarError, EOFError, zlib.error, ValueError, OverflowError, RecursionError) as error:
             raise InvalidLayer(f"layer {diff_id} is damaged: {error}") from error
         except OSError as error:
             raise InvalidLayer(f"layer {diff_id}: {error.filename or 'a file'}: {error.strerror}") from error
-    if content.finish() != diff_id:
+    if found_id != diff_id:
         raise InvalidLayer(f"the content of layer {diff_id} does not match its digest")
     return size_bytes
 
@@ -90,7 +93,7 @@ class _Unpacking:
             status = None
         above, name = os.path.split(path)
         if member.isdir():
-            with self._root.make_directory(path, 0o755) as directory:
+            with self._make_directory(path) as directory:
                 self._set_owner(member, directory.descriptor)
             self._times[path] = member.mtime
         elif member.isreg():
@@ -113,6 +116,12 @@ class _Unpacking:
             if member.type not in kinds:
                 raise InvalidLayer(f"{path} has the unsupported type {member.type!r}")
             self._make_node(above, name, kinds[member.type], os.makedev(member.devmajor, member.devminor), member)
+
+    def _make_directory(self, path: str) -> Directory:
+        """The parent exists. `Directory.make_directory` would open each directory above it."""
+        above, name = os.path.split(path)
+        with self._root.open_directory(above or ".") as parent:
+            return parent.make_directory(name, 0o755)
 
     def _link(self, existing: str, path: str) -> None:
         """Creates a hard link. The archive contains the existing file before it."""
@@ -141,10 +150,15 @@ class _Unpacking:
 
         overlayfs shows those of the uppermost layer. Otherwise, /tmp would not be writable for all users anymore.
         """
-        if not above or self._root.status(above) is not None:
-            return
-        self._make_parents(os.path.dirname(above))
-        with self._root.make_directory(above, 0o755) as directory:
+        missing = []
+        while above and self._root.status(above) is None:
+            missing.append(above)
+            above = os.path.dirname(above)
+        for path in reversed(missing):
+            self._make_parent(path)
+
+    def _make_parent(self, above: str) -> None:
+        with self._make_directory(above) as directory:
             for layer in self._lower:
                 with Directory.at(layer) as below:
                     status = _find_status(below, above)
@@ -195,8 +209,10 @@ class _Inflated(io.RawIOBase):
             data = self._zlib.unconsumed_tail
             if self._zlib.eof:  # the file may consist of several compressed parts, with zeros between them
                 data = self._zlib.unused_data.lstrip(b"\0")
+                while not data and (more := self._source.read(INPUT_BYTES)):
+                    data = more.lstrip(b"\0")
                 self._zlib = zlib.decompressobj(_GZIP_FORMAT)
-            data = data or self._source.read(CHUNK_BYTES)
+            data = data or self._source.read(INPUT_BYTES)
             if not data:
                 return b""
             if result := self._zlib.decompress(data, max(size, 0)):

@@ -19,12 +19,12 @@ import urllib.request
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
-from http.client import HTTPException
+from http.client import HTTPException, HTTPResponse
+from pathlib import Path
 from typing import IO, Any, NamedTuple
 from urllib.parse import SplitResult, urlencode, urlsplit
 
 from k8sfromscratch.core.kubelet.images.names import ImageName, parse_image_name
-from k8sfromscratch.native_runtime.connections import CancelableHandler, Cancellation
 from k8sfromscratch.native_runtime.documents import (
     INDEX_DEPTH_MAX,
     INDEX_TYPES,
@@ -45,7 +45,8 @@ CHUNK_BYTES = 1 << 20
 DOCUMENT_BYTES_MAX = 16 << 20
 """Maximum size of a manifest, a configuration and a token."""
 _MANIFESTS = ("application/vnd.oci.image.manifest.v1+json", "application/vnd.docker.distribution.manifest.v2+json")
-_PARAMETER = re.compile(r'(\w+)="([^"]*)"')
+_PARAMETER = re.compile(r'\b(\w+)="([^"]*)"')
+"""Without the boundary, the search would begin again at each letter of a long word."""
 
 
 class Credentials(NamedTuple):
@@ -53,9 +54,7 @@ class Credentials(NamedTuple):
     password: str
 
 
-def pull_image(
-    store: ImageStore, name: str, credentials: Credentials | None = None, cancellation: Cancellation | None = None
-) -> StoredImage:
+def pull_image(store: ImageStore, name: str, credentials: Credentials | None = None) -> StoredImage:
     """Stores an image. Does not download layers that the store has. Raises ImageError."""
     try:
         image = parse_image_name(name)
@@ -64,23 +63,23 @@ def pull_image(
     failures = []
     for server in find_servers(image.host):
         try:
-            return _pull_from(_Registry(image, server, credentials, cancellation), store, image)
+            return _pull_from(_Registry(image, server, credentials), store, image)
         except ImageError as error:
             failures.append(str(error))
-        except ValueError as error:  # InvalidDocument, or urllib rejects a header of the server
+        except (ValueError, OverflowError) as error:  # InvalidDocument, or urllib rejects a header of the server
             failures.append(f"failed to pull and unpack image {str(image)!r}: {error}")
     raise ImageError("; ".join(dict.fromkeys(failures)))
 
 
 def _pull_from(registry: "_Registry", store: ImageStore, image: ImageName) -> StoredImage:
     manifest_digest, manifest = registry.find_manifest()
-    with registry.download(Descriptor(manifest.config, DOCUMENT_BYTES_MAX)) as stream:
+    with registry.download(Descriptor(manifest.config, DOCUMENT_BYTES_MAX), store.root) as stream:
         config = stream.read()
     diff_ids = parse_configuration(config).diff_ids
     if len(diff_ids) != len(manifest.layers):
         raise InvalidDocument(f"the manifest has {len(manifest.layers)} layers instead of {len(diff_ids)}")
     layers = [
-        Layer(diff_id, blob.size_bytes, partial(registry.download, blob))
+        Layer(diff_id, blob.size_bytes, partial(registry.download, blob, store.root))
         for diff_id, blob in zip(diff_ids, manifest.layers, strict=True)
     ]
     return store.add(str(image), manifest_digest, config, layers)
@@ -96,27 +95,18 @@ def _parse_url(text: str, field: str, schemes: Collection[str] = ("https", "http
 
 
 class _Redirects(urllib.request.HTTPRedirectHandler):
-    """urllib's own handler also follows redirects to FTP."""
+    """urllib's own handler also follows redirects to FTP, and reads their bodies of any size into memory."""
 
     def redirect_request(self, req: Any, fp: Any, code: int, msg: str, headers: Any, newurl: str) -> Any:
-        try:
-            _parse_url(newurl, "the target of a redirect")
-        except InvalidDocument:
-            fp.close()
-            raise
+        fp.close()
+        _parse_url(newurl, "the target of a redirect")
         return super().redirect_request(req, fp, code, msg, headers, newurl)
 
 
 class _Registry:
     """Methods raise ImageError, or ValueError if the server sends something that is not valid."""
 
-    def __init__(
-        self,
-        image: ImageName,
-        server: RegistryServer,
-        credentials: Credentials | None,
-        cancellation: Cancellation | None = None,
-    ) -> None:
+    def __init__(self, image: ImageName, server: RegistryServer, credentials: Credentials | None) -> None:
         self._name, self._authorization = image, ""
         self._credentials = None if server.is_mirror else credentials
         self._url = f"{server.url}/{image.path}"
@@ -126,7 +116,8 @@ class _Registry:
         """Has no handlers for files and FTP, unlike urllib's default."""
         for handler in (
             urllib.request.ProxyHandler({} if server.url.startswith("http:") else None),
-            CancelableHandler(server.context, cancellation or Cancellation()),
+            urllib.request.HTTPHandler(),
+            urllib.request.HTTPSHandler(context=server.context),
             urllib.request.UnknownHandler(),
             urllib.request.HTTPDefaultErrorHandler(),
             urllib.request.HTTPErrorProcessor(),
@@ -147,18 +138,21 @@ class _Registry:
 
     def _read_manifest(self, reference: Digest | str) -> tuple[Digest, Manifest | Index]:
         with self._get(f"{self._url}/manifests/{reference}{self._query}") as response:
-            content = response.read(DOCUMENT_BYTES_MAX)
+            content = _read_document(response)
         digest = Digest.of(content)
         if isinstance(reference, Digest) and reference != digest:
             raise ImageError(f"{self._name}: the content of {reference} does not match its digest")
         return digest, parse_manifest(content)
 
-    def download(self, blob: Descriptor) -> IO[bytes]:
-        """Returns a temporary file. Raises ImageError if it has another digest, or is larger than the descriptor."""
+    def download(self, blob: Descriptor, directory: Path) -> IO[bytes]:
+        """Returns a temporary file. Raises ImageError if it has another digest, or is larger than the descriptor.
+
+        The file is in `directory`, because /tmp can be in memory.
+        """
         with ExitStack() as on_error:
-            file, found = on_error.enter_context(tempfile.TemporaryFile()), hashlib.sha256()
+            file, found = on_error.enter_context(tempfile.TemporaryFile(dir=directory)), hashlib.sha256()
             with self._get(f"{self._url}/blobs/{blob.digest}{self._query}") as response:
-                while chunk := response.read(CHUNK_BYTES):
+                for chunk in _read_chunks(response):
                     if file.tell() + len(chunk) > blob.size_bytes:
                         raise ImageError(f"{self._name}: {blob.digest} has more than {blob.size_bytes} bytes")
                     found.update(chunk)
@@ -208,7 +202,7 @@ class _Registry:
         wanted = urlencode({"service": parameters.get("service", ""), "scope": f"repository:{self._name.path}:pull"})
         url = realm._replace(query=f"{realm.query}&{wanted}".lstrip("&"), fragment="").geturl()
         with self._open(url, basic) as response:
-            content = response.read(DOCUMENT_BYTES_MAX)
+            content = _read_document(response)
         with suppress(InvalidDocument):  # its message would show the answer to the pod's owner
             answer = parse_object(content, "the answer")
             token = answer.get("token") or answer.get("access_token")
@@ -226,6 +220,22 @@ class _Registry:
         else:
             reason = f"Get {url}: {_describe(getattr(error, 'reason', error))}"
         return ImageError(f"failed to pull and unpack image {str(self._name)!r}: {reason}")
+
+
+def _read_chunks(response: HTTPResponse) -> Iterator[bytes]:
+    """Yields the body in parts of a limited size."""
+    buffer = memoryview(bytearray(CHUNK_BYTES))
+    while size_bytes := response.readinto(buffer):
+        yield bytes(buffer[:size_bytes])
+
+
+def _read_document(response: HTTPResponse) -> bytes:
+    content = bytearray()
+    for chunk in _read_chunks(response):
+        content += chunk
+        if len(content) > DOCUMENT_BYTES_MAX:
+            raise InvalidDocument(f"a document has more than {DOCUMENT_BYTES_MAX} bytes")
+    return bytes(content)
 
 
 def _describe(cause: object) -> str:

@@ -102,7 +102,7 @@ def run_container(root: Path, image: StoredImage, options: RunOptions) -> int:
 
 
 def _describe(image: StoredImage, options: RunOptions, store: ImageStore, name: str) -> Container:
-    config = image.config
+    config = store.complete(image).config
     # A command replaces the image's default arguments, and not its entry point.
     arguments = (*(config.get("Entrypoint") or ()), *(options.command or config.get("Cmd") or ()))
     return Container(

@@ -149,3 +149,13 @@ def test_a_long_name_is_not_cut_after_a_separator(virtually: Callable, separator
         assert [e["involvedObject"]["name"] for e in await written(world)] == [name]
 
     virtually(story)
+
+
+def test_a_message_that_is_not_unicode_does_not_end_the_recorder(virtually: Callable) -> None:
+    async def story(world: Any) -> None:
+        async with recording(world.client, world) as recorder:
+            recorder.event(ABOUT, "Warning", "Failed", "a\udcff")
+            await asyncio.sleep(1)
+        assert [event["message"] for event in await written(world)] == ["a?"]
+
+    virtually(story)

@@ -1,28 +1,30 @@
 """Images from a registry: tokens, several architectures, redirects, and damaged content."""
 
+import asyncio
 import hashlib
 import io
 import json
-import socket
+import os
+import resource
 import tarfile
 import threading
 from base64 import b64encode
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
-from functools import partial
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from k8sfromscratch.components.cri_native.images import Images
 from k8sfromscratch.core.kubelet.images.names import parse_image_name
 from k8sfromscratch.native_runtime import registry as client
-from k8sfromscratch.native_runtime.connections import Cancellation
-from k8sfromscratch.native_runtime.documents import Descriptor, Digest
 from k8sfromscratch.native_runtime.images import ARCHITECTURE, ImageError, ImageStore, Layer
+from k8sfromscratch.native_runtime.pull_process import MEMORY_BYTES_MAX
 from k8sfromscratch.native_runtime.registry import Credentials, pull_image
 from k8sfromscratch.native_runtime.registry_servers import RegistryServer
+from k8sfromscratch.node_interfaces.cri.cri_messages import messages
+from tests.support.hostile_node.servers import Answer, build_answer, serve_answers
 
 MANIFEST = "application/vnd.oci.image.manifest.v1+json"
 INDEX = "application/vnd.oci.image.index.v1+json"
@@ -135,6 +137,7 @@ def pull(registry: Registry, root: Path, reference: str = ":1") -> None:
         ({"config_fields": {"rootfs": {"diff_ids": ["sha256:"]}}}, "rootfs.diff_ids must be sha256:"),
         ({"config_fields": {"rootfs": {"diff_ids": [digest(b"") + "\n"]}}}, "rootfs.diff_ids must be sha256:"),
         ({"config_fields": {"rootfs": {"diff_ids": []}}}, "has 1 layers instead of 0"),
+        ({"config_fields": {"rootfs": {"diff_ids": [digest(b"")] * 501}}}, "at most 500 layers"),
         ({"config_fields": {"rootfs": None}}, "rootfs must be an object"),
         ({"config_fields": {"config": {"User": 5}}}, "config.User must be a string"),
         ({"config_fields": {"config": {"User": "\ud800"}}}, "config.User must be Unicode text"),
@@ -201,23 +204,45 @@ def test_an_answer_without_a_token_is_not_shown(registry: Registry, tmp_path: Pa
 
 
 def test_a_silent_registry_delays_no_other_pull_and_can_be_left(registry: Registry, tmp_path: Path) -> None:
-    store, name = ImageStore(tmp_path), f"127.0.0.1:{registry.server_port}/team/app:1"
-    credentials, cancellation = Credentials("reader", "word"), Cancellation()
-    with socket.create_server(("127.0.0.1", 0)) as silent, ThreadPoolExecutor(1) as thread:
-        config = json.dumps({"rootfs": {"diff_ids": [digest(b"slow")]}}).encode()
-        server = RegistryServer(f"http://127.0.0.1:{silent.getsockname()[1]}/v2", None)
-        source = client._Registry(parse_image_name("slow/app"), server, None, cancellation)
-        layer = Layer(Digest(digest(b"slow")), 4, partial(source.download, Descriptor(Digest(digest(b"slow")), 4)))
-        slow = thread.submit(store.add, "slow/app:1", digest(b"manifest"), config, [layer])
-        with silent.accept()[0]:
-            image = pull_image(store, name, credentials)
-            store.delete_unused_layers()
-            assert not slow.done()
-            cancellation.cancel()
-            with pytest.raises(ImageError, match="failed to pull") as raised:
-                slow.result()
-    assert "timeout" not in str(raised.value)
-    assert store.list_images() == [image]
+    store, is_asked = ImageStore(tmp_path), threading.Event()
+    service, config = Images(store, tmp_path), json.dumps({"rootfs": {"diff_ids": [digest(b"slow")]}}).encode()
+    manifest = {"config": {"digest": digest(config)}, "layers": [{"digest": digest(b"slow"), "size": 4}]}
+
+    def answer(path: str) -> Answer:
+        if path.endswith(digest(b"slow")):
+            is_asked.set()
+            return [None]
+        return build_answer(config if "/blobs/" in path else json.dumps(manifest).encode())
+
+    async def pull_from(port: int) -> str:
+        image, auth = {"image": f"127.0.0.1:{port}/team/app:1"}, {"username": "reader", "password": "word"}
+        return str((await service.PullImage(messages.PullImageRequest(image=image, auth=auth))).image_ref)
+
+    async def main(port: int) -> str:
+        slow = asyncio.create_task(pull_from(port))
+        assert await asyncio.to_thread(is_asked.wait, 120)
+        image_id = await pull_from(registry.server_port)
+        store.delete_unused_layers()
+        pid = Path(f"/proc/self/task/{os.getpid()}/children").read_text().split()[-1]
+        assert resource.prlimit(int(pid), resource.RLIMIT_DATA) == (MEMORY_BYTES_MAX, MEMORY_BYTES_MAX)
+        assert slow.cancel() and list(tmp_path.glob("images/.*.claim"))
+        await asyncio.gather(slow, return_exceptions=True)
+        return image_id
+
+    with serve_answers(answer) as port:
+        image_id = asyncio.run(main(port))
+    assert [image.id for image in store.list_images()] == [image_id] and not list(tmp_path.glob("images/.*.claim"))
+
+
+def test_a_large_configuration_is_read_only_for_its_containers(registry: Registry, tmp_path: Path) -> None:
+    config = {"User": "app", "Env": ["A=b"] * 5000}
+    registry.publish({"config": config})
+    pull(registry, tmp_path)
+    store = ImageStore(tmp_path)
+    (image,) = store.list_images()
+    assert (image.config, store.complete(image).config) == ({"User": "app"}, config)
+    store.remove(image.id)
+    assert not list(tmp_path.glob("images/[!.]*"))
 
 
 def test_the_layers_of_a_running_pull_are_not_deleted(registry: Registry, tmp_path: Path) -> None:

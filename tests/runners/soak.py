@@ -18,6 +18,7 @@ from tests.support.docker_host import DockerHost
 DIRECTORY = ROOT / ".soak"
 _TENANT = (sys.executable, "-m", "tests.runners.hostile_tenant")
 _SAMPLE = ("--match=^(?!combination)", "--once", "--every=47")
+_NODE = (sys.executable, "-m", "tests.runners.hostile_node")
 
 
 def plan() -> tuple[Group, ...]:
@@ -191,6 +192,8 @@ _SLOW_TESTS = (
             # A thread does not help within one call of orjson, pydantic-core or the garbage collector.
             Step("combinations with 256 KiB", (*_TENANT, "--bytes=262144", "--match=^combination", "--turn-s=1"), 1800),
             Step("a sample with 2.5 MB", (*_TENANT, "--bytes=2500000", *_SAMPLE, "--turn-s=1"), 3600),
+            Step("each image, answer, log and packet with 64 KiB", (*_NODE, "--bytes=65536"), 7200),
+            Step("each image, answer, log and packet with 1 MiB", (*_NODE, "--bytes=1048576"), 14400),
         ),
     ),
     Group(

@@ -12,6 +12,8 @@ from k8sfromscratch.api.bounded_cache import BoundedCache, cached
 from k8sfromscratch.api.errors import BadRequest
 from k8sfromscratch.component_base.http.messages import Response
 
+_RAW = "surrogateescape"
+"""A proxy passes on the headers of a backend, which need not be UTF-8."""
 _names = BoundedCache[bytes, str]()
 _starts = BoundedCache[tuple[int, str], bytes]()
 
@@ -86,7 +88,7 @@ def response_head(response: Response, date: bytes, *, length: int | None, keep_a
 @cached()
 def _line(name: str, value: str) -> bytes:
     """Returns the line of one header. Replaces line breaks in the value, which would start another header."""
-    return f"{name}: {value}\r\n".replace("\r", " ").replace("\n", " ").rstrip().encode() + b"\r\n"
+    return f"{name}: {value}\r\n".replace("\r", " ").replace("\n", " ").rstrip().encode(errors=_RAW) + b"\r\n"
 
 
 BODILESS = frozenset({204, 304})
@@ -95,4 +97,4 @@ BODILESS = frozenset({204, 304})
 def _start(status: int, content_type: str) -> bytes:
     phrase = HTTPStatus(status).phrase if status in HTTPStatus._value2member_map_ else ""
     line = f"HTTP/1.1 {status} {phrase}\r\n"
-    return (line + f"Content-Type: {content_type}\r\n" if content_type and status not in BODILESS else line).encode()
+    return line.encode() + (_line("Content-Type", content_type) if content_type and status not in BODILESS else b"")

@@ -4,12 +4,12 @@ import asyncio
 import time
 
 from k8sfromscratch import __version__
+from k8sfromscratch.component_base.http.sockets import create_tenant_socket
 from k8sfromscratch.core.controllers.sla.measurements import Result
 from k8sfromscratch.core.controllers.sla.service import Target
 from k8sfromscratch.core.controllers.sla.terms import Probe
 
 USER_AGENT = f"k8sfromscratch-service-sla/{__version__}"
-CHUNK_BYTES = 64 * 1024
 
 
 async def probe_pod(target: Target, probe: Probe) -> Result:
@@ -22,7 +22,7 @@ async def probe_pod(target: Target, probe: Probe) -> Result:
     host = f"[{address}]" if ":" in address else address
     started, is_success = time.perf_counter(), False
     async with aiohttp.ClientSession(
-        connector=aiohttp.TCPConnector(ssl=False, force_close=True),
+        connector=aiohttp.TCPConnector(ssl=False, force_close=True, socket_factory=create_tenant_socket),
         timeout=aiohttp.ClientTimeout(total=None),
         auto_decompress=False,
     ) as session:
@@ -35,7 +35,7 @@ async def probe_pod(target: Target, probe: Probe) -> Result:
                     allow_redirects=False,
                 ) as response,
             ):
-                while await response.content.read(CHUNK_BYTES):
+                while await response.content.readany():
                     pass
                 is_success = 200 <= response.status < 400
         except (TimeoutError, aiohttp.ClientError, OSError, ValueError):

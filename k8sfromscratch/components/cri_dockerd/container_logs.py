@@ -37,12 +37,12 @@ class ContainerLogs:
         if source and target:
             self._followed[container_id] = Path(source), Path(target)
 
-    def finish(self, container_id: str) -> None:
-        """Copies the rest of an ended container's log."""
-        if container_id in self._followed:
-            self._copy(container_id)
-            del self._followed[container_id]
-            self._seen.pop(container_id, None)
+    async def finish(self, container_id: str) -> None:
+        """Copies the rest of an ended container's log, and lets other requests run after each chunk."""
+        while container_id in self._followed and not self._copy(container_id):
+            await asyncio.sleep(0)
+        self._followed.pop(container_id, None)
+        self._seen.pop(container_id, None)
 
     async def run(self) -> None:
         """Copies one chunk of each changed log in turn, so that a container that writes much delays no request."""
@@ -52,7 +52,7 @@ class ContainerLogs:
             is_complete = True
             for container_id in list(self._followed):
                 if container_id in self._followed and self._has_changed(container_id):
-                    if not self._copy(container_id, CHUNK_BYTES):
+                    if not self._copy(container_id):
                         is_complete = False
                         del self._seen[container_id]
                     await asyncio.sleep(0)
@@ -65,10 +65,11 @@ class ContainerLogs:
         seen, self._seen[container_id] = self._seen.get(container_id), (status.st_ino, status.st_size)
         return seen != self._seen[container_id]
 
-    def _copy(self, container_id: str, bytes_max: float = math.inf) -> bool:
+    def _copy(self, container_id: str) -> bool:
+        """Copies one chunk. Returns false if more can follow."""
         source, target = self._followed[container_id]
         try:
-            return copy_log(source, target, bytes_max)
+            return copy_log(source, target, CHUNK_BYTES)
         except OSError as error:
             log.warning("the log of container %s was not copied: %s", container_id, error)
             return True

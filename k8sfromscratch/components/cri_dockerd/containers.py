@@ -40,7 +40,7 @@ class Containers:
         async for container in self._engine.inspect_all(listed):
             self._logs.follow(container["Id"], container["LogPath"], container["Config"]["Labels"][LOG_PATH_LABEL])
             if not container["State"]["Running"]:
-                self._logs.finish(container["Id"])
+                await self._logs.finish(container["Id"])
 
     async def CreateContainer(self, request: Any) -> Any:
         config, pod = request.config, request.sandbox_config.metadata
@@ -70,7 +70,7 @@ class Containers:
         return messages.StopContainerResponse()
 
     async def RemoveContainer(self, request: Any) -> Any:
-        self._logs.finish(request.container_id)
+        await self._logs.finish(request.container_id)
         await self._engine.remove(request.container_id)
         return messages.RemoveContainerResponse()
 
@@ -105,7 +105,7 @@ class Containers:
         container = await self._engine.inspect(request.container_id)
         status = convert_status(container, await self._engine.find_image(container["Image"]))
         if status["state"] == cri.CONTAINER_EXITED:
-            self._logs.finish(container["Id"])  # the kubelet may read the log now
+            await self._logs.finish(container["Id"])  # the kubelet may read the log now
         return messages.ContainerStatusResponse(status=status)
 
     async def UpdateContainerResources(self, request: Any) -> Any:

@@ -101,7 +101,7 @@ def convert_image(image: Fields) -> Fields:
         "id": image["Id"],
         "repo_tags": _names(image["RepoTags"]),
         "repo_digests": _names(image["RepoDigests"]),
-        "size": image["Size"],
+        "size": max(image["Size"], 0),
         "pinned": not image["RepoDigests"],
         **describe_image_user((image.get("Config") or {}).get("User") or ""),
     }

@@ -26,6 +26,7 @@ from k8sfromscratch.node_interfaces.cri.image_mounts import ImageMounts
 from k8sfromscratch.node_interfaces.cri.requests import check_container, describe_mounts, select
 
 EXIT_POLL_S = 0.01
+SIGNAL_CHARACTERS_MAX = 32
 KILL_TIMEOUT_S = 60.0
 
 
@@ -54,6 +55,7 @@ class Containers:
         image = self._store.find(config.image.image)
         if image is None:
             raise Rejected(StatusCode.NOT_FOUND, f"image {config.image.image!r} not found")
+        image = self._store.complete(image)
         target = self._find_target(config.linux.security_context.namespace_options, sandbox)
         with self._records.new_directory(CONTAINERS) as directory:
             group = f"{pod.linux.cgroup_parent or DEFAULT_GROUP}/{directory.name}"
@@ -73,7 +75,7 @@ class Containers:
                 layers=image.layers,
                 log=container.log,
                 mounts=mounts,
-                stop_signal=image.config.get("StopSignal") or "SIGTERM",
+                stop_signal=(image.config.get("StopSignal") or "SIGTERM")[:SIGNAL_CHARACTERS_MAX],
             )
 
     def _find_target(self, options: Any, sandbox: RuntimeRecord) -> ProcessId | None:
@@ -203,11 +205,10 @@ def _describe(container: RuntimeRecord) -> dict[str, Any]:
 
 
 def _parse_signal(name: str) -> int:
-    """Parses the signal of an image: `SIGQUIT`, `QUIT` or `3`."""
-    try:
-        return int(name) if name.isdigit() else signal.Signals[f"SIG{name.upper().removeprefix('SIG')}"]
-    except KeyError:
-        return signal.SIGTERM
+    """Parses the signal of an image: `SIGQUIT`, `QUIT` or `3`. Returns SIGTERM for all other texts."""
+    numbers = {str(number): number for number in range(1, signal.NSIG)}
+    named = signal.Signals.__members__.get(f"SIG{name.upper().removeprefix('SIG')}")
+    return numbers.get(name.lstrip("0")) or named or signal.SIGTERM
 
 
 async def _has_ended(container: RuntimeRecord, timeout_s: float) -> bool:

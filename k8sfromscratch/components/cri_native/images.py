@@ -2,18 +2,16 @@
 
 import asyncio
 import json
-from functools import partial
 from pathlib import Path
+from subprocess import PIPE
 from typing import Any
 
 from grpc import StatusCode
 
 from k8sfromscratch.component_base.grpc.server import Rejected
-from k8sfromscratch.native_runtime.connections import Cancellation
-from k8sfromscratch.native_runtime.images import ImageError, ImageStore, StoredImage
-from k8sfromscratch.native_runtime.registry import Credentials, pull_image
+from k8sfromscratch.native_runtime import pull_process
+from k8sfromscratch.native_runtime.images import ImageStore, StoredImage
 from k8sfromscratch.node_interfaces.cri.cri_messages import messages
-from k8sfromscratch.node_interfaces.cri.pull_threads import run_pull
 from k8sfromscratch.node_interfaces.cri.requests import describe_image_user
 
 
@@ -48,14 +46,20 @@ class Images:
         return [str(self._store.layer_path(layer)) for layer in image.layers]
 
     async def PullImage(self, request: Any) -> Any:
-        credentials = Credentials(request.auth.username, request.auth.password) if request.HasField("auth") else None
-        cancellation = Cancellation()
+        credentials = [request.auth.username, request.auth.password] if request.HasField("auth") else None
+        wanted = {"root": str(self._store.root), "name": request.image.image, "credentials": credentials}
+        process = await asyncio.create_subprocess_exec(*pull_process.COMMAND, stdin=PIPE, stdout=PIPE)
+        assert process.stdin is not None and process.stdout is not None
         try:
-            pull = partial(pull_image, self._store, request.image.image, credentials, cancellation)
-            image = await run_pull(pull, cancellation.cancel)
-        except ImageError as error:
-            raise Rejected(StatusCode.UNKNOWN, str(error)) from error
-        return messages.PullImageResponse(image_ref=image.id)
+            process.stdin.write(json.dumps(wanted).encode() + b"\n")
+            output = await process.stdout.read()
+        finally:
+            process.stdin.close()
+            code = await process.wait()
+        result = json.loads(output) if output else {"error": f"the process of the pull has ended with the code {code}"}
+        if "error" in result:
+            raise Rejected(StatusCode.UNKNOWN, result["error"])
+        return messages.PullImageResponse(image_ref=result["id"])
 
     async def RemoveImage(self, request: Any) -> Any:
         """Removes all names of the image. Containers keep their layers."""

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.dns_exchange import exchange_by_udp
+from k8sfromscratch.component_base.long_work import run_sized
 from k8sfromscratch.components.dns.exchange import ConnectionPool, build_tls_context
 from k8sfromscratch.components.dns.metrics import DnsMetrics
 from k8sfromscratch.core.dns.forwarding import ForwardSettings, Upstream, order_upstreams
@@ -23,6 +24,8 @@ DEADLINE_S = 5.0
 """Time for all attempts of one query. Clients repeat a query after 5 s."""
 PASSES = 2
 """Each server is asked at most this often for one query."""
+NAME_EXPANSION = 16
+"""How many times larger a record becomes if its name is a pointer to the longest one."""
 
 
 class ForwardError(Exception):
@@ -125,7 +128,7 @@ class Forwarder:
         response, is_reused = await server.pool.exchange(packet)
         counter = self._metrics.proxy_reused if is_reused else self._metrics.proxy_opened
         counter.labels("forward", str(server.upstream), "tcp-tls" if server.upstream.is_tls else "tcp").inc()
-        return parse_answer(response, query)
+        return await run_sized(len(response) * NAME_EXPANSION, parse_answer, response, query)
 
     def _start_check(self, server: _Server) -> None:
         if self.settings.max_fails and (server.check is None or server.check.done()):

@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import socket
 import struct
+from collections import Counter
 from typing import Any
 
 from k8sfromscratch.component_base.clock import Env
@@ -14,15 +15,19 @@ from k8sfromscratch.component_base.http.listening import (
     read_client_address,
     start_stream_server,
 )
+from k8sfromscratch.component_base.long_work import Pace, set_owner
 from k8sfromscratch.components.dns.chain import Client
 from k8sfromscratch.components.dns.router import Router
 
 TCP_IDLE_S = 10.0
 TCP_CONNECTIONS_MAX = 500
+"""If all are in use, the client with the most connections loses one to a client with fewer."""
 UDP_TASKS_MAX = 2_000
 """Maximum number of datagrams that are processed concurrently. Others are dropped, as the kernel does if the socket's
 buffer is full.
 """
+CLIENT_TASKS_MAX = 250
+"""The same for one address. A pod that asks a silent name server must not use all 1,000 queries that `forward` allows."""
 UDP_BUFFER_BYTES = 4 << 20
 DATAGRAM_MAX_BYTES = 4096
 BATCH = 64
@@ -35,7 +40,9 @@ class Listener:
     def __init__(self, router: Router, env: Env) -> None:
         self.router, self._env = router, env
         self._tasks: set[asyncio.Task[None]] = set()
-        self._connections = 0
+        self._client_tasks = Counter[str]()
+        self._connections: dict[str, list[asyncio.StreamWriter]] = {}
+        """By the client's address, the oldest first."""
         self._udp: socket.socket | None = None
         self._tcp: asyncio.Server | None = None
 
@@ -74,7 +81,8 @@ class Listener:
             began_s = now()
             stored = entries.get(data[2:])
             if stored is None or stored.until_s <= began_s:
-                if len(self._tasks) < UDP_TASKS_MAX:
+                if len(self._tasks) < UDP_TASKS_MAX and self._client_tasks[sender[0]] < CLIENT_TASKS_MAX:
+                    self._client_tasks[sender[0]] += 1
                     task = asyncio.create_task(self._answer_datagram(udp, data, sender))
                     self._tasks.add(task)
                     task.add_done_callback(self._tasks.discard)
@@ -85,33 +93,56 @@ class Listener:
             stored.add_hit(now() - began_s)
 
     async def _answer_datagram(self, udp: socket.socket, data: bytes, sender: Any) -> None:
-        response = await self.router.respond(data, _client(sender, tcp=False))
+        try:
+            response = await self.router.respond(data, _client(sender, tcp=False))
+        finally:
+            self._client_tasks[sender[0]] -= 1
+            if not self._client_tasks[sender[0]]:
+                del self._client_tasks[sender[0]]
         if response is not None and udp.fileno() >= 0:
             with contextlib.suppress(OSError):
                 udp.sendto(response, sender)
 
     async def _serve_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Answers the queries of a connection, each with its length as prefix (RFC 7766). Closes it if it is idle."""
-        if self._connections >= TCP_CONNECTIONS_MAX:
+        client, pace = _client(writer.get_extra_info("peername"), tcp=True), Pace()
+        if not self._make_room(client.address):
             writer.close()
             return
-        self._connections += 1
-        client = _client(writer.get_extra_info("peername"), tcp=True)
+        self._connections.setdefault(client.address, []).append(writer)
+        set_owner(client.address)
         try:
             while True:
                 async with asyncio.timeout(TCP_IDLE_S):
                     (length,) = struct.unpack("!H", await reader.readexactly(2))
                     packet = await reader.readexactly(length)
                 response = await self.router.respond(packet, client)
-                if response is None:
+                if response is None or writer.is_closing():
                     return
                 writer.write(struct.pack("!H", len(response)) + response)
                 await writer.drain()
+                if pace.is_due():  # reading does not wait if the client has sent many queries at once
+                    await pace.pause()
         except (TimeoutError, asyncio.IncompleteReadError, ConnectionError):
             return
         finally:
-            self._connections -= 1
+            self._forget(client.address, writer)
             writer.close()
+
+    def _make_room(self, address: str) -> bool:
+        """Returns whether the client may open another connection."""
+        if sum(map(len, self._connections.values())) < TCP_CONNECTIONS_MAX:
+            return True
+        largest, writers = max(self._connections.items(), key=lambda item: len(item[1]))
+        if len(writers) <= len(self._connections.get(address, ())) + 1:
+            return False
+        writers[0].transport.abort()
+        self._forget(largest, writers[0])
+        return True
+
+    def _forget(self, address: str, writer: asyncio.StreamWriter) -> None:
+        if others := [other for other in self._connections.pop(address, ()) if other is not writer]:
+            self._connections[address] = others
 
 
 def _open_datagram_socket(address: str, port: int) -> socket.socket:

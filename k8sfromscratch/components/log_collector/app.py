@@ -93,3 +93,5 @@ async def _deliver(files: list[LogFiles], journal: Journal | None, positions: Po
         positions.save()
         if len(records) < BATCH_MAX:
             await asyncio.sleep(IDLE_S)
+        else:  # a source that fills each batch must not keep the others waiting
+            sources.append(sources.pop(0))

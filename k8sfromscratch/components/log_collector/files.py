@@ -83,7 +83,7 @@ class LogFiles:
         self._crowded = crowded
 
     def read(self, count_max: int) -> list[LogEntry]:
-        """Returns the next records of all files, about `count_max`."""
+        """Returns the next records of all files, about `count_max`. Namespaces take turns if there are more."""
         records: list[LogEntry] = []
         for key, (tail, parser) in list(self._tails.items()):
             if len(records) >= count_max:
@@ -94,6 +94,9 @@ class LogFiles:
                 self._positions.remove(tail.log_id)
                 del self._tails[key], self._origins[key]
             records += [record for line in lines if (record := parser.parse(line, self._origins[key])) is not None]
+        if len(records) >= count_max:
+            served = {record.origin.namespace for record in records}
+            self._tails = dict(sorted(self._tails.items(), key=lambda item: self._origins[item[0]].namespace in served))
         return records
 
     def commit(self) -> None:

@@ -11,6 +11,8 @@ from zlib import crc32
 from k8sfromscratch.components.log_collector.positions import Positions
 
 CHUNK_BYTES = 256 * 1024
+LINES_MAX = 2000
+"""For one call of `read`. A chunk can contain 100,000 lines."""
 _FIRST_LINE_BYTES = 1024
 _LINE_BYTES_MAX = 1024 * 1024
 """A longer line without an end is sent in parts. Otherwise, it would fill the memory."""
@@ -45,8 +47,9 @@ class Tail:
             data = os.pread(self._descriptor, _LINE_BYTES_MAX, self._read_to)
             end = data.find(b"\n") + 1 or (len(data) if len(data) == _LINE_BYTES_MAX else 0)
         if end:
-            self._read_to += end
-            yield from data[:end].removesuffix(b"\n").split(b"\n")
+            lines = data[:end].removesuffix(b"\n").split(b"\n", LINES_MAX)
+            self._read_to += sum(map(len, lines[:LINES_MAX])) + LINES_MAX if lines[LINES_MAX:] else end
+            yield from lines[:LINES_MAX]
 
     def commit(self) -> None:
         """Saves that the store has accepted all lines that `read` has returned."""

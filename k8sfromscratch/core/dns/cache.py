@@ -31,6 +31,8 @@ ANSWER_BYTES = 2048
 """The size for which each place of the capacity has room. A tenant's server can send answers of 64 KiB."""
 RECORD_BYTES = 200
 """The memory of a record without its texts."""
+RECORDS_MAX = 400
+"""Larger answers are not cached. Storing and copying the 5,000 records of a tenant's answer would block the server."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -143,6 +145,8 @@ class ResponseCache:
             return None
         if answer.rcode == SERVFAIL:
             return (DENIAL, settings.servfail_s) if settings.servfail_s else None
+        if len(answer.records) + len(answer.authority) + len(answer.additional) > RECORDS_MAX:
+            return None
         kinds = {record.type for record in answer.records}
         is_success = answer.rcode == NOERROR and bool(kinds & {query.type} or (kinds and query.type in (ANY, CNAME)))
         limits = settings.success if is_success else settings.denial

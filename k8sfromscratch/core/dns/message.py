@@ -21,6 +21,7 @@ from k8sfromscratch.core.dns.records import (
     decode_labels,
     read_name,
     read_record,
+    skip_name,
     write_name,
     write_record,
 )
@@ -110,7 +111,7 @@ def parse_query(packet: bytes) -> Query:
         offset += 4
         size, edns, options = CLASSIC_SIZE_BYTES, False, 0
         for _ in range(additional):
-            _, offset = read_name(packet, offset)
+            offset = skip_name(packet, offset)
             rtype, rclass, ttl, length = struct.unpack_from("!HHIH", packet, offset)
             offset += 10 + length
             if offset > len(packet):
@@ -190,8 +191,10 @@ def build_answer(query: Query, answer: Answer, size_max_bytes: int) -> bytes:
     """
     out = bytearray(_HEADER.size)
     offsets: dict[Name, int] = {}
-    for i in range(len(query.name)):
-        offsets[query.name[i:]] = len(out) + sum(len(label) + 1 for label in query.name[:i])
+    position = len(out)
+    for i, label in enumerate(query.name):
+        offsets[query.name[i:]] = position
+        position += len(label) + 1
     out += query.asked + struct.pack("!HH", query.type, query.klass)
     limit, counts, is_full = size_max_bytes - _OPT_SIZE_BYTES * query.edns, [0, 0, 0], False
     is_truncated = answer.truncated

@@ -207,6 +207,15 @@ def read_name(packet: bytes, offset: int) -> tuple[list[bytes], int]:
     raise FormatError("a name of too many parts")
 
 
+def skip_name(packet: bytes, offset: int) -> int:
+    """Returns the offset after a name. Follows no pointer, because each can stand for 127 labels. Raises IndexError."""
+    while 0 < (length := packet[offset]) < 0xC0:
+        if length > 63:
+            raise FormatError("a label type that is not known")
+        offset += 1 + length
+    return offset + (2 if length else 1)
+
+
 def parse_record(text: str) -> ResourceRecord:
     """Parses a record in the format of zone files: `www.example.org. 60 IN A 192.0.2.1`.
 

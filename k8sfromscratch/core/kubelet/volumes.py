@@ -1,11 +1,12 @@
 """Builds the files of volumes that get their content from API objects: configMap, secret, downwardAPI and projected.
 
 The caller reads the objects that `volume_references` returns, and requests the tokens that `token_requests` returns.
-`build_volume_files` builds the files, and the kubelet writes them atomically. Volumes of the types emptyDir and
+`VolumeBuilder` builds the files, and the kubelet writes them atomically. Volumes of the types emptyDir and
 hostPath are directories, and drivers or administrators provide those of MOUNTED. `volume_type` rejects all other types.
 """
 
 import json
+import math
 import re
 from base64 import b64decode
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -24,8 +25,8 @@ from k8sfromscratch.core.kubelet.containers.environment import (
 FROM_OBJECTS = ("configMap", "secret", "projected", "downwardAPI")
 MOUNTED = ("persistentVolumeClaim", "ephemeral", "csi", "nfs")
 SUPPORTED = ("emptyDir", "hostPath", *FROM_OBJECTS, *MOUNTED)
-POD_BYTES_MAX = 64 * 1024**2
-"""For all such files of one pod: about 60 ConfigMaps of the largest size, or 16,000 small files."""
+PATH_CHARACTERS_MAX = 4096
+"""The limit of the kernel and of upstream's AtomicWriter."""
 PAGE_BYTES = 4096
 DEFAULT_MODE = 0o644
 TOKEN_EXPIRATION_S = 3600
@@ -102,46 +103,94 @@ def volume_type(volume: Object) -> str:
 
 def volume_references(volume: Object) -> list[Reference]:
     """Returns the ConfigMaps and Secrets that a volume refers to."""
-    found = []
-    for kind, source in _sources(volume):
-        if kind == "configMap":
-            found.append(Reference("ConfigMap", source.get("name", ""), bool(source.get("optional"))))
-        elif kind == "secret":
-            found.append(
-                Reference("Secret", source.get("secretName") or source.get("name", ""), bool(source.get("optional")))
-            )
-    return found
+    return [reference for kind, source in list_sources(volume) for reference in source_references(kind, source)]
+
+
+def source_references(kind: str, source: Object) -> list[Reference]:
+    """Does the same for one source. It refers to at most one object."""
+    if kind == "configMap":
+        return [Reference("ConfigMap", source.get("name", ""), bool(source.get("optional")))]
+    if kind == "secret":
+        return [Reference("Secret", source.get("secretName") or source.get("name", ""), bool(source.get("optional")))]
+    return []
 
 
 def token_requests(volume: Object) -> list[TokenRequest]:
-    return [_token_request(source) for kind, source in _sources(volume) if kind == "serviceAccountToken"]
+    return [_token_request(source) for kind, source in list_sources(volume) if kind == "serviceAccountToken"]
 
 
 def trust_references(volume: Object) -> list[TrustReference]:
-    return [_trust_reference(source) for kind, source in _sources(volume) if kind == "clusterTrustBundle"]
+    return [_trust_reference(source) for kind, source in list_sources(volume) if kind == "clusterTrustBundle"]
 
 
 def certificate_sources(volume: Object) -> list[tuple[int, Object]]:
     """Returns the sources of the type podCertificate with their positions in the volume."""
-    return [(i, source) for i, (kind, source) in enumerate(_sources(volume)) if kind == "podCertificate"]
+    return [(i, source) for i, (kind, source) in enumerate(list_sources(volume)) if kind == "podCertificate"]
 
 
 def build_volume_files(pod: Object, volume: Object, sources: VolumeSources) -> dict[str, File]:
-    """Returns the files of a volume by relative path.
+    """Returns the files of a volume by relative path. Raises ConfigError."""
+    builder = VolumeBuilder(pod, volume)
+    for position, (kind, source) in enumerate(list_sources(volume)):
+        builder.add(position, kind, source, sources)
+    return builder.files
 
-    Raises ConfigError if a required object does not exist, if a path is outside of the volume, or if the files
-    exceed POD_BYTES_MAX.
+
+class VolumeBuilder:
+    """Builds the files of a volume from one source at a time, so that the caller holds only one object.
+
+    Files of the same key or field share their content. A volume that names a large key thousands of times therefore
+    needs much room on the disk, but little memory.
     """
-    files: dict[str, File] = {}
-    size_bytes = 0
-    for path, file in _list_files(pod, volume, sources):
-        if path.startswith("/") or ".." in path.split("/"):
-            raise ConfigError(f"volume {volume['name']!r}: path {path!r} must stay within the volume")
-        size_bytes += measure_file(path, len(file.content))
-        if size_bytes > POD_BYTES_MAX:
-            raise ConfigError(f"volume {volume['name']!r}: its files need more than {POD_BYTES_MAX >> 20} MiB")
-        files[path] = file
-    return files
+
+    def __init__(self, pod: Object, volume: Object, bytes_max: float = math.inf) -> None:
+        self.files: dict[str, File] = {}
+        """By relative path."""
+        self.size_bytes = 0
+        """The sum of `measure_file`."""
+        self.inodes = 0
+        """The files and their directories. A directory counts once for each of its files."""
+        self._pod, self._name, self._bytes_max = pod, volume["name"], bytes_max
+        self._replaced_bytes = 0
+        default_mode = (volume.get(volume_type(volume)) or {}).get("defaultMode")
+        self._mode = DEFAULT_MODE if default_mode is None else int(default_mode)
+        self._own_mode, self._uid = _choose_owner(pod, self._mode)
+
+    def add(self, position: int, kind: str, source: Object, sources: VolumeSources) -> None:
+        """Adds the files of an entry of `list_sources`.
+
+        Raises ConfigError if a required object does not exist, if a path is outside of the volume, or if the files
+        exceed `bytes_max`.
+        """
+        for path, file in self._list_files(position, kind, source, sources):
+            if len(path) > PATH_CHARACTERS_MAX:
+                raise ConfigError(f"invalid path: must be less than or equal to {PATH_CHARACTERS_MAX} characters")
+            if path.startswith("/") or ".." in path.split("/"):
+                raise ConfigError(f"volume {self._name!r}: path {path!r} must stay within the volume")
+            replaced_bytes = measure_file(path, len(self.files[path].content)) if path in self.files else 0
+            self._replaced_bytes += replaced_bytes
+            self.size_bytes += measure_file(path, len(file.content)) - replaced_bytes
+            self.inodes += 1 + path.count("/")
+            if self.size_bytes + self._replaced_bytes > self._bytes_max:
+                raise ConfigError(f"volume {self._name!r}: its files need more than {int(self._bytes_max) >> 20} MiB")
+            self.files[path] = file
+
+    def _list_files(self, position: int, kind: str, source: Object, sources: VolumeSources) -> Files:
+        pod, mode, own_mode, uid = self._pod, self._mode, self._own_mode, self._uid
+        match kind:
+            case "configMap":
+                return _from_config_map(pod, source, sources, mode)
+            case "secret":
+                return _from_secret(pod, source, sources, mode)
+            case "downwardAPI":
+                return _from_downward(pod, source, sources, mode)
+            case "serviceAccountToken":
+                return [(source["path"], File(sources.tokens[_token_request(source)].encode(), own_mode, uid))]
+            case "clusterTrustBundle":
+                return [(source["path"], File(_trust_anchors(source, sources), own_mode, uid))]
+            case "podCertificate":
+                return _from_credentials(source, sources.credentials[position], own_mode, uid).items()
+        raise ConfigError(f"volume {self._name!r}: a projected source of type {kind} is not supported")
 
 
 def measure_file(path: str, content_bytes: int) -> int:
@@ -149,29 +198,7 @@ def measure_file(path: str, content_bytes: int) -> int:
     return content_bytes + PAGE_BYTES * (1 + path.count("/"))
 
 
-def _list_files(pod: Object, volume: Object, sources: VolumeSources) -> Files:
-    default_mode = (volume.get(volume_type(volume)) or {}).get("defaultMode")
-    mode = DEFAULT_MODE if default_mode is None else int(default_mode)
-    own_mode, uid = _choose_owner(pod, mode)
-    for position, (part, source) in enumerate(_sources(volume)):
-        match part:
-            case "configMap":
-                yield from _from_config_map(pod, source, sources, mode)
-            case "secret":
-                yield from _from_secret(pod, source, sources, mode)
-            case "downwardAPI":
-                yield from _from_downward(pod, source, sources, mode)
-            case "serviceAccountToken":
-                yield source["path"], File(sources.tokens[_token_request(source)].encode(), own_mode, uid)
-            case "clusterTrustBundle":
-                yield source["path"], File(_trust_anchors(source, sources), own_mode, uid)
-            case "podCertificate":
-                yield from _from_credentials(source, sources.credentials[position], own_mode, uid).items()
-            case _:
-                raise ConfigError(f"volume {volume['name']!r}: a projected source of type {part} is not supported")
-
-
-def _sources(volume: Object) -> Iterator[tuple[str, Object]]:
+def list_sources(volume: Object) -> Iterator[tuple[str, Object]]:
     """Yields the sources of a volume. Only a projected volume can have more than one."""
     if volume.get("projected") is not None:
         for source in volume["projected"].get("sources") or []:
@@ -245,19 +272,25 @@ def _handle_missing(kind: str, name: str, source: Object) -> Files:
 
 def _select(label: str, texts: Mapping[str, str], encoded: Mapping[str, str], source: Object, mode: int) -> Files:
     """Yields a file for each key, or for each entry of `items`, which also contains the path. `encoded` is in base64."""
+    contents: dict[str, bytes] = {}
     for item in source.get("items") or ({"key": key, "path": key} for key in (*texts, *encoded)):
         key = item["key"]
         if key in encoded or key in texts:
-            content = b64decode(encoded[key]) if key in encoded else str(texts[key]).encode()
-            yield item["path"], File(content, _mode(item, mode))
+            if key not in contents:
+                contents[key] = b64decode(encoded[key]) if key in encoded else str(texts[key]).encode()
+            yield item["path"], File(contents[key], _mode(item, mode))
         elif not source.get("optional"):
             raise ConfigError(f"{label}: references non-existent key: {key}")
 
 
 def _from_downward(pod: Object, source: Object, sources: VolumeSources, mode: int) -> Files:
+    fields: dict[str, bytes] = {}
     for item in source.get("items") or []:
         if item.get("fieldRef"):
-            text = field_value(pod, item["fieldRef"].get("fieldPath", ""), sources.pod_ips, sources.host_ips)
+            path = item["fieldRef"].get("fieldPath", "")
+            if path not in fields:
+                fields[path] = field_value(pod, path, sources.pod_ips, sources.host_ips).encode()
+            content = fields[path]
         else:
             ref = item.get("resourceFieldRef") or {}
             container = find_container(pod, ref.get("containerName", ""))
@@ -265,8 +298,8 @@ def _from_downward(pod: Object, source: Object, sources: VolumeSources, mode: in
                 raise ConfigError(
                     f"container {ref.get('containerName', '')!r} not found in pod {pod['metadata']['name']}"
                 )
-            text = resource_value(pod, container, ref, sources.node_allocatable)
-        yield item["path"], File(text.encode(), _mode(item, mode))
+            content = resource_value(pod, container, ref, sources.node_allocatable).encode()
+        yield item["path"], File(content, _mode(item, mode))
 
 
 def _choose_owner(pod: Object, mode: int) -> tuple[int, int | None]:

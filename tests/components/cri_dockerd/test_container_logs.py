@@ -1,5 +1,6 @@
 """Copies of Docker's logs: the format, the rotation of both files, and restarts."""
 
+import asyncio
 import json
 from pathlib import Path
 
@@ -85,4 +86,21 @@ def test_a_long_log_is_copied_in_steps_despite_a_damaged_record(logs: tuple[Path
     source.rename(f"{source}.1")
     write(source, "three\n")
     assert [copy_log(source, target, 50) for _ in range(5)] == [False] * 4 + [True]
+    assert read(target) == "one\ntwo\nthree\n"
+
+
+def test_other_requests_run_while_the_rest_of_a_log_is_copied(logs: tuple[Path, Path], monkeypatch) -> None:
+    monkeypatch.setattr(container_logs, "CHUNK_BYTES", 100)
+    source, target = logs
+    write(source, "one\n", "two\n", "three\n")
+
+    async def main() -> None:
+        copies = container_logs.ContainerLogs()
+        copies.follow("1", str(source), str(target))
+        finishing = asyncio.create_task(copies.finish("1"))
+        await asyncio.sleep(0)
+        assert read(target) == "one\n"
+        await finishing
+
+    asyncio.run(main())
     assert read(target) == "one\ntwo\nthree\n"

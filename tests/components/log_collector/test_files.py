@@ -8,7 +8,8 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.component_base.clock import SystemClock
-from k8sfromscratch.components.log_collector.files import LogFiles, PlainLines, find_host_paths, find_pod_files
+from k8sfromscratch.components.log_collector import tail
+from k8sfromscratch.components.log_collector.files import Found, LogFiles, PlainLines, find_host_paths, find_pod_files
 from k8sfromscratch.components.log_collector.pod_metadata import PodMetadata
 from k8sfromscratch.components.log_collector.positions import Positions
 from k8sfromscratch.core.telemetry.log_delivery.formats import build_loki, build_otlp
@@ -60,6 +61,16 @@ def test_files_of_a_pod_are_read_and_links_are_not_followed(tmp_path: Path) -> N
     records = files.read(100)
     assert [record.text for record in records] == ["first", "second"]
     assert records[0].origin == Origin("files", "n1", "default", "web-0", "uid-1", "a", "/var/log/app/a.log")
+
+
+def test_a_busy_namespace_takes_turns_with_the_others(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(tail, "LINES_MAX", 2)
+    (tmp_path / "busy").write_text("1\n2\n3\n4\n5\n")
+    (tmp_path / "quiet").write_text("a\nb\n")
+    found = [Found(name, ORIGIN._replace(namespace=name)) for name in ("busy", "quiet")]
+    files = LogFiles(tmp_path, lambda _: iter(found), lambda: PlainLines(SystemClock()), Positions(tmp_path / "state"))
+    files.scan()
+    assert ["".join(record.text for record in files.read(2)) for _ in range(5)] == ["12", "ab", "34", "5", ""]
 
 
 def test_formats() -> None:

@@ -117,6 +117,8 @@ def test_large_answers_fill_the_cache_before_its_capacity() -> None:
     for name in "abcdefgh":
         cache.put(query(name), Answer(records=[ResourceRecord((name,), A, 100, "192.0.2.1")] * 300), 0.0)
     assert len(cache.entries["success"]) <= 3 and cache.get(query("h"), 1.0) is not None
+    cache.put(query("i"), Answer(records=[ResourceRecord(("i",), A, 100, "192.0.2.1")] * 401), 0.0)
+    assert cache.get(query("i"), 1.0) is None
 
 
 def test_hosts() -> None:

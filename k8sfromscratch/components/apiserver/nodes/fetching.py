@@ -5,13 +5,14 @@ Each request uses its own connection, because such requests are rare.
 
 import socket
 from collections.abc import AsyncIterator, Mapping
+from functools import partial
 from typing import Any
 
 import aiohttp
 from yarl import URL
 
 from k8sfromscratch.component_base.http.messages import Response
-from k8sfromscratch.component_base.http.sockets import watch_peer
+from k8sfromscratch.component_base.http.sockets import create_tenant_socket, watch_peer
 from k8sfromscratch.components.apiserver.nodes.kubelet import (
     CONNECT_TIMEOUT_S,
     CONNECTION_HEADERS,
@@ -22,14 +23,21 @@ from k8sfromscratch.components.apiserver.nodes.kubelet import (
 
 
 async def fetch(
-    endpoint: Endpoint, method: str, target: str, *, headers: Mapping[str, str] | None = None, body: bytes = b""
+    endpoint: Endpoint,
+    method: str,
+    target: str,
+    *,
+    headers: Mapping[str, str] | None = None,
+    body: bytes = b"",
+    is_tenants: bool = False,
 ) -> "Fetched":
     """Sends an HTTP request and returns the response before its body is read.
 
-    `target` is the encoded path and query. Raises InternalError.
+    `target` is the encoded path and query. `is_tenants` is true if a tenant can control the server. Raises InternalError.
     """
+    create_socket = partial(_create_socket, is_tenants=is_tenants)
     session = aiohttp.ClientSession(
-        connector=aiohttp.TCPConnector(ssl=endpoint.context or False, force_close=True, socket_factory=_create_socket),
+        connector=aiohttp.TCPConnector(ssl=endpoint.context or False, force_close=True, socket_factory=create_socket),
         timeout=aiohttp.ClientTimeout(total=None, connect=CONNECT_TIMEOUT_S),
         auto_decompress=False,
         skip_auto_headers=("Accept", "Accept-Encoding", "Content-Type", "User-Agent"),
@@ -108,9 +116,8 @@ class Fetched:
         await self._session.close()
 
 
-def _create_socket(address: tuple[Any, ...]) -> socket.socket:
+def _create_socket(address: tuple[Any, ...], *, is_tenants: bool) -> socket.socket:
     """Creates a socket for aiohttp. `address` is a result of getaddrinfo."""
-    family, kind, protocol, *_ = address
-    sock = socket.socket(family, kind, protocol)
+    sock = create_tenant_socket(address) if is_tenants else socket.socket(*address[:3])
     watch_peer(sock, stall_max_s=0)
     return sock

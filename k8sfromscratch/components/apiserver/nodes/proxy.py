@@ -14,7 +14,7 @@ import asyncio
 import random
 import socket
 import zlib
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Iterator
 from dataclasses import replace
 from ipaddress import IPv4Network
 from urllib.parse import quote
@@ -24,7 +24,8 @@ from k8sfromscratch.api.names import check_port_number
 from k8sfromscratch.api.objects import status_of
 from k8sfromscratch.api.quantity import read_int64
 from k8sfromscratch.api.registry import NODES, PODS, SERVICES
-from k8sfromscratch.component_base.http.messages import Response
+from k8sfromscratch.component_base.http.messages import Request, Response
+from k8sfromscratch.component_base.long_work import run_sized
 from k8sfromscratch.component_base.tls.contexts import client_context
 from k8sfromscratch.components.apiserver.nodes.fetching import fetch
 from k8sfromscratch.components.apiserver.nodes.kubelet import Endpoint, Kubelets, filter_headers
@@ -35,7 +36,8 @@ from k8sfromscratch.core.network.service_endpoints import is_proxyable, is_simul
 from k8sfromscratch.core.view import View
 
 HTML_BYTES_MAX = 4 * 1024 * 1024
-"""Rewriting the links of larger pages would delay other requests."""
+"""The proxy holds a page in memory while it rewrites the links."""
+PART_BYTES = 256 * 1024
 
 
 class Proxy:
@@ -56,13 +58,7 @@ class Proxy:
                 # Without the slash, relative links would leave the path of the proxy.
                 return Response(301, b"", "", {"Location": f"{prefix}/{target}"})
             target = f"/{target}"
-        headers = filter_headers(request.headers)
-        headers["x-forwarded-uri"] = prefix + target.partition("?")[0]
-        forwarded = headers.get("x-forwarded-for")
-        headers["x-forwarded-for"] = f"{forwarded}, {request.remote}" if forwarded else request.remote
-        fetched = await fetch(endpoint, request.method, target, headers=headers, body=request.body)
-        hosts = frozenset({endpoint.authority, request.headers.get("host", endpoint.authority)})
-        return await _rewrite_response(fetched.response(), lambda url: proxied_url(url, prefix, hosts))
+        return await forward(request, endpoint, prefix, target)
 
     def _find_endpoint(self, call: Call) -> Endpoint:
         resource, name, namespace = call.served.resource, call.info.name, call.namespace
@@ -118,6 +114,17 @@ class Proxy:
         return self._rng.choice(choices)
 
 
+async def forward(request: Request, endpoint: Endpoint, prefix: str, target: str) -> Response:
+    """Sends the request to `target` of the endpoint. `prefix` is the path of the proxy. Raises InternalError."""
+    headers = filter_headers(request.headers)
+    headers["x-forwarded-uri"] = prefix + target.partition("?")[0]
+    forwarded = headers.get("x-forwarded-for")
+    headers["x-forwarded-for"] = f"{forwarded}, {request.remote}" if forwarded else request.remote
+    fetched = await fetch(endpoint, request.method, target, headers=headers, body=request.body, is_tenants=True)
+    hosts = frozenset({endpoint.authority, request.headers.get("host", endpoint.authority)})
+    return await _rewrite_response(fetched.response(), lambda url: proxied_url(url, prefix, hosts))
+
+
 async def _resolve(endpoint: Endpoint) -> Endpoint:
     """Returns the endpoint with its host as an IP address.
 
@@ -164,22 +171,36 @@ async def _rewrite_response(response: Response, rewrite: Callable[[str], str]) -
     is_page = response.content_type.partition(";")[0].strip().lower() == "text/html"
     if not is_page or encoding not in ("", "gzip") or isinstance(response.body, bytes):
         return response
-    chunks, remaining, size = [], response.body, 0
+    received, remaining = bytearray(), response.body
     async for chunk in remaining:
-        chunks.append(chunk)
-        size += len(chunk)
-        if size > HTML_BYTES_MAX:
-            response.body = _chain(b"".join(chunks), remaining)
+        received += chunk
+        if len(received) > HTML_BYTES_MAX:
+            response.body = _chain(bytes(received), remaining)
             return response
-    sent = b"".join(chunks)
+    sent = bytes(received)
     page = _decompress(sent) if encoding else sent
     if page is None:
         response.body = sent
         return response
     response.headers.pop("Content-Encoding", None)
     # Latin-1 preserves all bytes, regardless of the page's character set.
-    response.body = rewrite_links(page.decode("latin-1"), rewrite).encode("latin-1", "xmlcharrefreplace")
+    parts = rewrite_links(page.decode("latin-1"), rewrite)
+    start = await run_sized(len(page), _encode_next, parts)
+    response.body = start if len(start) < PART_BYTES else _chain(start, _encode_rest(parts, len(page)))
     return response
+
+
+async def _encode_rest(parts: Iterator[str], page_bytes: int) -> AsyncIterator[bytes]:
+    while encoded := await run_sized(page_bytes, _encode_next, parts):
+        yield encoded
+
+
+def _encode_next(parts: Iterator[str]) -> bytes:
+    """Returns at least PART_BYTES of a page, or all that is left."""
+    encoded = bytearray()
+    while len(encoded) < PART_BYTES and (part := next(parts, None)) is not None:
+        encoded += part.encode("latin-1", "xmlcharrefreplace")
+    return bytes(encoded)
 
 
 async def _chain(start: bytes, rest: AsyncIterator[bytes]) -> AsyncIterator[bytes]:

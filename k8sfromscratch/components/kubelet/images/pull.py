@@ -2,18 +2,16 @@
 
 Image names are normalized before they are sent to the runtime (`busybox` → `docker.io/library/busybox:latest`). After a
 failed pull, the next attempt follows after 10 s. This delay doubles with each failure, up to 5 minutes. Until then, the
-container waits with the reason ImagePullBackOff. The number of concurrent pulls is limited.
+container waits with the reason ImagePullBackOff. `pull_slots` limits the number of concurrent pulls.
 
 `credentials` finds the credentials for private registries. If several match the image, all are tried. A pod that
 needs no pull must be allowed to use the image (`core.kubelet.images.access`). Events and messages are upstream's.
 """
 
-import asyncio
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Literal, NoReturn
-from weakref import WeakValueDictionary
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods import spec
@@ -21,6 +19,7 @@ from k8sfromscratch.api.times import format_duration
 from k8sfromscratch.client import EventRecorder
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.kubelet.images.credentials import FoundCredentials, ImageCredentials
+from k8sfromscratch.components.kubelet.images.pull_slots import PullSlots
 from k8sfromscratch.components.kubelet.images.records import ImageRecords
 from k8sfromscratch.components.kubelet.measurements import Measurements
 from k8sfromscratch.core.backoff import backoff_s
@@ -31,8 +30,6 @@ from k8sfromscratch.node_interfaces.cri.interface import Image, Runtime, Runtime
 
 BACKOFF_S = 10.0
 BACKOFF_MAX_S = 300.0
-PULLS_MAX = 2
-"""Concurrent pulls of one namespace from one registry. With one limit for the node, a slow registry would delay all."""
 
 
 class ImageProblem(Exception):
@@ -97,7 +94,7 @@ class Images:
         self._records = records
         self._access = records.load()
         self._backoffs: dict[tuple[str, str], _Backoff] = {}
-        self._pulls: WeakValueDictionary[tuple[str, str], asyncio.Semaphore] = WeakValueDictionary()
+        self._slots = PullSlots()
 
     async def ensure(self, pod: Object, container: Object) -> FoundImage:
         """Returns the image of a container, and pulls it if necessary.
@@ -158,8 +155,7 @@ class Images:
         asked_s = clock.monotonic()
         try:
             credentials = await self._credentials.find(wanted.pod, wanted.name)
-            source = wanted.pod["metadata"]["namespace"], parse_image_name(wanted.name).host
-            async with self._pulls.setdefault(source, asyncio.Semaphore(PULLS_MAX)):
+            async with self._slots.hold(wanted.pod["metadata"]["namespace"], parse_image_name(wanted.name).host):
                 began_s = clock.monotonic()
                 used = await self._pull_with_any(wanted.name, credentials)
             present = await self._runtime.image(wanted.name)

@@ -19,6 +19,12 @@ from k8sfromscratch.node_interfaces.cri.interface import Image, RuntimeReadiness
 
 IMAGES_MAX = 50
 """Maximum number of reported images, so that the object stays small. Upstream uses the same value."""
+IMAGE_NAMES_MAX = 5
+"""For one image, which pods can pull under any number of names. Upstream uses the same value."""
+IMAGE_NAME_CHARACTERS_MAX = 1024
+"""More than the longest host name, repository and digest together."""
+IMAGE_BYTES_MAX = 1 << 44
+"""Runtimes add the sizes that a manifest claims. The apiserver would reject the whole status for one above 2**63."""
 
 _PRESSURE_TEXTS = {
     "MemoryPressure": (
@@ -175,10 +181,14 @@ def _build_node_info(found: NodeFindings) -> Object:
 def _list_images(images: Sequence[Image]) -> list[Object]:
     largest = sorted(images, key=lambda image: (-image.size_bytes, image.id))[:IMAGES_MAX]
     return [
-        {"names": [*image.digests, *image.tags], "sizeBytes": image.size_bytes}
+        {"names": names, "sizeBytes": min(image.size_bytes, IMAGE_BYTES_MAX)}
         for image in largest
-        if image.digests or image.tags
+        if (names := _select_names(image))
     ]
+
+
+def _select_names(image: Image) -> list[str]:
+    return [name for name in (*image.digests, *image.tags) if len(name) <= IMAGE_NAME_CHARACTERS_MAX][:IMAGE_NAMES_MAX]
 
 
 def _build_conditions(found: NodeFindings, old: Object | None, now: datetime) -> list[Object]:

@@ -25,11 +25,13 @@ from k8sfromscratch.components.kubelet.pods.node_workers import Pods
 from k8sfromscratch.components.kubelet.pods.pod_usage import MeasuredPod, read_pods
 from k8sfromscratch.components.kubelet.pressure.image_collector import ImageCollector
 from k8sfromscratch.components.kubelet.pressure.pod_storage import measure_storage
+from k8sfromscratch.components.kubelet.volumes.volume_files import LARGE_POD_BYTES
 from k8sfromscratch.core.kubelet.pressure.eviction import PodUsage, build_eviction, rank_pods
 from k8sfromscratch.core.kubelet.pressure.signals import Observation, Pressure, list_unresolved
 from k8sfromscratch.core.kubelet.pressure.storage_limits import STORAGE, PodStorage, find_excess, has_storage_limits
 from k8sfromscratch.core.kubelet.pressure.thresholds import SIGNALS, Threshold
 from k8sfromscratch.core.kubelet.runtime_state import Ending
+from k8sfromscratch.core.kubelet.volumes import PAGE_BYTES
 from k8sfromscratch.linux.cgroup_usage import GroupReader
 from k8sfromscratch.linux.command import CommandError
 from k8sfromscratch.node_interfaces.cri.interface import Runtime, RuntimeFailure
@@ -191,7 +193,14 @@ class Evictions:
             counts = [reader.count_processes(each.group) for each in running]
             return [PodUsage(each.pod, {resource: count}) for each, count in zip(running, counts, strict=True)]
         storages = await self._measure_storage(active, resource)
-        return [_storage_usage(each.pod, storages[each.pod["metadata"]["uid"]], resource) for each in running]
+        # The volumes of a pod can be large before its first container runs.
+        uids = {each.pod["metadata"]["uid"] for each in running}
+        uids |= {uid for uid, storage in storages.items() if _has_large_volumes(storage, resource)}
+        return [_storage_usage(pod, storages[uid], resource) for uid, pod in active.items() if uid in uids]
+
+
+def _has_large_volumes(storage: PodStorage, resource: str) -> bool:
+    return sum(storage.volumes.values()) * (1 if resource == STORAGE else PAGE_BYTES) > LARGE_POD_BYTES
 
 
 def _memory_usage(measured: MeasuredPod) -> PodUsage:

@@ -1,4 +1,4 @@
-"""Measures what pods store on the node's disk: writable layers and logs of containers, and emptyDir volumes.
+"""Measures what pods store on the node's disk: writable layers and logs of containers, and their own volumes.
 
 The result is in bytes or in inodes. The runtime knows the size of the layers. `du` measures the other directories, with one call for all pods. It follows no
 links, and stays on the file system.
@@ -13,6 +13,7 @@ from k8sfromscratch.api.pods import spec
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.kubelet.containers.container_config import log_directory
 from k8sfromscratch.core.kubelet.pressure.storage_limits import PodStorage
+from k8sfromscratch.core.kubelet.volume_plugins import find_plugin
 from k8sfromscratch.linux.command import LOW_PRIORITY, run_command
 from k8sfromscratch.node_interfaces.cri.interface import Runtime
 
@@ -31,31 +32,29 @@ async def measure_storage(
         size = usage.filesystem_inodes_used if in_inodes else usage.filesystem_used_bytes
         layers[key] = layers.get(key, 0) + size
     logs = {
-        (objects.uid(pod), c["name"]): _log_path(pod, c, log_root) for pod in pods for c in spec.all_containers(pod)
+        objects.uid(pod): {c["name"]: _log_path(pod, c, log_root) for c in spec.all_containers(pod)} for pod in pods
     }
-    volumes = {
-        (objects.uid(pod), volume["name"]): root
-        / "pods"
-        / objects.uid(pod)
-        / "volumes/kubernetes.io~empty-dir"
-        / volume["name"]
-        for pod in pods
-        for volume in pod["spec"].get("volumes") or ()
-        if volume.get("emptyDir") is not None and not volume["emptyDir"].get("medium")
-    }
+    volumes = {objects.uid(pod): _find_disk_volumes(pod, root) for pod in pods}
     unit = "--inodes" if in_inodes else "--block-size=1"
-    sizes = await _measure([*logs.values(), *volumes.values()], unit)
+    sizes = await _measure([path for paths in (*logs.values(), *volumes.values()) for path in paths.values()], unit)
     return {
-        objects.uid(pod): PodStorage(
-            {
-                name: layers.get((uid, name), 0) + sizes.get(path, 0)
-                for (uid, name), path in logs.items()
-                if uid == objects.uid(pod)
-            },
-            {name: sizes.get(path, 0) for (uid, name), path in volumes.items() if uid == objects.uid(pod)},
-            {name: sizes.get(path, 0) for (uid, name), path in logs.items() if uid == objects.uid(pod)},
+        uid: PodStorage(
+            {name: layers.get((uid, name), 0) + sizes.get(path, 0) for name, path in logs[uid].items()},
+            {name: sizes.get(path, 0) for name, path in volumes[uid].items()},
+            {name: sizes.get(path, 0) for name, path in logs[uid].items()},
         )
-        for pod in pods
+        for uid in logs
+    }
+
+
+def _find_disk_volumes(pod: Object, root: Path) -> dict[str, Path]:
+    """Returns the directories of the emptyDir, configMap and downwardAPI volumes that are not in memory."""
+    directory = root / "pods" / objects.uid(pod) / "volumes"
+    return {
+        volume["name"]: directory / find_plugin(volume).replace("/", "~") / volume["name"]
+        for volume in pod["spec"].get("volumes") or ()
+        for kind in ("emptyDir", "configMap", "downwardAPI")
+        if volume.get(kind) is not None and not volume[kind].get("medium")
     }
 
 
@@ -65,7 +64,8 @@ async def _measure(directories: list[Path], unit: str) -> dict[Path, int]:
     if not present:
         return {}
     # A file that disappears meanwhile makes the exit code 1.
-    done = await run_command(*_DISK_USAGE, unit, "--", *present, timeout_s=TIMEOUT_S, check=False)
+    names = os.fsencode("\0".join(present))  # one pod can have more volumes than fit into the arguments
+    done = await run_command(*_DISK_USAGE, unit, "--files0-from=-", stdin=names, timeout_s=TIMEOUT_S, check=False)
     lines = done.stdout.decode(errors="surrogateescape").split("\0")
     pairs: list[tuple[str, str, str]] = [line.partition("\t") for line in lines if line]
     return {Path(path): int(size) for size, _, path in pairs}

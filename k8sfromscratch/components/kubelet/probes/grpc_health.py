@@ -47,6 +47,8 @@ async def check_health(host: str, port: int, service: str, timeout_s: float, use
             answer = await call(messages.HealthCheckRequest(service=service), timeout=left_s)
         except grpc.aio.AioRpcError as error:
             return _describe_error(error, timeout_s)
+    if answer is None:  # grpc returns this for a message that it cannot parse
+        return "error: health rpc probe failed: grpc: failed to unmarshal the received message"
     if answer.status == SERVING:
         return ""
     name = _STATUSES[answer.status] if 0 <= answer.status < len(_STATUSES) else str(answer.status)

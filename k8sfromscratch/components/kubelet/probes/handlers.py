@@ -10,6 +10,7 @@ import aiohttp
 from k8sfromscratch import KUBERNETES_VERSION
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods.spec import port_number
+from k8sfromscratch.component_base.http.sockets import create_tenant_socket
 from k8sfromscratch.components.kubelet.probes.grpc_health import check_health
 from k8sfromscratch.components.kubelet.probes.http_get import NoResponse, describe_dial_error, fetch
 from k8sfromscratch.core.network.families import format_host
@@ -54,7 +55,7 @@ class Handlers:
     def __init__(self, runtime: Runtime) -> None:
         self._runtime = runtime
         self._http = aiohttp.ClientSession(
-            connector=aiohttp.TCPConnector(ssl=False, force_close=True, limit=0),
+            connector=aiohttp.TCPConnector(ssl=False, force_close=True, limit=0, socket_factory=create_tenant_socket),
             timeout=aiohttp.ClientTimeout(total=None),
             auto_decompress=False,
             cookie_jar=aiohttp.DummyCookieJar(),  # all pods share this session

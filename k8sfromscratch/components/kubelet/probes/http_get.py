@@ -57,7 +57,8 @@ async def fetch(session: aiohttp.ClientSession, url: str, headers: Mapping[str, 
         reason = describe_dial_error(error.host, error.port or 0, error.os_error)
     except (aiohttp.ClientError, OSError, ValueError) as error:
         reason = str(error)
-    raise NoResponse(f'Get "{url}": {reason}')
+    # The URL and the reason can quote the pod's answer, with bytes that are not UTF-8.
+    raise NoResponse(f'Get "{url}": {reason}'.encode(errors="replace")[:BODY_BYTES_MAX].decode(errors="ignore"))
 
 
 def describe_dial_error(host: str, port: int, error: OSError) -> str:

@@ -23,13 +23,15 @@ from k8sfromscratch.client import Client
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.kubelet.sources.pod_certificates import PodCertificates
 from k8sfromscratch.core.kubelet.containers.environment import ConfigError, Reference
-from k8sfromscratch.core.kubelet.volumes import POD_BYTES_MAX, TokenRequest, TrustReference
+from k8sfromscratch.core.kubelet.volumes import TokenRequest, TrustReference
 
 FRESH_S = 2.0
 """Maximum age of objects for a container that is about to start. All containers of a pod can share one request."""
 
 REFRESH_S = 60.0
 CACHE_BYTES_MAX = 32 * 1024**2
+FETCH_BYTES_MAX = 64 * 1024**2
+"""For the objects of one container's variables. The kernel starts no program with more than 6 MiB of variables."""
 BULK_OBJECTS = 4
 """Only one pod of a namespace at a time reads more objects than this, because each holds all of them in memory."""
 KEY_BYTES = 128
@@ -81,8 +83,8 @@ class Sources:
                 if found is not None:
                     (config_maps if kind == "ConfigMap" else secrets)[name] = found
                     size_bytes += measure_object(found)
-                if size_bytes > POD_BYTES_MAX:
-                    raise ConfigError(f"the ConfigMaps and Secrets have more than {POD_BYTES_MAX >> 20} MiB together")
+                if size_bytes > FETCH_BYTES_MAX:
+                    raise ConfigError(f"the ConfigMaps and Secrets have more than {FETCH_BYTES_MAX >> 20} MiB together")
         return config_maps, secrets
 
     async def _get(self, kind: str, namespace: str, name: str, age_max_s: float) -> Object | None:

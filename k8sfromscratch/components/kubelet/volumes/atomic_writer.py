@@ -14,7 +14,8 @@ contents: `..data` must contain a plain name, and `linux.beneath` follows no lin
 import os
 import secrets
 import stat
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from typing import Any
 
 from k8sfromscratch.core.kubelet.volumes import File, measure_file
 from k8sfromscratch.linux.beneath import Directory
@@ -23,15 +24,23 @@ DATA = "..data"
 _NEXT_DATA = "..data_tmp"
 
 
-def write_files(volume: Directory, files: Mapping[str, File], *, owner_gid: int | None = None) -> bool:
+def write_files(
+    volume: Directory,
+    files: Mapping[str, File],
+    *,
+    owner_gid: int | None = None,
+    check_room: Callable[[], None] = lambda: None,
+) -> bool:
     """Writes the files of a volume. Returns whether they changed.
 
-    `owner_gid` is the pod's fsGroup. This group owns the files and can read them.
+    `owner_gid` is the pod's fsGroup. This group owns the files and can read them. `check_room` is called before a change,
+    and prevents it with an exception.
     """
     current = _find_current(volume)
     if current is not None and _has_files(volume, current, files):
         _link_entries(volume, files)
         return False
+    check_room()
     new_name = f"..{secrets.token_hex(8)}"
     try:
         with volume.make_directory(new_name, 0o755) as directory:
@@ -93,24 +102,26 @@ def _has_files(volume: Directory, name: str, files: Mapping[str, File]) -> bool:
     """Returns whether the directory contains exactly these files."""
     try:
         with volume.open_directory(name) as directory:
-            for path, names in _layout(files).items():
+            pending = [(".", _layout(files))]
+            while pending:
+                path, entries = pending.pop()
                 with directory.open_directory(path) as level:
-                    if set(level.entries()) != names:
+                    if set(level.entries()) != entries.keys():
                         return False
+                pending += [(f"{path}/{entry}", below) for entry, below in entries.items() if below]
             return all(directory.read_file(path, len(file.content) + 1) == file.content for path, file in files.items())
     except OSError:
         return False
 
 
-def _layout(files: Mapping[str, File]) -> dict[str, set[str]]:
-    """Returns the entries of each directory: {"a": …, "b/c": …} gives {".": {"a", "b"}, "./b": {"c"}}."""
-    levels: dict[str, set[str]] = {".": set()}
+def _layout(files: Mapping[str, File]) -> dict[str, Any]:
+    """Returns the tree of the names: {"a": …, "b/c": …} gives {"a": {}, "b": {"c": {}}}."""
+    tree: dict[str, Any] = {}
     for file in files:
-        path = "."
+        level = tree
         for name in file.split("/"):
-            levels.setdefault(path, set()).add(name)
-            path = f"{path}/{name}"
-    return levels
+            level = level.setdefault(name, {})
+    return tree
 
 
 def _link_entries(volume: Directory, files: Mapping[str, File]) -> None:

@@ -25,7 +25,7 @@ from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.quantity import parse_bytes
 from k8sfromscratch.client.transport import TransportError
-from k8sfromscratch.component_base.long_work import Pace, run_sized, set_owner
+from k8sfromscratch.component_base.long_work import Pace, offload, run_sized, set_owner
 from k8sfromscratch.components.kubelet.log_files import delete_logs
 from k8sfromscratch.components.kubelet.measurements import Measurements
 from k8sfromscratch.components.kubelet.sources.objects import FRESH_S, Sources
@@ -34,12 +34,12 @@ from k8sfromscratch.components.kubelet.volumes.host_paths import check_host_path
 from k8sfromscratch.components.kubelet.volumes.mount_failure import MountFailure
 from k8sfromscratch.components.kubelet.volumes.persistent_volumes import PersistentVolumes
 from k8sfromscratch.components.kubelet.volumes.sub_paths import SUB_PATHS, SubPath, clear_sub_paths, mount_sub_path
-from k8sfromscratch.components.kubelet.volumes.volume_files import ON_TMPFS, VolumeFiles
+from k8sfromscratch.components.kubelet.volumes.volume_files import ON_TMPFS, BuiltVolume, VolumeFiles
 from k8sfromscratch.core.kubelet.containers.environment import ConfigError, expand
 from k8sfromscratch.core.kubelet.containers.huge_pages import MEDIUM, find_page_bytes
 from k8sfromscratch.core.kubelet.containers.runtime_config import Device, Mount
 from k8sfromscratch.core.kubelet.volume_plugins import find_plugin
-from k8sfromscratch.core.kubelet.volumes import FROM_OBJECTS, MOUNTED, File, volume_type
+from k8sfromscratch.core.kubelet.volumes import FROM_OBJECTS, MOUNTED, volume_type
 from k8sfromscratch.linux import mounts
 from k8sfromscratch.linux.beneath import Directory
 
@@ -138,29 +138,29 @@ class Volumes:
             self._set_up_empty_dir(pod, volume)
         elif kind in FROM_OBJECTS:
             if not self._files.is_counted(pod, volume):
-                self._files.count(pod, volume, self._measure(pod, volume))
-            files, size_bytes = await self._files.build(pod, volume, node_allocatable, host_ips, age_max_s)
-            writing = asyncio.create_task(run_sized(size_bytes, self._write_files, pod, volume, files))
-            try:
-                await asyncio.shield(writing)
-            except asyncio.CancelledError:
-                # A thread cannot be canceled. It would create and mount the volume again while it is deleted.
-                await asyncio.gather(writing, return_exceptions=True)
-                raise
+                with self._pod(pod["metadata"]["uid"]) as directory:
+                    exists = directory.status(_path(volume)) is not None
+                self._files.count(pod, volume, await offload(self._measure, pod, volume) if exists else 0)
+            async with self._files.build(pod, volume, node_allocatable, host_ips, age_max_s) as built:
+                writing = asyncio.create_task(run_sized(built.size_bytes, self._write_files, pod, volume, built))
+                try:
+                    await asyncio.shield(writing)
+                except asyncio.CancelledError:
+                    # A thread cannot be canceled. It would create and mount the volume again while it is deleted.
+                    await asyncio.gather(writing, return_exceptions=True)
+                    raise
 
     def _measure(self, pod: Object, volume: Object) -> int:
         """Returns the size of the files that the kubelet has written before its restart."""
-        try:
-            with self._pod(pod["metadata"]["uid"]) as directory, directory.open_directory(_path(volume)) as found:
-                return measure_files(found)
-        except FileNotFoundError:
-            return 0
+        with self._pod(pod["metadata"]["uid"]) as directory, directory.open_directory(_path(volume)) as found:
+            return measure_files(found)
 
-    def _write_files(self, pod: Object, volume: Object, files: Mapping[str, File]) -> None:
+    def _write_files(self, pod: Object, volume: Object, built: BuiltVolume) -> None:
         mount = partial(mounts.mount_tmpfs, mode=0o755) if volume_type(volume) in ON_TMPFS else None
         directory, _ = self._make_volume(pod, volume, 0o755, mount)
         with directory:
-            write_files(directory, files, owner_gid=_fs_group(pod))
+            check_room = partial(built.check_room, directory.descriptor)
+            write_files(directory, built.files, owner_gid=_fs_group(pod), check_room=check_room)
 
     def count(self) -> Counter[tuple[str, str]]:
         """Returns the number of volumes by plugin and state: those that pods need, and those that are set up."""

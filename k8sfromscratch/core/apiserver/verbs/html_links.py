@@ -8,7 +8,7 @@ reads each character a constant number of times, because the page comes from a p
 """
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from html import escape, unescape
 from urllib.parse import urlunsplit
 
@@ -24,13 +24,15 @@ _LINKS = {
 """The attributes of each element that have a URL (HTML 4.01 §B, HTML5)."""
 
 _NAME = re.compile(r"[a-zA-Z][^\s/>]{0,63}")
-_ATTRIBUTE = re.compile(r"""[\s/]*([^\s/>=]+)(?:\s*=\s*(?:"([^"]*)"|'([^']*)'|([^\s>"'][^\s>]*)))?""")
+_ATTRIBUTE = re.compile(r"""[\s/]*+([^\s/>=]+)(?:\s*+=\s*+(?:"([^"]*+)"|'([^']*+)'|([^\s>"'][^\s>]*)))?""")
 _RAW_END = {name: re.compile(f"</{name}", re.IGNORECASE) for name in ("script", "style", "textarea", "title")}
 
 
-def rewrite_links(page: str, rewrite: Callable[[str], str]) -> str:
-    """Returns the page with changed links. `rewrite` receives the URL of each link and returns the new one."""
-    parts: list[str] = []
+def rewrite_links(page: str, rewrite: Callable[[str], str]) -> Iterator[str]:
+    """Yields the parts of the page with changed links. `rewrite` receives the URL of each link and returns the new one.
+
+    The result can be hundreds of times as long as the page.
+    """
     copied = position = 0
     while (start := page.find("<", position)) >= 0:
         if page.startswith("<!--", start):
@@ -49,17 +51,20 @@ def rewrite_links(page: str, rewrite: Callable[[str], str]) -> str:
             position = attribute.end()
             group = attribute.lastindex or 1
             if group > 1 and attribute[1].lower() in links:
-                old = unescape(attribute[group])
+                try:
+                    old = unescape(attribute[group])
+                except ValueError:  # Python converts no number with thousands of digits
+                    continue
                 new = rewrite(old)
                 if new != old:
-                    parts += [page[copied : attribute.start(group)], escape(new)]
+                    yield page[copied : attribute.start(group)] + escape(new)
                     copied = attribute.end(group)
         if element in _RAW_END:
             raw_end = _RAW_END[element].search(page, position)
             if raw_end is None:
                 break
             position = raw_end.start() + 1
-    return "".join([*parts, page[copied:]])
+    yield page[copied:]
 
 
 def proxied_url(url: str, prefix: str, hosts: frozenset[str]) -> str:

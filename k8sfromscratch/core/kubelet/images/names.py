@@ -15,6 +15,7 @@ _DIGEST = re.compile(r"[A-Za-z][A-Za-z0-9]*(?:[-_+.][A-Za-z][A-Za-z0-9]*)*:[0-9a
 
 DEFAULT_HOST = "docker.io"
 DEFAULT_TAG = "latest"
+PATH_CHARACTERS_MAX = 255
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,6 +53,9 @@ def parse_image_name(text: str) -> ImageName:
     if host in ("index.docker.io", DEFAULT_HOST):
         host = DEFAULT_HOST
         path = path if "/" in path else f"library/{path}"
+    if len(path) > PATH_CHARACTERS_MAX:
+        reason = f"repository name must not be more than {PATH_CHARACTERS_MAX} characters"
+        raise ValueError(f'couldn\'t parse image name "{text}": {reason}')
     if not _HOST.fullmatch(host) or not _PATH.fullmatch(path):
         is_uppercase = path != path.lower() and _PATH.fullmatch(path.lower())
         raise ValueError(f"{invalid}: repository name ({path}) must be lowercase" if is_uppercase else invalid)

@@ -19,7 +19,7 @@ STORAGE = "ephemeral-storage"
 
 @dataclass(frozen=True, slots=True)
 class PodStorage:
-    """Bytes or inodes on the disk: of each container's writable layer and logs, by its name, and of each emptyDir volume.
+    """Bytes or inodes on the disk: of each container's writable layer and logs, by its name, and of each volume there.
 
     `logs` is the part of the logs in `containers`.
     """
