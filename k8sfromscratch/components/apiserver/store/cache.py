@@ -31,6 +31,10 @@ WINDOW_EVENTS = 4096
 
 At 4,000 writes per second, a watcher can be late by one second. `limit_windows` removes events earlier if they are large.
 """
+WINDOW_S = 300.0
+"""The time for which a log keeps events. Upstream's keeps them for 75 s, unless it has fewer than OLD_EVENTS_MAX."""
+OLD_EVENTS_MAX = 100
+"""The last events of a log stay at any age, so that watches of a quiet resource can continue without bookmarks."""
 WINDOWS_BYTES_MAX = 64 * 1024**2
 """The size of the old states of objects that the logs of all resources keep together."""
 
@@ -225,6 +229,13 @@ class ResourceCache:
         """Removes the oldest events, until the log keeps at most half of its present bytes."""
         totals = list(accumulate(event.kept_bytes for event in self._log))
         self._drop_events(bisect_left(totals, self.window_bytes / 2) + 1)
+
+    def expire_events(self, revision: int) -> None:
+        """Removes the events up to a revision, but keeps the last OLD_EVENTS_MAX of the log."""
+        expired = bisect_right(self._log, revision, key=lambda event: event.entry.revision)
+        if (count := min(expired, len(self._log) - OLD_EVENTS_MAX)) > 0:
+            self._drop_events(count)
+        self.encoded_events.clear()
 
     def _drop_events(self, count: int) -> None:
         self._log_after = self._log[count - 1].entry.revision

@@ -31,7 +31,7 @@ from k8sfromscratch.api.records import mutable_record
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.supervision import Supervisor
 from k8sfromscratch.components.apiserver.store import keys
-from k8sfromscratch.components.apiserver.store.cache import ResourceCache, limit_windows
+from k8sfromscratch.components.apiserver.store.cache import WINDOW_S, ResourceCache, limit_windows
 from k8sfromscratch.core.etcd.mvcc.types import Event, RangeOp, WatchBatch, prefix_end
 from k8sfromscratch.storage.interface import Compacted, Storage, StorageError
 
@@ -97,6 +97,7 @@ class Feed:
         self._supervisor = Supervisor(env, "kube-apiserver")
         self._supervisor.start("feed", self._run)
         self._supervisor.start("feed probe", self._probe)
+        self._supervisor.start("expiry of watch events", self._expire_events)
         await self._synced.wait()
 
     async def stop(self) -> None:
@@ -282,6 +283,14 @@ class Feed:
         while True:
             await asyncio.sleep(_PROBE_S if self.is_connected else _RETRY_S)
             await self._ask_progress()
+
+    async def _expire_events(self) -> None:
+        """Removes events after WINDOW_S to twice as long. The logs of all resources would otherwise grow for hours."""
+        while True:
+            revision = self.revision
+            await asyncio.sleep(WINDOW_S)
+            for cache in self._caches.values():
+                cache.expire_events(revision)
 
     async def _load(self) -> None:
         """Reads all keys and fills the caches.

@@ -105,3 +105,15 @@ def test_watchers_at_the_same_position_share_the_encoded_events() -> None:
         )
 
     run_virtual(main)
+
+
+@pytest.mark.parametrize(("events", "expired", "oldest"), [(300, 50, 50), (300, 300, 200), (100, 100, 0), (300, 0, 0)])
+def test_old_events_expire_except_the_last_hundred(events: int, expired: int, oldest: int) -> None:
+    cache = new_cache()
+    for revision in range(1, events + 1):
+        cache.put("default/a", STORED % b"a", revision)
+    cache.expire_events(expired)
+    assert cache.oldest_revision == oldest
+    kept = cache.read(cache.cursor_after(oldest))
+    assert [event.entry.revision for event in kept] == list(range(oldest + 1, events + 1))
+    assert cache.window_bytes == sum(event.kept_bytes for event in kept)
