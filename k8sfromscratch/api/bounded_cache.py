@@ -99,6 +99,11 @@ class RecentCache(Generic[K, V]):
         self._used_bytes -= size_bytes
         return value
 
+    def drop_if(self, is_expired: Callable[[V], bool]) -> None:
+        """Removes the entries with expired values."""
+        for key in [key for key, (value, _) in self._entries.items() if is_expired(value)]:
+            self.pop(key)
+
     def clear(self) -> None:
         self._entries.clear()
         self._used_bytes = 0

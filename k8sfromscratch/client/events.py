@@ -33,6 +33,9 @@ NAME_MAX = 253
 TRIES_MAX = 12
 RETRY_S = 10.0
 """Upstream's value. Events survive a server outage of two minutes, if the queue is large enough."""
+REMEMBERED_S = 3600.0
+"""Time after which a repetition becomes a new event. By default, the apiserver has then deleted the earlier one."""
+FORGET_EVERY_S = 300.0
 
 
 @record
@@ -61,8 +64,9 @@ class EventRecorder:
     def __init__(self, client: Client, component: str, env: Env, *, host: str = "") -> None:
         self._client, self._component, self._env, self._host = client, component, env, host
         self._waiting: asyncio.Queue[_QueuedEvent] = asyncio.Queue(WAITING_MAX)
-        self._known = RecentCache[_EventKey, tuple[str, int]](REMEMBERED_MAX, REMEMBERED_BYTES_MAX)
-        """The name and the count of each recent event."""
+        self._known = RecentCache[_EventKey, tuple[str, int, float]](REMEMBERED_MAX, REMEMBERED_BYTES_MAX)
+        """The name and the count of each recent event, and the time of its last write."""
+        self._forgotten_s = 0.0
         self._limits = EventLimits()
         self.dropped = 0
 
@@ -119,13 +123,17 @@ class EventRecorder:
     def _limit(self, event: _QueuedEvent) -> _QueuedEvent | None:
         """Returns the event, a combined one, or None if its object has too many."""
         now_s, reason = self._env.clock.monotonic(), replace(event.key, message="")
+        if now_s - self._forgotten_s >= FORGET_EVERY_S:
+            self._forgotten_s = now_s
+            self._limits.forget_expired(now_s)
+            self._known.drop_if(lambda known: now_s - known[2] > REMEMBERED_S)
         if self._limits.must_combine(reason, event.message, now_s):
             event = replace(event, key=reason, message=(COMBINED + event.message)[:MESSAGE_MAX])
         if self._limits.accept(reason, now_s):
             return event
         if (known := self._known.get(event.key)) is not None:
-            name, count = known
-            self._known.put(event.key, (name, count + 1))  # the next accepted event writes it
+            name, count, written_s = known
+            self._known.put(event.key, (name, count + 1, written_s))  # the next accepted event writes it
         return None
 
     async def _persist(self, event: _QueuedEvent) -> None:
@@ -145,11 +153,11 @@ class EventRecorder:
         key, namespace = event.key, event.about.get("namespace") or "default"
         known = self._known.get(key)
         if known is not None:
-            name, count = known
+            name, count, _ = known
             try:
                 patch = {"count": count + 1, "lastTimestamp": event.at, "message": event.message}
                 await self._client.patch(EVENTS, name, patch, namespace)
-                self._known.put(key, (name, count + 1))
+                self._known.put(key, (name, count + 1, self._env.clock.monotonic()))
                 return
             except NotFound:
                 self._known.pop(key)  # the event has expired: create a new one
@@ -157,7 +165,7 @@ class EventRecorder:
             await self._client.create(EVENTS, self._object(event, new_name, namespace))
         except AlreadyExists:
             log.debug("event %s was already created by a request whose response was lost", new_name)
-        self._known.put(key, (new_name, 1))
+        self._known.put(key, (new_name, 1, self._env.clock.monotonic()))
 
     def _object(self, event: _QueuedEvent, name: str, namespace: str) -> Object:
         source = {"component": self._component, **({"host": self._host} if self._host else {})}

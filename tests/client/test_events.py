@@ -149,3 +149,24 @@ def test_a_long_name_is_not_cut_after_a_separator(virtually: Callable, separator
         assert [e["involvedObject"]["name"] for e in await written(world)] == [name]
 
     virtually(story)
+
+
+def test_the_recorder_forgets_objects_without_recent_events(virtually: Callable) -> None:
+    async def story(world: Any) -> None:
+        async with recording(world.client, world) as recorder:
+
+            async def count_after(delay_s: float) -> list[int]:
+                await asyncio.sleep(delay_s)
+                recorder.event(ABOUT, "Normal", "Checked", "it works")
+                await asyncio.sleep(1)
+                return [len(recorder._limits._similar), len(recorder._limits._budgets), len(recorder._known)]
+
+            for number in range(9):
+                deleted = {**ABOUT, "metadata": {"name": f"b{number}", "namespace": "default", "uid": f"b{number}"}}
+                recorder.event(deleted, "Normal", "Checked", "it works")
+            assert await count_after(0) == [10, 10, 10]
+            assert await count_after(1800) == [1, 1, 10]
+            assert await count_after(1810) == [1, 1, 1]
+        assert [event["count"] for event in await written(world) if event["involvedObject"]["name"] == "a"] == [3]
+
+    virtually(story)

@@ -44,6 +44,11 @@ class EventLimits:
         self._similar = RecentCache[Hashable, _Similar](REMEMBERED_MAX, REMEMBERED_BYTES_MAX)
         self._budgets = RecentCache[Hashable, _Budget](REMEMBERED_MAX, REMEMBERED_BYTES_MAX)
 
+    def forget_expired(self, now_s: float) -> None:
+        """Removes the entries that no longer affect a decision, such as those of deleted objects."""
+        self._similar.drop_if(lambda similar: now_s - similar.seen_s > SIMILAR_S)
+        self._budgets.drop_if(lambda budget: budget.left + (now_s - budget.filled_s) / REFILL_S >= BURST)
+
     def must_combine(self, reason: Hashable, message: str, now_s: float) -> bool:
         """Returns whether an event is combined with earlier ones. `reason` identifies the object, type and reason."""
         similar = self._similar.get(reason)
