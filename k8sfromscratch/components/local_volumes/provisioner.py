@@ -10,6 +10,7 @@ An admission policy in the provisioner's manifest lists the writes of this modul
 
 import asyncio
 import logging
+from contextlib import suppress
 
 from prometheus_client import CollectorRegistry, Counter
 
@@ -73,6 +74,7 @@ class Provisioner:
             await self._informers.wait_synced()
             self._claims.add_handler(self._on_claim)
             self._volumes.add_handler(self._on_volume)
+            self._classes.add_handler(self._on_class)
             for name in self._backend.names():
                 self._worker.queue.add(name)
             self.is_ready = True
@@ -86,6 +88,17 @@ class Provisioner:
     def _on_volume(self, old: Object | None, new: Object | None) -> None:
         if new is not None and annotations_of(new).get(volume_fields.PROVISIONED_BY) == self._name:
             self._worker.queue.add(new["metadata"]["name"])
+
+    def _on_class(self, old: Object | None, new: Object | None) -> None:
+        """Removes the metric series of a deleted class."""
+        if old is not None and new is None:
+            for counter in self._results.values():
+                with suppress(KeyError):  # prometheus_client 0.21 raises it for an unknown series
+                    counter.remove(old["metadata"]["name"])
+
+    def _count(self, result: str, class_name: str) -> None:
+        """Counts an operation. The label is empty if the class was deleted before its volumes."""
+        self._results[result].labels(class_name if self._classes.store.get(class_name) else "").inc()
 
     async def _sync(self, name: str) -> None:
         volume = self._volumes.store.get(name)
@@ -145,7 +158,7 @@ class Provisioner:
         except AlreadyExists:
             log.debug("%s was created by an earlier attempt", name)
         except (ApiError, OSError, Unsupported) as error:
-            self._results["not created"].labels(class_name).inc()
+            self._count("not created", class_name)
             text = f'failed to provision volume with StorageClass "{class_name}": {error}'
             self._events.event(claim, "Warning", "ProvisioningFailed", text)
             # After other errors of the apiserver, the volume may exist. It is bound only if the claim keeps this node.
@@ -153,7 +166,7 @@ class Provisioner:
             if has_no_volume and volume_fields.is_binding_delayed(storage_class):
                 await self._write_node(claim, None)  # the scheduler selects a node again
             raise
-        self._results["created"].labels(class_name).inc()
+        self._count("created", class_name)
         self._events.event(claim, "Normal", "ProvisioningSucceeded", f"Successfully provisioned volume {name}")
 
     # Deleting
@@ -163,11 +176,11 @@ class Provisioner:
         try:
             await self._backend.delete(name)
         except OSError as error:
-            self._results["not deleted"].labels(class_name).inc()
+            self._count("not deleted", class_name)
             self._events.event(volume, "Warning", "VolumeFailedDelete", str(error))
             raise
         await self._delete_object(volume)
-        self._results["deleted"].labels(class_name).inc()
+        self._count("deleted", class_name)
 
     async def _delete_object(self, volume: Object) -> None:
         """Deletes the volume object, and then removes the finalizer that kept it."""

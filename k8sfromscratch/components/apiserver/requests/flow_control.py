@@ -139,6 +139,7 @@ class FlowControl:
         ]
         self._flows.clear()
         self._metrics.levels = self.levels
+        self._metrics.keep_only({(schema.level, schema.name) for schema in self._schemas})
 
     def _find_flow(self, info: RequestInfo, user: UserInfo) -> Flow:
         resource = f"{info.resource}/{info.subresource}" if info.subresource else info.resource

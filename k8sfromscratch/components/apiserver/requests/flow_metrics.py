@@ -1,7 +1,7 @@
 """The metrics of API priority and fairness."""
 
 from bisect import bisect_left
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from typing import TYPE_CHECKING
 
 from k8sfromscratch.core.apiserver.flowcontrol.levels import UNLIMITED, Levels
@@ -49,6 +49,10 @@ class FlowMetrics:
 
     def get(self, level: str, schema: str) -> FlowStats:
         return self._stats.setdefault((level, schema), FlowStats())
+
+    def keep_only(self, labels: Container[tuple[str, str]]) -> None:
+        """Removes the series of all other pairs of a priority level and a flow schema."""
+        self._stats = {key: stats for key, stats in self._stats.items() if key in labels}
 
     def collect(self) -> "Iterator[Metric]":
         from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
