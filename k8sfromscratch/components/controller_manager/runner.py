@@ -35,7 +35,7 @@ from k8sfromscratch.components.controller_manager.controller import Controller, 
 from k8sfromscratch.components.controller_manager.executor import Executor, PlanFailed
 from k8sfromscratch.components.controller_manager.metrics import WorkQueueMetrics
 from k8sfromscratch.components.controller_manager.read_your_writes import Place, ReadYourWrites
-from k8sfromscratch.core.controllers.plan import NOTHING, Plan, Write
+from k8sfromscratch.core.controllers.plan import Emit, Plan, Write
 
 log = logging.getLogger(__name__)
 
@@ -207,7 +207,7 @@ class Runner:
             self.queue.add_rate_limited(key)
             return
         self.queue.forget(key)
-        if plan == NOTHING:
+        if requested_s == math.inf and plan.conclude is None and all(isinstance(step, Emit) for step in plan.steps):
             self.queue.cancel_delay(key)
         if requested_s == math.inf:
             return

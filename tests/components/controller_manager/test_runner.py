@@ -13,7 +13,7 @@ from k8sfromscratch.components.controller_manager.controller import Controller
 from k8sfromscratch.components.controller_manager.metrics import WorkQueueMetrics
 from k8sfromscratch.components.controller_manager.runner import Runner
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
-from k8sfromscratch.core.controllers.plan import Plan, Update
+from k8sfromscratch.core.controllers.plan import Emit, Plan, Update
 from tests.support.faults.virtual import run_virtual
 
 PLANS_MAX = 1000
@@ -163,6 +163,29 @@ def test_the_slow_keys_of_one_namespace_leave_a_worker_for_the_others():
         assert sorted(started) == ["key", "other/a", "slow/0", "slow/1"]
         await asyncio.sleep(130)
         assert len(started) == 7
+        task.cancel()
+
+    run_virtual(main, 0)
+
+
+def test_a_plan_that_only_records_an_event_cancels_the_delay_of_an_earlier_plan():
+    about = {"metadata": {"name": "a"}}
+    plans = [Plan((Emit(about, "Normal", "Canceled", "the object is deleted"),)), Plan(requeue_after_s=1e9)]
+
+    async def main(env):
+        async def plan(key, now):
+            return plans.pop()
+
+        async def accept(request):
+            return Response(201, b"{}")
+
+        runner = build_runner(env, plan, handle=accept)
+        task = asyncio.create_task(runner.run())
+        await asyncio.sleep(1)
+        assert list(runner.queue._ready_at) == ["key"]
+        runner.enqueue("key")
+        await asyncio.sleep(1)
+        assert not runner.queue._ready_at
         task.cancel()
 
     run_virtual(main, 0)

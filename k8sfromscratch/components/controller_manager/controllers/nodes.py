@@ -170,9 +170,11 @@ def taint_eviction_controller(context: Context) -> Controller:
         return [key_of(pod) for pod in pods.store.by_index(BY_NODE, objects.name(new))]
 
     def keys_of_pod(old: Object | None, new: Object | None) -> Iterable[str]:
-        present = new if new is not None else old
-        node = nodes.store.get(spec_of(present).get("nodeName", "")) if present is not None else None
-        return own_key(old, new) if node is not None and taints.no_execute_taints(node) else ()
+        """Returns a pod on a tainted node, or one whose node was deleted with its taint."""
+        pod = new or old or {}
+        node = nodes.store.get(spec_of(pod).get("nodeName", ""))
+        is_tainted = node is not None and taints.no_execute_taints(node)
+        return own_key(old, new) if is_tainted or (noticed and key_of(pod) in noticed) else ()
 
     return Controller("taint-eviction-controller", plan, (Trigger(nodes, keys_of_node), Trigger(pods, keys_of_pod)))
 
