@@ -62,6 +62,8 @@ class Flannel:
         self._nodes.add_handler(self._on_node)
         self._wake = asyncio.Event()
         self._logged_problems: dict[str, str] = {}
+        self._peer_problems: dict[overlay.Family, dict[str, str]] = {}
+        """The problems of the last pass, by the name of the node."""
         self.is_joined = False
         """Whether the overlay worked after the last pass, for /healthz."""
 
@@ -154,6 +156,7 @@ class Flannel:
     def _list_peers(self, family: overlay.Family) -> list[overlay.Peer]:
         """Returns the other nodes. Logs those with invalid annotations."""
         peers = []
+        logged, problems = self._peer_problems.get(family, {}), dict[str, str]()
         for node in self._nodes.store.list():
             name = node["metadata"]["name"]
             if name == self._flags.node_name:
@@ -163,11 +166,13 @@ class Flannel:
                 if peer is not None:
                     overlay.check_subnet(peer, self._ranges[family])
             except ValueError as error:
-                self._log_once(f"{name} {family.device}", str(error))
+                problems[name] = str(error)
+                if logged.get(name) != problems[name]:
+                    log.warning("%s", error)
                 continue
-            self._logged_problems.pop(f"{name} {family.device}", None)
             if peer is not None:
                 peers.append(peer)
+        self._peer_problems[family] = problems
         return peers
 
     async def _update_firewall(self, family: overlay.Family, cluster_cidr: str) -> None:
