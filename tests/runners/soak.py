@@ -193,6 +193,15 @@ _SLOW_TESTS = (
         ),
     ),
     Group(
+        "churn",
+        "Tenants that come and go",
+        (
+            Step("memory in two hours", (sys.executable, "-m", "tests.runners.churn"), 7200),
+            run_pytest("entries after 30 rounds", 3600, "tests/embedded/test_churn.py", "--timeout=3500"),
+        ),
+        {"KFS_CHURN_ROUNDS": "30"},
+    ),
+    Group(
         "fuzz",
         "Fuzzing",
         (

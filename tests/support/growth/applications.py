@@ -20,10 +20,10 @@ Event = tuple[str, Callable[[], Awaitable[object]]]
 
 
 @cache
-def _read_templates() -> list[Object]:
+def _read_templates(file: str = "application.yaml") -> list[Object]:
     folder = Path(__file__).parent
     seeds = yaml.load((folder.parents[1] / "recorded" / "objects.yaml").read_text(), yaml.CSafeLoader)["seeds"]
-    text = (folder / "application.yaml").read_text()
+    text = (folder / file).read_text()
     return list(
         yaml.load(text.replace("$request", seeds["CertificateSigningRequest"][0]["spec"]["request"]), yaml.CSafeLoader)
     )
@@ -38,18 +38,25 @@ def format_name(number: int) -> str:
 
 
 class Application:
-    """`number` is between 1 and 250."""
+    """`number` is between 1 and 250. `file` contains the templates, and `namespace` is the default of their objects."""
 
-    def __init__(self, client: Client, number: int) -> None:
-        self._client, name = client, format_name(number)
+    def __init__(
+        self, client: Client, number: int, *, name: str = "", file: str = "application.yaml", namespace: str = "default"
+    ) -> None:
+        self._client, name = client, name or format_name(number)
         self._objects: list[tuple[str, Resource, Object]] = []
-        for template in _read_templates():
+        for template in _read_templates(file):
             resource = next(each for each in RESOURCES if each.kind == template["kind"])
-            text = orjson.dumps(template).decode().replace('"8$number"', str(8000 + number))
+            text = (
+                orjson.dumps(template)
+                .decode()
+                .replace('"8$number"', "8$number")
+                .replace("8$number", str(8000 + number))
+            )
             obj = orjson.loads(Template(text).substitute(name=name, number=number, kind=resource.plural))
             metadata = {
                 "name": name,
-                **({"namespace": "default"} if resource.namespaced else {}),
+                **({"namespace": namespace} if resource.namespaced else {}),
                 **obj.get("metadata", {}),
             }
             metadata["labels"] = {"common": "shop", "id": name, **metadata.get("labels", {})}
@@ -66,9 +73,10 @@ class Application:
         for title, resource, obj in self._objects:
             yield f"label {title}", partial(self._patch, resource, obj, {"metadata": {"labels": {"changed": "yes"}}})
 
-    def list_deletions(self) -> Iterator[Event]:
+    def list_deletions(self, *, skips_namespaced: bool = False) -> Iterator[Event]:
         for title, resource, obj in reversed(self._objects):
-            yield f"delete {title}", partial(self._delete, resource, obj)
+            if not (skips_namespaced and resource.namespaced):
+                yield f"delete {title}", partial(self._delete, resource, obj)
 
     async def _patch(self, resource: Resource, obj: Object, patch: Object, subresource: str | None = None) -> None:
         name, namespace = obj["metadata"]["name"], obj["metadata"].get("namespace")

@@ -97,7 +97,7 @@ async def _succeed(*arguments: object, **options: object) -> Result:
     return Result(0, b'{"nftables": []}', b"")
 
 
-def _replace_kernel(monkeypatch: pytest.MonkeyPatch) -> None:
+def replace_kernel(monkeypatch: pytest.MonkeyPatch) -> None:
     for module in (flannel, policies, packet_rules, conntrack):
         monkeypatch.setattr(module, "run_command", _succeed)
     monkeypatch.setattr(flannel, "finish_change", _succeed)
@@ -118,11 +118,17 @@ def _record_instances(monkeypatch: pytest.MonkeyPatch, component: Any, instances
 
 
 async def _run_node(world: World, client: Client, env: Env, folder: Path) -> None:
-    name, informers, dns_informers = format_name(LOCAL), Informers(client, env), Informers(client, env)
+    name = format_name(LOCAL)
     uid = (await client.get(PODS, name, "default"))["metadata"]["uid"]
     result = {"cniArgs": [["K8S_POD_UID", uid]], "result": {"ips": [{"address": f"10.244.{LOCAL}.2/24"}]}}
     (folder / "results").mkdir()
     (folder / "results" / "pod").write_text(json.dumps(result))
+    await run_network(client, env, folder, name, world.components)
+
+
+async def run_network(client: Client, env: Env, folder: Path, name: str, components: list[object]) -> None:
+    """Runs kube-proxy and flanneld of the node `name`, and the caches of DNS. Adds them to `components`."""
+    informers, dns_informers = Informers(client, env), Informers(client, env)
     proxy_flags = ProxyFlags(
         kubeconfig="",
         hostname_override=name,
@@ -147,7 +153,7 @@ async def _run_node(world: World, client: Client, env: Env, folder: Path) -> Non
         policies.PolicyEnforcer(informers, env, metrics, node_name=name, resync_s=30, results=folder / "results"),
     )
     dns = ClusterCaches(dns_informers, lambda: None)
-    world.components += (*running, dns)
+    components += (*running, dns)
     async with asyncio.TaskGroup() as tasks:
         for each in (informers, dns_informers, *running):
             tasks.create_task(each.run())
@@ -161,7 +167,7 @@ async def run_world(env: Env, monkeypatch: pytest.MonkeyPatch, folder: Path) -> 
     await server.start()
     transport = DirectTransport(server.handle, LOOPBACK)
     world = World(Client(transport), UnmeasuredTransport(transport))
-    _replace_kernel(monkeypatch)
+    replace_kernel(monkeypatch)
     for component in (Runner, Scheduler):
         _record_instances(monkeypatch, component, world.components)
     namespace, name, key = POOLS
