@@ -44,6 +44,7 @@ E2E_PATHS = (
     "tests/components/apiserver/test_odd_objects.py",
     "tests/components/controller_manager/test_cost_of_controllers.py",
     "tests/embedded/python_api/test_simulation.py",
+    "tests/embedded/test_churn.py",
     "tests/fuzz/",
     "tests/sim/",
 )

@@ -119,10 +119,19 @@ def with_own_nodes() -> list[Attempt]:
     ]
 
 
-@pytest.mark.parametrize("case", CASES)
+@pytest.mark.parametrize(
+    ("case", "is_merged"), [*((case, True) for case in CASES), *((case, False) for case in CASES if "port" in case)]
+)
 def test_pods_reach_exactly_the_allowed_pods(
-    network: tuple[list[Node], Servers], enforce: Callable[[World], None], case: str
+    network: tuple[list[Node], Servers],
+    enforce: Callable[[World], None],
+    case: str,
+    is_merged: bool,
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
+    if not is_merged:
+        monkeypatch.setattr(rules, "REPETITIONS_MAX", 0)
+        monkeypatch.setattr(rules, "SPARE_PEERS", 0)
     world = build_world(CASES[case])
     enforce(world)
     attempts = [
