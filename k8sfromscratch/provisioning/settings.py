@@ -248,7 +248,7 @@ class ClusterSettings(ComponentFlags):
 
     @model_validator(mode="after")
     def _check_workers(self) -> Self:
-        texts = (each.apiserver_flags for each in (self, *self.nodes.values()))
+        texts = [self.apiserver_flags, *(node.apiserver_flags for node in self.nodes.values())]
         if self.control_plane == "single" and any("workers" in read_flags("apiserver_flags", text) for text in texts):
             raise ValueError("apiserver_flags: --workers needs control_plane: separate")
         return self

@@ -11,6 +11,7 @@ import yaml
 
 from k8sfromscratch.api.defaults.network import set_network_policy_defaults
 from k8sfromscratch.core.network.nft_table import create_transaction
+from k8sfromscratch.core.network.policies import rules
 from k8sfromscratch.core.network.policies.assignments import locate_pods
 from k8sfromscratch.core.network.policies.objects import read_pod, read_policy
 from k8sfromscratch.core.network.policies.tables import PolicyTables

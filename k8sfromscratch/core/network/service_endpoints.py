@@ -52,18 +52,18 @@ def find_port_endpoints(
                 break
 
 
-def split_by_port(slices: Iterable[Mapping[str, Any]]) -> dict[str, list[Mapping[str, Any]]]:
+def split_by_port(slices: Iterable[Mapping[str, Any]]) -> dict[str, list[Object]]:
     """Returns the slices for each name of a port, each with only the ports of this name.
 
     Use it before `find_port_endpoints` for each port of a Service, which would read all ports each time.
     """
-    found: dict[str, list[Mapping[str, Any]]] = {}
+    found: dict[str, list[Object]] = {}
     for item in slices:
         by_name: dict[str, list[Object]] = {}
         for port in item.get("ports") or ():
             by_name.setdefault(port.get("name") or "", []).append(port)
         for name, ports in by_name.items():
-            found.setdefault(name, []).append(item if len(by_name) == 1 else {**item, "ports": ports})
+            found.setdefault(name, []).append({**item, "ports": ports})
     return found
 
 

@@ -17,8 +17,8 @@ def build_entry(name: str, kind: bytes = tarfile.REGTYPE, content: bytes = b"", 
     member.type, member.size = kind, len(content)
     for field, value in fields.items():
         setattr(member, field, value)
-    form = tarfile.PAX_FORMAT if member.pax_headers else tarfile.GNU_FORMAT
-    return member.tobuf(form) + content + bytes(-len(content) % _BLOCK)
+    headers = member.tobuf(tarfile.PAX_FORMAT) if member.pax_headers else member.tobuf(tarfile.GNU_FORMAT)
+    return headers + content + bytes(-len(content) % _BLOCK)
 
 
 def _build_many(build: Callable[[int], bytes]) -> Callable[[int], bytes]:

@@ -149,6 +149,6 @@ def _read_published() -> dict[str, list[str]]:
     for path in (PODS.path("{namespace}"), PODS.path("{namespace}", "{name}")):
         for operation in paths[path].values():
             if isinstance(operation, dict):
-                action = operation["x-kubernetes-action"]
+                action: str = operation["x-kubernetes-action"]
                 found[verbs.get(action, action)] = [each["name"] for each in operation["parameters"]]
     return {**found, "watch": found["list"], "deletecollection": [*found["delete"], "labelSelector", "fieldSelector"]}

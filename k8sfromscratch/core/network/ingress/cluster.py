@@ -15,7 +15,7 @@ FILE_NAME_MAX = 200
 
 EXTERNAL_NAME = "ExternalName"
 
-_ServicePorts = tuple[dict[object, Object], dict[str, list[Mapping[str, Any]]]]
+_ServicePorts = tuple[dict[object, Object], dict[str, list[Object]]]
 """The ports of a Service by name and by number, and its slices by the name of the port."""
 
 
