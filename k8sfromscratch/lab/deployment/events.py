@@ -155,6 +155,10 @@ REMEDIES = (
     ("Authentication error", OTHER_KEYS),
     ("SSH host key error", OTHER_KEYS),
 )
+_IGNORED = re.compile(r"^Exception ignored .*\nTraceback .*\n(?: .*\n)*.*", re.MULTILINE)
+"""Python's report of an exception that has no effect. After a broken connection, paramiko's destructors can raise one while
+Python exits (paramiko issue 1078).
+"""
 
 
 def find_remedy(
@@ -169,7 +173,7 @@ def build_fatal_event(output: str) -> Event:
 
     pyinfra has no callback for such errors. It prints them last, after `-->`. An inventory prints only its message.
     """
-    lines = [line for line in output.splitlines() if line.strip() and not line.startswith("# ")]
+    lines = [line for line in _IGNORED.sub("", output).splitlines() if line.strip() and not line.startswith("# ")]
     last = max((number for number, line in enumerate(lines) if line.startswith("--> ")), default=0)
     heading, *rest = lines[last:] or [""]
     if (
