@@ -28,7 +28,7 @@ async def find_secret(kubeconfig: Any) -> dict[str, Any]:
 
 def test_each_service_account_gets_one_secret_with_a_token() -> None:
     with Cluster() as cluster:
-        cluster.wait_for("node/node-1", "Ready")
+        cluster.wait_for("serviceaccounts/default")
         data = asyncio.run(find_secret(cluster.kubeconfig))["data"]
         assert b64decode(data["namespace"]) == b"default"
         assert b64decode(data["token"]).count(b".") == 2, "a JWT"

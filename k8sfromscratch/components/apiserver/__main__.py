@@ -8,7 +8,9 @@ from k8sfromscratch.components.apiserver.config import ApiServerFlags
 
 
 def run(flags: ApiServerFlags, env: Env) -> Awaitable[None]:
-    return defer_import(f"k8sfromscratch.components.apiserver.{'workers' if flags.workers > 1 else 'app'}")(flags, env)
+    if flags.workers > 1:
+        return defer_import("k8sfromscratch.components.apiserver.workers")(flags, env)
+    return defer_import("k8sfromscratch.components.apiserver.app")(flags, env)
 
 
 if __name__ == "__main__":
