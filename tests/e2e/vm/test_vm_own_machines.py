@@ -172,7 +172,10 @@ def test_an_unreachable_host_is_reported_with_the_reason_and_the_others_finish(o
         "node_address 10.81.0.153 is not one of the machine's",
     ):
         assert part in said, part
-    assert changed(done.stdout + done.stderr)[1] == "-"
+    # These files of the master list the machines. Nothing restarts.
+    assert changed(done.stdout + done.stderr)[1] == "2"
+    assert "PKI | The cluster's authority 1 1 - -" in said and "Add-ons | Manifests 1 1 - -" in said
+    assert own.kubectl("get", "nodes", "-o", "name").split() == ["node/master-1", "node/worker-1"]
     assert "Checks | The cluster's DNS answers by its Service address 1 - - 1" in said, "the master finished"
 
 
