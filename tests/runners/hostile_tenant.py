@@ -3,8 +3,9 @@
     python -m tests.runners.hostile_tenant --bytes 32768 --every 10 --match "Pod spec.volumes"
 
 A case fails if four times the size costs a component more than six times as much, if an event loop has no turn for
-TURN_S_MAX of processor time, if the apiserver answers with 5xx, or if a component logs an exception. The run also fails if
-a component ends, loses its lease or keeps memory after all deletions, or if a second tenant waits too long.
+TURN_S_MAX of processor time, if the apiserver answers with 5xx, if a rejected request keeps memory, or if a component
+logs an exception. The run also fails if a component ends, loses its lease or keeps memory after all deletions, or if a
+second tenant waits too long.
 `tests.support.tenant` contains the cases and the cluster.
 """
 
@@ -23,10 +24,11 @@ from tests.support.tenant import namespace
 from tests.support.tenant.cases import Answer, Case, find_faults, select_once
 from tests.support.tenant.combinations import generate_combinations
 from tests.support.tenant.components import COMPONENTS
-from tests.support.tenant.neighbor import Waits, compare_waits
+from tests.support.tenant.neighbor import PERIODS_S, Waits, compare_waits
 from tests.support.tenant.objects import generate_object_cases
 from tests.support.tenant.parameters import SIZE_BYTES_MAX, ParameterCase, generate_parameter_cases
 from tests.support.tenant.processes import Cluster, ClusterFailed, Work, run_cluster
+from tests.support.tenant.repetitions import generate_repetitions
 from tests.support.tenant.subresources import generate_body_cases
 
 TURN_S_MAX = 0.1
@@ -36,6 +38,8 @@ KEPT_BLOCKS_MAX = {"apiserver": 1_000_000, "": 300_000}
 """The objects that Python may have added at the end, in the apiserver and in each other process. Compiled schemas and
 the caches with a limit need a part of them.
 """
+REJECTED_BYTES_MAX = 1024**2
+"""The memory that a rejected request may keep. Caches with a limit need a part of it."""
 LEADERS = {"kube-controller-manager", "kube-scheduler", "ingress-nginx-leader"}
 WARM_UP_S = 3.0
 _pause = threading.Event().wait
@@ -49,6 +53,7 @@ def play(cluster: Cluster, case: Case, size_bytes: int) -> Steps:
     """Plays a case, and removes the objects that it leaves."""
     cluster.work.clear()
     answers = case.play(size_bytes, cluster.send)
+    cluster.watches.close()
     cluster.settle()
     for path in namespace.list_dependents(cluster.send):
         namespace.remove(path, cluster.send)
@@ -66,9 +71,11 @@ def judge(small: Steps, large: Steps, turn_s_max: float) -> Faults:
         for step, fault in find_faults(before, after, COST_S_MIN).items():
             faults[step, "apiserver" if fault.startswith("status") else name] = fault
         for step, (answer, work) in large.items():
-            total_s, turn_s, error = work[name]
+            total_s, turn_s, error, kept_bytes = work[name]
             if error:
                 faults[step, name] = error
+            elif answer.status >= 400 and kept_bytes > REJECTED_BYTES_MAX:
+                faults[step, name] = f"the rejected request keeps {kept_bytes} bytes (status {answer.status})"
             elif turn_s > turn_s_max:
                 fault = f"one turn takes {turn_s:.3f} s of {total_s:.3f} s (status {answer.status})"
                 faults.setdefault((step, name), fault)
@@ -92,6 +99,7 @@ def run_case(cluster: Cluster, case: Case, options: argparse.Namespace) -> tuple
 def select(rights: namespace.Rights, options: argparse.Namespace) -> Sequence[Case]:
     generated: list[Case] = [
         *generate_combinations(),
+        *generate_repetitions(),
         *generate_parameter_cases(rights),
         *generate_body_cases(rights),
         *generate_object_cases(rights),
@@ -128,7 +136,7 @@ def run_cases(cluster: Cluster, options: argparse.Namespace) -> Iterator[tuple[s
     yield f"{len(cases)} cases", not cases
     start_components(cluster)
     leases, blocks, started = cluster.read_leases(), cluster.ask("blocks", cluster.components), cluster.settle()
-    idle = start_neighbor(cluster, options.idle_s)
+    idle = start_neighbor(cluster, max(options.idle_s, 2 * options.patience * max(PERIODS_S.values())))
     failed, turns_s = 0, dict.fromkeys(cluster.components, 0.0)
     for number, case in enumerate(cases, 1):
         faults, steps = run_case(cluster, case, options)

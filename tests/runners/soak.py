@@ -17,7 +17,7 @@ from tests.support.docker_host import DockerHost
 
 DIRECTORY = ROOT / ".soak"
 _TENANT = (sys.executable, "-m", "tests.runners.hostile_tenant")
-_SAMPLE = ("--match=^(?!combination)", "--once", "--every=47")
+_SAMPLE = ("--match=^(?!combination|many)", "--once", "--every=47")
 _NODE = (sys.executable, "-m", "tests.runners.hostile_node")
 
 

@@ -3,14 +3,17 @@
 An update computes and writes only the rules of the Services that have changed. If nft rejects this transaction, for
 example because another program has removed the table, the update writes the whole table again. If nft rejects that
 too, the update omits the Services that cause it, so that one Service cannot stop the updates of all others.
+
+Rules are computed in a thread, because a Service can have thousands of ports and endpoints.
 """
 
 import logging
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from k8sfromscratch.api.objects import Object, key_of
 from k8sfromscratch.client import Informer
+from k8sfromscratch.component_base.long_work import offload
 from k8sfromscratch.components.proxy.config import ProxyFlags
 from k8sfromscratch.core.network.families import get_version
 from k8sfromscratch.core.network.nft_parts import TableParts
@@ -72,8 +75,7 @@ class PacketRules:
             self._zone = zone
             self._changed.update(self._by_service)
         changed, self._changed = self._changed | self.rejected, set()
-        for key in changed:
-            self._read_service(key)
+        await self._read_services(changed)
         settings = ProxySettings(
             self._cluster_cidr,
             tuple(node_ips),
@@ -88,7 +90,7 @@ class PacketRules:
             # Without changes, adding a chain that exists checks the table. `nft list` would read all its elements.
             check = f"add chain {settings.family.keyword} {TABLE} services\n"
             try:
-                await _write(self._replace(written, changed, settings, has_node_part=settings != before) or check)
+                await _write(await self._replace(written, changed, settings, has_node_part=settings != before) or check)
                 self._written = written
                 return False
             except CommandError as error:
@@ -102,22 +104,22 @@ class PacketRules:
         return True
 
     async def _write_table(self, settings: ProxySettings) -> None:
-        parts, transaction = self._build_table(self._by_service, settings)
+        parts, transaction = await self._build_table(self._by_service, settings)
         await _write(transaction)
         self._written = parts
 
-    def _build_table(self, keys: Iterable[str], settings: ProxySettings) -> tuple[TableParts, str]:
+    async def _build_table(self, keys: Iterable[str], settings: ProxySettings) -> tuple[TableParts, str]:
         """Returns a table with only these Services, and the transaction that creates it."""
         parts = TableParts(TABLE, settings.family.keyword)
         empty = create_transaction(build_rules({}, replace(settings, node_ips=(), service_cidrs=())))
-        return parts, empty + self._replace(parts, keys, settings)
+        return parts, empty + await self._replace(parts, keys, settings)
 
     async def _omit_rejected(self, keys: Iterable[str], settings: ProxySettings) -> bool:
         """Omits those of the Services that nft rejects, and returns whether there are any.
 
         Raises CommandError if nft rejects even a table without Services.
         """
-        await _write(self._build_table((), settings)[1], "--check")
+        await self._check((), settings)
         suspects = {*keys}
         found = await self._find_rejected(sorted(suspects), settings)
         for key, error in found.items():
@@ -130,7 +132,7 @@ class PacketRules:
     async def _find_rejected(self, keys: list[str], settings: ProxySettings) -> dict[str, CommandError]:
         """Searches by bisection. Does not change the kernel's table."""
         try:
-            await _write(self._build_table(keys, settings)[1], "--check")
+            await self._check(keys, settings)
         except CommandError as error:
             if len(keys) <= 1:
                 return dict.fromkeys(keys, error)
@@ -140,12 +142,23 @@ class PacketRules:
             )
         return {}
 
-    def _read_service(self, key: str) -> None:
-        service, ports = self._services.get(key), {}
-        if service is not None:
-            slices = self._slices.by_index(BY_SERVICE, key)
-            ports = build_service_ports([service], slices, self._flags.hostname_override, self.version, self._zone)
-        self._set_ports(key, ports)
+    async def _check(self, keys: Iterable[str], settings: ProxySettings) -> None:
+        """Raises CommandError if nft rejects a table with these Services."""
+        _, transaction = await self._build_table(keys, settings)
+        await _write(transaction, "--check")
+
+    async def _read_services(self, keys: Iterable[str]) -> None:
+        node, version, zone = self._flags.hostname_override, self.version, self._zone
+        found = {key: (self._services.get(key), self._slices.by_index(BY_SERVICE, key)) for key in keys}
+
+        def build() -> dict[str, dict[str, ServicePort]]:
+            return {
+                key: {} if service is None else build_service_ports([service], slices, node, version, zone)
+                for key, (service, slices) in found.items()
+            }
+
+        for key, ports in (await offload(build)).items():
+            self._set_ports(key, ports)
 
     def _set_ports(self, key: str, ports: dict[str, ServicePort]) -> None:
         self._unchecked.add(key)
@@ -157,11 +170,11 @@ class PacketRules:
             self._by_service[key] = [*ports.values()]
             self.ports |= ports
 
-    def _replace(
+    async def _replace(
         self, parts: TableParts, keys: Iterable[str], settings: ProxySettings, *, has_node_part: bool = True
     ) -> str:
-        services = {key: build_part(self._by_service.get(key, ()), settings) for key in keys}
-        return parts.replace({_NODE: build_node_part(settings), **services} if has_node_part else services)
+        ports = {key: self._by_service.get(key, []) for key in keys}
+        return await offload(_replace_parts, parts, ports, settings, has_node_part)
 
     async def remove_stale_flows(self, node_ips: Sequence[str], *, is_complete: bool) -> None:
         """Removes connections to Services that reach no endpoint that serves. If this fails, the next update repeats it.
@@ -185,6 +198,13 @@ class PacketRules:
             self._removed, self._has_failed_check = [] if self._has_failed_check else removed, True
         else:
             self._has_failed_check = False
+
+
+def _replace_parts(
+    parts: TableParts, ports: Mapping[str, Sequence[ServicePort]], settings: ProxySettings, has_node_part: bool
+) -> str:
+    services = {key: build_part(each, settings) for key, each in ports.items()}
+    return parts.replace({_NODE: build_node_part(settings), **services} if has_node_part else services)
 
 
 async def _write(transaction: str, *options: str) -> None:

@@ -173,6 +173,11 @@ def _overlap_ports(names: list[str]) -> Objects:
     return {"NetworkPolicy": {"spec": {"podSelector": _SELECTOR, "ingress": rules}}, "Pod": _pod()}
 
 
+def _build_rejected_pod(names: list[str], **spec: object) -> Object:
+    """Pod Security rejects this template's pods. A controller that builds all of them first needs the product."""
+    return _pod(hostNetwork=True, containers=[{**_CONTAINER, "env": [{"name": name} for name in names]}], **spec)
+
+
 COMBINATIONS: Mapping[str, Build] = {
     "target ports and ports": lambda names: {"Pod": _pod_with_ports(names), "Service": _service(names)},
     "headless ports": lambda names: {"Pod": _pod_with_ports(names), "Service": _service(names, clusterIP="None")},
@@ -201,6 +206,15 @@ COMBINATIONS: Mapping[str, Build] = {
     },
     "claim templates and volumes": _claim_for_each,
     "metrics and containers": _scale,
+    "replicas and template of a StatefulSet": lambda names: {
+        "StatefulSet": _workload(_build_rejected_pod(names), replicas=len(names) // 8, podManagementPolicy="Parallel")
+    },
+    "replicas and template of a ReplicaSet": lambda names: {
+        "ReplicaSet": _workload(_build_rejected_pod(names), replicas=len(names) // 8)
+    },
+    "parallelism and template of a Job": lambda names: {
+        "Job": {"spec": {"template": _build_rejected_pod(names, restartPolicy="Never"), "parallelism": len(names) // 8}}
+    },
 }
 
 

@@ -1,10 +1,12 @@
 """Measures the process in which it runs, and answers the commands of the parent.
 
 settle     waits until the process has no work, and returns a Reading
+heap       returns the bytes that malloc has given out, which include all large strings
 blocks     returns the number of Python's objects after a garbage collection
 """
 
 import asyncio
+import ctypes
 import gc
 import logging
 import signal
@@ -39,6 +41,33 @@ class Reading(NamedTuple):
     """The number of requests that the tenant has caused in the apiserver. It is 0 in other processes."""
 
 
+class _MallocInfo(ctypes.Structure):
+    """glibc's `struct mallinfo2`."""
+
+    _fields_ = tuple(
+        (name, ctypes.c_size_t)
+        for name in [
+            "arena",
+            "ordblks",
+            "smblks",
+            "hblks",
+            "hblkhd",
+            "usmblks",
+            "fsmblks",
+            "uordblks",
+            "fordblks",
+            "keepcost",
+        ]
+    )
+
+
+async def _read_heap_bytes() -> int:
+    read = ctypes.CDLL(None).mallinfo2
+    read.restype = _MallocInfo
+    info = read()
+    return int(info.uordblks + info.hblkhd)
+
+
 class Meter(logging.Handler):
     def __init__(self) -> None:
         super().__init__(logging.ERROR)
@@ -53,7 +82,7 @@ class Meter(logging.Handler):
     async def run(self, parent: socket.socket, more: Mapping[str, Command]) -> None:
         """Answers commands, also those in `more`, until the parent closes the connection."""
         logging.getLogger().addHandler(self)
-        commands = {"settle": self._settle, "blocks": self._count_blocks, **more}
+        commands = {"settle": self._settle, "heap": _read_heap_bytes, "blocks": self._count_blocks, **more}
         lines, answers = await asyncio.open_unix_connection(sock=parent)
         asyncio.get_running_loop().add_signal_handler(signal.SIGPROF, self._note_turn)
         signal.setitimer(signal.ITIMER_PROF, BEAT_S, BEAT_S)

@@ -14,9 +14,13 @@ from tests.support.tenant.cases import JSON, JSON_PATCH, PROTOBUF
 
 _SHAPES = {
     "list": ("distinct", "equal", "invalid", "together"),
-    "map": ("distinct", "invalid"),
+    "map": ("distinct", "invalid", "repeated key", "long key"),
     "string": ("a", "a./$("),
 }
+_LONG_ITEM = "long item"
+"""The further shape of a list or a map that contains strings."""
+_KEY, _SAME_KEY = "-twin-1", "-twin-2"
+"""A dict cannot have a key twice, so `encode` replaces the second of these endings by the first."""
 _FIXED = {("apiVersion",), ("kind",), ("metadata", "name"), ("metadata", "namespace")}
 
 
@@ -41,20 +45,24 @@ def list_places(root: SchemaNode, objs: Iterable[Object]) -> Iterator[Place]:
             examples.setdefault(field, (obj, path))
     for shortest, field in fields_below(root):
         base, path = examples.get(field) or (ordered[0], shortest)
-        for shape in () if path in _FIXED else _SHAPES.get(_classify(_find_node(root, path)), ()):
+        for shape in () if path in _FIXED else _list_shapes(_find_node(root, path)):
             yield Place(root, field, path, shape, base)
 
 
 def choose_encoding(place: Place, wanted: str) -> str:
     """Returns the wanted content type, or JSON instead of protobuf, which has no invalid times and no invalid base64."""
-    return JSON if wanted == PROTOBUF and _find_node(place.root, place.path).format in ("date-time", "byte") else wanted
+    node = _find_node(place.root, place.path)
+    grown = (_find_item(node) or node) if place.shape == _LONG_ITEM else node
+    return JSON if wanted == PROTOBUF and grown.format in ("date-time", "byte") else wanted
 
 
 def encode(place: Place, obj: Object, content_type: str) -> bytes:
     """Returns the body that creates the object, or that changes the place to the value in the object."""
     if content_type == JSON_PATCH:
-        return orjson.dumps([{"op": "add", "path": f"/{place.path[0]}", "value": obj[str(place.path[0])]}])
-    return protobuf_encode.encode(obj) if content_type == PROTOBUF else orjson.dumps(obj)
+        body = orjson.dumps([{"op": "add", "path": f"/{place.path[0]}", "value": obj[str(place.path[0])]}])
+    else:
+        body = protobuf_encode.encode(obj) if content_type == PROTOBUF else orjson.dumps(obj)
+    return body.replace(_SAME_KEY.encode(), _KEY.encode())
 
 
 def grow(place: Place, size_bytes: int, *, is_changed: bool = False) -> Object:
@@ -102,6 +110,16 @@ def _classify(node: SchemaNode) -> str:
     return "string" if node.type == "string" or node.is_int_or_string else ""
 
 
+def _find_item(node: SchemaNode) -> SchemaNode | None:
+    """Returns the schema of a list's items or of a map's values."""
+    return node.items or node.additional
+
+
+def _list_shapes(node: SchemaNode) -> tuple[str, ...]:
+    shapes, item = _SHAPES.get(_classify(node), ()), _find_item(node)
+    return (*shapes, _LONG_ITEM) if item is not None and _classify(item) == "string" else shapes
+
+
 def _overlap(path: Path, other: Path) -> bool:
     return path[: len(other)] == other[: len(path)]
 
@@ -111,6 +129,11 @@ def _grow_value(node: SchemaNode, example: Any, shape: str, size_bytes: int, is_
         text = shape if node.format != "quantity" or shape != "a" else "1"
         return text * (size_bytes // len(text) + 4 * is_changed)
     key, item = next(iter(example.items())) if isinstance(example, dict) else ("", example[0])
+    if shape == "long key":
+        return {"a" * (size_bytes + is_changed): item}
+    if shape == _LONG_ITEM and (inner := _find_item(node)) is not None:
+        item = _grow_value(inner, item, "a", size_bytes, is_changed)
+        return {key: item} if isinstance(example, dict) else [item]
     if shape == "invalid":
         key, item = "!", item if isinstance(example, dict) else {} if isinstance(item, dict) else _vary(item, 0, "!")
     count = max(size_bytes // (len(key) + len(orjson.dumps(_vary(item, 10**5, "-"))) + 10), 1)
@@ -118,7 +141,8 @@ def _grow_value(node: SchemaNode, example: Any, shape: str, size_bytes: int, is_
     numbers = range(count * 3 // 2, count // 2, -1) if is_changed else range(count)
     mark = f"-{size_bytes % 97}-"
     if isinstance(example, dict):
-        return {f"{key}{mark}{number}": item for number in numbers}
+        twins = (_KEY, _SAME_KEY) if shape == "repeated key" else ()
+        return {f"{key}{mark}{number}": item for number in (*numbers, *twins)}
     return [item if shape in ("equal", "invalid") else _vary(item, number, mark) for number in numbers]
 
 

@@ -31,6 +31,8 @@ LOG_WAIT_S = 10
 """How long a process that ends may need to log the reason."""
 ROUNDS_MAX = 20_000
 """A cluster that needs more rounds to settle has a controller that never stops."""
+WEIGHED_BYTES_MIN = 200_000
+"""What a smaller request keeps is hidden by the growth of caches, and reading the heap takes time."""
 
 
 class ClusterFailed(Exception):
@@ -43,6 +45,8 @@ class Work(NamedTuple):
     processor_s: float
     turn_s: float
     error: str
+    kept_bytes: int
+    """By how much the heap has grown. It is 0 for requests below WEIGHED_BYTES_MIN."""
 
 
 class Cluster:
@@ -52,6 +56,8 @@ class Cluster:
         self._patience = patience
         self._processes: dict[str, BaseProcess] = {}
         self._meters: dict[str, tuple[socket.socket, io.BufferedReader]] = {}
+        self.watches = stack.enter_context(ExitStack())
+        """The open watches. The caller closes them."""
         self.components: list[str] = []
         """The names of the measured processes. The apiserver is the first."""
         self.work: list[dict[str, Work]] = []
@@ -116,12 +122,15 @@ class Cluster:
         """Implements `cases.Send`. Appends the costs to `work`."""
         if is_admin:
             return self._request(method, target, {**headers, "authorization": "Bearer admin"}, body)
-        before = self.settle()
+        weighed = self.components if len(body) >= WEIGHED_BYTES_MIN else ()
+        heaps, before = self.ask("heap", weighed), self.settle()
         answer = self._request(method, target, {**headers, "authorization": "Bearer tenant"}, body)
+        readings = self.settle()
+        kept = {name: heap - heaps[name] for name, heap in self.ask("heap", weighed).items()}
         self.work.append(
             {
-                name: Work(after.processor_s - before[name].processor_s, after.turn_s, after.error)
-                for name, after in self.settle().items()
+                name: Work(after.processor_s - before[name].processor_s, after.turn_s, after.error, kept.get(name, 0))
+                for name, after in readings.items()
             }
         )
         return answer
@@ -138,12 +147,15 @@ class Cluster:
         }
 
     def _request(self, method: str, target: str, headers: Mapping[str, str], body: bytes) -> Answer:
-        """Closes a watch or an upgraded connection as soon as it is open."""
-        with closing(http.client.HTTPConnection(HOST, self._ports[0], timeout=3600)) as connection:
+        """Adds a watch to `watches`, and reads none of its events. Closes a log or an upgraded connection at once."""
+        with ExitStack() as stack:
+            connection = stack.enter_context(closing(http.client.HTTPConnection(HOST, self._ports[0], timeout=3600)))
             connection.request(method, target, body, dict(headers))
-            with connection.getresponse() as response:
-                is_endless = response.status < 300 and ("watch=" in target or "follow=" in target)
-                return Answer(response.status, b"" if is_endless else response.read())
+            response = stack.enter_context(connection.getresponse())
+            is_endless = response.status < 300 and ("watch=" in target or "follow=" in target)
+            if is_endless and "watch=" in target:
+                self.watches.enter_context(stack.pop_all())
+            return Answer(response.status, b"" if is_endless else response.read())
 
 
 @contextmanager

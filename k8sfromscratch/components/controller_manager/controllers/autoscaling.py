@@ -6,10 +6,12 @@ from datetime import datetime
 
 from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.objects import Object, key_of, labels_of, spec_of
+from k8sfromscratch.api.pods.spec import long_running_containers
 from k8sfromscratch.api.registry import HORIZONTAL_POD_AUTOSCALERS, PODS
 from k8sfromscratch.api.selectors import labels
 from k8sfromscratch.api.selectors.indexes import SelectorIndex
 from k8sfromscratch.client import TransportError
+from k8sfromscratch.component_base.long_work import run_sized
 from k8sfromscratch.components.controller_manager.controller import Context, Controller, Trigger, find_labeled
 from k8sfromscratch.components.controller_manager.discovery import find_by_kind
 from k8sfromscratch.components.controller_manager.metric_reader import read_metrics
@@ -18,6 +20,9 @@ from k8sfromscratch.core.controllers.autoscaling import horizontal
 from k8sfromscratch.core.controllers.autoscaling.behavior import History
 from k8sfromscratch.core.controllers.autoscaling.horizontal import Target
 from k8sfromscratch.core.controllers.plan import NOTHING, Plan, Step
+
+USAGE_BYTES = 80
+"""The size of a container's usage in an answer. Each metric reads that of all containers."""
 
 
 def horizontal_pod_autoscaler_controller(context: Context) -> Controller:
@@ -54,7 +59,9 @@ def horizontal_pod_autoscaler_controller(context: Context) -> Controller:
         rivals = {
             other: selectors[other] for pod in nearby for other in index.find(namespace, labels_of(pod)) if other != key
         }
-        scaling = horizontal.plan(autoscaler, target, nearby, answers, rivals, histories.get(key), settings, now)
+        containers = sum(len(long_running_containers(pod)) for pod in nearby)
+        inputs = (autoscaler, target, nearby, answers, rivals, histories.get(key), settings, now)
+        scaling = await run_sized(len(metrics) * (containers + 1) * USAGE_BYTES, horizontal.plan, *inputs)
         histories[key] = scaling.history
 
         def conclude(failures: tuple[str, ...]) -> tuple[Step, ...]:
