@@ -5,7 +5,7 @@ lists them. All objects are valid, and reach the controllers, the scheduler and 
 """
 
 from collections.abc import Callable, Hashable, Iterator, Mapping
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import orjson
 
@@ -173,7 +173,7 @@ def _overlap_ports(names: list[str]) -> Objects:
     return {"NetworkPolicy": {"spec": {"podSelector": _SELECTOR, "ingress": rules}}, "Pod": _pod()}
 
 
-def _build_rejected_pod(names: list[str], **spec: object) -> Object:
+def _build_rejected_pod(names: list[str], **spec: Any) -> Object:
     """Pod Security rejects this template's pods. A controller that builds all of them first needs the product."""
     return _pod(hostNetwork=True, containers=[{**_CONTAINER, "env": [{"name": name} for name in names]}], **spec)
 
