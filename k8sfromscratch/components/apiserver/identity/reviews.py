@@ -19,6 +19,7 @@ from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Response
 from k8sfromscratch.components.apiserver.identity.authentication import Authenticator
 from k8sfromscratch.components.apiserver.identity.tokens import InvalidToken
+from k8sfromscratch.components.apiserver.identity.typed_body import read_typed_body
 from k8sfromscratch.components.apiserver.requests import negotiation, responses
 from k8sfromscratch.components.apiserver.requests.call import Call, Route, Verb
 from k8sfromscratch.core.apiserver.authz.chain import MASTERS_GROUP, Authorizer, AuthorizerChain
@@ -55,12 +56,8 @@ class Reviews:
         async def answer(call: Call) -> Response:
             output = negotiation.choose_output(call.request)
             kind = call.served.resource.kind
-            body = await call.run(negotiation.decode_body, call.request)
-            if not isinstance(body, dict) or body.get("kind") not in (None, "", kind):
-                raise errors.BadRequest(f"the body must be a {kind} object")
+            body = await read_typed_body(call, call.served.resource.api_version, kind)
             spec = spec_of(body)
-            if not isinstance(spec, dict):
-                raise errors.BadRequest(f"{kind}.spec: must be an object")
             metadata = {**metadata_of(body), "creationTimestamp": None}
             if kind == "SelfSubjectReview":
                 metadata["creationTimestamp"] = format_time(self._env.clock.now())

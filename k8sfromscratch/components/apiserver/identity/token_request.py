@@ -18,6 +18,7 @@ from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Response
 from k8sfromscratch.components.apiserver.admission.phases import Admission, build_options
 from k8sfromscratch.components.apiserver.identity.tokens import TokenIssuer
+from k8sfromscratch.components.apiserver.identity.typed_body import read_typed_body
 from k8sfromscratch.components.apiserver.requests import negotiation, responses
 from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.store.feed import Feed
@@ -70,9 +71,7 @@ class TokenRequests:
 
     async def create(self, call: Call) -> Response:
         output = negotiation.choose_output(call.request)
-        body = await call.run(negotiation.decode_body, call.request)
-        if not isinstance(body, dict) or body.get("kind") not in (None, "", "TokenRequest"):
-            raise errors.BadRequest("the body must be a TokenRequest object")
+        body = await read_typed_body(call, _AUTHENTICATION, "TokenRequest")
         # The cache may not contain the account or the pod yet, if the client has just created it.
         await self._feed.caught_up()
         return responses.from_object(await self.answer(body, call), output, 201)

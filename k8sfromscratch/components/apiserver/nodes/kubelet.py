@@ -76,7 +76,8 @@ class Endpoint:
 class Kubelets:
     """How to connect to kubelets.
 
-    `unchecked` does not verify the kubelet's certificate. Only tests omit `context` and use plain HTTP.
+    `unchecked` does not verify the kubelet's certificate. Embedded clusters omit it, because their kubelets'
+    certificates are always valid. Only tests omit `context` and use plain HTTP.
     """
 
     context: ssl.SSLContext | None
@@ -99,7 +100,8 @@ class Kubelets:
                 f'the status of node "{node_name}" contains no address of a kubelet: logs and exec are not available'
             )
         server_name = self.through[0] if self.through else ""
-        return Endpoint(host, port, self.unchecked if unchecked else self.context, server_name, self.through)
+        context = self.unchecked if unchecked and self.unchecked is not None else self.context
+        return Endpoint(host, port, context, server_name, self.through)
 
 
 NO_KUBELETS = Kubelets(None, address_types=())

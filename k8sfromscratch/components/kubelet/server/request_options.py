@@ -21,8 +21,11 @@ def log_options(request: Request, env: Env) -> LogOptions:
             since = parse_optional_time(request.arg("sinceTime"))
         except ValueError as error:
             raise BadRequest(f"sinceTime {request.arg('sinceTime')!r} is not an RFC 3339 time") from error
+        if since is not None and since.tzinfo is None:
+            raise BadRequest(f"sinceTime {request.arg('sinceTime')!r} has no time zone: add one, such as Z")
     elif request.arg("sinceSeconds"):
-        since = env.clock.now() - timedelta(seconds=number("sinceSeconds", request.arg("sinceSeconds")))
+        now, age_s = env.clock.now(), number("sinceSeconds", request.arg("sinceSeconds"))
+        since = now - timedelta(seconds=min(age_s, now.timestamp()))  # no log is older than 1970
     tail = request.arg("tailLines")
     limit = request.arg("limitBytes")
     stream = request.arg("stream", "All")

@@ -244,3 +244,22 @@ def test_apply_needs_the_right_to_create_a_missing_object(cluster: Running) -> N
             assert (await c.send("PATCH", f"{path}/a?fieldManager=m", body, token="ann", headers=headers))[0] == 200
 
     asyncio.run(main())
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        {"metadata": {"deletionTimestamp": "soon"}, "spec": {"user": "ann", "resourceAttributes": {"verb": "get"}}},
+        {"metadata": 1},
+        {"spec": {"user": "ann", "extra": {"a": 1}, "resourceAttributes": {"verb": "get"}}},
+        {"spec": {"user": "ann", "resourceAttributes": {"fieldSelector": {"requirements": [1]}}}},
+    ],
+)
+def test_reviews_with_wrong_types_are_rejected(cluster: Running, body: dict[str, Any]) -> None:
+    async def main() -> None:
+        async with cluster() as c:
+            path = "/apis/authorization.k8s.io/v1/subjectaccessreviews"
+            status, answer = await c.send("POST", path, body, token="root")
+            assert (status, answer["reason"]) == (400, "BadRequest")
+
+    asyncio.run(main())

@@ -173,8 +173,8 @@ def test_a_token_of_a_pod_is_valid_while_the_pod_exists(cluster: Running) -> Non
             "spec.expirationSeconds: Invalid value: 599: may not specify a duration less than 10 minutes",
         ),
         ({"expirationSeconds": 2**33}, 422, "may not specify a duration larger than 2^32 seconds"),
-        ({"expirationSeconds": "1h"}, 400, "TokenRequest.spec.expirationSeconds: must be an integer"),
-        ({"audiences": "x"}, 400, "TokenRequest.spec.audiences: must be a list of strings"),
+        ({"expirationSeconds": "1h"}, 400, "spec.expirationSeconds of type int64"),
+        ({"audiences": "x"}, 400, "spec.audiences of type []string"),
         ({"boundObjectRef": {"kind": "Pod", "apiVersion": "v1", "name": "none"}}, 404, 'pods "none" not found'),
         (
             {"boundObjectRef": {"kind": "ConfigMap", "apiVersion": "v1", "name": "x"}},
