@@ -9,7 +9,7 @@ Contract of a handler, `handler(old, new)`:
 - It is called with (None, new) for a new object, (old, new) for a change, and (old, None) for a deletion.
 - It is level-triggered: after a new list it sees only the difference, so it must not rely on seeing every change.
 - It runs between two events, so it must not do I/O and must return quickly: it updates state in memory or puts a key
-  into a work queue.
+  into a work queue. Work that grows with the object goes through `Informer.read_sized`.
 - It may rely on `metadata.name` and `metadata.uid`. It must accept any value that the API accepts in all other fields.
 - If it raises, the informer logs the object's key and continues with the other handlers and later events. The handler
   has then missed this change and sees the next one.
@@ -20,8 +20,10 @@ Index functions have the same contract. If one raises, the object is missing in 
 import asyncio
 import logging
 import math
+from collections import deque
 from collections.abc import Callable, Mapping
 from contextlib import aclosing
+from typing import Any, TypeVar
 
 import orjson
 
@@ -33,7 +35,7 @@ from k8sfromscratch.client.shared_parts import SharedParts
 from k8sfromscratch.client.store import IndexFunction, Store
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.component_base.long_work import Pace
+from k8sfromscratch.component_base.long_work import INLINE_BYTES_MAX, Pace, measure_json, offload, set_owner
 from k8sfromscratch.component_base.supervision import Supervisor
 from k8sfromscratch.core.backoff import backoff_s
 
@@ -60,6 +62,8 @@ WATCH_LONG_S = 30.0
 
 MISSING_RECHECK_S = 15.0
 """Time between two attempts to list a kind that the apiserver does not serve."""
+
+T = TypeVar("T")
 
 Handler = Callable[[Object | None, Object | None], None]
 Transform = Callable[[Object], Object]
@@ -96,6 +100,9 @@ class Informer:
         self._labels, self._fields, self._transform = label_selector, field_selector, transform
         self._may_be_missing, self._shared_parts = may_be_missing, shared_parts
         self._handlers: list[Handler] = []
+        self._unread: deque[tuple[Callable[[Object], Any], Object, Callable[[Any], None]]] = deque()
+        """The postponed calls of `read_sized`."""
+        self._is_notifying = False
         self._synced = asyncio.Event()
         self.resource_version = ""
         """The store contains all changes up to this version."""
@@ -112,6 +119,16 @@ class Informer:
         self._handlers.append(on_change)
         for obj in self.store.list():
             self._call(on_change, None, obj)
+
+    def read_sized(self, read: Callable[[Object], T], obj: Object, use: Callable[[T], None]) -> None:
+        """Calls `use(read(obj))` for a handler. `read` must be pure.
+
+        A large object is read in a thread. `use` then runs after the handler has returned, but before the next change.
+        """
+        if not self._is_notifying or measure_json(obj) <= INLINE_BYTES_MAX:
+            use(read(obj))
+        else:
+            self._unread.append((read, obj, use))
 
     async def run(self) -> None:
         """Lists and watches until canceled. Retries with backoff after an error of the server or the connection. Raises
@@ -192,6 +209,7 @@ class Informer:
                 await pace.pause()
         for key in [k for k in self.store.keys() if k not in fresh]:  # noqa: SIM118
             self._notify(self.store.remove(key), None)
+        await self._read_postponed()
         self.resource_version = listed["metadata"]["resourceVersion"]
         self._synced.set()
 
@@ -212,6 +230,8 @@ class Informer:
                         self._put(self._prepare(event.object))
                     elif event.type == "DELETED":
                         self._notify(self.store.remove(key_of(event.object)), None)
+                    if self._unread:
+                        await self._read_postponed()
                     self.resource_version = event.object["metadata"]["resourceVersion"]
         except TimeoutError as error:
             raise TransportError(f"the server did not end the watch after {timeout_s} s") from error
@@ -237,8 +257,19 @@ class Informer:
     def _notify(self, old: Object | None, new: Object | None) -> None:
         if old is None and new is None:
             return
+        self._is_notifying = True
         for handler in self._handlers:
             self._call(handler, old, new)
+        self._is_notifying = False
+
+    async def _read_postponed(self) -> None:
+        while self._unread:
+            read, obj, use = self._unread.popleft()
+            set_owner(obj["metadata"].get("namespace", ""))
+            try:
+                use(await offload(read, obj))
+            except Exception:
+                log.exception("%s %s: a handler failed", self.resource.group_resource, key_of(obj))
 
     def _call(self, handler: Handler, old: Object | None, new: Object | None) -> None:
         try:

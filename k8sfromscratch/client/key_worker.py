@@ -31,15 +31,17 @@ class KeyWorker:
 
         Other errors are bugs. The worker logs them with their traceback, since a bug in the handling of one object must
         not stop the others.
+
+        One namespace uses at most `tasks`. One more task runs, so that its slow keys do not delay other namespaces.
         """
-        self.queue = WorkQueue(env, name=name)
+        self.queue = WorkQueue(env, name=name, workers_per_namespace=tasks)
         self._name, self._sync, self._tasks = name, sync, tasks
         self._expected: tuple[type[Exception], ...] = (ApiError, TransportError, *expected)
 
     async def run(self) -> None:
         """Runs until canceled."""
         async with asyncio.TaskGroup() as tasks:
-            for _ in range(self._tasks):
+            for _ in range(self._tasks + 1):
                 tasks.create_task(self._work())
 
     async def _work(self) -> None:

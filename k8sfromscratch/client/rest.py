@@ -380,9 +380,12 @@ def _decoded(body: bytes) -> Object:
 
 
 async def _lines(chunks: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
-    rest = b""
+    rest = bytearray()
     async for chunk in chunks:
-        *lines, rest = (rest + chunk).split(b"\n")
+        *lines, last = chunk.split(b"\n")
+        if lines and rest:
+            lines[0], rest = b"".join((rest, lines[0])), bytearray()
+        rest += last
         for line in lines:
             if line:
                 yield line

@@ -24,6 +24,8 @@ RECENT_BYTES_MAX = 2 * 1024**2
 """The JSON of all recent parts. It is enough for several hundred pods, and the pods of one owner arrive together."""
 PART_BYTES_MAX = 16 * 1024
 """Larger parts are not remembered, because a few ConfigMaps would displace all others."""
+WALKED_BYTES_MAX = 64 * 1024
+"""The children of larger parts are not shared, because visiting them would block the event loop."""
 DEPTH_MAX = 8
 """Deeper parts are shared only together with their parent. Each level encodes a new part again."""
 
@@ -70,7 +72,7 @@ class SharedParts:
         digest = hash(encoded)
         if (known := self._recent.get(digest)) == part:
             return known
-        if levels > 1:
+        if levels > 1 and len(encoded) <= WALKED_BYTES_MAX:
             self._share_children(part, old, levels - 1)
         if len(encoded) <= PART_BYTES_MAX:
             self._recent.put(digest, part, len(encoded))

@@ -29,6 +29,8 @@ from contextvars import ContextVar, copy_context
 from typing import ParamSpec, TypeVar
 from weakref import WeakKeyDictionary
 
+import orjson
+
 from k8sfromscratch.component_base.virtual_time.loop import VirtualLoop
 
 SLICE_S = 0.001
@@ -113,6 +115,14 @@ async def map_sized(function: Callable[[S], T], items: Iterable[S], measure: Cal
     return results
 
 
+def measure_json(*values: object) -> int:
+    """Returns the bytes of decoded JSON, for `run_sized`. Encoding takes much less time than a walk in Python."""
+    try:
+        return len(orjson.dumps(values))
+    except orjson.JSONEncodeError:  # nested too deeply
+        return INLINE_BYTES_MAX + 1
+
+
 async def run_sized(size_bytes: int, function: Callable[P, T], /, *arguments: P.args, **named: P.kwargs) -> T:
     """Calls a function whose time grows with `size_bytes`: immediately if that is small, otherwise with `offload`."""
     if size_bytes <= INLINE_BYTES_MAX:
@@ -142,7 +152,10 @@ async def offload(function: Callable[P, T], /, *arguments: P.args, **named: P.kw
     sys.setswitchinterval(SLICE_S)
     running = loop.run_in_executor(None, copy_context().run, call)
     running.add_done_callback(end)
-    return await asyncio.shield(running)
+    try:
+        return await asyncio.shield(running)
+    finally:
+        del running  # with an exception, it forms a cycle that keeps the input until a garbage collection
 
 
 def call_on_loop(function: Callable[P, T], /, *arguments: P.args, **named: P.kwargs) -> T:

@@ -16,6 +16,7 @@ from k8sfromscratch.client.informer import BACKOFF_MAX_S
 from k8sfromscratch.client.rest import FIRST_CONTACT_TRIES_MAX
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Request, Response
+from k8sfromscratch.component_base.long_work import INLINE_BYTES_MAX
 from tests.support.faults.virtual import run_virtual
 
 HOUR_S = 3600
@@ -221,3 +222,42 @@ def test_other_tasks_run_while_a_compact_informer_stores_its_first_list() -> Non
         return sizes
 
     assert run_virtual(main) & set(range(1, 300))
+
+
+def test_large_objects_are_read_after_the_handler_and_before_the_next_change(virtually: Callable) -> None:
+    large = {"data": {"a": "b" * INLINE_BYTES_MAX}}
+    steps: list[str] = []
+
+    def read(obj: dict[str, Any]) -> str:
+        if obj["metadata"]["name"] == "broken":
+            raise ValueError("a bug of the handler")
+        return f"read {obj['metadata']['name']}"
+
+    async def story(world: Any) -> None:
+        await world.client.create(CONFIG_MAPS, config_map("listed") | large)
+        informer = Informer(world.client, CONFIG_MAPS, world.env, namespace="default")
+
+        def handle(old: Any, new: Any) -> None:
+            if new is not None:
+                informer.read_sized(read, new, steps.append)
+            steps.append(f"handled {(new or old)['metadata']['name']}")
+
+        informer.add_handler(handle)
+        running = asyncio.create_task(informer.run())
+        await informer.wait_synced()
+        assert steps == ["handled listed", "read listed"]
+        for obj in (config_map("broken") | large, config_map("large") | large, config_map("small")):
+            await world.client.create(CONFIG_MAPS, obj)
+        await world.client.delete(CONFIG_MAPS, "large", "default")
+        await asyncio.sleep(1)
+        running.cancel()
+
+    virtually(story)
+    assert steps[2:] == [
+        "handled broken",
+        "handled large",
+        "read large",
+        "read small",
+        "handled small",
+        "handled large",
+    ]

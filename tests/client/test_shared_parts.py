@@ -14,6 +14,7 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import CONFIG_MAPS
 from k8sfromscratch.client import Informers, rest, shared_parts
 from k8sfromscratch.client.shared_parts import SharedParts
+from tests.support.checks.instructions import count_instructions
 from tests.support.faults.cache_guard import guard_cached_objects
 
 VALUES = st.recursive(
@@ -115,3 +116,11 @@ def test_a_list_transforms_each_page_before_it_requests_the_next(virtually: Call
         assert listed["items"] == [1, 1, 2]
 
     virtually(story)
+
+
+def test_the_work_in_python_does_not_grow_with_a_large_object() -> None:
+    def count(items: int) -> int:
+        obj = {"spec": {"ports": [{"port": number} for number in range(items)]}}
+        return count_instructions(lambda: SharedParts().share(obj, None))
+
+    assert count(40_000) <= count(10_000) < count(100)

@@ -2,7 +2,7 @@ import asyncio
 
 import pytest
 
-from k8sfromscratch.client import ShutDown, WorkQueue
+from k8sfromscratch.client import KeyWorker, ShutDown, WorkQueue
 from k8sfromscratch.component_base.clock import Env
 from tests.support.faults.virtual import run_virtual
 
@@ -130,3 +130,22 @@ def test_canceled_delays_leave_nothing_in_the_queue() -> None:
         assert await queue.get() == "stays"
 
     run_virtual(main)
+
+
+def test_the_slow_keys_of_one_namespace_leave_a_worker_for_the_others() -> None:
+    started: list[str] = []
+
+    async def sync(key: str) -> None:
+        started.append(key)
+        await asyncio.Event().wait()
+
+    async def main(env: Env) -> None:
+        worker = KeyWorker("test", env, sync, tasks=2)
+        running = asyncio.create_task(worker.run())
+        for key in ("slow/1", "slow/2", "slow/3", "other/1"):
+            worker.queue.add(key)
+            await asyncio.sleep(1)
+        running.cancel()
+
+    run_virtual(main)
+    assert started == ["slow/1", "slow/2", "other/1"]

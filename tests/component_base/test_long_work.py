@@ -1,8 +1,11 @@
 """Long work pauses or runs in a thread, and its owners take turns."""
 
 import asyncio
+import gc
 import threading
+import weakref
 from collections.abc import Iterator
+from contextlib import suppress
 
 import pytest
 
@@ -83,3 +86,25 @@ def test_an_owner_keeps_its_one_thread_after_a_cancellation_and_delays_no_other_
         assert calls == ["other", "first 1", "first 2", "second 1", "second 2"]
 
     asyncio.run(main())
+
+
+def test_a_failed_call_frees_its_input_without_a_garbage_collection() -> None:
+    class Body:
+        pass
+
+    def reject(body: Body) -> None:
+        raise ValueError("rejected")
+
+    async def main() -> None:
+        body, freed, loop = Body(), asyncio.Event(), asyncio.get_running_loop()
+        weakref.finalize(body, loop.call_soon_threadsafe, freed.set)
+        with suppress(ValueError):
+            await offload(reject, body)
+        del body
+        await asyncio.wait_for(freed.wait(), _WAIT_S)
+
+    gc.disable()
+    try:
+        asyncio.run(main())
+    finally:
+        gc.enable()

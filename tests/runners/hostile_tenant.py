@@ -71,13 +71,13 @@ def judge(small: Steps, large: Steps, turn_s_max: float) -> Faults:
         for step, fault in find_faults(before, after, COST_S_MIN).items():
             faults[step, "apiserver" if fault.startswith("status") else name] = fault
         for step, (answer, work) in large.items():
-            total_s, turn_s, error, kept_bytes = work[name]
+            total_s, turn_s, place, error, kept_bytes = work[name]
             if error:
                 faults[step, name] = error
             elif answer.status >= 400 and kept_bytes > REJECTED_BYTES_MAX:
                 faults[step, name] = f"the rejected request keeps {kept_bytes} bytes (status {answer.status})"
             elif turn_s > turn_s_max:
-                fault = f"one turn takes {turn_s:.3f} s of {total_s:.3f} s (status {answer.status})"
+                fault = f"one turn takes {turn_s:.3f} s of {total_s:.3f} s (status {answer.status}) in {place}"
                 faults.setdefault((step, name), fault)
     return faults
 

@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator, 
 from dataclasses import dataclass, field
 from datetime import datetime
 from functools import partial
-from typing import Any
+from typing import Any, Concatenate, ParamSpec, TypeVar
 
 from prometheus_client import CollectorRegistry
 
@@ -23,6 +23,7 @@ from k8sfromscratch.client.selecting import Selecting
 from k8sfromscratch.client.store import IndexFunction
 from k8sfromscratch.client.workqueue import find_namespace
 from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.long_work import call_on_loop, measure_json, run_sized
 from k8sfromscratch.components.controller_manager.options import Options
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.jobs import job_pods
@@ -31,6 +32,13 @@ from k8sfromscratch.core.controllers.workloads import replica_counts
 from k8sfromscratch.core.dra.claims import list_created_claims, list_devices, uses_claims
 from k8sfromscratch.core.dra.pools import PoolId
 from k8sfromscratch.core.network.service_endpoints import find_service_keys
+
+INPUT_BYTES = 64
+"""A plan needs about as long for one more pod as for so many more bytes of its object."""
+
+S = TypeVar("S", bound=Object | None)
+T = TypeVar("T")
+P = ParamSpec("P")
 
 Planner = Callable[[str, datetime], Awaitable[Plan]]
 KeysOf = Callable[[Object | None, Object | None], Iterable[str]]
@@ -102,6 +110,15 @@ class Context:
         """Returns the shared cache of a built-in resource. It has all indexes that the controllers use."""
         informer = self.shared[resource.group_resource] = self.informers.get(resource, indexers=INDEXERS)
         return informer
+
+
+async def decide(function: Callable[Concatenate[S, P], T], subject: S, /, *arguments: P.args, **named: P.kwargs) -> T:
+    """Calls a function of `core` for an object. Uses a thread if the object is large, or its lists of inputs are long.
+
+    The function must not read a cache, except through `InNamespace` or `call_on_loop`.
+    """
+    inputs = sum(len(argument) for argument in arguments if type(argument) is list)
+    return await run_sized(measure_json(subject) + inputs * INPUT_BYTES, function, subject, *arguments, **named)
 
 
 # Indexes. All caches have the same ones; an index ignores kinds to which it does not apply.
@@ -309,7 +326,7 @@ class InNamespace(Mapping[str, Object]):
         return obj
 
     def __iter__(self) -> Iterator[str]:
-        return map(objects.name, self._store.by_index(BY_NAMESPACE, self._namespace))
+        return map(objects.name, call_on_loop(self._store.by_index, BY_NAMESPACE, self._namespace))
 
     def __len__(self) -> int:
         return self._store.count(BY_NAMESPACE, self._namespace)

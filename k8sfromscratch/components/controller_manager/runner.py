@@ -133,8 +133,8 @@ class Runner:
             self._metrics.queue_duration.labels(name).observe(started - self._added_at.pop(key, started))
             try:
                 if await self._wait_for_writes(key):
+                    set_owner(self.controller.namespace_of(key))
                     if pace.is_due():
-                        set_owner(self.controller.namespace_of(key))
                         await pace.pause()
                     write_s = await self._reconcile(key)
             finally:

@@ -22,9 +22,12 @@ from k8sfromscratch.api.objects import Object, key_of, labels_of
 from k8sfromscratch.api.registry import NAMESPACES, NETWORK_POLICIES, NODES, PODS
 from k8sfromscratch.client import Informers
 from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.long_work import offload
 from k8sfromscratch.core.network.overlay.entries import BRIDGE
 from k8sfromscratch.core.network.policies.assignments import locate_pods, read_result
 from k8sfromscratch.core.network.policies.objects import (
+    Policy,
+    PolicyPod,
     read_pod,
     read_policy,
     reduce_pod,
@@ -74,12 +77,8 @@ class PolicyEnforcer:
     ) -> None:
         self._env, self._metrics, self._results = env, metrics, results
         self._node_name, self._resync_s = node_name, resync_s
-        self._informers = (
-            informers.get(NODES),
-            informers.get(NAMESPACES),
-            informers.get(PODS, transform=reduce_pod),
-            informers.get(NETWORK_POLICIES),
-        )
+        self._pods, self._policies = informers.get(PODS, transform=reduce_pod), informers.get(NETWORK_POLICIES)
+        self._informers = (informers.get(NODES), informers.get(NAMESPACES), self._pods, self._policies)
         self._changed = asyncio.Event()
         self._objects = PolicyObjects(node_name)
         for informer, handler in zip(
@@ -129,7 +128,8 @@ class PolicyEnforcer:
             self._assigned = _read_results(self._results)
         policies, relevant = self._objects.select(self._assigned.values())
         pods = locate_pods(relevant, self._objects.namespaces, self._node_name, self._assigned)
-        transaction = self._tables.build_transaction(
+        transaction = await offload(
+            self._tables.build_transaction,
             policies,
             pods,
             [address for address in self._assigned if address in pods],
@@ -177,14 +177,27 @@ class PolicyEnforcer:
         self._changed.set()
 
     def _on_pod(self, old: Object | None, new: Object | None) -> None:
-        uid, pod = (new or old or {})["metadata"]["uid"], None if new is None else read_pod(new)
-        if pod != self._objects.pods.get(uid):
-            self._objects.put_pod(uid, pod)
-            self._changed.set()
+        uid = (new or old or {})["metadata"]["uid"]
+
+        def put(pod: PolicyPod | None) -> None:
+            if pod != self._objects.pods.get(uid):
+                self._objects.put_pod(uid, pod)
+                self._changed.set()
+
+        if new is None:
+            put(None)
+        else:
+            self._pods.read_sized(read_pod, new, put)
 
     def _on_policy(self, old: Object | None, new: Object | None) -> None:
-        self._objects.put_policy(key_of(new or old or {}), None if new is None else read_policy(new))
-        self._changed.set()
+        def put(policy: Policy | None) -> None:
+            self._objects.put_policy(key_of(new or old or {}), policy)
+            self._changed.set()
+
+        if new is None:
+            put(None)
+        else:
+            self._policies.read_sized(read_policy, new, put)
 
     def _on_results(self) -> None:
         self._assigned = None

@@ -21,6 +21,7 @@ from k8sfromscratch.api.registry import ENDPOINT_SLICES, INGRESS_CLASSES, INGRES
 from k8sfromscratch.client import Client, Informers
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.long_work import call_on_loop, offload
 from k8sfromscratch.components.ingress.config import IngressFlags
 from k8sfromscratch.components.ingress.external_names import ExternalNames
 from k8sfromscratch.components.ingress.gateway_api import ROUTES, GatewayApi
@@ -72,9 +73,9 @@ class IngressController:
         self._services.add_handler(lambda old, new: self._external_names.refresh())
         self._cluster = ObjectLookup(
             service=lambda namespace, name: self._services.store.get(f"{namespace}/{name}"),
-            slices=lambda namespace, name: self._slices.store.by_index("service", f"{namespace}/{name}"),
+            slices=lambda namespace, name: call_on_loop(self._slices.store.by_index, "service", f"{namespace}/{name}"),
             secret=self._secrets.get,
-            external=self._find_external,
+            external=lambda name: call_on_loop(self._find_external, name),
         )
         self._api = GatewayApi(client, env, self._changed.set)
         self._gateways = GatewayRouting()
@@ -138,14 +139,14 @@ class IngressController:
         ingresses = [item for item in objects if item["kind"] == INGRESSES.kind]
         gateways = [item for item in objects if item["kind"] == GATEWAYS.kind]
         self._gateways = build_gateway_routing(gateways, self._api.list(*ROUTES.values()), self._sources())
-        routing = self._route(objects)
+        routing = await self._route(objects)
         wanted = await self._nginx.build_files(routing)
         if wanted != self._wanted:
             self._rejected = await self._find_rejected(objects, routing)
             self._wanted = wanted
         accepted = [item for item in objects if item["metadata"]["uid"] not in self._rejected]
         if self._rejected:
-            routing = self._route(accepted)
+            routing = await self._route(accepted)
         if await self._nginx.load(routing):
             self._reloads.inc()
         self._success.set(not self._rejected)
@@ -181,14 +182,14 @@ class IngressController:
             await self._nginx.check(routing)
             return {}
         except Rejected:
-            await self._nginx.check(self._route([]))
+            await self._nginx.check(await self._route([]))
         accepted: list[Object] = []
         rejected: dict[str, str] = {}
 
         async def search(group: Sequence[Object]) -> None:
             """Divides the group until each part is accepted or has one object."""
             try:
-                await self._nginx.check(self._route([*accepted, *group]))
+                await self._nginx.check(await self._route([*accepted, *group]))
                 accepted.extend(group)
             except Rejected as error:
                 if len(group) == 1:
@@ -211,9 +212,10 @@ class IngressController:
             if item["metadata"]["uid"] in self._rejected:
                 yield item, self._rejected[item["metadata"]["uid"]]
 
-    def _route(self, objects: Sequence[Object]) -> Routing:
+    async def _route(self, objects: Sequence[Object]) -> Routing:
         """Returns the routing for these Ingresses and Gateways."""
-        routing = build_routing([item for item in objects if item["kind"] == INGRESSES.kind], self._cluster)
+        ingresses = [item for item in objects if item["kind"] == INGRESSES.kind]
+        routing = await offload(build_routing, ingresses, self._cluster)
         gateways = [self._gateways.gateways[key_of(item)] for item in objects if item["kind"] == GATEWAYS.kind]
         routing.extension, files = build_extension(gateways, self._find_service)
         routing.files |= files

@@ -18,6 +18,7 @@ from pathlib import Path
 
 import aiohttp
 
+from k8sfromscratch.component_base.long_work import offload
 from k8sfromscratch.core.network.ingress.nginx_config import (
     ACCESS_LOG,
     CERTIFICATE,
@@ -134,7 +135,8 @@ class Nginx:
         if not self._common:
             self._common = {file.name: file.read_bytes() for file in LUA}
             self._common[CERTIFICATE] = await _create_certificate()
-        return {**self._common, **routing.files, "nginx.conf": build_config(routing, self._settings).encode()}
+        config = await offload(build_config, routing, self._settings)
+        return {**self._common, **routing.files, "nginx.conf": config.encode()}
 
     async def _reload(self, data: Mapping[str, str]) -> None:
         """Returns after new workers have replaced the old ones. Raises TimeoutError if nginx does not start them."""

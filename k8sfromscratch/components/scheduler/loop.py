@@ -206,18 +206,22 @@ class Scheduler:
                 or old is None
                 or _relevant_fields(old) != _relevant_fields(new)
             ):
-                self._count_pod(read_pod(new), new["spec"]["nodeName"])
+                self._pods.read_sized(read_pod, new, lambda pod: self._count_pod(pod, pod.node_name))
         elif (profile := self._profiles.get(new["spec"].get("schedulerName", DEFAULT_NAME))) is None or is_deleting(
             new
         ):
             self.queue.remove(key)
             self.nominations.remove(key)
         elif key not in self.assumed and (old is None or _relevant_fields(old) != _relevant_fields(new)):
-            pod = read_pod(new, profile)
-            if pod.nominated_node and key not in self.nominations:
-                self.nominations.add(pod, pod.nominated_node)  # nominated by an earlier leader
-            self.queue.add(pod, self._now())
-            self._wake.set()
+            self._pods.read_sized(lambda obj: read_pod(obj, profile), new, self._queue_pod)
+
+    def _queue_pod(self, pod: PodInfo) -> None:
+        if pod.key in self.assumed:
+            return  # its previous version was placed while this one was read
+        if pod.nominated_node and pod.key not in self.nominations:
+            self.nominations.add(pod, pod.nominated_node)  # nominated by an earlier leader
+        self.queue.add(pod, self._now())
+        self._wake.set()
 
     def _is_as_assumed(self, key: str, old: Object | None, new: Object) -> bool:
         """Returns whether this is the binding that this scheduler created, so that the pod is already counted."""

@@ -40,6 +40,8 @@ Object = Mapping[str, Any]
 SCHEMA_VERSION = b"1.1.0"
 DNS_SERVICE = ("kube-system", "kube-dns")
 """The Service whose addresses the zone's name server has."""
+SRV_RECORDS_MAX = 4096
+"""More do not fit into a message of 64 KiB. The response is marked as truncated in both cases."""
 _NO_PORT = ("", "", 0)
 """A headless Service without ports has addresses, but no SRV records."""
 
@@ -227,7 +229,7 @@ class Zone:
 
     def _list_ports(self, name: Name, targets: Iterable[tuple[Name, int]]) -> list[ResourceRecord]:
         """`targets` contains names with a port each."""
-        unique = dict.fromkeys(targets)
+        unique = list(dict.fromkeys(targets))[:SRV_RECORDS_MAX]
         weight = max(100 // len(unique), 1) if unique else 0
         return [
             ResourceRecord(name, SRV, self.settings.ttl_s, (0, weight, number, target)) for target, number in unique

@@ -2,6 +2,7 @@
 
 import asyncio
 import math
+import threading
 
 import pytest
 from prometheus_client import CollectorRegistry
@@ -9,7 +10,7 @@ from prometheus_client import CollectorRegistry
 from k8sfromscratch.api.registry import ENDPOINTS
 from k8sfromscratch.client import Client, DirectTransport, EventRecorder
 from k8sfromscratch.component_base.http.messages import Response
-from k8sfromscratch.components.controller_manager.controller import Controller
+from k8sfromscratch.components.controller_manager.controller import Controller, decide
 from k8sfromscratch.components.controller_manager.metrics import WorkQueueMetrics
 from k8sfromscratch.components.controller_manager.runner import Runner
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
@@ -189,3 +190,11 @@ def test_a_plan_that_only_records_an_event_cancels_the_delay_of_an_earlier_plan(
         task.cancel()
 
     run_virtual(main, 0)
+
+
+@pytest.mark.parametrize(
+    ("size_bytes", "inputs", "is_on_loop"), [(5000, 50, True), (50_000, 0, False), (0, 1000, False)]
+)
+def test_a_large_plan_runs_in_a_thread(size_bytes, inputs, is_on_loop):
+    deciding = decide(lambda subject, pods: threading.get_ident(), {"data": "a" * size_bytes}, [{}] * inputs)
+    assert (asyncio.run(deciding) == threading.get_ident()) == is_on_loop

@@ -20,7 +20,7 @@ from k8sfromscratch.api.selectors.labels import parse as parse_selector
 from k8sfromscratch.core.dns import message as ours
 from k8sfromscratch.core.dns.names import parse_zones
 from k8sfromscratch.core.dns.records import A, FormatError, ResourceRecord
-from k8sfromscratch.core.dns.zone import ClusterObjects, Zone, ZoneSettings
+from k8sfromscratch.core.dns.zone import SRV_RECORDS_MAX, ClusterObjects, Zone, ZoneSettings
 
 SERVICES = {
     ("default", "web"): {
@@ -174,6 +174,15 @@ def test_an_srv_answer_does_not_read_the_slices_for_each_target() -> None:
     zone = Zone(SETTINGS, replace(OBJECTS, slices=lambda *key: reads.append(key) or SLICES[key]))
     assert len(ask("db.default.svc.cluster.local", "SRV", zone=zone).additional) == 3
     assert len(reads) == 2
+
+
+def test_an_srv_answer_has_few_more_records_than_fit_into_a_message() -> None:
+    web, ports = SERVICES["default", "web"], [{"name": f"p{number}", "port": number} for number in range(1, 9000)]
+    zone = Zone(SETTINGS, replace(OBJECTS, service=lambda *key: {**web, "spec": {**web["spec"], "ports": ports}}))
+    query = ours.parse_query(dns.message.make_query("web.default.svc.cluster.local", "SRV").to_wire())
+    answer = zone.answer(query)
+    assert answer is not None and len(answer.records) <= SRV_RECORDS_MAX
+    assert dns.message.from_wire(ours.build_answer(query, answer, 65535)).flags & dns.flags.TC
 
 
 def test_addresses_outside_of_the_cluster_are_forwarded() -> None:

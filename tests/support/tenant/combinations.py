@@ -153,7 +153,10 @@ def _scale(names: list[str]) -> Objects:
 
 
 def _run_job(names: list[str]) -> Objects:
-    return {"Job": {"spec": {"template": _pod(restartPolicy="OnFailure", containers=_containers(names))}}}
+    """The pod ends at once. The work of a later end would count for another step."""
+    pod = _pod(restartPolicy="OnFailure", containers=_containers(names))
+    pod["metadata"]["annotations"] = {"k8sfromscratch.io/simulated-run-s": "0"}
+    return {"Job": {"spec": {"template": pod}}}
 
 
 def _wait_for_gates(names: list[str]) -> Objects:

@@ -22,7 +22,7 @@ from prometheus_client import CollectorRegistry
 
 from k8sfromscratch.api.objects import Object, key_of, status_of
 from k8sfromscratch.api.registry import PODS, SERVICES
-from k8sfromscratch.client import Client, Informers, client_from_kubeconfig
+from k8sfromscratch.client import Client, Informers, client_from_kubeconfig, rate_limit
 from k8sfromscratch.component_base import logs, memory
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Request, Response, Upgrade
@@ -81,6 +81,8 @@ USERS: Mapping[str, UserInfo] = {
 """The users by their tokens. The folder of the cluster has a kubeconfig with the name of each token."""
 COMPACTION_S = 15.0
 """The store is in memory, and the tenant writes several gigabytes in the usual five minutes."""
+RETRY_FIRST_S = 0.5
+"""With the usual 5 ms, a slower step would contain more retries, and its cost would seem to grow faster."""
 _UNRELATED = tuple(f"/namespaces/{name}/" for name in (NEIGHBOR.name, "kube-node-lease", "kube-system"))
 """The parts of paths for which requests never stop: those for the second tenant and for leases."""
 
@@ -152,7 +154,8 @@ async def _run_controller_manager(process: Process) -> None:
         use_service_account_credentials=True,
         root_ca_file=process.find_certificate("ca").cert_file,
     )
-    await controller_manager.run(process.relax(flags, "node_monitor_grace_period"), process.env)
+    with patch.object(rate_limit, "BACKOFF_FIRST_S", RETRY_FIRST_S):
+        await controller_manager.run(process.relax(flags, "node_monitor_grace_period"), process.env)
 
 
 async def _run_scheduler(process: Process) -> None:

@@ -13,7 +13,11 @@ import signal
 import socket
 import sys
 import time
+import traceback
+from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping
+from pathlib import Path
+from types import FrameType
 from typing import NamedTuple
 
 import orjson
@@ -24,17 +28,20 @@ Command = Callable[[], Awaitable[object]]
 
 BEAT_S = 0.01
 """The processor time after which the event loop gets a signal. A turn appears longer by at most this time."""
+SAMPLED_AFTER_S = 0.03
 QUIET_TURNS = 10
 QUIET_S = 0.001
 """The process has no work if QUIET_TURNS turns of its loop need less processor time."""
 
 
 class Reading(NamedTuple):
-    """`turn_s` and `error` are those since the previous reading."""
+    """`turn_s`, `place` and `error` are those since the previous reading."""
 
     processor_s: float
     turn_s: float
     """The longest time for which the event loop served nobody else, in processor time."""
+    place: str
+    """The functions in which this turn spent most of its time, if it was long."""
     error: str
     """A logged exception, which shows a bug."""
     requests: int
@@ -68,12 +75,21 @@ async def _read_heap_bytes() -> int:
     return int(info.uordblks + info.hblkhd)
 
 
+def _describe(frame: FrameType | None) -> str:
+    """Returns the project's functions in a stack, from the outermost to the innermost."""
+    codes = [each.f_code for each, _ in traceback.walk_stack(frame)] if frame is not None else []
+    ours = [code for code in reversed(codes) if "/k8sfromscratch/" in code.co_filename]
+    return " > ".join(f"{Path(code.co_filename).stem}.{code.co_name}" for code in ours)
+
+
 class Meter(logging.Handler):
     def __init__(self) -> None:
         super().__init__(logging.ERROR)
         self.count_requests: Callable[[], Awaitable[int]] | None = None
         """Waits until no request runs, and returns their number."""
         self._beat_s, self._turn_s, self._error = time.process_time(), 0.0, ""
+        self._place, self._places = "", Counter[str]()
+        """Where the longest turn has spent most of its time, and the samples of the present turn."""
 
     def emit(self, record: logging.LogRecord) -> None:
         if record.exc_info:
@@ -85,6 +101,16 @@ class Meter(logging.Handler):
         commands = {"settle": self._settle, "heap": _read_heap_bytes, "blocks": self._count_blocks, **more}
         lines, answers = await asyncio.open_unix_connection(sock=parent)
         asyncio.get_running_loop().add_signal_handler(signal.SIGPROF, self._note_turn)
+        wake_loop = signal.getsignal(signal.SIGPROF)
+
+        def sample(number: int, frame: FrameType | None) -> None:
+            if time.process_time() - self._beat_s > SAMPLED_AFTER_S:
+                self._places[_describe(frame)] += 1
+            if callable(wake_loop):
+                wake_loop(number, frame)
+
+        signal.signal(signal.SIGPROF, sample)
+        signal.siginterrupt(signal.SIGPROF, False)
         signal.setitimer(signal.ITIMER_PROF, BEAT_S, BEAT_S)
         try:
             async for line in lines:
@@ -94,7 +120,10 @@ class Meter(logging.Handler):
 
     def _note_turn(self) -> None:
         now_s = time.process_time()
-        self._beat_s, self._turn_s = now_s, max(self._turn_s, now_s - self._beat_s)
+        if now_s - self._beat_s > self._turn_s:
+            self._turn_s, self._place = now_s - self._beat_s, "".join(dict(self._places.most_common(1)))
+        self._beat_s = now_s
+        self._places.clear()
 
     async def _settle(self) -> tuple[object, ...]:
         while True:
@@ -106,7 +135,7 @@ class Meter(logging.Handler):
                 break
             await asyncio.sleep(QUIET_S)
         self._note_turn()
-        reading = Reading(self._beat_s, self._turn_s, self._error, requests)
+        reading = Reading(self._beat_s, self._turn_s, self._place, self._error, requests)
         self._turn_s, self._error = 0.0, ""
         return tuple(reading)
 

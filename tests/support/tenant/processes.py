@@ -44,6 +44,7 @@ class Work(NamedTuple):
 
     processor_s: float
     turn_s: float
+    place: str
     error: str
     kept_bytes: int
     """By how much the heap has grown. It is 0 for requests below WEIGHED_BYTES_MIN."""
@@ -104,7 +105,8 @@ class Cluster:
             for name, answer in self.ask("settle", names).items():
                 new = Reading(*answer)
                 old = readings.get(name, new)
-                readings[name] = new._replace(turn_s=max(old.turn_s, new.turn_s), error=old.error or new.error)
+                turn_s, place = max((old.turn_s, old.place), (new.turn_s, new.place))
+                readings[name] = new._replace(turn_s=turn_s, place=place, error=old.error or new.error)
             return readings["apiserver"].requests
 
         requests, quiet_rounds = read(["apiserver"]), 0
@@ -129,8 +131,8 @@ class Cluster:
         kept = {name: heap - heaps[name] for name, heap in self.ask("heap", weighed).items()}
         self.work.append(
             {
-                name: Work(after.processor_s - before[name].processor_s, after.turn_s, after.error, kept.get(name, 0))
-                for name, after in readings.items()
+                name: Work(processor_s - before[name].processor_s, turn_s, place, error, kept.get(name, 0))
+                for name, (processor_s, turn_s, place, error, _) in readings.items()
             }
         )
         return answer

@@ -73,7 +73,7 @@ class Reviews:
             }
             if kind == "SelfSubjectReview":
                 del answered["spec"]
-            return responses.from_object(answered, output, 201)
+            return await call.run(responses.from_object, answered, output, 201)
 
         return answer
 

@@ -74,7 +74,7 @@ class TokenRequests:
         body = await read_typed_body(call, _AUTHENTICATION, "TokenRequest")
         # The cache may not contain the account or the pod yet, if the client has just created it.
         await self._feed.caught_up()
-        return responses.from_object(await self.answer(body, call), output, 201)
+        return await call.run(responses.from_object, await self.answer(body, call), output, 201)
 
     async def answer(self, request: Object, call: Call) -> Object:
         """Returns the TokenRequest with a token in its status.

@@ -18,7 +18,7 @@ from k8sfromscratch.api.encoding.protobuf_encode import encode, encode_list
 from k8sfromscratch.api.errors import ApiError, NotAcceptable
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.component_base.http.messages import Request, Response
-from k8sfromscratch.component_base.long_work import collect, map_sized, run_sized
+from k8sfromscratch.component_base.long_work import map_sized, run_sized
 from k8sfromscratch.components.apiserver.requests import negotiation
 from k8sfromscratch.components.apiserver.requests.negotiation import JSON, PROTOBUF, YAML, Output
 
@@ -69,15 +69,19 @@ async def from_items(head: Object, member: str, items: list[bytes], output: Outp
         items = await map_sized(lambda item: to_yaml_item(orjson.loads(item)), items, len)
         join = partial(join_yaml, head, member)
     elif items and is_pretty(request):
-        items = await collect(_indent_item(item) for item in items)
+        items = await map_sized(_indent_item, items, len)
         join = partial(_join_indented, head, member)
     else:
         join = partial(_join_list, orjson.dumps(head), member)
     return Response(200, await run_sized(sum(map(len, items)) // _COPY_SPEEDUP, join, items), output.media_type)
 
 
+def _indent_json(encoded: bytes) -> bytes:
+    return orjson.dumps(orjson.loads(encoded), option=orjson.OPT_INDENT_2)
+
+
 def _indent_item(item: bytes) -> bytes:
-    return orjson.dumps(orjson.loads(item), option=orjson.OPT_INDENT_2).replace(b"\n", b"\n    ")
+    return _indent_json(item).replace(b"\n", b"\n    ")
 
 
 def _join_indented(head: Object, member: str, parts: list[bytes]) -> bytes:
@@ -150,7 +154,7 @@ async def finish(response: Response, request: Request) -> Response:
         return response
     if response.content_type == JSON and body and not body.startswith(_INDENTED):
         if is_pretty(request):
-            response.body = body = orjson.dumps(orjson.loads(body), option=orjson.OPT_INDENT_2)
+            response.body = body = await run_sized(len(body), _indent_json, body)
         elif not body.endswith(b"\n"):
             response.body = body = body + b"\n"
     return response if len(body) < _GZIP_BYTES_MIN else await compress(response, request)

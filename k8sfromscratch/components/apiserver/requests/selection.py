@@ -7,7 +7,7 @@ from k8sfromscratch.api.records import record
 from k8sfromscratch.api.selectors import fields, labels
 from k8sfromscratch.api.selectors.field_reader import FieldReader
 from k8sfromscratch.component_base.http.messages import Request
-from k8sfromscratch.component_base.long_work import collect
+from k8sfromscratch.component_base.long_work import collect, run_sized
 from k8sfromscratch.components.apiserver.store.catalog import Served
 from k8sfromscratch.components.apiserver.store.entries import Entry
 
@@ -43,10 +43,10 @@ class Selection:
         return self.namespace is None or key.startswith(self.namespace + "/")
 
 
-def parse_selection(request: Request, served: Served, namespace: str | None) -> Selection:
+async def parse_selection(request: Request, served: Served, namespace: str | None) -> Selection:
     """Parses the selectors of a request. Raises BadRequest if one is malformed or contains an unsupported field."""
     label_text, field_text = request.arg("labelSelector"), request.arg("fieldSelector")
-    field_selector = fields.parse(field_text) if field_text else None
+    field_selector = await run_sized(len(field_text), fields.parse, field_text) if field_text else None
     if field_selector is not None:
         unknown = [term.field for term in field_selector.terms if term.field not in served.cache.read_fields.names]
         if unknown:
@@ -55,6 +55,5 @@ def parse_selection(request: Request, served: Served, namespace: str | None) -> 
                     f'"{unknown[0]}" is not a known field selector: only "metadata.name", "metadata.namespace"'
                 )
             raise BadRequest(f"field label not supported: {unknown[0]}")
-    return Selection(
-        namespace or None, labels.parse(label_text) if label_text else None, field_selector, served.cache.read_fields
-    )
+    label_selector = await run_sized(len(label_text), labels.parse, label_text) if label_text else None
+    return Selection(namespace or None, label_selector, field_selector, served.cache.read_fields)

@@ -170,7 +170,7 @@ class Deletes:
     async def delete_collection(self, call: Call) -> Response:
         options = await call.run(parse_options, call.request)
         _warn(call, options)
-        chosen = parse_selection(call.request, call.served, call.namespace)
+        chosen = await parse_selection(call.request, call.served, call.namespace)
         at = await self._feed.caught_up()
         entries: Sequence[Entry] = call.served.cache.entries(chosen.namespace)
         if not chosen.is_unfiltered:

@@ -82,7 +82,7 @@ class Reads:
 
     async def list_objects(self, call: Call) -> Response:
         request = call.request
-        chosen = parse_selection(request, call.served, call.namespace)
+        chosen = await parse_selection(request, call.served, call.namespace)
         limit = _parse_limit(request.arg("limit"))
         parse_seconds(request.arg("timeoutSeconds"))
         token = request.arg("continue")

@@ -72,7 +72,7 @@ class Watches:
     async def watch(self, call: Call) -> Response:
         request = call.request
         check_streamed(call.output)
-        chosen = parse_selection(request, call.served, call.namespace)
+        chosen = await parse_selection(request, call.served, call.namespace)
         revision = parse_revision(request.arg("resourceVersion"))
         bookmarks = request.arg("allowWatchBookmarks") in ("true", "1")
         initial = self._has_initial_events(call, revision)

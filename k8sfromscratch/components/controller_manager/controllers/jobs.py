@@ -14,6 +14,7 @@ from k8sfromscratch.components.controller_manager.controller import (
     Trigger,
     candidates,
     count_dependents,
+    decide,
     dependent_keys,
     own_key,
 )
@@ -49,11 +50,11 @@ def job_controller(context: Context) -> Controller:
         ]
         streak = streaks.pop(key, Streak())
         if current_job is None:
-            return job.plan(None, (), strays, streak, now)
+            return await decide(job.plan, None, (), strays, streak, now)
         if ttl_after_finished.finished_at(current_job) is None:
             owned = pods.store.by_index(BY_CONTROLLER, objects.uid(current_job))
             streak = streaks[key] = update_streak(streak, current_job, owned)
-        return job.plan(current_job, candidates(pods, current_job), strays, streak, now)
+        return await decide(job.plan, current_job, candidates(pods, current_job), strays, streak, now)
 
     triggers = (Trigger(jobs, own_key), Trigger(pods, dependent_keys(JOBS, jobs)), Trigger(pods, stray_keys))
     return Controller("job-controller", plan, triggers, count_inputs=count_dependents(jobs, pods))
@@ -66,7 +67,8 @@ def cronjob_controller(context: Context) -> Controller:
         cron_job = cron_jobs.store.get(key)
         if cron_job is None:
             return Plan()
-        return cronjob.plan(
+        return await decide(
+            cronjob.plan,
             cron_job,
             jobs.store.by_index(BY_CONTROLLER, objects.uid(cron_job)),
             find_zone(spec_of(cron_job).get("timeZone")),

@@ -19,6 +19,7 @@ from k8sfromscratch.components.controller_manager.controller import (
     KeysOf,
     Trigger,
     count_labeled,
+    decide,
     find_labeled,
     index_by,
     index_if,
@@ -66,7 +67,7 @@ def endpointslice_controller(context: Context) -> Controller:
         used = {spec_of(pod).get("nodeName", "") for pod in labeled}
         names = nodes.store.keys() if zone_hints.is_requested(service) else used
         known = {name: node for name in names if (node := nodes.store.get(name)) is not None}
-        return endpointslice.plan(service, labeled, managed, known, now)
+        return await decide(endpointslice.plan, service, labeled, managed, known, now)
 
     def keys_of_node(old: Object | None, new: Object | None) -> Iterable[str]:
         """Returns the Services whose endpoints or hints can depend on the change of the node."""
@@ -119,7 +120,7 @@ def endpoints_controller(context: Context) -> Controller:
             return Plan() if services.store.get(key) else endpoints.plan_deletion(present.store.get(key))
         service = services.store.get(key)
         labeled = find_labeled(pods, key.partition("/")[0], _parse_selector(service))
-        return endpoints.plan(service, labeled, present.store.get(key), now)
+        return await decide(endpoints.plan, service, labeled, present.store.get(key), now)
 
     triggers = (Trigger(services, keys_of_service), Trigger(pods, _backend_keys(services)), Trigger(present, own_key))
     return Controller("endpoints-controller", plan, triggers, count_inputs=_count_labeled(services, pods))

@@ -21,6 +21,7 @@ from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.selectors.labels import Selector, parse_object
 from k8sfromscratch.client import Informer
 from k8sfromscratch.client.selecting import Selecting
+from k8sfromscratch.component_base.long_work import call_on_loop
 from k8sfromscratch.components.controller_manager.controller import (
     BY_CONTROLLER,
     BY_NODE,
@@ -32,6 +33,7 @@ from k8sfromscratch.components.controller_manager.controller import (
     candidates,
     count_dependents,
     count_labeled,
+    decide,
     dependent_keys,
     find_labeled,
     find_orphans,
@@ -58,7 +60,7 @@ def deployment_controller(context: Context) -> Controller:
     deployments, sets, pods = context.informer(DEPLOYMENTS), context.informer(REPLICA_SETS), context.informer(PODS)
 
     def pods_of(replica_set: Object) -> Sequence[Object]:
-        return pods.store.by_index(BY_CONTROLLER, objects.uid(replica_set))
+        return call_on_loop(pods.store.by_index, BY_CONTROLLER, objects.uid(replica_set))
 
     def recreated_keys(old: Object | None, new: Object | None) -> Iterable[str]:
         """Returns the Deployment of a pod that has ended or is being deleted, if the Deployment uses Recreate.
@@ -77,10 +79,11 @@ def deployment_controller(context: Context) -> Controller:
         found_deployment = hold(deployments.store.get(key))
         if found_deployment is None:
             return Plan()
-        namesake = sets.store.get(
-            f"{objects.namespace(found_deployment)}/{deployment_revisions.new_set_name(found_deployment)}"
+        name = await decide(deployment_revisions.new_set_name, found_deployment)
+        namesake = sets.store.get(f"{objects.namespace(found_deployment)}/{name}")
+        return await decide(
+            deployment.plan, found_deployment, candidates(sets, found_deployment), namesake, pods_of, now
         )
-        return deployment.plan(found_deployment, candidates(sets, found_deployment), namesake, pods_of, now)
 
     triggers = (
         Trigger(deployments, own_key),
@@ -122,7 +125,8 @@ def _replicas_controller(context: Context, name: str, resource: Resource) -> Con
             quick_plan = replicaset.plan_by_counts(replica_set, counts, orphans, now, resource=resource)
             if quick_plan is not None:
                 return quick_plan
-        return replicaset.plan(replica_set, candidates(pods, replica_set), related(replica_set), now, resource=resource)
+        near = candidates(pods, replica_set)
+        return await decide(replicaset.plan, replica_set, near, related(replica_set), now, resource=resource)
 
     triggers = (Trigger(sets, own_key), Trigger(pods, dependent_keys(resource, sets)))
     return Controller(name, plan, triggers, count_inputs=count_dependents(sets, pods))
@@ -168,8 +172,15 @@ def daemonset_controller(context: Context) -> Controller:
         near = candidates(pods, daemon_set)
         owned = pods.store.by_index(BY_CONTROLLER, objects.uid(daemon_set))
         failures[key] = update_failures(known, daemon_set, owned, now)
-        return daemonset.plan(
-            hold(daemon_set, own), near, own, namesakes, find_nodes(daemon_set, near), failures[key], now
+        return await decide(
+            daemonset.plan,
+            hold(daemon_set, own),
+            near,
+            own,
+            namesakes,
+            find_nodes(daemon_set, near),
+            failures[key],
+            now,
         )
 
     triggers = (
@@ -201,7 +212,9 @@ def statefulset_controller(context: Context) -> Controller:
             return Plan()
         own, namesakes = _find_revisions(revisions, stateful_set)
         near = InNamespace(claims, objects.namespace(stateful_set))
-        return statefulset.plan(hold(stateful_set, own), candidates(pods, stateful_set), near, own, namesakes, now)
+        return await decide(
+            statefulset.plan, hold(stateful_set, own), candidates(pods, stateful_set), near, own, namesakes, now
+        )
 
     def keys_of_claim(old: Object | None, new: Object | None) -> Iterable[str]:
         """Returns the StatefulSets that may need a new claim after this one was deleted."""

@@ -19,6 +19,7 @@ from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.objects import Object, key_of, status_of
 from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.pods.static_pods import is_static_pod
+from k8sfromscratch.component_base.long_work import measure_json, run_sized, set_owner
 from k8sfromscratch.components.kubelet.dra.drivers import ClaimFailed
 from k8sfromscratch.components.kubelet.log_links import LogLinks
 from k8sfromscratch.components.kubelet.pods.container_probes import ContainerProbes
@@ -244,7 +245,8 @@ class PodWorker:
             await self._context.admission.resize(self._pod)
             if self.runtime.sandbox is not None:
                 await self._resize_pod(self._allocated(), now)
-        step = plan(self._allocated(), situation, self._backoff, now)
+        set_owner(self._pod["metadata"]["namespace"])
+        step = await run_sized(measure_json(self._pod), plan, self._allocated(), situation, self._backoff, now)
         self._note_ending(step, now)
         self._record_notices(step)
         if not self._gone:
@@ -274,7 +276,7 @@ class PodWorker:
         return Situation(
             runtime=self.runtime,
             health=self.probes.health(),
-            stopping=self._stops.due,
+            stopping=dict(self._stops.due),
             stopped=frozenset(self._stopped),
             ending=self._ending,
             ending_since=self._ending_since,
@@ -304,12 +306,12 @@ class PodWorker:
         if step.ended:
             await self._stop_refresh()
             if self._ending is None or self._context.volumes.has_driver_volumes(self._uid):
-                self._reporter.report(self._build_status(step, situation), final=False)
+                self._reporter.report(await self._build_status(step, situation), final=False)
             await self._context.volumes.tear_down_volumes(self._uid)
             await self._context.claims.unprepare(self._uid)
-        self._reporter.report(self._build_status(step, situation), final=step.ended)
+        self._reporter.report(await self._build_status(step, situation), final=step.ended)
 
-    def _build_status(self, step: Plan, situation: Situation) -> Object:
+    async def _build_status(self, step: Plan, situation: Situation) -> Object:
         waiting = {name: failure.waiting for name, failure in self._failures.items() if failure.waiting is not None}
         allocated = self._allocated()
         was_resizing = self._is_resizing
@@ -331,7 +333,9 @@ class PodWorker:
             resize_error="; ".join(self._resize_errors.values()),
             device_health=self._context.claims.describe_health(self._pod),
         )
-        status = build_pod_status(self._pod, report, self._context.env.clock.now())
+        status = await run_sized(
+            measure_json(self._pod), build_pod_status, self._pod, report, self._context.env.clock.now()
+        )
         if self._is_starting and status["phase"] != "Pending":
             self._is_starting = False
             self._context.measurements.pod_start_s.observe(self._context.env.clock.monotonic() - self._since_s)

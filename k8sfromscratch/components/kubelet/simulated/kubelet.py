@@ -28,6 +28,7 @@ from k8sfromscratch.client import Client, Informer, Informers, KeyWorker
 from k8sfromscratch.client.events import EventRecorder
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.long_work import measure_json, run_sized, set_owner
 from k8sfromscratch.components.kubelet.pods.disconnected import DisconnectedNodes
 from k8sfromscratch.core.kubelet.lifecycle.allocations import Allocations
 from k8sfromscratch.core.kubelet.lifecycle.report import Report
@@ -50,7 +51,7 @@ LEASES_PER_TASK = 50
 """A task renews one lease at a time. Its leases stay valid as long as a request takes less than 0.8 s."""
 
 WORKERS = 4
-"""Tasks that handle pods: enough to keep an apiserver in the same process busy."""
+"""Tasks that handle the pods of one namespace: enough to keep an apiserver in the same process busy."""
 
 CAPACITY = {"cpu": "32", "memory": "256Gi", "ephemeral-storage": "256Gi", "pods": "110"}
 
@@ -251,7 +252,8 @@ class SimulatedNodes:
         if not is_deleting(pod) and node.allocations.needs_resize(pod):
             self._resize(node)
         now = self._env.clock.now()
-        step = simulated.step(node.allocations.pod(pod), now)
+        set_owner(pod["metadata"]["namespace"])
+        step = await run_sized(measure_json(pod), simulated.step, node.allocations.pod(pod), now)
         for reason, message in step.problems.items():
             self._events.event(pod, "Warning", reason, message)
         if is_deleting(pod) and step.report.ended:
@@ -308,7 +310,8 @@ class SimulatedNodes:
             log.debug("simulated: %s no longer exists", key_of(pod))
 
     async def _report(self, pod: Object, report: Report) -> None:
-        patch = build_status_patch(pod, build_pod_status(pod, report, self._env.clock.now()))
+        now = self._env.clock.now()
+        patch = await run_sized(measure_json(pod), lambda: build_status_patch(pod, build_pod_status(pod, report, now)))
         if patch is None:
             return
         meta = pod["metadata"]

@@ -8,9 +8,12 @@ templates have the same hash, `status.collisionCount` becomes part of the input.
 import json
 from typing import Any
 
+from k8sfromscratch.api.bounded_cache import cached
+
 ALPHABET = "bcdfghjklmnpqrstvwxz2456789"
 
 
+@cached(2 * 1024**2)  # each plan of a Deployment needs the hash of its template
 def fnv1a_32(data: bytes) -> int:
     value = 0x811C9DC5
     for byte in data:

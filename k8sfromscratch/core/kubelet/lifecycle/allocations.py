@@ -48,7 +48,8 @@ class Allocations:
 
     def accept(self, pod: Object) -> None:
         """Adds a pod with its desired resources, or with those that its status reports as allocated."""
-        self._allocated.setdefault(pod["metadata"]["uid"], allocated_resources(pod))
+        if (uid := pod["metadata"]["uid"]) not in self._allocated:
+            self._allocated[uid] = allocated_resources(pod)
 
     def forget(self, uid: str) -> None:
         self._allocated.pop(uid, None)

@@ -97,7 +97,7 @@ def with_resources(pod: Object, resources: PodResources) -> Object:
 
 
 def is_equal(one: PodResources, other: PodResources) -> bool:
-    return one is other or (
+    return one == other or (
         one.keys() == other.keys() and all(read_amounts(one[n]) == read_amounts(other[n]) for n in one)
     )
 
