@@ -21,6 +21,7 @@ from k8sfromscratch.components.controller_manager.controller import (
     Controller,
     Trigger,
     count_labeled,
+    decide,
     find_labeled,
     own_key,
 )
@@ -66,7 +67,7 @@ def disruption_controller(context: Context) -> Controller:
         labeled = find_labeled(pods, objects.namespace(budget), selector)
         mine = [pod for pod in labeled if selector is not None and selector.matches(labels_of(pod))]
         scales = await _read_scales(context, owners, mine) if disruption.needs_scales(budget) else Scales({})
-        return disruption.plan(budget, mine, scales, now)
+        return await decide(disruption.plan, budget, mine, scales, now)
 
     triggers = (Trigger(budgets, own_key), Trigger(pods, keys_of_pod))
     return Controller(

@@ -11,6 +11,7 @@ from k8sfromscratch.api.pods.spec import is_terminal
 from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PODS, RESOURCE_QUOTAS, RESOURCES, SERVICES
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client import Informer
+from k8sfromscratch.component_base.long_work import offload
 from k8sfromscratch.components.controller_manager.controller import (
     BY_NAMESPACE,
     Context,
@@ -46,7 +47,7 @@ def resourcequota_controller(context: Context) -> Controller:
             else:
                 present[resource] = await _list_metadata(context, resource, namespace)
         resync_s = resource_quota.RESYNC_S if present.keys() <= watched.keys() else resource_quota.UNWATCHED_RESYNC_S
-        return resource_quota.plan(quota, present, now, resync_s=resync_s)
+        return await offload(resource_quota.plan, quota, present, now, resync_s=resync_s)
 
     return Controller(
         "resourcequota-controller",
