@@ -83,7 +83,9 @@ def upstream_apiserver() -> str | None:
 
 
 @contextlib.contextmanager
-def running(peer: Peer, folder: Path, more: Sequence[str] = (), *, our_etcd: bool = False) -> Iterator[Cluster]:
+def running(
+    peer: Peer, folder: Path, more: Sequence[str] = (), *, our_etcd: bool = False, etcd_flags: Sequence[str] = ()
+) -> Iterator[Cluster]:
     """Runs a cluster with the benchmark's namespace while the block runs. `more` are further words of the apiserver's
     command line.
     """
@@ -107,6 +109,7 @@ def running(peer: Peer, folder: Path, more: Sequence[str] = (), *, our_etcd: boo
         *listen,
         f"--initial-advertise-peer-urls={peer_url}",
         f"--initial-cluster=default={peer_url}",
+        *etcd_flags,
     ]
     if peer is Peer.UPSTREAM:
         program = [upstream_apiserver() or "kube-apiserver"]

@@ -21,6 +21,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, aclosing
 from dataclasses import dataclass
 from pathlib import Path
+from subprocess import Popen
 
 from apiserver_peers import NAMESPACE, QUICK, Cluster, Peer, client_flags, running, write_kubeconfig
 from measuring import cpu_s, process, rss_mb, server_python, total_memory_mb
@@ -60,8 +61,8 @@ class Figures:
         )
 
 
-def start_clients(mode: str, folder: Path, kubeconfig: Path, stack: ExitStack) -> Iterator[int]:
-    """Starts the controller manager and the scheduler, if they are separate processes. Yields their process IDs."""
+def start_clients(mode: str, folder: Path, kubeconfig: Path, stack: ExitStack) -> Iterator[Popen[bytes]]:
+    """Starts the controller manager and the scheduler, if they are separate processes. Yields the processes."""
     if mode == "single":
         return
     for program, module in (("kube-controller-manager", "controller_manager"), ("kube-scheduler", "scheduler")):
@@ -69,7 +70,7 @@ def start_clients(mode: str, folder: Path, kubeconfig: Path, stack: ExitStack) -
         log = stack.enter_context((folder / f"{program}.log").open("wb"))
         yield stack.enter_context(
             process([*command, *client_flags(kubeconfig), *(QUICK if mode == "upstream" else ())], log)
-        ).pid
+        )
 
 
 async def read_again_and_again(client: Client, times_s: list[float]) -> None:
@@ -152,7 +153,7 @@ def run_mode(mode: str, pods: int, jobs: int) -> Figures:
         more = ("kube-controller-manager", *own, "kube-scheduler", *own) if mode == "single" else ()
         servers: Cluster = stack.enter_context(running(MODES[mode], folder, more, our_etcd=True))
         kubeconfig = write_kubeconfig(folder / "kubeconfig", servers.port, servers.ca_file)
-        pids = [servers.apiserver.pid, *start_clients(mode, folder, kubeconfig, stack)]
+        pids = [servers.apiserver.pid, *(each.pid for each in start_clients(mode, folder, kubeconfig, stack))]
         log = stack.enter_context((folder / "nodes.log").open("wb"))
         stack.enter_context(process([sys.executable, __file__, "--nodes-of", str(kubeconfig)], log))
         return asyncio.run(measure(kubeconfig, pids, servers.etcd.pid, pods, jobs))

@@ -1,10 +1,13 @@
 """Measures a control plane with many nodes, and with pods of a realistic size (7 kB of JSON).
 
     python benchmarks/bench_scale.py [--nodes 500] [--pods 10000] [--runs 1] [--only separate|single|upstream]
+                                     [--restarts]
 
 Starts etcd and the control plane as processes. Another process simulates the nodes and is not counted. Each Deployment has
 50 pods and a Service, and each namespace has 5 Deployments. The program creates them, waits, lists all pods in three
-ways, and then updates every tenth Deployment. Meanwhile, a client reads one object 20 times per second.
+ways, and then updates every tenth Deployment. Meanwhile, a client reads one object 20 times per second, and another
+starts single pods. `--restarts` then kills the apiserver, the controller manager and etcd, one after another. The run
+fails if this changes a node's condition Ready or replaces a pod.
 
 Upstream's programs are measured if `etcd`, `kube-apiserver`, `kube-controller-manager` and `kube-scheduler` are in PATH.
 The figures of each run go to stderr, and the table of the medians to stdout. The exit code is 1 if a ratio is missed.
@@ -12,22 +15,28 @@ The figures of each run go to stderr, and the table of the medians to stdout. Th
 
 import argparse
 import asyncio
+import itertools
 import shutil
 import sys
 import tempfile
 import time
-from collections.abc import Awaitable, Mapping
-from contextlib import ExitStack
+from collections.abc import Awaitable, Coroutine, Mapping
+from contextlib import ExitStack, suppress
 from pathlib import Path
+from subprocess import Popen
+from typing import BinaryIO, cast
 
-from apiserver_peers import client_flags, running, write_kubeconfig
-from bench_control_plane import MODES, UPSTREAM, read_again_and_again, start_clients
+import uvloop
+from apiserver_peers import NAMESPACE, client_flags, running, write_kubeconfig
+from bench_control_plane import MODES, READ_EVERY_S, UPSTREAM, read_again_and_again, start_clients
 from measuring import Figures, Wanted, cpu_s, figure, medians_of, process, rss_mb
 
-from k8sfromscratch.api.objects import Object, status_of
-from k8sfromscratch.api.registry import DEPLOYMENTS, NAMESPACES, NODES, SERVICES
+from k8sfromscratch.api.conditions import condition_of, is_condition_true
+from k8sfromscratch.api.errors import ApiError, NotFound
+from k8sfromscratch.api.objects import Object, is_deleting, status_of
+from k8sfromscratch.api.registry import DEPLOYMENTS, NAMESPACES, NODES, PODS, SERVICES
 from k8sfromscratch.client import Client, client_from_kubeconfig
-from k8sfromscratch.client.transport import Query
+from k8sfromscratch.client.transport import Query, TransportError
 from k8sfromscratch.component_base import memory
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.kubelet.simulated.kubelet import run_simulated_nodes
@@ -38,6 +47,12 @@ WITHIN_S = 3600.0
 POLL_S = 2.0
 SETTLE_S = 8.0
 IDLE_S = 20.0
+START_EVERY_S = 2.0
+QUOTA = f"--quota-backend-bytes={8 * 1024**3}"
+"""etcd's default of 2 GiB is too small for 150,000 pods and their history."""
+RESTARTED = ("apiserver", "controllers", "etcd")
+GRACE_S = 60.0
+"""Longer than the time after which the controller manager marks a silent node."""
 LISTS: dict[str, tuple[Query, str]] = {
     "table": ((), "application/json;as=Table;v=v1;g=meta.k8s.io"),
     "field": ((("fieldSelector", "status.phase=Failed"),), "application/json"),
@@ -73,6 +88,14 @@ def build_template(name: str) -> Object:
     return {"metadata": {"labels": labels}, "spec": spec}
 
 
+def _place(name: str) -> Object:
+    return {"name": name, "namespace": NAMESPACE}
+
+
+def _find_p99(times_s: list[float]) -> float:
+    return sorted(times_s)[len(times_s) * 99 // 100]
+
+
 def is_rolled_out(deployment: Object) -> bool:
     status = status_of(deployment)
     return status.get("observedGeneration") == deployment["metadata"]["generation"] and all(
@@ -80,36 +103,117 @@ def is_rolled_out(deployment: Object) -> bool:
     )
 
 
-class Run:
-    """The phases of one run. `pids` are the process IDs of the measured programs, by name."""
+class Programs:
+    """The measured processes. `pids` has their IDs by name."""
 
-    def __init__(self, client: Client, pids: Mapping[str, int], pods: int) -> None:
-        self._client, self._pids = client, pids
+    def __init__(self, processes: Mapping[str, Popen[bytes]], stack: ExitStack, log: BinaryIO) -> None:
+        self._processes, self._stack, self._log = dict(processes), stack, log
+
+    @property
+    def pids(self) -> dict[str, int]:
+        return {name: running.pid for name, running in self._processes.items()}
+
+    def restart(self, name: str) -> None:
+        """Kills a program, and starts it with the same arguments."""
+        killed = self._processes[name]
+        killed.kill()
+        killed.wait()
+        self._processes[name] = self._stack.enter_context(process(cast(list[str], killed.args), self._log))
+
+
+class Run:
+    """The phases of one run."""
+
+    def __init__(self, client: Client, programs: Programs, pods: int) -> None:
+        self._client, self._programs, self._numbers = client, programs, itertools.count()
         self._names = [
             (f"team-{number // DEPLOYMENTS_PER_NAMESPACE}", f"app-{number}") for number in range(pods // REPLICAS)
         ]
         self._figures: Figures = {}
 
-    async def measure(self, nodes: int) -> Figures:
+    async def measure(self, nodes: int, has_restarts: bool) -> Figures:
         """Returns `PHASE.elapsed_s`, `PHASE.get_p99_ms`, `PHASE.get_max_ms`, `PHASE.cpu_s` and `memory_mb`. The last two
-        also exist for each program, as in `memory_mb.etcd`.
+        also exist for each program, as in `memory_mb.etcd`. Further figures are `anonymous_mb` (the memory without
+        mapped files), `PHASE.start_p99_s` and `restart_s.PROGRAM`.
         """
         async with asyncio.timeout(WITHIN_S):
             while len((await self._client.for_metadata().list(NODES))["items"]) < nodes:
                 await asyncio.sleep(POLL_S)
         await asyncio.sleep(SETTLE_S)
-        await self._measure_phase("fill", self._fill())
+        await self._measure_phase("fill", self._start_pods_during("fill", self._fill()))
         await asyncio.sleep(SETTLE_S)
         await self._measure_phase("idle", asyncio.sleep(IDLE_S))
-        self._record_programs("memory_mb", {program: rss_mb(pid) for program, pid in self._pids.items()})
+        self._record_programs("memory_mb", {program: rss_mb(pid) for program, pid in self._programs.pids.items()})
+        self._record_programs(
+            "anonymous_mb", {name: rss_mb(pid, "RssAnon") for name, pid in self._programs.pids.items()}
+        )
         for phase in LISTS:
             await self._measure_phase(phase, self._list_pods(phase))
-        await self._measure_phase("roll", self._roll())
+        await self._measure_phase("roll", self._start_pods_during("roll", self._roll()))
+        if has_restarts:
+            await self._restart_all()
         return self._figures
+
+    async def _start_pods_during(self, phase: str, work: Coroutine[None, None, None]) -> None:
+        """Measures the time from the creation of a pod until it is ready, for one pod at a time."""
+        times_s: list[float] = []
+        async with asyncio.TaskGroup() as tasks:
+            working = tasks.create_task(work)
+            while not working.done():
+                start_s, name = time.monotonic(), f"single-{next(self._numbers)}"
+                pod = await self._client.create(PODS, {**build_template(name), "metadata": _place(name)})
+                while not is_condition_true(pod, "Ready"):
+                    await asyncio.sleep(READ_EVERY_S)
+                    pod = await self._client.get(PODS, name, NAMESPACE)
+                times_s.append(time.monotonic() - start_s)
+                await self._client.delete(PODS, name, NAMESPACE, grace_period_s=0)
+                await asyncio.wait([working], timeout=START_EVERY_S)
+        self._record(f"{phase}.start_p99_s", _find_p99(times_s))
+
+    async def _restart_all(self) -> None:
+        """Measures the time from each kill until a new Deployment is available, which needs all programs."""
+        await asyncio.sleep(SETTLE_S)
+        before = await self._read_identities()
+        for program in RESTARTED:
+            start_s = time.monotonic()
+            self._programs.restart(program)
+            async with asyncio.timeout(WITHIN_S):
+                await self._deploy_one(f"after-{program}")
+            self._record(f"restart_s.{program}", time.monotonic() - start_s)
+            await asyncio.sleep(GRACE_S)
+            if lost := before - await self._read_identities():
+                raise SystemExit(
+                    f"the restart of {program} has changed {len(lost)} nodes and pods, such as {min(lost)}"
+                )
+
+    async def _deploy_one(self, name: str) -> None:
+        template = build_template(name)
+        spec = {"selector": {"matchLabels": template["metadata"]["labels"]}, "template": template}
+        while True:
+            with suppress(ApiError, TransportError):
+                try:
+                    if status_of(await self._client.get(DEPLOYMENTS, name, NAMESPACE)).get("availableReplicas"):
+                        return
+                except NotFound:
+                    await self._client.create(DEPLOYMENTS, {"metadata": _place(name), "spec": spec})
+            await asyncio.sleep(POLL_S / 10)
+
+    async def _read_identities(self) -> set[str]:
+        """Returns texts that change if a node's condition Ready changes, or if a pod is deleted."""
+
+        def identify(obj: Object) -> Object:
+            ready, metadata = condition_of(obj, "Ready") or {}, obj["metadata"]
+            return {
+                "text": f"{metadata['name']} {metadata['uid']} {ready.get('lastTransitionTime')} {is_deleting(obj)}"
+            }
+
+        nodes = await self._client.list(NODES, transform=identify)
+        pods = await self._client.for_metadata().list(PODS, transform=identify)
+        return {item["text"] for item in (*nodes["items"], *pods["items"])}
 
     async def _measure_phase(self, phase: str, work: Awaitable[None]) -> None:
         times_s: list[float] = []
-        before_s, start_s = {program: cpu_s(pid) for program, pid in self._pids.items()}, time.monotonic()
+        before_s, start_s = {program: cpu_s(pid) for program, pid in self._programs.pids.items()}, time.monotonic()
         async with asyncio.timeout(WITHIN_S), asyncio.TaskGroup() as tasks:
             reading = tasks.create_task(read_again_and_again(self._client, times_s))
             await work
@@ -118,9 +222,9 @@ class Run:
             while len(times_s) == count:  # the read that has waited for the work must count
                 await asyncio.sleep(0.01)
             reading.cancel()
-        spent_s = {program: cpu_s(pid) - before_s[program] for program, pid in self._pids.items()}
+        spent_s = {program: cpu_s(pid) - before_s[program] for program, pid in self._programs.pids.items()}
         self._record_programs(f"{phase}.cpu_s", spent_s)
-        self._record(f"{phase}.get_p99_ms", sorted(times_s)[len(times_s) * 99 // 100] * 1000)
+        self._record(f"{phase}.get_p99_ms", _find_p99(times_s) * 1000)
         self._record(f"{phase}.get_max_ms", max(times_s) * 1000)
 
     def _record_programs(self, name: str, by_program: Mapping[str, float]) -> None:
@@ -166,27 +270,31 @@ class Run:
                 pass
 
 
-async def measure(kubeconfig: Path, pids: Mapping[str, int], nodes: int, pods: int) -> Figures:
+async def measure(kubeconfig: Path, programs: Programs, given: argparse.Namespace) -> Figures:
     client = client_from_kubeconfig(kubeconfig)
     try:
-        return await Run(client, pids, pods).measure(nodes)
+        return await Run(client, programs, given.pods).measure(given.nodes, given.restarts)
     finally:
         await client.close()
 
 
-def run_mode(mode: str, nodes: int, pods: int) -> Figures:
+def run_mode(mode: str, given: argparse.Namespace) -> Figures:
     print(f"{mode}:", file=sys.stderr, flush=True)
     with tempfile.TemporaryDirectory(prefix="kfs-bench-") as name, ExitStack() as stack:
         folder = Path(name)
         own = client_flags(write_kubeconfig(folder / "own.kubeconfig", 1, None))
         more = ("kube-controller-manager", *own, "kube-scheduler", *own) if mode == "single" else ()
-        servers = stack.enter_context(running(MODES[mode], folder, more, our_etcd=mode != "upstream"))
+        servers = stack.enter_context(
+            running(MODES[mode], folder, more, our_etcd=mode != "upstream", etcd_flags=[QUOTA])
+        )
         kubeconfig = write_kubeconfig(folder / "kubeconfig", servers.port, servers.ca_file)
-        pids = {"etcd": servers.etcd.pid, "apiserver": servers.apiserver.pid}
-        pids |= zip(("controllers", "scheduler"), start_clients(mode, folder, kubeconfig, stack), strict=False)
+        processes = {"etcd": servers.etcd, "apiserver": servers.apiserver}
+        processes |= zip(("controllers", "scheduler"), start_clients(mode, folder, kubeconfig, stack), strict=False)
         log = stack.enter_context((folder / "nodes.log").open("wb"))
-        stack.enter_context(process([sys.executable, __file__, f"--nodes={nodes}", f"--nodes-of={kubeconfig}"], log))
-        return asyncio.run(measure(kubeconfig, pids, nodes, pods))
+        stack.enter_context(
+            process([sys.executable, __file__, f"--nodes={given.nodes}", f"--nodes-of={kubeconfig}"], log)
+        )
+        return uvloop.run(measure(kubeconfig, Programs(processes, stack, log), given))
 
 
 async def run_nodes(kubeconfig: str, count: int) -> None:
@@ -210,18 +318,21 @@ def main() -> None:
     parser.add_argument("--pods", type=int, default=10_000, help=f"a multiple of {REPLICAS}")
     parser.add_argument("--runs", type=int, default=1)
     parser.add_argument("--only", choices=MODES, action="append", help="default: separate, and upstream if it exists")
+    parser.add_argument("--restarts", action="store_true", help="kill and restart the programs at the end")
     parser.add_argument("--nodes-of", help=argparse.SUPPRESS)
     given = parser.parse_args()
     if given.nodes_of:
-        asyncio.run(run_nodes(given.nodes_of, given.nodes))
+        uvloop.run(run_nodes(given.nodes_of, given.nodes))
         return
     if given.pods % REPLICAS or not 0 < given.pods <= given.nodes * 100:
         parser.error(f"--pods must be a multiple of {REPLICAS}, and at most 100 for each node")
+    if given.restarts and "single" in (given.only or ()):
+        parser.error("--restarts needs separate programs")
     has_upstream = all(shutil.which(program) for program in ("etcd", *UPSTREAM))
     runs: dict[str, list[Figures]] = {mode: [] for mode in given.only or ("separate", "upstream")[: 1 + has_upstream]}
     for _ in range(given.runs):
         for mode, figures in runs.items():
-            figures.append(run_mode(mode, given.nodes, given.pods))
+            figures.append(run_mode(mode, given))
     medians = {mode: medians_of(figures) for mode, figures in runs.items()}
     upstream, size = medians.pop("upstream", None), f"{given.nodes:,} nodes, {given.pods:,} pods"
     met = [print_table(f"{mode}, {size}", ours, upstream) for mode, ours in medians.items()]
