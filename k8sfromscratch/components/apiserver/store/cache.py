@@ -65,14 +65,15 @@ class ResourceCache:
         window: int = WINDOW_EVENTS,
         read_stored: Callable[[bytes], bytes] | None = None,
         upgrade: Callable[[bytes], bytes] | None = None,
+        patience_s: float = 0.0,
     ) -> None:
         """`read_stored` prunes a stored custom resource and adds default values, according to the current schema.
 
         `upgrade` changes a value that an older release has stored into the value that this release would store.
+        `patience_s` is the pause between two writes to watchers while the resource is busy, also after single events.
         """
         self.read_fields = read_fields
-        self._read_stored = read_stored
-        self._upgrade = upgrade
+        self._read_stored, self._upgrade, self._patience_s = read_stored, upgrade, patience_s
         self.is_ended = False
         """Whether the resource is no longer served, or another cache has replaced this one.
 
@@ -95,8 +96,7 @@ class ResourceCache:
         self._keys: list[str] = []
         self._window = window
         self._log: list[CacheEvent] = []
-        self._log_base = 0
-        self._logged_bytes = 0
+        self._log_base = self._logged_bytes = 0
         # The log contains all events after this revision.
         self._log_after = 0
         self._epoch = 0
@@ -301,8 +301,8 @@ class ResourceCache:
         listeners, self._listeners = self._listeners, {}
         pause_s = min(len(listeners) * _PAUSE_PER_WATCHER_S, _PAUSE_S_MAX)
         now_s = asyncio.get_running_loop().time()
-        if self._measure_load(now_s) and self.changes - self._changes_at_wake > 1:
-            pause_s = max(pause_s, BUSY_PAUSE_S)
+        if self._measure_load(now_s):
+            pause_s = max(pause_s, self._patience_s, BUSY_PAUSE_S if self.changes - self._changes_at_wake > 1 else 0.0)
         self._pause_end_s, self._changes_at_wake = now_s + pause_s, self.changes
         is_scheduled = bool(self._unwoken)
         self._unwoken.extend(listeners)

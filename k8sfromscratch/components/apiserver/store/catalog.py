@@ -16,7 +16,7 @@ from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.api.errors import NotFound
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.records import record
-from k8sfromscratch.api.registry import CUSTOM_RESOURCE_DEFINITIONS, PODS
+from k8sfromscratch.api.registry import CUSTOM_RESOURCE_DEFINITIONS, LEASES, PODS
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.component_base.long_work import call_on_loop
 from k8sfromscratch.components.apiserver.store import field_labels, keys
@@ -28,6 +28,8 @@ from k8sfromscratch.core.apiserver.authz.view import Delta
 if TYPE_CHECKING:
     from k8sfromscratch.core.apiserver.custom.version import CustomVersion
 
+LEASES_PATIENCE_S = 0.2
+"""5,000 nodes renew 500 Leases in each second. Their watchers get these events together, because none is urgent."""
 DECODED_PODS_BYTES_MAX = 1024**2
 """The JSON of the pods that stay decoded: about 150 of them. A decoded pod needs six times the memory of its JSON."""
 
@@ -109,7 +111,8 @@ class Catalog:
             read_fields = field_labels.build_field_reader(stored.group_resource)
             # Definitions are so large that this would double the time of a start.
             upgrade = None if stored == CUSTOM_RESOURCE_DEFINITIONS else partial(upgrade_stored, stored)
-            self.caches[directory] = ResourceCache(read_fields, upgrade=upgrade)
+            patience_s = LEASES_PATIENCE_S if stored == LEASES else 0.0
+            self.caches[directory] = ResourceCache(read_fields, upgrade=upgrade, patience_s=patience_s)
         cache = self.caches[directory]
         self._served[resource.group, resource.version, resource.plural] = Served(resource, stored, directory, cache)
         self.changes += 1

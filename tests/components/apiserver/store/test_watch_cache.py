@@ -52,10 +52,14 @@ def test_frequent_events_are_sent_together() -> None:
     run_virtual(main)
 
 
-@pytest.mark.parametrize(("together", "wakes"), [(1, range(1000, 1001)), (2, range(100, 200))])
-def test_events_of_a_busy_resource_wait_only_if_several_arrive_together(together: int, wakes: range) -> None:
+@pytest.mark.parametrize(
+    ("together", "patience_s", "wakes"), [(1, 0, range(1000, 1001)), (2, 0, range(100, 200)), (1, 0.2, range(100, 110))]
+)
+def test_events_of_a_busy_resource_wait_if_several_arrive_together_or_none_is_urgent(
+    together: int, patience_s: float, wakes: range
+) -> None:
     async def main(env: Env) -> None:
-        loop, cache, woken = asyncio.get_running_loop(), new_cache(), []
+        loop, cache, woken = asyncio.get_running_loop(), ResourceCache(FieldReader({}), patience_s=patience_s), []
 
         async def watch() -> None:
             listener = Listener(cache)
@@ -69,7 +73,7 @@ def test_events_of_a_busy_resource_wait_only_if_several_arrive_together(together
             for revision in range(step * together + 1, (step + 1) * together + 1):
                 cache.put(f"default/{revision}", STORED % b"a", revision)
             cache.wake_soon()
-        await asyncio.sleep(cache_module.BUSY_PAUSE_S + 0.001)
+        await asyncio.sleep(cache_module.BUSY_PAUSE_S + patience_s + 0.001)
         assert len(woken) in wakes and woken[-1] == 1000 * together
         watching.cancel()
 
