@@ -89,7 +89,7 @@ class Meter(logging.Handler):
         """Waits until no request runs, and returns their number."""
         self._beat_s, self._turn_s, self._error = time.process_time(), 0.0, ""
         self._place, self._places = "", Counter[str]()
-        """Where the longest turn has spent most of its time, and the samples of the present turn."""
+        """The most frequent stack of the longest turn, and the stacks of the present turn."""
 
     def emit(self, record: logging.LogRecord) -> None:
         if record.exc_info:
