@@ -5,9 +5,10 @@ import itertools
 import math
 import time
 from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
-from contextlib import aclosing, contextmanager
+from contextlib import aclosing, contextmanager, suppress
 
 from k8sfromscratch.api.conditions import is_condition_true
+from k8sfromscratch.api.errors import Gone
 from k8sfromscratch.api.registry import PODS, SERVICE_ACCOUNTS
 from k8sfromscratch.client import Client
 from tests.support.tenant.namespace import NEIGHBOR, POD_SPEC
@@ -65,12 +66,20 @@ class Neighbor:
         with self._measure("pod start"):
             pod = {"metadata": {"name": name, "namespace": NEIGHBOR.name}, "spec": POD_SPEC}
             version = (await self._client.create(PODS, pod))["metadata"]["resourceVersion"]
-            selector = f"metadata.name={name}"
-            events = self._client.watch(PODS, NEIGHBOR.name, resource_version=version, field_selector=selector)
-            async with aclosing(events):
-                while not is_condition_true((await anext(events)).object, "Ready"):
-                    pass
+            while not await self._watch_until_ready(name, version):
+                version = ""  # the next watch begins with the present state
         await self._client.delete(PODS, name, NEIGHBOR.name)
+
+    async def _watch_until_ready(self, name: str, version: str) -> bool:
+        """Returns false if the watch ends before. Very large events of any namespace can displace its next event."""
+        selector = f"metadata.name={name}"
+        events = self._client.watch(PODS, NEIGHBOR.name, resource_version=version, field_selector=selector)
+        with suppress(Gone):
+            async with aclosing(events):
+                async for event in events:
+                    if is_condition_true(event.object, "Ready"):
+                        return True
+        return False
 
 
 def find_percentile_s(waits: Sequence[float]) -> float:
