@@ -237,6 +237,8 @@ def live_admin(programs: None, tmp_path_factory: pytest.TempPathFactory) -> Iter
                 while len(ready) < LIVE_NODES:
                     name, status = nodes.line().split()[:2]
                     ready |= {name} if status == "Ready" else set()
+            for name in ready:
+                admin.wait_until_untainted(name)
             yield admin
         finally:
             process.terminate()

@@ -16,6 +16,7 @@ def node(live: Kubectl) -> Iterator[str]:
     yield "node-2"
     live("uncordon", "node-2")
     live.run("taint", "nodes", "node-2", "k-")
+    live.wait_until_untainted("node-2")
 
 
 def pods_on(live, node: str) -> list[str]:

@@ -222,6 +222,11 @@ class Kubectl:
         """Returns the minor version: 37 for kubectl 1.37."""
         return int(self.release.partition(".")[2])
 
+    def wait_until_untainted(self, node: str) -> None:
+        """A controller removes the taints of a node some time after the node is ready or uncordoned."""
+        with self.start("get", "node", node, "--watch", "--no-headers", "-o", "custom-columns=:.spec.taints") as taints:
+            taints.until("<none>")
+
     def but(self, **changes: Any) -> "Kubectl":
         return replace(self, **changes)
 
