@@ -9,8 +9,10 @@ transactions and stores the revisions in LMDB. Here the backend is a dict.
 
 from bisect import bisect_left, insort
 from collections.abc import Iterable, Iterator, Sequence
+from itertools import islice
 from typing import Any, Protocol
 
+from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.api.records import mutable_record
 from k8sfromscratch.core.etcd.mvcc.errors import Compacted, DuplicateKey, FutureRevision, KeyNotFound
 from k8sfromscratch.core.etcd.mvcc.key_index import KeyHistory, Revision
@@ -86,6 +88,8 @@ class MvccStore:
         """The latest lease of each restored key that ever had one, or 0 if it no longer has one. Empty after
         `attach_leases`.
         """
+        self._pages = BoundedCache[tuple[bytes, int], tuple[bytes, int]]()
+        """By the end and the revision of a range: the start of its last page, and the number of keys from there on."""
 
     # Reading
 
@@ -117,15 +121,29 @@ class MvccStore:
             if kv is None:
                 return RangeResult((), 0, False, self.revision)
             return RangeResult((_without_value(kv) if op.keys_only else kv,), 1, False, self.revision)
-        revisions = list(self._found(op.key, op.range_end, at))
-        count = len(revisions)
+        found = self._found(op.key, op.range_end, at)
         if op.count_only:
-            return RangeResult((), count, False, self.revision)
-        wanted = revisions[: op.limit] if op.limit > 0 else revisions
+            return RangeResult((), sum(1 for _ in found), False, self.revision)
+        wanted = list(islice(found, op.limit) if op.limit > 0 else found)
+        count = self._count_from_page(op) if len(wanted) == op.limit and op.revision > 0 else None
+        if count is None:
+            count = len(wanted) + sum(1 for _ in found)
+        if count > len(wanted) and op.revision > 0:
+            self._pages.put((op.range_end, at), (op.key, count), len(op.key))
         kvs = self._backend.get_all(wanted)
         return RangeResult(
             [_without_value(kv) for kv in kvs] if op.keys_only else kvs, count, len(wanted) < count, self.revision
         )
+
+    def _count_from_page(self, op: RangeOp) -> int | None:
+        """Returns the number of keys in a range, if it follows from an earlier page of the same revision.
+
+        Each page has the number of all remaining keys. To count them each time, a list would need quadratic time.
+        """
+        key, count = self._pages.get((op.range_end, op.revision), (None, 0))
+        if key is None or key > op.key or op.key == b"\0":  # as the end of a range, this key means all
+            return None
+        return count - sum(1 for _ in self._found(key, op.key, op.revision)) if key < op.key else count
 
     def events(
         self, key: bytes, range_end: bytes, since: int, until: int, *, prev_kv: bool
@@ -258,7 +276,7 @@ class MvccStore:
         """Replaces the state by that of `other`, which must not be used afterwards. This store's backend must already
         contain the values.
         """
-        self._histories, self._keys = other._histories, other._keys
+        self._histories, self._keys, self._pages = other._histories, other._keys, other._pages
         self.revision, self.compact_revision, self.leases = other.revision, other.compact_revision, other.leases
 
     def attach_leases(self) -> None:
@@ -387,16 +405,20 @@ class MvccStore:
 
     def _found(self, key: bytes, range_end: bytes, at: int) -> Iterator[Revision]:
         histories = self._histories
-        for each in self._between(key, range_end):
-            revision = histories[each].at(at)
+        keys, places = (self._keys, self._locate(key, range_end)) if range_end else ([key], (0, int(key in histories)))
+        for place in range(*places):
+            revision = histories[keys[place]].at(at)
             if revision is not None:
                 yield revision
 
     def _between(self, key: bytes, range_end: bytes) -> Sequence[bytes]:
         if not range_end:
             return [key] if key in self._histories else []
-        start = bisect_left(self._keys, key)
-        return self._keys[start:] if range_end == b"\0" else self._keys[start : bisect_left(self._keys, range_end)]
+        return self._keys[slice(*self._locate(key, range_end))]
+
+    def _locate(self, key: bytes, range_end: bytes) -> tuple[int, int]:
+        keys = self._keys
+        return bisect_left(keys, key), len(keys) if range_end == b"\0" else bisect_left(keys, range_end)
 
     def _value(self, revision: Revision) -> KeyValue:
         kv = self._backend.get(revision)

@@ -278,3 +278,25 @@ def test_leases_expire_according_to_the_callers_clock() -> None:
 @pytest.mark.parametrize(("prefix", "end"), [(b"a/", b"a0"), (b"a\xff", b"b"), (b"\xff\xff", b"\0"), (b"", b"\0")])
 def test_prefix_end(prefix: bytes, end: bytes) -> None:
     assert prefix_end(prefix) == end
+
+
+def test_the_pages_of_a_list_visit_each_key_a_few_times(monkeypatch: pytest.MonkeyPatch) -> None:
+    store, visits, at = MvccStore(), [], KeyHistory.at
+    revision = [put(store, b"k%04d" % number) for number in range(1000)][-1]
+    monkeypatch.setattr(KeyHistory, "at", lambda history, main: visits.append(main) or at(history, main))
+    for start in range(0, 1000, 10):
+        page = store.range(RangeOp(b"k%04d" % start, b"l", limit=10, revision=revision))
+        assert (len(page.kvs), page.count, page.more) == (10, 1000 - start, start < 990)
+    assert len(visits) <= 3000
+
+
+@given(st.lists(st.tuples(st.integers(0, 20), st.integers(1, 4), st.sampled_from([b"\0", b"\x0f"]), st.booleans())))
+def test_pages_in_any_order_have_the_right_count(pages: list[tuple[int, int, bytes, bool]]) -> None:
+    store, keys = MvccStore(), [bytes([number]) for number in range(0, 20, 2)]
+    revision = [put(store, key) for key in keys][-1]
+    for start, limit, end, is_deleted in pages:
+        key = bytes([start])
+        store.txn(TxnOp(success=[DeleteOp(key) if is_deleted else PutOp(key, b"later")]))
+        wanted = [each for each in keys if each >= key and (end == b"\0" or each < end)]
+        page = store.range(RangeOp(key, end, limit=limit, revision=revision))
+        assert ([kv.key for kv in page.kvs], page.count) == (wanted[:limit], len(wanted))
