@@ -173,13 +173,15 @@ class Queue:
     def move(self, change: Change, now: float, concerns: Callable[[PodInfo], bool] = lambda pod: True) -> None:
         """Reports a change. Unschedulable pods that it may help become active, at the earliest after their backoff.
 
-        `concerns` excludes pods that the change cannot help.
+        `concerns` excludes pods that the change cannot help. After a change of a node, a pod's second attempt needs no
+        backoff: in a new cluster, the first pods often fail because their node is not ready yet. Upstream's scheduler
+        skips every backoff while it has no other pod (KEP-5142).
         """
         for plugin in HELPS.get(change, FILTERS):
             self._moved_in_cycle[plugin] = self._cycle
             for key in list(self._refused_by.get(plugin, ())):
-                if concerns(self.waiting[key].pod):
-                    self._release(key, now)
+                if concerns((entry := self.waiting[key]).pod):
+                    self._release(key, now, has_backoff=change != "node" or entry.attempts > 1)
 
     def move_pods(self, keys: Iterable[str], change: Change, now: float) -> None:
         """Reports a change that can help only these pods, like `move`. Does not iterate over other pods."""
@@ -229,11 +231,11 @@ class Queue:
                 return
             heapq.heappop(self._backoff_ends)
 
-    def _release(self, key: str, now: float) -> None:
+    def _release(self, key: str, now: float, *, has_backoff: bool = True) -> None:
         self._forget_unschedulable(key)
         entry = self.waiting[key]
         until = entry.since + self.backoff_s(entry.attempts)
-        if until <= now:
+        if until <= now or not has_backoff:
             self._activate(entry, now)
         else:
             self._back_off(entry, until)

@@ -122,3 +122,12 @@ def test_namespaces_take_turns_within_a_priority() -> None:
         )
     queue.add(pod("urgent", 5), 2.0)
     assert names(queue, 2.0) == ["urgent", "many-1", "few-0", "many-2", "few-1", "many-3"]
+
+
+def test_only_the_second_attempt_follows_the_change_of_a_node_at_once() -> None:
+    queue = Queue()
+    queue.add(pod("a"), 0.0)
+    for wanted in (["a"], ["a"], []):
+        assert names(queue, 0.0) == wanted
+        queue.failed("d/a", TAINT, 0.0)
+        queue.move("node", 0.0)
