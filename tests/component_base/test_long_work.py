@@ -95,16 +95,16 @@ def test_a_failed_call_frees_its_input_without_a_garbage_collection() -> None:
     def reject(body: Body) -> None:
         raise ValueError("rejected")
 
-    async def main() -> None:
-        body, freed, loop = Body(), asyncio.Event(), asyncio.get_running_loop()
-        weakref.finalize(body, loop.call_soon_threadsafe, freed.set)
+    async def main() -> bool:
+        body, freed = Body(), threading.Event()
+        weakref.finalize(body, freed.set)
         with suppress(ValueError):
             await offload(reject, body)
         del body
-        await asyncio.wait_for(freed.wait(), _WAIT_S)
+        return await asyncio.to_thread(freed.wait, _WAIT_S)
 
     gc.disable()
     try:
-        asyncio.run(main())
+        assert asyncio.run(main()), "only the garbage collector would free the argument"
     finally:
         gc.enable()
