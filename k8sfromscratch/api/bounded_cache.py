@@ -21,6 +21,7 @@ ENTRY_BYTES = 64
 """Added for each entry, so that the number of short keys is limited too."""
 _POINTER_BYTES = 8
 _MISSING: Any = object()
+_TEXTS, _COLLECTIONS = (str, bytes), (tuple, frozenset)
 
 K = TypeVar("K", bound=Hashable)
 V = TypeVar("V")
@@ -140,9 +141,13 @@ def measure(key: object, *, is_in_record: bool = False) -> int:
 
     Other objects, such as types and schemas, count as shared.
     """
-    if isinstance(key, str | bytes):
+    if isinstance(key, _TEXTS):
         return len(key)
-    if isinstance(key, tuple | frozenset):
-        return sum(_POINTER_BYTES + measure(item, is_in_record=is_in_record) for item in key)
-    fields = () if is_in_record else getattr(type(key), "__dataclass_fields__", ())
-    return sum(measure(getattr(key, name), is_in_record=True) for name in fields)
+    size_bytes = 0
+    if isinstance(key, _COLLECTIONS):
+        for item in key:
+            size_bytes += _POINTER_BYTES + measure(item, is_in_record=is_in_record)
+    elif not is_in_record and type(key) is not int:
+        for name in getattr(type(key), "__dataclass_fields__", ()):
+            size_bytes += measure(getattr(key, name), is_in_record=True)
+    return size_bytes

@@ -27,7 +27,10 @@ def conditions_by_type(conditions: Iterable[Condition]) -> dict[str, Condition]:
 
 def find_condition(conditions: Iterable[Condition], kind: str) -> Condition | None:
     """Returns the first condition of the type `kind`, or None. It has at least the keys `type` and `status`."""
-    return next(({"status": "", **c} for c in conditions if c.get("type") == kind), None)
+    for condition in conditions:
+        if condition.get("type") == kind:
+            return {"status": "", **condition}
+    return None
 
 
 def condition_of(obj: Mapping[str, Any], kind: str) -> Condition | None:
@@ -36,7 +39,10 @@ def condition_of(obj: Mapping[str, Any], kind: str) -> Condition | None:
 
 def is_condition_true(obj: Mapping[str, Any], kind: str) -> bool:
     """Returns whether the object has the condition with status "True"."""
-    return any(c.get("type") == kind and c.get("status") == "True" for c in conditions_of(obj))
+    for condition in conditions_of(obj):  # noqa: SIM110 - a generator takes three times as long
+        if condition.get("type") == kind and condition.get("status") == "True":
+            return True
+    return False
 
 
 def build_pod_condition(pod: Mapping[str, Any], kind: str, status: str, now: datetime, **texts: str) -> Condition:

@@ -43,7 +43,11 @@ def is_deleting(obj: Mapping[str, Any]) -> bool:
 
 def controller_of(obj: Mapping[str, Any]) -> Object | None:
     """Returns the owner reference with `controller: true`, or None. An object has at most one."""
-    return next((ref for ref in metadata_of(obj).get("ownerReferences") or () if ref.get("controller")), None)
+    reference: Object
+    for reference in metadata_of(obj).get("ownerReferences") or ():
+        if reference.get("controller"):
+            return reference
+    return None
 
 
 def controller_uid_of(obj: Mapping[str, Any]) -> str:

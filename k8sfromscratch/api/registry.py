@@ -202,6 +202,8 @@ POD_CERTIFICATE_REQUESTS = _r(
     "certificates.k8s.io", "v1", "PodCertificateRequest", "podcertificaterequests", sub=_STATUS
 )
 LEASES = _r("coordination.k8s.io", "v1", "Lease", "leases")
+LEASE_NAMESPACE = "kube-node-lease"
+"""Contains the Lease of each node."""
 ENDPOINT_SLICES = _r("discovery.k8s.io", "v1", "EndpointSlice", "endpointslices")
 EVENTS_V1 = _r("events.k8s.io", "v1", "Event", "events", "ev")
 FLOW_SCHEMAS = _r("flowcontrol.apiserver.k8s.io", "v1", "FlowSchema", "flowschemas", cluster=True, sub=_STATUS)

@@ -15,7 +15,7 @@ _DURATION = re.compile(rf"(?:{_DURATION_PART.pattern})+")
 
 def format_time(moment: datetime) -> str:
     """Formats a metav1.Time: whole seconds, and a year with four digits. `moment` must have a time zone."""
-    return moment.astimezone(UTC).replace(tzinfo=None).isoformat(timespec="seconds") + "Z"
+    return moment.astimezone(UTC).isoformat()[:19] + "Z"
 
 
 def format_micro_time(moment: datetime) -> str:

@@ -8,6 +8,7 @@ drops events if an object has many.
 import asyncio
 import hashlib
 import logging
+import zlib
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Literal
@@ -26,7 +27,7 @@ from k8sfromscratch.core.telemetry.event_limits import COMBINED, REMEMBERED_BYTE
 log = logging.getLogger(__name__)
 
 WAITING_MAX = 1000
-"""Size of the queue, the same as in upstream's broadcaster. Further events are dropped and counted."""
+"""Size of a writer's queue, the same as in upstream's broadcaster. Further events are dropped and counted."""
 MESSAGE_MAX = 1024
 """Upstream's limit for the length of a message."""
 NAME_MAX = 253
@@ -61,9 +62,10 @@ class _QueuedEvent:
 
 
 class EventRecorder:
-    def __init__(self, client: Client, component: str, env: Env, *, host: str = "") -> None:
+    def __init__(self, client: Client, component: str, env: Env, *, host: str = "", writers: int = 1) -> None:
+        """`writers` is the number of concurrent requests. The events of one object keep their order."""
         self._client, self._component, self._env, self._host = client, component, env, host
-        self._waiting: asyncio.Queue[_QueuedEvent] = asyncio.Queue(WAITING_MAX)
+        self._queues = [asyncio.Queue[_QueuedEvent](WAITING_MAX) for _ in range(writers)]
         self._known = RecentCache[_EventKey, tuple[str, int, float]](REMEMBERED_MAX, REMEMBERED_BYTES_MAX)
         """The name and the count of each recent event, and the time of its last write."""
         self._forgotten_s = 0.0
@@ -101,14 +103,20 @@ class EventRecorder:
         )
         try:
             about = {k: v for k, v in reference.items() if v}
-            self._waiting.put_nowait(_QueuedEvent(key, about, key.message, format_time(self._env.clock.now())))
+            waiting = self._queues[zlib.crc32(key.key.encode(errors="replace")) % len(self._queues)]
+            waiting.put_nowait(_QueuedEvent(key, about, key.message, format_time(self._env.clock.now())))
         except asyncio.QueueFull:
             self.dropped += 1
 
     async def run(self) -> None:
         """Sends events to the apiserver until canceled."""
+        async with asyncio.TaskGroup() as tasks:
+            for waiting in self._queues:
+                tasks.create_task(self._send_all(waiting))
+
+    async def _send_all(self, waiting: "asyncio.Queue[_QueuedEvent]") -> None:
         while True:
-            event = self._limit(await self._waiting.get())
+            event = self._limit(await waiting.get())
             if event is None:
                 continue
             try:

@@ -197,7 +197,7 @@ class Informer:
             self._namespace,
             label_selector=self._labels,
             field_selector=self._fields,
-            transform=self._prepare,
+            transform=self._prepare_listed,
         )
         fresh, pace = set(), Pace()
         for item in listed["items"]:
@@ -222,6 +222,7 @@ class Informer:
             label_selector=self._labels,
             field_selector=self._fields,
             timeout_s=timeout_s,
+            needs_managed_fields=self._shared_parts is None,
         )
         try:
             async with asyncio.timeout(timeout_s + WATCH_GRACE_S), aclosing(events):
@@ -235,6 +236,14 @@ class Informer:
                     self.resource_version = event.object["metadata"]["resourceVersion"]
         except TimeoutError as error:
             raise TransportError(f"the server did not end the watch after {timeout_s} s") from error
+
+    def _prepare_listed(self, obj: Object) -> Object:
+        """Returns the stored object if it is unchanged. After a restart of the apiserver, nearly all are."""
+        old = self.store.get(key_of(obj))
+        is_unchanged = old is not None and old["metadata"].get("resourceVersion") == obj["metadata"].get(
+            "resourceVersion"
+        )
+        return old if old is not None and is_unchanged else self._prepare(obj)
 
     def _prepare(self, obj: Object) -> Object:
         """Converts an item of a list, or the object of an event, to the form that the store keeps."""

@@ -13,6 +13,7 @@ from urllib.parse import quote
 
 import orjson
 
+from k8sfromscratch.api.encoding.managed_fields_cut import decode_trimmed
 from k8sfromscratch.api.errors import ApiError, BadRequest, Gone, from_status
 from k8sfromscratch.api.objects import Object, metadata_of
 from k8sfromscratch.api.records import record
@@ -88,6 +89,13 @@ class Client:
     def for_metadata(self) -> "Client":
         """Returns a client with the same connection that reads only the metadata of objects."""
         return Client(self._transport, user_agent=self._headers["User-Agent"], is_metadata_only=True, slots=self._slots)
+
+    def with_own_slots(self, count: int | None = None) -> "Client":
+        """Returns a client whose requests do not wait for those of this one. By default, it has as many slots."""
+        client = self.through(lambda transport: transport)
+        if count is not None and self._slots is not None:
+            client._slots = type(self._slots)(count)
+        return client
 
     def through(self, wrap: Callable[[Transport], Transport]) -> "Client":
         """Returns a client with the same headers that sends its requests through `wrap(transport)`.
@@ -248,9 +256,10 @@ class Client:
         field_selector: str = "",
         timeout_s: int | None = None,
         bookmarks: bool = True,
+        needs_managed_fields: bool = True,
     ) -> AsyncGenerator[WatchEvent, None]:
         """Yields events until the server ends the stream. Raises the ApiError of an ERROR event. After Gone, the caller
-        must list again.
+        must list again. Without `needs_managed_fields`, the objects may lack them.
         """
         query = [("watch", "true"), ("resourceVersion", resource_version), *_selectors(label_selector, field_selector)]
         if timeout_s is not None:
@@ -261,7 +270,7 @@ class Client:
             if reply.status != 200:
                 raise _error(reply.status, b"".join([chunk async for chunk in reply.chunks]))
             async for line in _lines(reply.chunks):
-                event = _decoded(line)
+                event = _decoded(line, orjson.loads if needs_managed_fields else decode_trimmed)
                 kind, obj = event.get("type"), event.get("object")
                 if not isinstance(kind, str) or not isinstance(obj, dict):
                     raise TransportError(f"not a watch event: {line[:100]!r}")
@@ -369,9 +378,9 @@ def _error(status: int, body: bytes) -> ApiError:
     return from_status({"message": body[:500].decode(errors="replace") or f"HTTP {status}"}, status)
 
 
-def _decoded(body: bytes) -> Object:
+def _decoded(body: bytes, decode: Callable[[bytes], Any] = orjson.loads) -> Object:
     try:
-        decoded = orjson.loads(body)
+        decoded = decode(body)
     except orjson.JSONDecodeError as error:
         raise TransportError(f"the server's response is not JSON: {body[:100]!r}") from error
     if not isinstance(decoded, dict):

@@ -123,7 +123,7 @@ async def _cluster(settings: Settings, env: Env) -> AsyncIterator[Running]:
             ),
         )
         caches = apiserver.catalog.caches
-        activity = Activity(lambda: has_long_work() or any(cache.is_waking for cache in caches.values()))
+        activity = Activity(lambda: has_long_work() or any(cache.listeners.is_waking for cache in caches.values()))
         handle = activity.counting(apiserver.handle)
         injector = FaultInjector(storage, apiserver.catalog)
         address = f"https://{format_host(reachable, listener.port)}"

@@ -18,7 +18,7 @@ HOMES = {
         r'/(pod-deletion-cost|last-change-trigger-time)"|"ingressclass\.kubernetes\.io/is-default-class"',
         "api/annotations.py",
     ),
-    "controller_of": (r'if \w+\.get\("controller"\)[),\n]', "api/objects.py"),
+    "controller_of": (r'if \w+\.get\("controller"\)([),\n]|:\s+return)', "api/objects.py"),
     "is_sidecar": (r'\.get\("restartPolicy"\) [!=]= "Always"', "api/pods/spec.py"),
     "is_terminal": (r'"Succeeded", "Failed"[)}\]]|"Failed", "Succeeded"[)}\]]', "api/pods/spec.py"),
     "CONTAINER_FIELDS": (r'"initContainers", "containers", "ephemeralContainers"', "api/pods/spec.py"),

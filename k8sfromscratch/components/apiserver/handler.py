@@ -26,6 +26,7 @@ from k8sfromscratch.components.apiserver.requests.inflight import Streams, is_lo
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
 from k8sfromscratch.components.apiserver.requests.metrics import Metrics
 from k8sfromscratch.components.apiserver.requests.negotiation import PROTOBUF, Endpoint
+from k8sfromscratch.components.apiserver.requests.renewals import Renewals, is_renewal
 from k8sfromscratch.components.apiserver.requests.request_metrics import build_kind, waited_s
 from k8sfromscratch.components.apiserver.requests.terminations import Overloaded, TimeLimitExceeded
 from k8sfromscratch.components.apiserver.requests.tracer import RequestTracer
@@ -65,6 +66,7 @@ class RequestHandler:
     inflight: dict[str, int] = field(default_factory=lambda: {"readOnly": 0, "mutating": 0})
     """The number of requests that are being served, by kind."""
     deadlines: Deadlines = field(default_factory=lambda: Deadlines(_REQUEST_TIMEOUT_S))
+    renewals: Renewals = field(default_factory=Renewals)
     _catalog_changes: int = 0
 
     async def handle(self, request: Request) -> Response | Upgrade:
@@ -116,6 +118,8 @@ class RequestHandler:
 
     async def _process(self, request: Request, info: RequestInfo) -> Response | Upgrade:
         """Authenticates the client, applies the limits of its flow, and returns the response. Raises ApiError."""
+        if is_renewal(info) and request.direct_user is None:  # requests in the same process would gain nothing
+            await self.renewals.gather()
         user = await self.access.authenticate(request, info)
         end_step("authentication")
         set_owner(_find_owner(user))

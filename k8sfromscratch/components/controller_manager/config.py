@@ -33,7 +33,9 @@ class ControllerManagerFlags(LeaderFlags):
     node_cidr_mask_size_ipv6: int = Field(64, ge=1, le=128, description="mask size of a node's IPv6 range")
     service_cluster_ip_range: list[str] = Field([], description="ranges of Services; no node's range overlaps them")
 
-    node_monitor_period: Duration = Field(5.0, gt=0, description="time between checks of a node's health")
+    node_monitor_period: Duration = Field(
+        5.0, gt=0, description="time between checks of a node that is silent or not ready"
+    )
     node_monitor_grace_period: Duration = Field(
         50.0, gt=0, description="time after which a node without reports counts as unreachable"
     )

@@ -2,43 +2,65 @@
 
 from collections import Counter as Tally
 from collections.abc import Callable, Collection, Iterator
+from dataclasses import field
 
-from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
-from prometheus_client.core import GaugeMetricFamily, Metric
+from prometheus_client import CollectorRegistry, Counter
+from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily, Metric
 from prometheus_client.registry import Collector
 
 from k8sfromscratch.api.objects import Object, annotations_of
+from k8sfromscratch.api.records import mutable_record
+from k8sfromscratch.component_base.telemetry.histogram import FastHistogram
 from k8sfromscratch.core.dra.claims import POD_CLAIM_ANNOTATION, has_admin_access, has_allocation, label_creation
 from k8sfromscratch.core.dra.extended import ANNOTATION as EXTENDED_ANNOTATION
 
 _SECONDS = tuple(10.0**exponent for exponent in range(-8, 2))
+_NAME = ("name",)
 
 
-class WorkQueueMetrics:
+@mutable_record
+class QueueFigures:
+    """The measurements of one controller's queue. `list_running_s` returns the age of each plan that has not ended."""
+
+    measure_depth: Callable[[], int]
+    list_running_s: Callable[[], list[float]]
+    adds: int = 0
+    retries: int = 0
+    waits_s: FastHistogram = field(default_factory=lambda: FastHistogram(_SECONDS))
+    work_s: FastHistogram = field(default_factory=lambda: FastHistogram(_SECONDS))
+
+
+class WorkQueueMetrics(Collector):
     """The label `name` contains the controller's name."""
 
     def __init__(self, registry: CollectorRegistry) -> None:
-        def histogram(name: str, text: str) -> Histogram:
-            return Histogram(name, text, ["name"], registry=registry, buckets=_SECONDS)
+        self.queues: dict[str, QueueFigures] = {}
+        registry.register(self)
 
-        self.adds = Counter("workqueue_adds", "Keys that were added", ["name"], registry=registry)
-        self.retries = Counter(
-            "workqueue_retries", "Keys that were added again after a failure", ["name"], registry=registry
+    def collect(self) -> Iterator[Metric]:
+        adds = CounterMetricFamily("workqueue_adds", "Keys that were added", labels=_NAME)
+        retries = CounterMetricFamily("workqueue_retries", "Keys that were added again after a failure", labels=_NAME)
+        depth = GaugeMetricFamily("workqueue_depth", "Keys that wait", labels=_NAME)
+        waits = HistogramMetricFamily(
+            "workqueue_queue_duration_seconds", "How long keys wait before they are worked on", labels=_NAME
         )
-        self.depth = Gauge("workqueue_depth", "Keys that wait", ["name"], registry=registry)
-        self.queue_duration = histogram(
-            "workqueue_queue_duration_seconds", "How long keys wait before they are worked on"
+        work = HistogramMetricFamily("workqueue_work_duration_seconds", "How long work on a key takes", labels=_NAME)
+        unfinished = GaugeMetricFamily(
+            "workqueue_unfinished_work_seconds", "Work under way that the work duration does not show yet", labels=_NAME
         )
-        self.work_duration = histogram("workqueue_work_duration_seconds", "How long work on a key takes")
-        self.unfinished = Gauge(
-            "workqueue_unfinished_work_seconds",
-            "Work under way that the work duration does not show yet",
-            ["name"],
-            registry=registry,
+        longest = GaugeMetricFamily(
+            "workqueue_longest_running_processor_seconds", "The longest work under way", labels=_NAME
         )
-        self.longest = Gauge(
-            "workqueue_longest_running_processor_seconds", "The longest work under way", ["name"], registry=registry
-        )
+        for name, queue in self.queues.items():
+            running_s = queue.list_running_s()
+            adds.add_metric([name], queue.adds)
+            retries.add_metric([name], queue.retries)
+            depth.add_metric([name], queue.measure_depth())
+            waits.add_metric([name], queue.waits_s.accumulate(), queue.waits_s.total)
+            work.add_metric([name], queue.work_s.accumulate(), queue.work_s.total)
+            unfinished.add_metric([name], sum(running_s))
+            longest.add_metric([name], max(running_s, default=0.0))
+        yield from (adds, retries, depth, waits, work, unfinished, longest)
 
 
 class ClaimMetrics(Collector):

@@ -33,7 +33,7 @@ from k8sfromscratch.component_base.clock import Env, Timer
 from k8sfromscratch.component_base.long_work import Pace, set_owner
 from k8sfromscratch.components.controller_manager.controller import Controller, KeysOf
 from k8sfromscratch.components.controller_manager.executor import Executor, PlanFailed
-from k8sfromscratch.components.controller_manager.metrics import WorkQueueMetrics
+from k8sfromscratch.components.controller_manager.metrics import QueueFigures, WorkQueueMetrics
 from k8sfromscratch.components.controller_manager.read_your_writes import Place, ReadYourWrites
 from k8sfromscratch.core.controllers.plan import Emit, Plan, Write
 
@@ -75,7 +75,7 @@ class Runner:
         self.queue = WorkQueue(
             env, name=controller.name, namespace_of=controller.namespace_of, workers_per_namespace=workers
         )
-        self._client, self._env, self._recorder, self._metrics = client, env, recorder, metrics
+        self._client, self._env, self._recorder = client, env, recorder
         self._workers = 1 if controller.serial else workers + 1
         self._writes = ReadYourWrites(controller.informers, env.clock.monotonic)
         self._blocked: dict[Place, dict[str, Callable[[], None]]] = {}
@@ -85,9 +85,7 @@ class Runner:
         """Timers of the next periodic check, by key."""
         self._added_at: dict[str, float] = {}
         self._started_at: dict[str, float] = {}
-        metrics.unfinished.labels(controller.name).set_function(lambda: sum(self._running_s()))
-        metrics.longest.labels(controller.name).set_function(lambda: max(self._running_s(), default=0.0))
-        metrics.depth.labels(controller.name).set_function(lambda: len(self.queue))
+        self._figures = metrics.queues[controller.name] = QueueFigures(self.queue.__len__, self._running_s)
 
     async def run(self) -> None:
         """Runs until canceled."""
@@ -109,8 +107,9 @@ class Runner:
                 group.create_task(self.controller.background(self.enqueue), name=f"{self.controller.name} background")
 
     def enqueue(self, key: str) -> None:
-        self._added_at.setdefault(key, self._env.clock.monotonic())
-        self._metrics.adds.labels(self.controller.name).inc()
+        if key not in self._added_at:
+            self._added_at[key] = self._env.clock.monotonic()
+        self._figures.adds += 1
         self.queue.add(key)
 
     def _running_s(self) -> list[float]:
@@ -128,9 +127,9 @@ class Runner:
     async def _work(self, pace: Pace) -> None:
         while True:
             key = await self.queue.get()
-            name, started = self.controller.name, self._env.clock.monotonic()
+            started = self._env.clock.monotonic()
             self._started_at[key], write_s = started, 0.0
-            self._metrics.queue_duration.labels(name).observe(started - self._added_at.pop(key, started))
+            self._figures.waits_s.observe(started - self._added_at.pop(key, started))
             try:
                 if await self._wait_for_writes(key):
                     set_owner(self.controller.namespace_of(key))
@@ -140,7 +139,7 @@ class Runner:
             finally:
                 del self._started_at[key]
                 work_s = self._env.clock.monotonic() - started
-                self._metrics.work_duration.labels(name).observe(work_s)
+                self._figures.work_s.observe(work_s)
                 self.queue.done(key, pause_s=_find_pause_s(self.controller.count_inputs(key), work_s, write_s))
 
     async def _wait_for_writes(self, key: str) -> bool:
@@ -218,7 +217,7 @@ class Runner:
             self.queue.add_after(key, delay_s)
 
     def _retry(self, key: str) -> None:
-        self._metrics.retries.labels(self.controller.name).inc()
+        self._figures.retries += 1
         delay_s = self.controller.retry_after_s
         if delay_s is None or delay_s < REQUEUE_MIN_S:
             self.queue.add_rate_limited(key)

@@ -24,7 +24,7 @@ from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.errors import StartError
 from k8sfromscratch.component_base.secure_port import secure_port
 from k8sfromscratch.component_base.tls.contexts import TlsError
-from k8sfromscratch.components.scheduler.loop import Scheduler, SchedulerOptions
+from k8sfromscratch.components.scheduler.loop import BINDS_MAX, Scheduler, SchedulerOptions
 from k8sfromscratch.components.scheduler.metrics import SchedulerMetrics
 from k8sfromscratch.core.scheduler.profile import Profile
 
@@ -40,7 +40,11 @@ async def run_scheduler(
     """Schedules pods until canceled."""
     options = options or SchedulerOptions()
     informers = Informers(client, env, allows_missing_kinds=True, is_compact=True)
-    recorders = {profile.name: EventRecorder(client, profile.name, env) for profile in options.profiles}
+    # Each bind causes an event. With fewer writers, most pods of a large rollout would get none.
+    event_client = client.with_own_slots()
+    recorders = {
+        profile.name: EventRecorder(event_client, profile.name, env, writers=BINDS_MAX) for profile in options.profiles
+    }
     metrics = SchedulerMetrics(registry if registry is not None else CollectorRegistry())
     scheduler = Scheduler(client, informers, env, recorders, metrics, options)
     async with asyncio.TaskGroup() as tasks:

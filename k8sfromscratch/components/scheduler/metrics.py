@@ -59,6 +59,7 @@ class SchedulerMetrics:
         self._pending = Gauge(
             "scheduler_pending_pods", "Pending pods, by where they wait", ["queue"], registry=registry
         )
+        self._shown: dict[str, int] = {}
 
         self._claims = Counter(
             "dynamic_resource_allocation_resourceclaim_creates",
@@ -89,4 +90,6 @@ class SchedulerMetrics:
 
     def show_pending(self, counts: Mapping[str, int]) -> None:
         for queue, count in counts.items():
-            self._pending.labels(queue).set(count)
+            if self._shown.get(queue) != count:
+                self._shown[queue] = count
+                self._pending.labels(queue).set(count)

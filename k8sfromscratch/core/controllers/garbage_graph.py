@@ -139,6 +139,8 @@ class Graph:
     def upsert(self, node: Node) -> list[str]:
         before = self._nodes.get(node.uid)
         self._nodes[node.uid] = node
+        if before is not None and before.owners == node.owners and not node.deleting:
+            return []  # most changes, such as those of a status
         old_owners = {owner["uid"] for owner in before.owners} if before is not None else set()
         new_owners = {owner["uid"] for owner in node.owners}
         self._unlink(node.uid, old_owners - new_owners)

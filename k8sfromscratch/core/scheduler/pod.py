@@ -11,7 +11,7 @@ from typing import Any, TypeAlias
 
 import orjson
 
-from k8sfromscratch.api.bounded_cache import shrink
+from k8sfromscratch.api.bounded_cache import cached, shrink
 from k8sfromscratch.api.objects import Object, status_of
 from k8sfromscratch.api.pods.label_keys import read_selector
 from k8sfromscratch.api.pods.resources import build_reserved_spec
@@ -162,7 +162,7 @@ def read_pod(obj: Object, profile: Profile = DEFAULT_PROFILE) -> PodInfo:
         preferred_node_terms=preferred,
         node_name=spec.get("nodeName") or "",
         nominated_node=status_of(obj).get("nominatedNodeName") or "",
-        ports=frozenset(_host_ports(obj)),
+        ports=_share(frozenset(_host_ports(obj))),
         required_affinity=tuple(_read_terms(pod_affinity, labels, namespace)),
         required_anti_affinity=tuple(_read_terms(anti_affinity, labels, namespace)),
         preferred_affinity=(
@@ -170,7 +170,7 @@ def read_pod(obj: Object, profile: Profile = DEFAULT_PROFILE) -> PodInfo:
             *_read_weighted_terms(anti_affinity, labels, namespace, -1),
         ),
         spread=tuple(read_spread_constraint(c, labels) for c in spec.get("topologySpreadConstraints") or ()),
-        images=images,
+        images=_share(images),
         claims=claim_names(obj),
         resource_claims=tuple(
             ClaimReference(name, is_template_used(obj, entry)) for entry, name in resource_claims.items() if name
@@ -178,11 +178,17 @@ def read_pod(obj: Object, profile: Profile = DEFAULT_PROFILE) -> PodInfo:
         device_resources=read_uses(spec) if any("/" in name for name in requests) else (),
         gated=bool(spec.get("schedulingGates")) or None in resource_claims.values(),
         preemption_policy=spec.get("preemptionPolicy") or "PreemptLowerPriority",
-        group=(namespace, (tuple if len(labels) <= FEW_LABELS_MAX else ManyLabels)(sorted(labels.items()))),
-        template=shrink(orjson.dumps(template, option=orjson.OPT_SORT_KEYS)),
+        group=_share((namespace, (tuple if len(labels) <= FEW_LABELS_MAX else ManyLabels)(sorted(labels.items())))),
+        template=_share(shrink(orjson.dumps(template, option=orjson.OPT_SORT_KEYS))),
         is_deleting=bool(meta.get("deletionTimestamp")),
         profile=profile,
     )
+
+
+@cached()
+def _share(value: Any) -> Any:
+    """Returns an equal value of a recent pod, so that the pods of a ReplicaSet need its memory only once."""
+    return value
 
 
 def _host_ports(pod: Mapping[str, Any]) -> Iterable[tuple[str, str, int]]:

@@ -87,7 +87,7 @@ def explain_preemption(pod: PodInfo, cluster: ClusterState, failure: Unschedulab
     has_victims = _has_lower_priorities(pod, cluster)
     reasons.append(("No preemption victims found for incoming pod", left & ~has_victims))
     left &= has_victims
-    if not pod.ports:  # only this filter precedes the one for resources
+    if not pod.ports and left.any():  # only the filter for ports precedes the one for resources
         lacking = _find_lacking(pod, cluster, pod.priority)
         reasons += group_by_resource(cluster, lacking, left)
         left = left & ~lacking.any(axis=1)

@@ -97,7 +97,8 @@ class Ranking:
         self._allowed = allowed
         self.feasible: Mask = allowed & filters.fits(pod, cluster, all_rows)
         """Each change replaces the array, because the cache of the spread's weights keeps a reference to it."""
-        self._loads: dict[bytes, tuple[bool, float]] = {}
+        self._loads = cluster.cache.by_node(pod.template, "loads", dict[bytes, tuple[bool, float]])
+        """The results of `_load`, which do not depend on the pod's namespace and labels."""
         self._of_node_objects = scores.of_node_objects(pod, cluster, self.feasible)
         self._spread = [_Spread(constraint, cluster) for constraint in constraints]
         self._weigh(pod, cluster)

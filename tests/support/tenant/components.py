@@ -125,7 +125,7 @@ async def _run_apiserver(process: Process) -> None:
         extensions={f"{version}.{GROUP}": usage.answer_metrics for version in VERSIONS},
     )
     usage.handler, caches, started, requests = server.handle, server.catalog.caches, asyncio.Event(), 0
-    activity = Activity(lambda: has_long_work() or any(cache.is_waking for cache in caches.values()))
+    activity = Activity(lambda: has_long_work() or any(cache.listeners.is_waking for cache in caches.values()))
 
     async def handle(request: Request) -> Response | Upgrade:
         nonlocal requests

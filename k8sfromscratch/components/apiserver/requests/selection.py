@@ -10,6 +10,7 @@ from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.component_base.long_work import collect, run_sized
 from k8sfromscratch.components.apiserver.store.catalog import Served
 from k8sfromscratch.components.apiserver.store.entries import Entry
+from k8sfromscratch.components.apiserver.store.listeners import Term
 
 
 @record
@@ -38,6 +39,17 @@ class Selection:
     async def select(self, entries: Sequence[Entry]) -> list[Entry]:
         """Returns the matching entries. Other requests run meanwhile."""
         return await collect(entry if self.matches(entry) else None for entry in entries)
+
+    def find_term(self, *, is_converted: bool) -> Term | None:
+        """Returns a field and a value that all selected objects have, if possible a rare one.
+
+        A conversion can change all fields except the name and the namespace.
+        """
+        terms = [term for term in (self.fields.terms if self.fields else ()) if term.equal]
+        for term in terms:
+            if term.field == "metadata.name" or not (is_converted or term.field == "metadata.namespace"):
+                return term.field, term.value
+        return None if self.namespace is None else ("metadata.namespace", self.namespace)
 
     def is_in_namespace(self, key: str) -> bool:
         return self.namespace is None or key.startswith(self.namespace + "/")

@@ -15,14 +15,15 @@ import asyncio
 import logging
 import math
 from bisect import bisect_left, bisect_right, insort
-from collections import deque
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from functools import partial
 from itertools import accumulate
 
 from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.api.selectors.field_reader import FieldReader
 from k8sfromscratch.components.apiserver.store.entries import Entry
 from k8sfromscratch.components.apiserver.store.events import CacheEvent, Cursor, WindowPassed, copy_at_revision
+from k8sfromscratch.components.apiserver.store.listeners import Listener, Listeners, Term
 
 log = logging.getLogger(__name__)
 
@@ -37,23 +38,6 @@ OLD_EVENTS_MAX = 100
 """The last events of a log stay at any age, so that watches of a quiet resource can continue without bookmarks."""
 WINDOWS_BYTES_MAX = 64 * 1024**2
 """The size of the old states of objects that the logs of all resources keep together."""
-
-_PAUSE_PER_WATCHER_S = 50e-6
-"""The pause after watchers were woken, for each of them. It is twice the time that a write to one watcher takes.
-
-Watches therefore use at most half of the processor.
-"""
-_PAUSE_S_MAX = 0.025
-BUSY_EVENTS = 100
-"""A resource with this number of events within a second is busy."""
-BUSY_PAUSE_S = 0.01
-"""The shortest pause after watchers of a busy resource got several events at once. Each write wakes another process.
-
-A client that waits for the event of each change before it makes the next one gets single events, and no such pause.
-"""
-
-_WOKEN_PER_TURN = 64
-"""The number of watchers that are woken in one turn of the event loop. Requests run between these turns."""
 _ENCODED_BYTES_MAX = 4 * 1024**2
 """Enough for the largest object. Watchers that keep up read the same events at nearly the same time."""
 
@@ -64,16 +48,16 @@ class ResourceCache:
         read_fields: FieldReader,
         window: int = WINDOW_EVENTS,
         read_stored: Callable[[bytes], bytes] | None = None,
-        upgrade: Callable[[bytes], bytes] | None = None,
+        upgrade: Callable[[bytes], bytes] = lambda stored: stored,
         patience_s: float = 0.0,
     ) -> None:
         """`read_stored` prunes a stored custom resource and adds default values, according to the current schema.
 
         `upgrade` changes a value that an older release has stored into the value that this release would store.
-        `patience_s` is the pause between two writes to watchers while the resource is busy, also after single events.
+        For `patience_s`, see `Listeners`.
         """
         self.read_fields = read_fields
-        self._read_stored, self._upgrade, self._patience_s = read_stored, upgrade, patience_s
+        self._read_stored, self.upgrade = read_stored, upgrade
         self.is_ended = False
         """Whether the resource is no longer served, or another cache has replaced this one.
 
@@ -100,15 +84,7 @@ class ResourceCache:
         # The log contains all events after this revision.
         self._log_after = 0
         self._epoch = 0
-        self._listeners: dict[Listener, None] = {}
-        self._wake_timer: asyncio.TimerHandle | None = None
-        self._unwoken: deque[Listener] = deque()
-        """While it is not empty, a call of `_wake_some` is scheduled."""
-        self._pause_end_s = 0.0
-        self._changes_at_wake = 0
-        self._is_busy = False
-        self._counted_since = (0.0, 0)
-        """The time and the value of `changes` when the count for `_is_busy` began."""
+        self.listeners = Listeners(patience_s)
         self._joined_lines = BoundedCache[tuple[int, int, str | None], bytes](_ENCODED_BYTES_MAX)
 
     # Objects
@@ -140,11 +116,9 @@ class ResourceCache:
     def load(self, stored: Iterable[tuple[str, bytes, int]], revision: int) -> None:
         """Replaces all objects of this cache by those in the store at `revision`.
 
-        `stored` contains the key, the value and the last revision of each object.
+        `stored` contains the key, the value and the last revision of each object. The caller applies `upgrade`.
         """
         self.unreadable = {}
-        if self._upgrade is not None:
-            stored = [(key, self._upgrade(value), modified) for key, value, modified in stored]
         self.replace([entry for item in stored if (entry := self._read(*item)) is not None], revision)
 
     def replace(self, entries: Iterable[Entry], revision: int) -> None:
@@ -158,7 +132,7 @@ class ResourceCache:
         self._log_after = self.loaded_revision = revision
         self._epoch += 1
         self.changes += 1
-        self.wake()
+        self.listeners.wake_all()
 
     def build_entry(self, key: str, stored: bytes, revision: int) -> Entry:
         """Converts a stored value to an entry of this cache.
@@ -192,7 +166,7 @@ class ResourceCache:
     def end(self) -> None:
         """Ends the watches of this cache after their last events."""
         self.is_ended = True
-        self.wake()
+        self.listeners.wake_all()
 
     def put(self, key: str, stored: bytes, revision: int) -> None:
         entry = self._read(key, stored, revision)
@@ -213,6 +187,7 @@ class ResourceCache:
         self._append(CacheEvent("DELETED", copy_at_revision(previous, revision), previous))
 
     def _append(self, event: CacheEvent) -> None:
+        self.listeners.notice(partial(self._read_values, event))
         event.end_bytes = self._logged_bytes = self._logged_bytes + len(event.entry.raw)
         self._log.append(event)
         if event.previous is not None:
@@ -224,6 +199,16 @@ class ResourceCache:
         if len(self._log) >= 2 * self._window:
             # Each removal from the front of a list moves all its elements, so remove many events at once.
             self._drop_events(self._window)
+
+    def _read_values(self, event: CacheEvent, field: str) -> set[str] | None:
+        namespace, _, name = event.entry.key.rpartition("/")
+        if field in ("metadata.name", "metadata.namespace"):
+            return {name if field == "metadata.name" else namespace}
+        try:
+            entries = (event.entry, event.previous or event.entry)
+            return {entry.selectable(self.read_fields)[1].get(field, "") for entry in entries}
+        except ValueError:  # another program has stored invalid JSON. Only the watchers may fail, not the feed.
+            return None
 
     def halve_window(self) -> None:
         """Removes the oldest events, until the log keeps at most half of its present bytes."""
@@ -293,58 +278,17 @@ class ResourceCache:
             self._joined_lines.put(key, joined, len(joined))
         return joined
 
-    def wake(self) -> None:
-        """Wakes all listeners without a pause."""
-        if self._wake_timer is not None:
-            self._wake_timer.cancel()
-            self._wake_timer = None
-        listeners, self._listeners = self._listeners, {}
-        pause_s = min(len(listeners) * _PAUSE_PER_WATCHER_S, _PAUSE_S_MAX)
-        now_s = asyncio.get_running_loop().time()
-        if self._measure_load(now_s):
-            pause_s = max(pause_s, self._patience_s, BUSY_PAUSE_S if self.changes - self._changes_at_wake > 1 else 0.0)
-        self._pause_end_s, self._changes_at_wake = now_s + pause_s, self.changes
-        is_scheduled = bool(self._unwoken)
-        self._unwoken.extend(listeners)
-        if not is_scheduled:
-            self._wake_some()
+    def listen(self, cursor: Cursor, term: Term | None) -> Listener:
+        """Returns the listener of a watcher. While it waits, the cursor skips the changes of objects without the term."""
 
-    def _wake_some(self) -> None:
-        for _ in range(min(len(self._unwoken), _WOKEN_PER_TURN)):
-            self._unwoken.popleft().wake()
-        if self._unwoken:
-            asyncio.get_running_loop().call_soon(self._wake_some)
+        def skip() -> None:
+            cursor.position = self._log_base + len(self._log)
 
-    def _measure_load(self, now_s: float) -> bool:
-        """Returns whether the resource is busy."""
-        since_s, changes = self._counted_since
-        if now_s - since_s > 1 or self.changes - changes >= BUSY_EVENTS:
-            self._is_busy, self._counted_since = now_s - since_s <= 1, (now_s, self.changes)
-        return self._is_busy
-
-    @property
-    def is_waking(self) -> bool:
-        """Whether the listeners will be woken after the current pause, or in the next turns."""
-        return self._wake_timer is not None or bool(self._unwoken)
-
-    def wake_soon(self) -> None:
-        """Wakes all listeners, but not before the pause after the previous time has ended.
-
-        The feed calls this after each batch of events. If events are frequent, each watcher therefore sends several of
-        them in one write, which takes little more time than to send one.
-        """
-        if self._wake_timer is not None:
-            return
-        loop = asyncio.get_running_loop()
-        left_s = self._pause_end_s - loop.time()
-        if left_s <= 0:
-            self.wake()
-        else:
-            self._wake_timer = loop.call_later(left_s, self.wake)
+        return Listener(self.listeners, term, skip)
 
     async def wait_for_change(self, timeout_s: float) -> None:
         """Returns after the next change of any object of this resource, or after the timeout."""
-        listener = Listener(self)
+        listener = Listener(self.listeners)
         try:
             await listener.wait(asyncio.get_running_loop().time() + timeout_s)
         finally:
@@ -354,44 +298,6 @@ class ResourceCache:
     def oldest_revision(self) -> int:
         """The oldest revision from which a watch can continue."""
         return self._log_after
-
-
-class Listener:
-    """Waits for changes of a cache, repeatedly. Consecutive waits with the same deadline share one timer."""
-
-    __slots__ = ("_cache", "_timer", "_until_s", "_woken")
-
-    def __init__(self, cache: ResourceCache) -> None:
-        self._cache = cache
-        self._woken: asyncio.Future[None] | None = None
-        self._timer: asyncio.TimerHandle | None = None
-        self._until_s = 0.0
-
-    async def wait(self, until_s: float) -> None:
-        """Returns after the next change, or at the time `until_s` of the event loop."""
-        loop = asyncio.get_running_loop()
-        if self._timer is None or self._until_s != until_s:
-            if self._timer is not None:
-                self._timer.cancel()
-            self._until_s = until_s
-            self._timer = loop.call_at(until_s, self._due)
-        self._woken = loop.create_future()
-        self._cache._listeners[self] = None
-        await self._woken
-
-    def wake(self) -> None:
-        if self._woken is not None and not self._woken.done():
-            self._woken.set_result(None)
-
-    def close(self) -> None:
-        self._cache._listeners.pop(self, None)
-        if self._timer is not None:
-            self._timer.cancel()
-
-    def _due(self) -> None:
-        self._timer = None
-        self._cache._listeners.pop(self, None)
-        self.wake()
 
 
 def limit_windows(caches: Collection[ResourceCache]) -> None:

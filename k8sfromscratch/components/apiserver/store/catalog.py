@@ -110,7 +110,7 @@ class Catalog:
         if directory not in self.caches:
             read_fields = field_labels.build_field_reader(stored.group_resource)
             # Definitions are so large that this would double the time of a start.
-            upgrade = None if stored == CUSTOM_RESOURCE_DEFINITIONS else partial(upgrade_stored, stored)
+            upgrade = bytes if stored == CUSTOM_RESOURCE_DEFINITIONS else partial(upgrade_stored, stored)
             patience_s = LEASES_PATIENCE_S if stored == LEASES else 0.0
             self.caches[directory] = ResourceCache(read_fields, upgrade=upgrade, patience_s=patience_s)
         cache = self.caches[directory]

@@ -15,11 +15,13 @@ import orjson
 
 from k8sfromscratch.api.bounded_cache import shrink
 from k8sfromscratch.api.encoding.json_body import DEPTH_MAX
+from k8sfromscratch.api.encoding.managed_fields_cut import decode_trimmed
 from k8sfromscratch.api.encoding.protobuf_encode import encode_content
 from k8sfromscratch.api.errors import BadRequest
 from k8sfromscratch.api.objects import Object, labels_of
 from k8sfromscratch.api.registry import CONTROLLER_REVISIONS
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.api.result_cache import ResultCache
 from k8sfromscratch.api.schema import decode as schema
 from k8sfromscratch.api.selectors.field_reader import FieldReader
 
@@ -28,6 +30,8 @@ STORED_DEPTH_MAX = DEPTH_MAX - 14
 _HEAD_KEYS = frozenset({"apiVersion", "kind", "metadata"})
 _TEMPLATE = "io.k8s.api.core.v1.PodTemplateSpec"
 _HEAD = re.compile(rb'\{"apiVersion":"[^"]*","kind":"[^"]*","metadata":\{')
+_share_labels = ResultCache[dict[str, str]](lambda labels, _: labels)
+"""Returns an equal dict of labels if one was seen recently. The pods of a ReplicaSet then need only one."""
 
 
 def encode(obj: Object) -> bytes:
@@ -50,7 +54,7 @@ def encode_new(obj: Object) -> bytes:
     """Encodes an object that a client writes. Raises BadRequest if lists and tables could not contain it."""
     try:
         stored = encode(obj)
-        if stored.count(b"{") + stored.count(b"[") > STORED_DEPTH_MAX:
+        if len(stored) > 2 * STORED_DEPTH_MAX:  # encoding again is faster than counting the brackets
             wrapped: Any = obj
             for _ in range(DEPTH_MAX - STORED_DEPTH_MAX):
                 wrapped = [wrapped]
@@ -175,6 +179,6 @@ class Entry:
         The entry keeps only these values, because a decoded object needs ten times the memory of its JSON.
         """
         if self._selectable is None:
-            obj = self._decoded or orjson.loads(self.raw)
-            self._selectable = (labels_of(obj), read_fields(obj))
+            obj = self._decoded or decode_trimmed(self.raw)
+            self._selectable = (_share_labels(labels_of(obj), None), read_fields(obj))
         return self._selectable

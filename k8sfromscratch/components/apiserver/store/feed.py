@@ -23,12 +23,13 @@ import asyncio
 import heapq
 import itertools
 import logging
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import field
 
 from k8sfromscratch.api.errors import ServiceUnavailable, Timeout
 from k8sfromscratch.api.records import mutable_record
 from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.long_work import Pace
 from k8sfromscratch.component_base.supervision import Supervisor
 from k8sfromscratch.components.apiserver.store import keys
 from k8sfromscratch.components.apiserver.store.cache import WINDOW_S, ResourceCache, limit_windows
@@ -299,22 +300,24 @@ class Feed:
         """
         found: dict[str, list[Stored]] = {}
         aside: list[tuple[bytes, bytes, int]] = []
-        key, end, revision = keys.ROOT, prefix_end(keys.ROOT), 0
+        key, end, revision, pace = keys.ROOT, prefix_end(keys.ROOT), 0, Pace()
         while True:
             page = await self._storage.range(RangeOp(key=key, range_end=end, limit=_PAGE, revision=revision))
             revision = revision or page.revision
             for kv in page.kvs:
                 place = split_key(kv.key, self._caches)
-                if place is not None and not self._caches[place[0]].is_custom:
-                    found.setdefault(place[0], []).append((place[1], kv.value, kv.mod_revision))
+                if place is not None and not (cache := self._caches[place[0]]).is_custom:
+                    found.setdefault(place[0], []).append((place[1], cache.upgrade(kv.value), kv.mod_revision))
                 else:
                     aside.append((kv.key, kv.value, kv.mod_revision))
+                if pace.is_due():
+                    await pace.pause()
             if not page.more:
                 break
             key = page.kvs[-1].key + b"\0"
         for directory, cache in self._caches.items():
             if not cache.is_custom:
-                cache.load(found.pop(directory, ()), revision)
+                cache.load(_drain(found.pop(directory, [])), revision)
         self._load_custom(aside, revision)
         self._advance(revision)
         self.is_connected = True
@@ -374,12 +377,19 @@ class Feed:
             limit_windows(self._caches.values())
         for directory in touched:
             if directory in self._caches:
-                self._caches[directory].wake_soon()
+                self._caches[directory].listeners.wake_soon()
 
     def _advance(self, revision: int) -> None:
         self.revision = max(self.revision, revision)
         while self._waiting and self._waiting[0][0] <= self.revision:
             _resolve(heapq.heappop(self._waiting)[2], True)
+
+
+def _drain(stored: list[Stored]) -> Iterator[Stored]:
+    """Yields and removes the values, so that the cache's entries can reuse their memory."""
+    stored.reverse()
+    while stored:
+        yield stored.pop()
 
 
 def _put(cache: ResourceCache, key: str, event: Event) -> int:

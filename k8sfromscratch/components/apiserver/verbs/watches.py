@@ -32,7 +32,7 @@ from k8sfromscratch.components.apiserver.requests.negotiation import JSON, PROTO
 from k8sfromscratch.components.apiserver.requests.responses import compress_stream
 from k8sfromscratch.components.apiserver.requests.selection import Selection, parse_selection
 from k8sfromscratch.components.apiserver.requests.transforms import Transformer
-from k8sfromscratch.components.apiserver.store.cache import Listener, ResourceCache
+from k8sfromscratch.components.apiserver.store.cache import ResourceCache
 from k8sfromscratch.components.apiserver.store.conversion import convert_json, encode_protobuf
 from k8sfromscratch.components.apiserver.store.entries import Entry
 from k8sfromscratch.components.apiserver.store.events import (
@@ -102,7 +102,7 @@ class Watches:
         """Ends all streams, with a last bookmark if the client accepts them."""
         self.stopping = True
         for cache in caches:
-            cache.wake()
+            cache.listeners.wake_all()
 
     def _has_initial_events(self, call: Call, revision: int | None) -> bool:
         send_initial = call.request.arg("sendInitialEvents")
@@ -124,7 +124,7 @@ class Watches:
         Skips events up to the revision `after`.
         """
         cache, feed, loop = stream.cache, self._feed, asyncio.get_running_loop()
-        listener = Listener(cache)
+        listener = cache.listen(cursor, stream.chosen.find_term(is_converted=stream.call.served.conversion is not None))
         self.open += 1
         self._streams.add(stream.call.user, stream.call.info)
         try:

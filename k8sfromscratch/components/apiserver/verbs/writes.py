@@ -11,6 +11,8 @@ from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 
+import orjson
+
 from k8sfromscratch.api import errors
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import NAMESPACES, PODS, SERVICE_ACCOUNTS
@@ -141,8 +143,9 @@ class Writes:
                 "FieldValueRequired", "Required value: name or generateName is required", "metadata.name"
             )
             raise errors.invalid(resource.kind, "", resource.group, [cause])
+        encoded = await call.run(orjson.dumps, obj)  # an attempt changes its object
         for attempt in range(_GENERATE_ATTEMPTS):
-            named = await call.run(copy_object, obj)
+            named = await call.run(orjson.loads, encoded) if attempt else obj
             named["metadata"]["name"] = generate_name(generate, self._env.rng)
             try:
                 return await self._create_named(call, request, named, has_version)

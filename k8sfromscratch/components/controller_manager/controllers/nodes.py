@@ -9,7 +9,7 @@ from datetime import datetime, timedelta
 
 from k8sfromscratch.api.errors import ApiError, NotFound
 from k8sfromscratch.api.objects import Object, key_of, spec_of
-from k8sfromscratch.api.registry import LEASES, NODES, PODS
+from k8sfromscratch.api.registry import LEASE_NAMESPACE, LEASES, NODES, PODS
 from k8sfromscratch.client import TransportError
 from k8sfromscratch.components.controller_manager.controller import (
     BY_NODE,
@@ -25,7 +25,6 @@ from k8sfromscratch.core.controllers.plan import Emit, Plan
 
 log = logging.getLogger(__name__)
 
-LEASE_NAMESPACE = "kube-node-lease"
 EVERYTHING = "all"
 """The key for plans that cover all objects at once."""
 NODE = "node:"
@@ -59,6 +58,12 @@ class _Heartbeats:
         self._next_read_s = 0.0
         self._failed_at_s = -math.inf
         """The end of the last read, if it has failed."""
+        self._nodes = context.informer(NODES).store
+        self.leases.add_handler(self._on_lease)
+
+    def _on_lease(self, old: Object | None, new: Object | None) -> None:
+        if new is not None and (name := objects.name(new)) in self.health and (node := self._nodes.get(name)):
+            self._observe(node, new, self._clock.now())
 
     async def check(self, node: Object, now: datetime) -> bool:
         """Updates the node's entry in `health`. Returns False if the node seems silent, but its Lease was not read."""
@@ -97,7 +102,7 @@ class _Heartbeats:
 
 
 def node_lifecycle_controller(context: Context) -> Controller:
-    """Checks every node once per `--node-monitor-period`, since a lease that is *not* renewed causes no event."""
+    """Checks every node periodically, since a lease that is *not* renewed causes no event."""
     nodes, pods = context.informer(NODES), context.informer(PODS)
     heartbeats, zones = _Heartbeats(context), node_lifecycle.Zones()
     nodes.add_handler(zones.replace)

@@ -190,14 +190,12 @@ def _backend_keys(services: Informer) -> KeysOf:
     selecting = Selecting(services)
 
     def keys_of(old: Object | None, new: Object | None) -> Iterable[str]:
-        if old is not None and new is not None and _relevant_fields(old) == _relevant_fields(new):
+        pods = [pod for pod in (old, new) if pod is not None and status_of(pod).get("podIP")]  # others are no backends
+        if not pods or (len(pods) == 2 and _relevant_fields(pods[0]) == _relevant_fields(pods[1])):
             return ()
-        return dict.fromkeys(
-            key
-            for pod in (old, new)
-            if pod is not None
-            for key in selecting.find_keys(objects.namespace(pod), labels_of(pod))
-        )
+        if labels_of(pods[0]) == labels_of(pods[-1]):
+            del pods[1:]
+        return dict.fromkeys(key for pod in pods for key in selecting.find_keys(objects.namespace(pod), labels_of(pod)))
 
     return keys_of
 

@@ -16,7 +16,7 @@ from typing import Literal
 
 from k8sfromscratch.api.errors import AlreadyExists, ApiError, NotFound
 from k8sfromscratch.api.objects import Object, labels_of, spec_of, status_of
-from k8sfromscratch.api.registry import LEASES, NODES
+from k8sfromscratch.api.registry import LEASE_NAMESPACE, LEASES, NODES
 from k8sfromscratch.api.times import format_micro_time
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.transport import TransportError
@@ -38,7 +38,6 @@ from k8sfromscratch.node_interfaces.cri.interface import Runtime, RuntimeFailure
 log = logging.getLogger(__name__)
 
 
-LEASE_NAMESPACE = "kube-node-lease"
 LEASE_DURATION_S = 40
 LEASE_RENEWAL_S = 10.0
 HEARTBEAT_TIMEOUT_S = 10.0
@@ -64,7 +63,7 @@ class NodeReporter:
     def __init__(
         self, client: Client, env: Env, runtime: Runtime, settings: NodeSettings, root: Path, *, register: bool = True
     ) -> None:
-        self._client = client.through(lambda transport: transport)
+        self._client = client.with_own_slots()
         """Has its own slots, so that the requests for pods do not delay the lease."""
         self._env = env
         self._runtime = runtime

@@ -22,7 +22,7 @@ from k8sfromscratch.api.errors import AlreadyExists, ApiError, Conflict, NotFoun
 from k8sfromscratch.api.objects import Object, annotations_of, controller_of, is_deleting, key_of, status_of
 from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.records import mutable_record
-from k8sfromscratch.api.registry import LEASES, NODES, PODS
+from k8sfromscratch.api.registry import LEASE_NAMESPACE, LEASES, NODES, PODS
 from k8sfromscratch.api.times import format_micro_time, format_time
 from k8sfromscratch.client import Client, Informer, Informers, KeyWorker
 from k8sfromscratch.client.events import EventRecorder
@@ -46,12 +46,11 @@ FAILURES = f"{PREFIX}failures"
 LEASE_DURATION_S = 40
 LEASE_RENEWAL_S = 10.0
 RETRY_S = 1.0
-LEASE_NAMESPACE = "kube-node-lease"
 LEASES_PER_TASK = 50
 """A task renews one lease at a time. Its leases stay valid as long as a request takes less than 0.8 s."""
 
-WORKERS = 4
-"""Tasks that handle the pods of one namespace: enough to keep an apiserver in the same process busy."""
+WORKERS_MIN, WORKERS_MAX, NODES_PER_WORKER = 4, 32, 16
+"""Tasks that handle the pods of one namespace. The nodes of a large cluster report many pods at the same time."""
 
 CAPACITY = {"cpu": "32", "memory": "256Gi", "ephemeral-storage": "256Gi", "pods": "110"}
 
@@ -111,6 +110,8 @@ class _Node:
 class SimulatedNodes:
     def __init__(self, client: Client, env: Env, nodes: list[_Node], disconnected: DisconnectedNodes) -> None:
         self._client = client
+        self._lease_client = client.with_own_slots(math.ceil(len(nodes) / LEASES_PER_TASK))
+        """Each task has a slot. Real nodes also renew their leases on time, however busy the apiserver is."""
         self._env = env
         self._nodes = {node.name: node for node in nodes}
         self._simulated: dict[str, SimulatedPod] = {}
@@ -120,7 +121,8 @@ class SimulatedNodes:
         self._informers = Informers(client, env, is_compact=True)
         self._pods: Informer = self._informers.get(PODS, field_selector="spec.nodeName!=")
         self._node_objects: Informer = self._informers.get(NODES)
-        self._pod_worker = KeyWorker("simulated pods", env, self._sync_pod, tasks=WORKERS, expected=(ValueError,))
+        workers = min(max(len(nodes) // NODES_PER_WORKER, WORKERS_MIN), WORKERS_MAX)
+        self._pod_worker = KeyWorker("simulated pods", env, self._sync_pod, tasks=workers, expected=(ValueError,))
         self._node_worker = KeyWorker("simulated nodes", env, self._sync_node, tasks=1, expected=(ValueError,))
 
     async def run(self) -> None:
@@ -227,10 +229,10 @@ class SimulatedNodes:
         }
         if held is None:
             try:
-                return await self._client.create(LEASES, body)
+                return await self._lease_client.create(LEASES, body)
             except AlreadyExists:
-                held = await self._client.get(LEASES, name, LEASE_NAMESPACE)
-        return await self._client.update(LEASES, {**body, "metadata": held["metadata"]})
+                held = await self._lease_client.get(LEASES, name, LEASE_NAMESPACE)
+        return await self._lease_client.update(LEASES, {**body, "metadata": held["metadata"]})
 
     # Pods
 

@@ -9,7 +9,7 @@ Source: plugin/pkg/auth/authorizer/node.
 """
 
 from k8sfromscratch.api.objects import spec_of
-from k8sfromscratch.api.registry import POD_CERTIFICATE_REQUESTS, RESOURCE_SLICES
+from k8sfromscratch.api.registry import LEASE_NAMESPACE, POD_CERTIFICATE_REQUESTS, RESOURCE_SLICES
 from k8sfromscratch.core.apiserver.authz.node_graph import NodeGraph
 from k8sfromscratch.core.apiserver.authz.rules import Rule
 from k8sfromscratch.core.apiserver.authz.types import Attributes, Decision, UserInfo
@@ -17,7 +17,6 @@ from k8sfromscratch.core.apiserver.authz.view import CachedView
 
 NODE_USER_PREFIX = "system:node:"
 NODES_GROUP = "system:nodes"
-LEASE_NAMESPACE = "kube-node-lease"
 
 _ALLOWED = Decision(True)
 _OWN_VERBS = frozenset({"get", "create", "update", "patch", "delete"})

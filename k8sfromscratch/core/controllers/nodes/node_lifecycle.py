@@ -62,6 +62,8 @@ class ZoneState(Enum):
 
 GAP_MAX_S = 30.0
 """Time between two checks of a node that counts as silence of the node. The controller caused the rest itself."""
+QUIET_MAX_S = 20.0
+"""The longest time between two checks of a ready node. The caller observes the renewals of its lease meanwhile."""
 _CONDITIONS = ("Ready", "MemoryPressure", "DiskPressure", "PIDPressure")
 
 
@@ -123,10 +125,13 @@ def plan(
     if ready is not None and ready["status"] == "Unknown":
         patches = tuple(_mark_not_ready(pod, now) for pod in pods if objects.is_pod_ready(pod))
         steps += [Together(patches)] if patches else []
+    period_s = options.monitor_period_s
+    if not steps and _is_ready(node):  # nothing can be due before half of the grace period has passed
+        period_s = max(period_s, min(stale_in_s - options.grace_period_s / 2, QUIET_MAX_S))
     waiting_to_evict = allowed_in_s if allowed_in_s is not None and allowed_in_s > 0 else None
     return Plan(
         tuple(steps),
-        requeue_after_s=earliest(options.monitor_period_s, stale_in_s if stale_in_s > 0 else None, waiting_to_evict),
+        requeue_after_s=earliest(period_s, stale_in_s if stale_in_s > 0 else None, waiting_to_evict),
         is_routine=not steps and (_is_ready(node) or evict is True),
     )
 

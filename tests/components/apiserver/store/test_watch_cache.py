@@ -6,8 +6,9 @@ import pytest
 
 from k8sfromscratch.api.selectors.field_reader import FieldReader
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.components.apiserver.store import cache as cache_module
-from k8sfromscratch.components.apiserver.store.cache import Listener, ResourceCache
+from k8sfromscratch.components.apiserver.store import listeners
+from k8sfromscratch.components.apiserver.store.cache import ResourceCache
+from k8sfromscratch.components.apiserver.store.listeners import Listener
 from tests.support.faults.virtual import run_virtual
 
 STORED = b'{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"%b"}}'
@@ -19,7 +20,7 @@ def new_cache() -> ResourceCache:
 
 def put(cache: ResourceCache, key: str, revision: int) -> None:
     cache.put(key, STORED % key.encode(), revision)
-    cache.wake_soon()
+    cache.listeners.wake_soon()
 
 
 def test_frequent_events_are_sent_together() -> None:
@@ -28,7 +29,7 @@ def test_frequent_events_are_sent_together() -> None:
         woken: list[list[float]] = [[] for _ in range(count)]
 
         async def watch(times: list[float]) -> None:
-            listener = Listener(cache)
+            listener = Listener(cache.listeners)
             while True:
                 await listener.wait(loop.time() + 3600)
                 times.append(loop.time())
@@ -40,7 +41,7 @@ def test_frequent_events_are_sent_together() -> None:
             put(cache, f"default/{revision}", revision)
             await asyncio.sleep(0.0001)
         await asyncio.sleep(1)
-        rest_s = count * cache_module._PAUSE_PER_WATCHER_S
+        rest_s = count * listeners.PAUSE_PER_WATCHER_S
         assert all(times[0] == began_s and len(times) == 2 for times in woken), (
             "the first event immediately, and the other nine together"
         )
@@ -62,7 +63,7 @@ def test_events_of_a_busy_resource_wait_if_several_arrive_together_or_none_is_ur
         loop, cache, woken = asyncio.get_running_loop(), ResourceCache(FieldReader({}), patience_s=patience_s), []
 
         async def watch() -> None:
-            listener = Listener(cache)
+            listener = Listener(cache.listeners)
             while True:
                 await listener.wait(3600 + loop.time())
                 woken.append(cache.changes)
@@ -72,8 +73,8 @@ def test_events_of_a_busy_resource_wait_if_several_arrive_together_or_none_is_ur
             await asyncio.sleep(0.001)
             for revision in range(step * together + 1, (step + 1) * together + 1):
                 cache.put(f"default/{revision}", STORED % b"a", revision)
-            cache.wake_soon()
-        await asyncio.sleep(cache_module.BUSY_PAUSE_S + patience_s + 0.001)
+            cache.listeners.wake_soon()
+        await asyncio.sleep(listeners.BUSY_PAUSE_S + patience_s + 0.001)
         assert len(woken) in wakes and woken[-1] == 1000 * together
         watching.cancel()
 
@@ -83,13 +84,13 @@ def test_events_of_a_busy_resource_wait_if_several_arrive_together_or_none_is_ur
 def test_a_listener_wakes_after_its_timeout() -> None:
     async def main(env: Env) -> None:
         loop, cache = asyncio.get_running_loop(), new_cache()
-        listener, began_s = Listener(cache), asyncio.get_running_loop().time()
+        listener, began_s = Listener(cache.listeners), asyncio.get_running_loop().time()
         await listener.wait(began_s + 5)
         assert loop.time() == pytest.approx(began_s + 5)
         await listener.wait(began_s + 7)
         assert loop.time() == pytest.approx(began_s + 7)
         listener.close()
-        assert not cache._listeners
+        assert not cache.listeners
 
     run_virtual(main)
 

@@ -46,9 +46,10 @@ def test_the_grace_period_of_a_silent_new_node_starts_at_its_creation(make):
     assert node_lifecycle.observe(None, make.node(ready=None), None, make.now).probed_at == make.later(-1000)
 
 
-def test_a_healthy_node_needs_no_steps(make):
-    result = plan(make, make.node(), silent_s=10)
-    assert result.steps == () and result.requeue_after_s == 5
+@pytest.mark.parametrize(("silent_s", "next_s"), [(0, 20), (10, 15), (22, 5), (30, 5)])
+def test_a_healthy_node_needs_no_steps_and_no_check_before_half_of_the_grace_period(make, silent_s, next_s):
+    result = plan(make, make.node(), silent_s=silent_s)
+    assert result.steps == () and result.requeue_after_s == next_s
 
 
 def test_the_next_check_is_at_the_end_of_the_grace_period(make):

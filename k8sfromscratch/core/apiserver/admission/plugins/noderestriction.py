@@ -17,6 +17,7 @@ from k8sfromscratch.api.objects import Object, labels_of, metadata_of, spec_of, 
 from k8sfromscratch.api.pods.static_pods import MIRROR_ANNOTATION, is_mirror_pod
 from k8sfromscratch.api.registry import (
     CSI_DRIVERS,
+    LEASE_NAMESPACE,
     NODES,
     PERSISTENT_VOLUME_CLAIMS,
     PERSISTENT_VOLUMES,
@@ -25,7 +26,7 @@ from k8sfromscratch.api.registry import (
 )
 from k8sfromscratch.api.volume_fields import ephemeral_claim_name
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest, Plugin
-from k8sfromscratch.core.apiserver.authz.node import LEASE_NAMESPACE, NODE_USER_PREFIX, NODES_GROUP
+from k8sfromscratch.core.apiserver.authz.node import NODE_USER_PREFIX, NODES_GROUP
 from k8sfromscratch.core.pods.references import list_pod_references
 from k8sfromscratch.core.view import View
 
