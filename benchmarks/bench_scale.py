@@ -1,7 +1,7 @@
 """Measures a control plane with many nodes, and with pods of a realistic size (7 kB of JSON).
 
     python benchmarks/bench_scale.py [--nodes 500] [--pods 10000] [--runs 1] [--only separate|single|upstream]
-                                     [--restarts]
+                                     [--restarts] [--record FILE]
 
 Starts etcd and the control plane as processes. Another process simulates the nodes and is not counted. Each Deployment has
 50 pods and a Service, and each namespace has 5 Deployments. The program creates them, waits, lists all pods in three
@@ -34,7 +34,7 @@ from measuring import Figures, Wanted, cpu_s, figure, medians_of, process, rss_m
 from k8sfromscratch.api.conditions import condition_of, is_condition_true
 from k8sfromscratch.api.errors import ApiError, NotFound
 from k8sfromscratch.api.objects import Object, is_deleting, status_of
-from k8sfromscratch.api.registry import DEPLOYMENTS, NAMESPACES, NODES, PODS, SERVICES
+from k8sfromscratch.api.registry import DEPLOYMENTS, EVENTS, NAMESPACES, NODES, PODS, SERVICES
 from k8sfromscratch.client import Client, client_from_kubeconfig
 from k8sfromscratch.client.transport import Query, TransportError
 from k8sfromscratch.component_base import memory
@@ -59,6 +59,7 @@ LISTS: dict[str, tuple[Query, str]] = {
     "protobuf": ((), "application/vnd.kubernetes.protobuf"),
 }
 """The query and the header Accept of each list of all pods."""
+RECORDED = ("fill.cpu_s", "idle.cpu_s", "memory_mb", "anonymous_mb")
 
 WANTED = (
     Wanted("fill.cpu_s", "create all pods: processor time", 0.25, False, "s"),
@@ -134,7 +135,8 @@ class Run:
     async def measure(self, nodes: int, has_restarts: bool) -> Figures:
         """Returns `PHASE.elapsed_s`, `PHASE.get_p99_ms`, `PHASE.get_max_ms`, `PHASE.cpu_s` and `memory_mb`. The last two
         also exist for each program, as in `memory_mb.etcd`. Further figures are `anonymous_mb` (the memory without
-        mapped files), `PHASE.start_p99_s` and `restart_s.PROGRAM`.
+        mapped files), `events`, `LIST.status`,
+        `PHASE.start_p99_s` and `restart_s.PROGRAM`.
         """
         async with asyncio.timeout(WITHIN_S):
             while len((await self._client.for_metadata().list(NODES))["items"]) < nodes:
@@ -142,6 +144,7 @@ class Run:
         await asyncio.sleep(SETTLE_S)
         await self._measure_phase("fill", self._start_pods_during("fill", self._fill()))
         await asyncio.sleep(SETTLE_S)
+        self._record("events", await self._count_events())
         await self._measure_phase("idle", asyncio.sleep(IDLE_S))
         self._record_programs("memory_mb", {program: rss_mb(pid) for program, pid in self._programs.pids.items()})
         self._record_programs(
@@ -153,6 +156,11 @@ class Run:
         if has_restarts:
             await self._restart_all()
         return self._figures
+
+    async def _count_events(self) -> int:
+        """Programs drop events if they cannot write them in time, and would then seem to be faster."""
+        page = await self._client.for_metadata().list(EVENTS, limit=1)
+        return len(page["items"]) + int(page["metadata"].get("remainingItemCount", 0))
 
     async def _start_pods_during(self, phase: str, work: Coroutine[None, None, None]) -> None:
         """Measures the time from the creation of a pod until it is ready, for one pod at a time."""
@@ -264,7 +272,8 @@ class Run:
         query, accept = LISTS[phase]
         listing = self._client.transport.stream("GET", "/api/v1/pods", query=query, headers={"Accept": accept})
         async with listing as reply:
-            if reply.status != 200:
+            self._record(f"{phase}.status", reply.status)
+            if reply.status not in (200, 504):  # a list without pages can exceed the time limit of a request
                 raise SystemExit(f"the list of pods ({phase}) failed with HTTP {reply.status}")
             async for _ in reply.chunks:
                 pass
@@ -312,6 +321,14 @@ def print_table(title: str, ours: Figures, upstream: Figures | None) -> bool:
     return upstream is None or all(wanted.judge(ours, upstream)[1] for wanted in measured)
 
 
+def append_rows(path: Path, given: argparse.Namespace, medians: Mapping[str, Figures]) -> None:
+    with path.open("a") as file:
+        if not file.tell():
+            print("mode", "nodes", "pods", *RECORDED, sep=",", file=file)
+        for mode, figures in medians.items():
+            print(mode, given.nodes, given.pods, *(f"{figures[name]:.1f}" for name in RECORDED), sep=",", file=file)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=(__doc__ or "").split("\n\n")[0])
     parser.add_argument("--nodes", type=int, default=500)
@@ -319,6 +336,7 @@ def main() -> None:
     parser.add_argument("--runs", type=int, default=1)
     parser.add_argument("--only", choices=MODES, action="append", help="default: separate, and upstream if it exists")
     parser.add_argument("--restarts", action="store_true", help="kill and restart the programs at the end")
+    parser.add_argument("--record", type=Path, help="append the medians to this file, for plot_sizes.py")
     parser.add_argument("--nodes-of", help=argparse.SUPPRESS)
     given = parser.parse_args()
     if given.nodes_of:
@@ -334,6 +352,8 @@ def main() -> None:
         for mode, figures in runs.items():
             figures.append(run_mode(mode, given))
     medians = {mode: medians_of(figures) for mode, figures in runs.items()}
+    if given.record:
+        append_rows(given.record, given, medians)
     upstream, size = medians.pop("upstream", None), f"{given.nodes:,} nodes, {given.pods:,} pods"
     met = [print_table(f"{mode}, {size}", ours, upstream) for mode, ours in medians.items()]
     if not all(met):
