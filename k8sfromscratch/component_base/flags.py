@@ -57,6 +57,16 @@ class Flags(BaseModel):
                 words.append(f"--{name.replace('_', '-')}={_text(value)}")
         return words
 
+    def format_flag(self, name: str) -> str:
+        """Returns a field as `--flag=value` in a form that upstream's programs read too: a duration has its unit."""
+        value = getattr(self, name)
+        text = f"{value:f}".rstrip("0").rstrip(".") + "s" if self._is_duration(name) else _text(value)
+        return f"--{name.replace('_', '-')}={text}"
+
+    @classmethod
+    def _is_duration(cls, name: str) -> bool:
+        return any(getattr(each, "func", None) is duration_s for each in cls.model_fields[name].metadata)
+
     @classmethod
     def parse(cls, argv: Sequence[str]) -> Self:
         """Parses a command line. `--help` prints all flags and raises SystemExit(0). Raises FlagError."""
@@ -109,9 +119,7 @@ class Flags(BaseModel):
         """Yields each flag with its description and its default as text. The default of a required flag is None."""
         for name, field in cls.model_fields.items():
             default = None if field.is_required() else _text(field.get_default(call_default_factory=True))
-            if default and any(
-                isinstance(each, BeforeValidator) and each.func is duration_s for each in field.metadata
-            ):
+            if default and cls._is_duration(name):
                 default = f"{float(default):g}s"
             yield f"--{name.replace('_', '-')}", field.description or "", default
 

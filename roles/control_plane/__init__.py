@@ -15,7 +15,7 @@ from k8sfromscratch.roles.control_plane.flags import (
     select_metrics_address,
 )
 from k8sfromscratch.roles.lib.cluster import get_setting
-from k8sfromscratch.roles.lib.component import component_unit
+from k8sfromscratch.roles.lib.component import component_unit, install_programs
 from k8sfromscratch.roles.lib.files import files
 from k8sfromscratch.roles.lib.role import role, select_defaults
 from k8sfromscratch.roles.lib.services import build_http_check, healthy, removed_services, services
@@ -43,6 +43,7 @@ from k8sfromscratch.roles.pki import REMOTE, authority, kubeconfig, signing_auth
         "node_port_range",
         "patience",
         "pod_cidr",
+        "programs",
         "scheduler_config",
         "scheduler_flags",
         "service_cidr",
@@ -88,6 +89,7 @@ def control_plane() -> None:
         )
         _serve(text)
         return
+    install_programs(APISERVER, CONTROLLER_MANAGER, SCHEDULER)
     _serve(
         component_unit(
             APISERVER,

@@ -13,6 +13,7 @@ from pyinfra.context import host
 
 from k8sfromscratch.provisioning.sections.flags import COMPONENTS, merge_flags
 from k8sfromscratch.provisioning.sections.nodes import MASTER_ROLE, NodeSettings, parse_taints
+from k8sfromscratch.provisioning.sections.programs import Program
 from k8sfromscratch.provisioning.settings import ClusterSettings, describe_problem
 
 
@@ -46,6 +47,12 @@ def add_user_flags(package: str, argv: Sequence[str]) -> list[str]:
             except ValueError as error:
                 raise DeployError(f"{setting} of {host.data.node_name}: {error}") from None
     return list(argv)
+
+
+def find_program(service: str) -> Program | None:
+    """Returns upstream's program for a service of the current host, such as `kubelet`, or None if ours runs."""
+    program: Program | None = (read_setting("programs") | _read_own_settings(host).programs).get(service)
+    return program
 
 
 def list_labels(machine: Host) -> dict[str, str]:

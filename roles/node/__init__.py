@@ -5,6 +5,7 @@ Kubelet and kube-proxy have separate identities. flanneld reads nodes, pods and 
 writes the annotations of its own node as the kubelet.
 """
 
+import json
 import math
 from collections.abc import Mapping
 from typing import Any
@@ -17,6 +18,7 @@ from k8sfromscratch.components.flannel.config import FlannelFlags
 from k8sfromscratch.components.kubelet.config import KubeletFlags
 from k8sfromscratch.components.proxy.config import ProxyFlags
 from k8sfromscratch.provisioning.sections.nodes import format_taint
+from k8sfromscratch.provisioning.sections.programs import KUBELET_CONFIGURATION, build_kubelet_configuration
 from k8sfromscratch.roles.lib.cluster import (
     API_PORT,
     BALANCER_PORT,
@@ -27,11 +29,11 @@ from k8sfromscratch.roles.lib.cluster import (
     uses_balancer,
 )
 from k8sfromscratch.roles.lib.commands import File
-from k8sfromscratch.roles.lib.component import component_unit
+from k8sfromscratch.roles.lib.component import component_unit, install_programs
 from k8sfromscratch.roles.lib.files import files
 from k8sfromscratch.roles.lib.role import role, select_defaults
 from k8sfromscratch.roles.lib.services import build_http_check, get_patience, healthy, services
-from k8sfromscratch.roles.lib.settings import list_taints, uses_flannel
+from k8sfromscratch.roles.lib.settings import add_user_flags, find_program, list_taints, uses_flannel
 from k8sfromscratch.roles.pki import REMOTE, authority, certificate, kubeconfig
 from k8sfromscratch.roles.runtime import uses_docker
 
@@ -62,6 +64,7 @@ CRITICAL_PART = 1 / 3
         "nodes",
         "patience",
         "pod_cidr",
+        "programs",
         "shares_disk",
         "shutdown_grace_s",
     ),
@@ -77,17 +80,21 @@ def node() -> None:
             ("kube-proxy", "kube-proxy", "system:kube-proxy"),
         )
     }
+    kubelet_argv = _kubelet_flags(configs["kubelet"].path).argv()
+    kubelet_files = [*serving, *_configure_upstream_kubelet(kubelet_argv)]
     # Up to release c1b8014, flanneld had its own user, which could change every node.
     files(
         name="Certificates and kubeconfigs",
-        wanted=[*serving, *configs.values()],
+        wanted=[*kubelet_files, *configs.values()],
         unwanted=["/etc/kubernetes/flannel.kubeconfig"],
     )
+    install_programs("kubelet", "kube-proxy")
     if uses_balancer():
         # Must be between operations of all hosts. Otherwise pyinfra may run operations for workers only before the
         # masters start their apiservers.
         _balancer()
-    services(name="kubelet, kube-proxy and flannel", units=_omit_flannel(_build_units(serving, configs)))
+    units = _build_units(kubelet_argv, kubelet_files, configs)
+    services(name="kubelet, kube-proxy and flannel", units=_omit_flannel(units))
     healthy(
         name="kubelet, kube-proxy and flannel are healthy",
         units=_omit_flannel(
@@ -102,11 +109,22 @@ def node() -> None:
     )
 
 
-def _build_units(serving: list[File], configs: Mapping[str, File]) -> dict[str, str]:
-    """`serving` is the kubelet's certificate and key, and `configs` has the kubeconfigs by component."""
+def _configure_upstream_kubelet(argv: list[str]) -> list[File]:
+    """Returns the KubeletConfiguration if the node runs upstream's kubelet."""
+    if find_program("kubelet") is None:
+        return []
+    configuration = build_kubelet_configuration(add_user_flags("kubelet", argv))
+    return [File(KUBELET_CONFIGURATION, json.dumps(configuration, indent=2) + "\n", has_secrets=False)]
+
+
+def _runtime_flags() -> dict[str, Any]:
+    """Docker has no CRI socket, but cri-dockerd has one."""
+    return {"container_runtime_endpoint": DockerFlags().container_runtime_endpoint} if uses_docker() else {}
+
+
+def _build_units(kubelet_argv: list[str], kubelet_files: list[File], configs: Mapping[str, File]) -> dict[str, str]:
+    """`configs` has the kubeconfigs by component."""
     own_node, patience = node_of(host), get_patience()
-    # Docker has no CRI socket, but cri-dockerd has one.
-    runtime = {"container_runtime_endpoint": DockerFlags().container_runtime_endpoint} if uses_docker() else {}
     proxy = ProxyFlags(
         kubeconfig=configs["kube-proxy"].path,
         hostname_override=own_node.name,
@@ -127,14 +145,14 @@ def _build_units(serving: list[File], configs: Mapping[str, File]) -> dict[str, 
         **(
             {"iptables_resync": FlannelFlags.model_fields["iptables_resync"].default * patience} if patience > 1 else {}
         ),
-        **runtime,
+        **_runtime_flags(),
     )
     return {
         "kubelet.service": component_unit(
             "kubelet",
             "kubelet",
-            argv=_kubelet_flags(configs["kubelet"].path, runtime).argv(),
-            reads=[authority(), *serving, configs["kubelet"]],
+            argv=kubelet_argv,
+            reads=[authority(), *kubelet_files, configs["kubelet"]],
             description="Kubernetes node agent",
             stop_s=STOP_S + math.ceil(host.data.shutdown_grace_s),
         ),
@@ -160,7 +178,7 @@ def _omit_flannel(units: dict[str, str]) -> dict[str, str]:
     return {name: text for name, text in units.items() if name != "flanneld.service" or uses_flannel()}
 
 
-def _kubelet_flags(kubeconfig_path: str, runtime: Mapping[str, str]) -> KubeletFlags:
+def _kubelet_flags(kubeconfig_path: str) -> KubeletFlags:
     own_node = node_of(host)
     return KubeletFlags(
         kubeconfig=kubeconfig_path,
@@ -184,7 +202,7 @@ def _kubelet_flags(kubeconfig_path: str, runtime: Mapping[str, str]) -> KubeletF
         rotate_certificates=True,
         shutdown_grace_period=host.data.shutdown_grace_s,
         shutdown_grace_period_critical_pods=host.data.shutdown_grace_s * CRITICAL_PART,
-        **runtime,
+        **_runtime_flags(),
         **_pressure_flags(),
     )
 

@@ -8,11 +8,12 @@ removed:
   "Services should have session affinity timeout work for NodePort service": the time limit is no longer part of conformance
   "Services should have session affinity timeout work for service with type clusterIP": the time limit is no longer part of conformance
 
-# Specs whose behavior the list of v1.37 contains, but whose program of 1.20 fails with each server of v1.37, with the reason.
-outdated:
-  "Daemon set should update pod when spec was updated and update strategy is RollingUpdate": >-
-    looks for a ControllerRevision with the bytes of its own encoding, which contains "creationTimestamp: null"; Kubernetes
+# Reason → the specs of 1.20 that fail or skip themselves for it.
+not_passed:
+  ? >-
+    It looks for a ControllerRevision with the bytes of its own encoding, which contains "creationTimestamp: null". Kubernetes
     omits this field since 1.34 (kubernetes/kubernetes#130989). kubectl 1.34 and later find our revisions in the same way.
+  : - Daemon set should update pod when spec was updated and update strategy is RollingUpdate
 
 # Specs of v1.37 that 1.20 does not have, by the test of this repository that checks the behavior.
 added:

@@ -4,6 +4,7 @@ import ast
 from collections import Counter
 from pathlib import Path
 
+import pytest
 import yaml
 
 from tests.runners.conformance.page import BEHAVIORS, page
@@ -22,22 +23,30 @@ def test_each_behavior_is_listed_once_with_an_existing_test() -> None:
         assert function in {getattr(statement, "name", "") for statement in statements}, test
 
 
-def test_the_page_counts_results() -> None:
-    specs = [
-        "[sig-a] Pods should run [Conformance]",
-        "[sig-a] Pods should *not* stop",
-        "[sig-a] Old [Conformance]",
-        "[sig-a] Bytes",
+SPECS = ["[sig-a] Pods should run [Conformance]", "[sig-a] Pods should *not* stop", "[sig-a] Bytes [Conformance]"]
+LISTS = {"not_passed": {"other bytes": ["Bytes"]}, "removed": {"Old": "replaced"}, "added": {"tests/a.py::b": ["New"]}}
+
+
+def build_results(*outcomes: str) -> list[Result]:
+    """Each text contains the outcomes of one spec."""
+    return [
+        Result(spec, each, 1.0, "a.log") for spec, text in zip(SPECS, outcomes, strict=True) for each in text.split()
     ]
-    results = [Result(specs[0], outcome, 1.0, "a.log") for outcome in ("failed", "passed")]
-    results.append(Result(specs[3], "failed", 1.0, "b.log"))
-    lists = {"outdated": {"Bytes": "other bytes"}, "removed": {"Old": "replaced"}, "added": {"tests/a.py::b": ["New"]}}
-    text = page(specs, results, lists)
-    assert "| Pods should run | 1 of 2 | passed |" in text
-    assert r"| Pods should \*not\* stop | 0 of 0 | not run |" in text
-    assert "3 of the 4 specs still apply" in text
-    assert (
-        "**1 have passed**, 0 of them at least\ntwice. 0 have only failed, 1 cannot pass (see below), and 1 have not run yet."
-        in text
-    )
+
+
+def test_the_page_counts_the_results_of_a_commit() -> None:
+    text = page("abc123", SPECS, build_results("failed passed", "passed", "failed failed"), LISTS)
+    assert "results of commit `abc123`" in text
+    assert "| conformance | 2 | 1 | 1 | 1 | 0 |\n| further | 1 | 1 | 0 | 0 | 0 |" in text
+    assert "| Pods should run | 1 of 2 |" in text
+    assert r"| Pods should \*not\* stop | 1 of 1 |" in text
+    assert "| Bytes | failed | other bytes |" in text
     assert "| New | `a.py::b` |" in text
+
+
+@pytest.mark.parametrize(
+    ("first", "message"), [("", "1 specs have not run"), ("passed failed", "for: Pods should run")]
+)
+def test_each_spec_needs_a_result_and_each_failure_a_reason(first: str, message: str) -> None:
+    with pytest.raises(ValueError, match=message):
+        page("abc123", SPECS, build_results(first, "passed", "failed"), LISTS)

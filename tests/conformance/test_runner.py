@@ -4,15 +4,20 @@ A small program takes the place of `e2e.test`, which takes 15 minutes to build. 
 """
 
 import asyncio
+import contextlib
 import os
 import sys
+from http.client import HTTPConnection
 from pathlib import Path
+from urllib.parse import urlsplit
 
 import pytest
 
 from tests.runners.conformance import suite
-from tests.runners.conformance.run import Program, Runner, main
+from tests.runners.conformance.run import MORE_SPECS, Program, Runner, main
 from tests.runners.conformance.suite import Result
+from tests.runners.conformance.web_proxy import serve_web_proxy
+from tests.runners.long_run import read_version
 from tests.runners.steps import Case, read_junit
 
 E2E_TEST = os.environ.get("KFS_E2E_TEST", "")
@@ -100,12 +105,10 @@ def test_a_spec_that_exceeds_its_time_limit_removes_its_objects(program: Path, t
 def test_a_second_run_continues_with_the_missing_specs(program: Path, tmp_path: Path) -> None:
     arguments = [str(program), "--kubeconfig", str(tmp_path / "kubeconfig"), "--directory", str(tmp_path / "results")]
     assert main([*arguments, "--only", "should run"]) == 0
-    log = tmp_path / "results" / "results.jsonl"
+    log = tmp_path / "results" / read_version() / "results.jsonl"
     assert len(log.read_text().splitlines()) == 2
     assert main([*arguments, "--only", "should (run|fail once)"]) == 0
     assert len(log.read_text().splitlines()) == 4  # one spec has failed and then passed
-    assert main([*arguments, "--only", "should run", "--passes", "2"]) == 0
-    assert len(log.read_text().splitlines()) == 6
     assert main([*arguments, "--only", "always fail"]) == 1
 
 
@@ -124,7 +127,21 @@ def test_the_report_of_ginkgo_2_has_the_same_names(tmp_path: Path) -> None:
         '<testcase name="[It] [sig-a] Pods should run [Conformance]" classname="Kubernetes e2e suite" time="0"/>'
         "</testsuite></testsuites>"
     )
-    assert suite.conformance_specs(read_junit(file)) == ["[sig-a] Pods should run [Conformance]"]
+    assert suite.select_specs(read_junit(file)) == ["[sig-a] Pods should run [Conformance]"]
+
+
+def test_further_specs_are_selected_if_the_program_has_them() -> None:
+    cases = [Case(f"suite.{name}", "passed", 0.0) for name in ("a [Conformance]", "b", "c")]
+    assert suite.select_specs(cases, ["b", "d"]) == ["a [Conformance]", "b"]
+
+
+def test_a_public_page_is_answered_on_loopback() -> None:
+    with (
+        serve_web_proxy() as variables,
+        contextlib.closing(HTTPConnection(urlsplit(variables["HTTP_PROXY"]).netloc, timeout=60)) as connection,
+    ):
+        connection.request("GET", "http://example.org/")
+        assert connection.getresponse().status == 200
 
 
 def test_specs_that_disturb_others_are_serial() -> None:
@@ -137,5 +154,5 @@ if E2E_TEST:
 
     def test_the_suite_of_1_20_lists_its_specs() -> None:
         specs = Program.find(Path(E2E_TEST), Path("kubeconfig"), "kubectl", ()).specs()
-        assert len(specs) > 300
-        assert all(suite.CONFORMANCE in name for name in specs)
+        assert sum(suite.CONFORMANCE in name for name in specs) > 300
+        assert set(MORE_SPECS.read_text().splitlines()) <= set(specs)

@@ -86,13 +86,16 @@ def check_quorum(name: str, is_healthy: Mapping[str, bool]) -> str | None:
     )
 
 
-def needs_drain(running: Iterable[str], wanted: Iterable[str]) -> bool:
-    """Returns whether the containers of a node must restart if its kubelet gets the command line `wanted`."""
+def needs_drain(running: Sequence[str], wanted: Sequence[str]) -> bool:
+    """Returns whether the containers of a node must restart if its kubelet gets the command line `wanted`.
+
+    Another program cannot continue the pods either: our kubelet and upstream's keep different records of them.
+    """
 
     def select(words: Iterable[str]) -> dict[str, str]:
         return {flag: value for flag, _, value in (word.partition("=") for word in words) if flag in CONTAINER_FLAGS}
 
-    return select(running) != select(wanted)
+    return running[0] != wanted[0] or select(running) != select(wanted)
 
 
 def describe_effect(unit: str, *, masters: int, is_drained: bool) -> str:

@@ -7,6 +7,7 @@ from pydantic import AfterValidator, BeforeValidator, Field
 
 from k8sfromscratch.api.names import check_label_value, check_qualified_name
 from k8sfromscratch.provisioning.sections.flags import ComponentFlags
+from k8sfromscratch.provisioning.sections.programs import Programs
 from k8sfromscratch.provisioning.sections.section import FROM_COMMAS, FROM_YAML
 
 MASTER_ROLE = "node-role.kubernetes.io/control-plane"
@@ -73,3 +74,4 @@ class NodeSettings(ComponentFlags):
 
     labels: Labels = Field({}, description="labels of the node")
     taints: Taints = Field([], description="taints of the node, such as `gpu=true:NoSchedule`")
+    programs: Programs = Field({}, description="upstream's programs that replace our components on this node")

@@ -50,6 +50,7 @@ def test_a_restart_is_refused_exactly_if_it_costs_the_majority(members: int) -> 
 def test_only_flags_that_containers_cannot_follow_need_a_drain() -> None:
     assert not needs_drain(["kubelet", "--max-pods=10"], ["kubelet", "--max-pods=20"])
     assert needs_drain(["kubelet"], ["kubelet", "--cgroup-driver=systemd"])
+    assert needs_drain(["python", "-m", "kubelet"], ["kubelet"])
 
 
 @pytest.mark.parametrize(

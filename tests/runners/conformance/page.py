@@ -1,6 +1,6 @@
-"""Generates docs/conformance.md from the results of runs and from tests/conformance/behaviors.yaml:
+"""Generates docs/conformance.md from the results of one commit and from tests/conformance/behaviors.yaml:
 
-python -m tests.runners.conformance.page .conformance
+python -m tests.runners.conformance.page .conformance/COMMIT
 """
 
 import re
@@ -12,7 +12,7 @@ from typing import Any
 import yaml
 
 from k8sfromscratch.provisioning.paths import ROOT
-from tests.runners.conformance.suite import Result, read_results
+from tests.runners.conformance.suite import CONFORMANCE, Result, read_results
 
 BEHAVIORS = ROOT / "tests" / "conformance" / "behaviors.yaml"
 PAGE = ROOT / "docs" / "conformance.md"
@@ -28,7 +28,7 @@ specs. `make conformance` also accepts the program of another release:
 ```sh
 sudo make lab
 make conformance E2E_TEST=../kubernetes/_output/bin/e2e.test
-.venv/bin/python -m tests.runners.conformance.page .conformance
+.venv/bin/python -m tests.runners.conformance.page .conformance/$(git describe --always)
 ```
 
 Each spec runs in its own process, with a time limit. Failures run once more, alone. If the lab's machines reach no
@@ -36,18 +36,23 @@ registry, copy the images of the specs to them with `kfs image load`.
 
 ## Results
 
-{applicable} of the {total} specs still apply to Kubernetes 1.37. Of these, **{passed} have passed**, {often} of them at least
-twice. {failed} have only failed, {outdated} cannot pass (see below), and {missing} have not run yet.
+These are the results of commit `{commit}`, on a lab with one master and two workers.
 
-| spec | passed | last result |
+| specs | number | passed | of these, after a failure | failed | skipped |
+|---|---|---|---|---|---|
+{sums}
+The further specs are not part of the conformance suite, but apply to a lab. `tests/conformance/more_specs.txt` lists them.
+"""
+_NOT_PASSED = """
+## Specs that do not pass
+
+| spec | result | reason |
 |---|---|---|
 """
-_OUTDATED = """
-## Specs that cannot pass
+_PASSED = """
+## Specs that pass
 
-Kubernetes 1.37 has the behavior that these specs check, but the program of 1.20 fails with each server of this release.
-
-| spec | reason |
+| spec | passed runs |
 |---|---|
 """
 _REMOVED = """
@@ -73,31 +78,30 @@ def short_name(spec: str) -> str:
     return _escape(" ".join(re.sub(r"\[[^\]]*\]", " ", spec).split()))
 
 
-def page(specs: Sequence[str], results: Sequence[Result], behaviors: Mapping[str, Any]) -> str:
-    """Returns the page. `specs` are all conformance specs of the program, also those that have not run."""
-    outcomes: dict[str, list[str]] = {spec: [] for spec in specs}
+def page(commit: str, specs: Sequence[str], results: Sequence[Result], behaviors: Mapping[str, Any]) -> str:
+    """Returns the page. Raises ValueError if a spec has not run, or has neither passed nor a reason."""
+    outcomes: dict[str, list[str]] = {spec: [] for spec in sorted(specs, key=short_name)}
     for result in results:
         if result.name in outcomes:
             outcomes[result.name].append(result.outcome)
-    removed, outdated = ({_escape(name) for name in behaviors[key]} for key in ("removed", "outdated"))
-    applicable = [spec for spec in specs if short_name(spec) not in removed]
-    failed = [spec for spec in applicable if outcomes[spec] and "passed" not in outcomes[spec]]
-    rows = ""
-    for spec in sorted(specs, key=short_name):
-        own = outcomes[spec]
-        rows += f"| {short_name(spec)} | {own.count('passed')} of {len(own)} | {own[-1] if own else 'not run'} |\n"
+    if missing := [spec for spec, own in outcomes.items() if not own]:
+        raise ValueError(f"{len(missing)} specs have not run, such as: {missing[0]}")
+    reasons = {_escape(name): _escape(why) for why, names in behaviors["not_passed"].items() for name in names}
+    others = [(short_name(spec), own[-1]) for spec, own in outcomes.items() if own[-1] != "passed"]
+    if unexplained := [name for name, _ in others if name not in reasons]:
+        raise ValueError(f"add a reason to `not_passed` in {BEHAVIORS.name} for: {'; '.join(unexplained)}")
+    required = [own for spec, own in outcomes.items() if CONFORMANCE in spec]
+    further = [own for spec, own in outcomes.items() if CONFORMANCE not in spec]
     text = _HEAD.format(
-        total=len(specs),
-        applicable=len(applicable),
-        passed=sum("passed" in outcomes[spec] for spec in applicable),
-        often=sum(outcomes[spec].count("passed") > 1 for spec in applicable),
-        failed=sum(short_name(spec) not in outdated for spec in failed),
-        outdated=sum(short_name(spec) in outdated for spec in failed),
-        missing=sum(not outcomes[spec] for spec in applicable),
+        total=len(required), commit=commit, sums=_count("conformance", required) + _count("further", further)
     )
-    text += rows
-    for head, key in ((_OUTDATED, "outdated"), (_REMOVED, "removed")):
-        text += head + "".join(f"| {_escape(name)} | {_escape(why)} |\n" for name, why in behaviors[key].items())
+    text += _NOT_PASSED + "".join(f"| {name} | {outcome} | {reasons[name]} |\n" for name, outcome in others)
+    text += _PASSED + "".join(
+        f"| {short_name(spec)} | {own.count('passed')} of {len(own)} |\n"
+        for spec, own in outcomes.items()
+        if own[-1] == "passed"
+    )
+    text += _REMOVED + "".join(f"| {_escape(name)} | {_escape(why)} |\n" for name, why in behaviors["removed"].items())
     pairs = sorted((_escape(name), test) for test, names in behaviors["added"].items() for name in names)
     text += _ADDED + "".join(f"| {name} | `{test.removeprefix('tests/')}` |\n" for name, test in pairs)
     return text
@@ -107,12 +111,26 @@ def _escape(text: str) -> str:
     return re.sub(r"([|*<>\[\]_`])", r"\\\1", text)
 
 
-def main(directories: Sequence[str]) -> None:
-    """Writes the page. The results of a later directory are newer."""
-    folders = [Path(name) for name in directories]
-    results = [result for each in folders for result in read_results((each / "results.jsonl").read_text().splitlines())]
-    names = (folders[-1] / "specs.txt").read_text().splitlines()
-    PAGE.write_text(page(names, results, yaml.safe_load(BEHAVIORS.read_text())))
+def _count(label: str, outcomes: Sequence[Sequence[str]]) -> str:
+    """Returns a row of the summary. `outcomes` has the outcomes of each spec, oldest first."""
+    passed = [own for own in outcomes if own[-1] == "passed"]
+    repeated, skipped = sum(len(set(own)) > 1 for own in passed), sum(own[-1] == "skipped" for own in outcomes)
+    failed = len(outcomes) - len(passed) - skipped
+    return f"| {label} | {len(outcomes)} | {len(passed)} | {repeated} | {failed} | {skipped} |\n"
+
+
+def main(argv: Sequence[str]) -> None:
+    if len(argv) != 1:
+        sys.exit(__doc__)
+    folder = Path(argv[0]).resolve()
+    if "+" in folder.name:
+        sys.exit(f"{folder} has the results of uncommitted changes: commit them, and run the specs again")
+    try:
+        results = read_results((folder / "results.jsonl").read_text().splitlines())
+        names = (folder / "specs.txt").read_text().splitlines()
+        PAGE.write_text(page(folder.name, names, results, yaml.safe_load(BEHAVIORS.read_text())))
+    except (OSError, ValueError) as error:
+        sys.exit(str(error))
 
 
 if __name__ == "__main__":

@@ -3,8 +3,9 @@
     specs without [Serial] ─► N at a time ─┐
     specs with [Serial]    ─► one by one  ─┴─► failures once more, one by one
 
-The folder `.conformance` contains `results.jsonl` and the logs. An interrupted run continues with the specs that have
-not passed yet.
+The specs are those with the tag [Conformance], and those of `tests/conformance/more_specs.txt`. The folder
+`.conformance/COMMIT` contains `results.jsonl` and the logs. An interrupted run of the same commit continues with the specs
+that have not passed yet.
 """
 
 import argparse
@@ -17,8 +18,8 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from k8sfromscratch.client.kubeconfig import client_from_kubeconfig
@@ -26,9 +27,12 @@ from k8sfromscratch.provisioning.paths import ROOT
 from tests.runners.conformance import suite
 from tests.runners.conformance.suite import Result
 from tests.runners.conformance.token_secrets import provide_token_secrets
+from tests.runners.conformance.web_proxy import serve_web_proxy
+from tests.runners.long_run import read_version
 from tests.runners.steps import read_junit
 
 DIRECTORY = ROOT / ".conformance"
+MORE_SPECS = ROOT / "tests" / "conformance" / "more_specs.txt"
 REPORT = "junit_01.xml"
 GRACE_S = 60.0
 """Time in which an interrupted spec removes its namespace."""
@@ -65,7 +69,7 @@ class Program:
         return any(flag.startswith(f"--{suite.TOKEN_SECRETS_FLAG}=") for flag in self.flags)
 
     def specs(self) -> list[str]:
-        """Returns the names of the conformance specs. The program needs no cluster for this."""
+        """Returns the names of the specs to run. The program needs no cluster for this."""
         with tempfile.TemporaryDirectory() as reports:
             subprocess.run(
                 [self.file, *self.flags, "--ginkgo.dryRun", f"--report-dir={reports}"],
@@ -74,7 +78,7 @@ class Program:
                 timeout=LISTING_S,
                 check=True,
             )
-            return suite.conformance_specs(read_junit(Path(reports) / REPORT))
+            return suite.select_specs(read_junit(Path(reports) / REPORT), MORE_SPECS.read_text().splitlines())
 
 
 @dataclass(frozen=True)
@@ -83,6 +87,8 @@ class Runner:
     directory: Path
     limit_s: float
     grace_s: float = GRACE_S
+    variables: Mapping[str, str] = field(default_factory=dict)
+    """Additions to the environment of each spec."""
 
     async def run_all(self, names: Sequence[str], at_once: int) -> list[Result]:
         """Runs all specs, and those that fail once more alone. Returns the last result of each spec."""
@@ -127,6 +133,7 @@ class Runner:
                     f"--ginkgo.focus={suite.focus(name)}",
                     f"--report-dir={reports}",
                     cwd=reports,
+                    env={**os.environ, **self.variables},
                     stdin=asyncio.subprocess.DEVNULL,
                     stdout=output,
                     stderr=asyncio.subprocess.STDOUT,
@@ -193,22 +200,23 @@ def main(argv: Sequence[str]) -> int:
     )
     parser.add_argument("--jobs", type=int, default=3, help="specs at a time, except serial ones (default: 3)")
     parser.add_argument("--limit-s", type=float, default=900.0, help="time limit of a spec (default: 900)")
-    parser.add_argument("--passes", type=int, default=1, help="skip specs that have passed so often (default: 1)")
     parser.add_argument("--only", default="", metavar="REGEX", help="run only specs whose name contains this")
-    parser.add_argument("--directory", type=Path, default=DIRECTORY, help="results and logs (default: .conformance)")
+    parser.add_argument("--directory", type=Path, default=DIRECTORY, help="results by commit (default: .conformance)")
     chosen, more = parser.parse_known_args(argv)
     program = Program.find(chosen.program.absolute(), chosen.kubeconfig.absolute(), chosen.kubectl, more)
     listed = program.specs()
-    chosen.directory.mkdir(exist_ok=True)
-    (chosen.directory / "specs.txt").write_text("".join(f"{name}\n" for name in listed))
+    directory = chosen.directory.absolute() / read_version()
+    directory.mkdir(parents=True, exist_ok=True)
+    (directory / "specs.txt").write_text("".join(f"{name}\n" for name in listed))
     names = [name for name in listed if re.search(chosen.only, name)]
-    past = chosen.directory / "results.jsonl"
+    past = directory / "results.jsonl"
     known = suite.read_results(past.read_text().splitlines()) if past.exists() else []
-    missing = suite.still_missing(names, known, chosen.passes)
-    print(f"{len(names)} specs, {len(names) - len(missing)} have passed already")
-    runner = Runner(program, chosen.directory.absolute(), chosen.limit_s)
+    missing = suite.still_missing(names, known)
+    print(f"{len(names)} specs, {len(names) - len(missing)} are done already. Results: {directory}")
     try:
-        results = asyncio.run(run(runner, missing, chosen.jobs, chosen.kubeconfig))
+        with serve_web_proxy() as variables:
+            runner = Runner(program, directory, chosen.limit_s, variables=variables)
+            results = asyncio.run(run(runner, missing, chosen.jobs, chosen.kubeconfig))
     except (KeyboardInterrupt, asyncio.CancelledError):
         print("Interrupted. Run the command again to continue.", file=sys.stderr)
         return 130

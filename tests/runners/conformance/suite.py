@@ -6,7 +6,7 @@ did not run are marked as skipped.
 
 import json
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Container, Iterable, Sequence
 from dataclasses import asdict, dataclass
 
 from tests.runners.steps import Case
@@ -53,9 +53,9 @@ def plain_name(case: Case) -> str:
     return case.name.partition(".")[2].removeprefix("[It] ")
 
 
-def conformance_specs(cases: Iterable[Case]) -> list[str]:
-    """Returns the names of the conformance specs in the report of a dry run."""
-    return sorted({name for case in cases if CONFORMANCE in (name := plain_name(case))})
+def select_specs(cases: Iterable[Case], more: Container[str] = ()) -> list[str]:
+    """Returns the names of the conformance specs in the report of a dry run, and those of `more` that it contains."""
+    return sorted({name for name in map(plain_name, cases) if CONFORMANCE in name or name in more})
 
 
 def is_serial(name: str) -> bool:
@@ -85,7 +85,7 @@ def judge(name: str, cases: Sequence[Case], is_late: bool) -> tuple[str, str]:
     return case.outcome, " ".join(case.text.split())[:_REASON_LENGTH_MAX]
 
 
-def still_missing(names: Iterable[str], results: Iterable[Result], passes: int) -> list[str]:
-    """Returns the specs that have passed less than `passes` times."""
-    passed = [result.name for result in results if result.outcome == "passed"]
-    return [name for name in names if passed.count(name) < passes]
+def still_missing(names: Iterable[str], results: Iterable[Result]) -> list[str]:
+    """Returns the specs that have not passed, and have not skipped themselves."""
+    done = {result.name for result in results if result.outcome in ("passed", "skipped")}
+    return [name for name in names if name not in done]

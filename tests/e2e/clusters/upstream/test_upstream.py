@@ -1,4 +1,4 @@
-"""A worker joins with kubeadm and runs upstream's kubelet and kube-proxy, with the commands of the guide.
+"""Upstream's programs run in our cluster: on a worker that joins with kubeadm, and by the setting `programs`.
 
 KFS_UPSTREAM_BIN names the folder of the programs. Without it, the tests install them with micromamba.
 """
@@ -8,10 +8,10 @@ import shlex
 from dataclasses import dataclass
 from pathlib import Path
 
-import pytest
 import yaml
 
 from k8sfromscratch.provisioning import kubectl
+from k8sfromscratch.provisioning.sections.programs import FLAG_SETTINGS
 from tests.e2e.clusters.conftest import Cluster, Clusters, Machines, run
 from tests.e2e.clusters.guides import Guide
 from tests.e2e.clusters.waiting import wait_until
@@ -100,17 +100,17 @@ def build_workloads(text: str) -> list[dict[str, object]]:
     ]
 
 
-@pytest.fixture(scope="module")
-def lab(clusters: Clusters) -> Lab:
+def prepare_lab(clusters: Clusters, **fields: object) -> Lab:
     programs = os.environ.get("KFS_UPSTREAM_BIN") or conda.install("-".join(PACKAGES).replace("=", "-"), *PACKAGES)
     machines = clusters.boot(workers=1)
     for machine in machines.addresses:
         machines.ssh(machine, "sh -e", stdin=PREPARE_CONTAINER)
     addons = {"ingress": False, "gateway_api": False, "service_sla": False, "metrics": False}
-    return Lab(clusters.own(machines, workers=[], kubeadm_join=True, addons=addons), machines, Path(programs))
+    return Lab(clusters.own(machines, addons=addons, **fields), machines, Path(programs))
 
 
-def test_a_worker_joins_with_kubeadm(lab: Lab) -> None:
+def test_a_worker_joins_with_kubeadm(clusters: Clusters) -> None:
+    lab = prepare_lab(clusters, workers=[], kubeadm_join=True)
     cluster = lab.cluster
     cluster.apply()
     assert cluster.kubectl("get", "componentstatuses", "--no-headers").split().count("Healthy") == 3
@@ -130,3 +130,33 @@ def test_a_worker_joins_with_kubeadm(lab: Lab) -> None:
     lab.check_workloads("joined")
     assert cluster.get("node", "worker-1")["status"]["nodeInfo"]["kubeletVersion"].startswith("v1.34.3")
     assert cluster.apply()["changes"] == []
+
+
+def test_upstreams_programs_replace_our_components_and_ours_return(clusters: Clusters) -> None:
+    lab = prepare_lab(clusters, kubelet_flags="--eviction-hard=memory.available<100Mi --image-gc-high-threshold=100")
+    cluster = lab.cluster
+    cluster.apply()
+    cluster.kubectl("create", "secret", "generic", "ours", "--from-literal=key=value")
+    programs: dict[str, object] = {name: str(lab.programs / name) for name in FLAG_SETTINGS}
+    programs["kube-scheduler"] = {"path": programs["kube-scheduler"], "flags": "--v=2"}
+    on_worker = {name: programs.pop(name) for name in ("kubelet", "kube-proxy")}
+    cluster.write(programs=programs, nodes={"worker-1": {"programs": on_worker}})
+    cluster.apply()
+
+    def list_programs(machine: str) -> set[str]:
+        script = "readlink /proc/$(systemctl show --value --property=MainPID $unit)/exe || :"
+        paths = cluster.ssh(machine, f"for unit in {' '.join(FLAG_SETTINGS)}; do {script}; done").split()
+        return {Path(path).name for path in paths} & FLAG_SETTINGS.keys()
+
+    assert (list_programs("master-1"), list_programs("worker-1")) == (set(programs), set(on_worker))
+    assert "--v=2" in cluster.ssh("master-1", "systemctl cat kube-scheduler")
+    lab.check_workloads("theirs")
+    cluster.kubectl("create", "secret", "generic", "theirs", "--from-literal=key=value")
+    assert cluster.apply()["changes"] == []
+
+    cluster.kubectl("delete", "namespace", "theirs", "--timeout=300s")  # a drain refuses pods without a controller
+    cluster.write(programs=None, nodes=None)
+    cluster.apply()
+    assert list_programs("master-1") == list_programs("worker-1") == set()
+    lab.check_workloads("ours")
+    assert [cluster.get("secret", name)["data"] for name in ("ours", "theirs")] == [{"key": "dmFsdWU="}] * 2
