@@ -209,6 +209,7 @@ class OwnMachines(ClusterSettings):
             "node_ips": addresses,
             "node_labels": self.node_labels | machine.labels,
             "node_taints": [*self.node_taints, *machine.taints],
+            "programs": {name: each.model_dump() for name, each in (self.programs | machine.programs).items()},
             **{name: f"{getattr(self, name)} {getattr(machine, name)}".strip() for name in COMPONENTS},
         }
 

@@ -34,7 +34,7 @@ from k8sfromscratch.provisioning.sections.flags import ComponentFlags, read_flag
 from k8sfromscratch.provisioning.sections.hooks import Hook
 from k8sfromscratch.provisioning.sections.manifests import Sources
 from k8sfromscratch.provisioning.sections.nodes import Labels, NodeSettings, Taints
-from k8sfromscratch.provisioning.sections.programs import CONTROL_PLANE, Programs
+from k8sfromscratch.provisioning.sections.programs import Programs
 from k8sfromscratch.provisioning.sections.section import FROM_COMMAS, FROM_YAML
 from k8sfromscratch.provisioning.sections.storage import Backups, ExternalEtcd
 
@@ -252,10 +252,7 @@ class ClusterSettings(ComponentFlags):
         return self
 
     @model_validator(mode="after")
-    def _check_processes(self) -> Self:
-        replaced = {name for each in (self, *self.nodes.values()) for name in each.programs} & set(CONTROL_PLANE)
-        if self.control_plane == "single" and replaced:
-            raise ValueError(f"programs: {min(replaced)} needs control_plane: separate")
+    def _check_workers(self) -> Self:
         texts = [self.apiserver_flags, *(node.apiserver_flags for node in self.nodes.values())]
         if self.control_plane == "single" and any("workers" in read_flags("apiserver_flags", text) for text in texts):
             raise ValueError("apiserver_flags: --workers needs control_plane: separate")

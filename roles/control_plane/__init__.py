@@ -4,6 +4,8 @@ By default, each is a service with its own user, which can read only its own key
 `single`, the service kube-apiserver runs all three in one process.
 """
 
+from pyinfra.api import DeployError
+
 from k8sfromscratch.embedded.control_plane.config import APISERVER, CONTROLLER_MANAGER, SCHEDULER
 from k8sfromscratch.roles.control_plane.flags import (
     NO_PROFILES,
@@ -19,7 +21,7 @@ from k8sfromscratch.roles.lib.component import component_unit, install_programs
 from k8sfromscratch.roles.lib.files import files
 from k8sfromscratch.roles.lib.role import role, select_defaults
 from k8sfromscratch.roles.lib.services import build_http_check, healthy, removed_services, services
-from k8sfromscratch.roles.lib.settings import add_user_flags
+from k8sfromscratch.roles.lib.settings import add_user_flags, find_program
 from k8sfromscratch.roles.pki import REMOTE, authority, kubeconfig, signing_authority, trusted_authorities
 
 
@@ -52,6 +54,8 @@ from k8sfromscratch.roles.pki import REMOTE, authority, kubeconfig, signing_auth
 def control_plane() -> None:
     """Runs the apiserver, the controller manager and the scheduler. Call it on masters, after `etcd`."""
     is_single = get_setting("control_plane") == "single"
+    if is_single and (replaced := [name for name in (APISERVER, CONTROLLER_MANAGER, SCHEDULER) if find_program(name)]):
+        raise DeployError(f"programs: {replaced[0]} needs control_plane: separate")
     server_files = apiserver_files(APISERVER)
     manager_user, scheduler_user = (APISERVER, APISERVER) if is_single else (CONTROLLER_MANAGER, SCHEDULER)
     manager_config = kubeconfig(

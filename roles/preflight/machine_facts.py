@@ -68,7 +68,8 @@ ip -6 route show default 2>/dev/null | grep -q . && echo ipv6_default=yes
 awk '$1 == "nameserver" { print "name_server=" $2 }' /etc/resolv.conf 2>/dev/null
 ss -H -l -t -n -p 2>/dev/null | while read -r _ _ _ where _ who; do
     pid=${who#*pid=}; pid=${pid%%,*}
-    cat "/proc/$pid/cmdline" 2>/dev/null | tr '\0' ' ' | grep -q /opt/k8sfromscratch || echo "port=${where##*:} ${who}"
+    cat "/proc/$pid/cmdline" 2>/dev/null | tr '\0' ' ' | grep -Eq "/opt/k8sfromscratch|^/usr/local/lib/k8sfromscratch/" ||
+        echo "port=${where##*:} ${who}"
 done
 true
 """

@@ -32,10 +32,6 @@ def test_a_program_is_a_path_or_has_flags() -> None:
         ({"programs": {"kubelet": str(Path(__file__).parent)}}, "is not an executable file"),
         ({"programs": {"kubelet": {"path": sys.executable, "flags": "'--v=2"}}}, "No closing quotation"),
         ({"programs": {"kubelet": {"path": sys.executable, "flags": ["--v=2\n"]}}}, "line break"),
-        (
-            {"control_plane": "single", "nodes": {"master-1": {"programs": {"kube-scheduler": sys.executable}}}},
-            "kube-scheduler needs control_plane: separate",
-        ),
     ],
 )
 def test_invalid_programs_are_rejected(fields: dict[str, object], message: str) -> None:

@@ -25,7 +25,6 @@ FLAG_SETTINGS = {
     "kube-proxy": "kube_proxy_flags",
 }
 """The services that can run another program, with the settings of their flags."""
-CONTROL_PLANE = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
 KUBELET_CONFIGURATION = "/etc/kubernetes/kubelet.yaml"
 
 _ALTERNATIVES = {"etcd": "external_etcd", "flanneld": "cni: none"}
@@ -99,7 +98,7 @@ def translate_flags(service: str, argv: Sequence[str], program: Program) -> list
     flags = model.parse(argv)
     names = dict.fromkeys([*model.read(argv), *_OTHER_DEFAULTS.get(service, ())])
     words = [flags.format_flag(name) for name in names if name not in _KUBELET_FIELDS]
-    if "kubeconfig" in names and service in CONTROL_PLANE:  # without these, every client of /metrics is rejected
+    if service in ("kube-controller-manager", "kube-scheduler"):  # they need these to check clients of /metrics
         path = flags.model_dump()["kubeconfig"]
         words += [f"--authentication-kubeconfig={path}", f"--authorization-kubeconfig={path}"]
     return [*words, *_ADDED.get(service, ()), *shlex.split(program.flags)]

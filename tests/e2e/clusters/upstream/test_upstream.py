@@ -140,7 +140,11 @@ def test_upstreams_programs_replace_our_components_and_ours_return(clusters: Clu
     programs: dict[str, object] = {name: str(lab.programs / name) for name in FLAG_SETTINGS}
     programs["kube-scheduler"] = {"path": programs["kube-scheduler"], "flags": "--v=2"}
     on_worker = {name: programs.pop(name) for name in ("kubelet", "kube-proxy")}
-    cluster.write(programs=programs, nodes={"worker-1": {"programs": on_worker}})
+    cluster.write(
+        programs=programs, workers=[lab.machines.listed("worker-1", programs=on_worker)], control_plane="single"
+    )
+    assert "needs control_plane: separate" in cluster.kfs("apply", status=None).stderr
+    cluster.write(control_plane=None)
     cluster.apply()
 
     def list_programs(machine: str) -> set[str]:
@@ -155,7 +159,7 @@ def test_upstreams_programs_replace_our_components_and_ours_return(clusters: Clu
     assert cluster.apply()["changes"] == []
 
     cluster.kubectl("delete", "namespace", "theirs", "--timeout=300s")  # a drain refuses pods without a controller
-    cluster.write(programs=None, nodes=None)
+    cluster.write(programs=None, workers=[lab.machines.listed("worker-1")])
     cluster.apply()
     assert list_programs("master-1") == list_programs("worker-1") == set()
     lab.check_workloads("ours")
