@@ -32,6 +32,9 @@
 - why: "Later release: the events of a StatefulSet begin with a capital letter"
   words:
     - '(?<=FailedCreate: )[cC](?=reate Pod)'
+- why: "Later release: a Job with ready pods updates its status during a back-off (Kubernetes issue 139428)"
+  differs:
+    - '^job-back-off-beside-a-ready-pod \[1'
 
 - why: "Timing: routine events come late, are merged, or describe other intermediate steps"
   differs:
@@ -61,6 +64,9 @@
 - why: "Choice: nodes do not get the deprecated labels beta.kubernetes.io/os and beta.kubernetes.io/arch"
   differs:
     - '^node-old-labels .*beta.kubernetes.io'
+- why: "Choice: a new retention policy applies to the claims at once, also while a pod of the StatefulSet is unavailable"
+  differs:
+    - '^sts-retention-while-unready .*pvc/\S+ .metadata.ownerReferences'
 
 - why: "Upstream's flaw: the status of a DaemonSet stays as it is after a node gets a taint"
   differs:
@@ -80,3 +86,12 @@
 - why: "Upstream's flaw: a mirrored EndpointSlice loses its generateName in an update"
   differs:
     - '^ep-.* slice/\S+ .metadata.generateName: - \| "s-"'
+- why: "Upstream's flaw: a pod that ends while it is not ready stays an endpoint"
+  differs:
+    - '^ep-unready-pod-ends \[3'
+- why: "Upstream's flaw: a claim prefers a free volume with fewer access modes to the volume that is reserved for it"
+  differs:
+    - '^pv-reserved-with-more-modes \[2'
+- why: "Upstream's flaw: a finished foreground deletion still counts as a cycle, so an owner stops blocking"
+  differs:
+    - '^cm-.*blockOwnerDeletion: false \| true'

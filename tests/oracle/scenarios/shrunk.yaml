@@ -20,3 +20,78 @@ sts-cd0bf4d444: # an ordered set does not restore the label of an unavailable po
     - [set_image, sts, w, v3]
     - [delete_pod, 1]
     - [label_pod, 3, statefulset.kubernetes.io/pod-name, null]
+sts-label-removed-behind-a-terminating-pod:
+  kinds: sts
+  actions:
+    - [workload, sts, w, 2, {pod: {nodeName: shared}}]
+    - [hold, true]
+    - [delete_pod, 0]
+    - [label_pod, 0, statefulset.kubernetes.io/pod-name, null]
+sts-retention-while-unready:
+  kinds: sts pvc
+  actions:
+    - - workload
+      - sts
+      - w
+      - 1
+      - pod: {nodeName: shared}
+        persistentVolumeClaimRetentionPolicy: {whenDeleted: Delete}
+        volumeClaimTemplates:
+          - metadata: {name: data}
+            spec: {accessModes: [ReadWriteOnce], storageClassName: "", resources: {requests: {storage: 1Gi}}}
+    - [report_pod, 0, {ready: false}]
+    - [set, sts, w, {persistentVolumeClaimRetentionPolicy: {whenDeleted: Retain}}]
+job-deleted-pods-fail-no-index:
+  kinds: job
+  actions:
+    - - job
+      - j
+      - {pod: {nodeName: shared}, parallelism: 3, completionMode: Indexed, completions: 3, backoffLimitPerIndex: 0, maxFailedIndexes: 0}
+    - [end_pod, 1, 1]
+job-suspended-without-completions:
+  kinds: job
+  actions:
+    - [job, j, {pod: {nodeName: shared}, suspend: true, completionMode: Indexed, completions: 1}]
+    - [set, job, j, {parallelism: 0, completions: 0}]
+job-back-off-beside-a-ready-pod:
+  kinds: job
+  actions:
+    - [job, j, {pod: {nodeName: shared}, parallelism: 2, completionMode: Indexed, completions: 2}]
+    - [report_pod, 0, {code: 1, age_s: -3000}]
+ep-unready-pod-ends:
+  kinds: ep slice
+  actions:
+    - [nodes, 1]
+    - [pod, p, bad, {"on": n1}]
+    - [add, svc, s, {spec: {selector: {app: a}, ports: [{port: 80}]}}]
+    - [report_pod, 0, {code: 0}]
+pv-reference-removed:
+  kinds: pv pvc
+  actions:
+    - [add_storage, pv, v, 1, [ReadWriteOnce], {}]
+    - [add_storage, pvc, c, 1, [ReadWriteOnce], {}]
+    - [set, pv, v, {claimRef: null}]
+pv-reserved-with-more-modes:
+  kinds: pv pvc
+  actions:
+    - [add_storage, pv, free, 2, [ReadWriteOnce], {}]
+    - [add_storage, pv, reserved, 1, [ReadWriteOnce, ReadOnlyMany], {claim: c}]
+    - [add_storage, pvc, c, 1, [ReadWriteOnce], {}]
+pv-restored-for-a-lost-claim:
+  kinds: pv pvc
+  actions:
+    - [add_storage, pv, v, 1, [ReadWriteOnce], {}]
+    - [add_storage, pvc, c, 1, [ReadWriteOnce], {}]
+    - [delete, pv, v]
+    - [patch, pv, v, {metadata: {finalizers: null}}]
+    - [add_storage, pv, v, 1, [ReadWriteOnce], {}]
+cm-foreground-deletion-after-another:
+  kinds: cm
+  actions:
+    - [add, cm, a, {meta: {}}]
+    - [add, cm, b, {meta: {}}]
+    - [add, cm, c, {meta: {finalizers: [example.com/hold]}}]
+    - [set_owners, b, [a]]
+    - [set_owners, c, [b, a]]
+    - [delete, cm, c, Foreground]
+    - [delete, cm, a, Foreground]

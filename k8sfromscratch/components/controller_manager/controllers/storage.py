@@ -15,6 +15,7 @@ from k8sfromscratch.components.controller_manager.controller import (
     Context,
     Controller,
     Trigger,
+    index_by,
     index_if,
     own_key,
 )
@@ -29,6 +30,7 @@ def volume_binder_controller(context: Context) -> Controller:
     claims, volumes = context.informer(PERSISTENT_VOLUME_CLAIMS), context.informer(PERSISTENT_VOLUMES)
     classes, pods, nodes = context.informer(STORAGE_CLASSES), context.informer(PODS), context.informer(NODES)
     list_marked = index_if(classes, "default", lambda each: annotations_of(each).keys() & volume_fields.DEFAULT_CLASS)
+    list_naming = index_by(claims, "volume-name", lambda claim: filter(None, [claim["spec"].get("volumeName")]))
 
     async def plan(key: str, now: datetime) -> Plan:
         return plan_claim(key, format_time(now)) if "/" in key else await plan_volume(key, now)
@@ -77,13 +79,16 @@ def volume_binder_controller(context: Context) -> Controller:
         return [key, *(objects.name(volume) for volume in volumes.store.by_index(BY_CLAIM, key))]
 
     def keys_of_volume(old: Object | None, new: Object | None) -> Iterable[str]:
-        """Returns the volume, the claim that it is bound to or reserved for, and the claims that may want it."""
+        """Returns the claims that name the volume, the volume, and the claim in its `claimRef` or those that may want it.
+
+        The order lets a bound claim restore a removed `claimRef` before another claim takes its data.
+        """
         volume = new or old or {}
+        keys = [*map(key_of, list_naming(objects.name(volume))), objects.name(volume)]
         reference = volume_fields.claim_ref(volume)
         if reference is not None:
-            return objects.name(volume), f"{reference.get('namespace')}/{reference.get('name')}"
-        waiting = claims.store.by_index(BY_CLASS_IF_UNBOUND, volume_fields.storage_class_of(volume))
-        return [objects.name(volume), *(key_of(claim) for claim in waiting)]
+            return [*keys, f"{reference.get('namespace')}/{reference.get('name')}"]
+        return [*keys, *map(key_of, claims.store.by_index(BY_CLASS_IF_UNBOUND, volume_fields.storage_class_of(volume)))]
 
     def keys_of_class(old: Object | None, new: Object | None) -> Iterable[str]:
         """Returns the unbound claims of the class, and those without a class, for which it may be the new default."""

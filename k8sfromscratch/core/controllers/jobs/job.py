@@ -338,7 +338,7 @@ def _build_status(
         "ready": sum(objects.is_pod_ready(pod) for pod in active),
         "uncountedTerminatedPods": tally.uncounted,
     }
-    if is_decided or not spec_of(job).get("suspend"):
+    if (is_decided and spec_of(job).get("completions") != 0) or not spec_of(job).get("suspend"):
         status["startTime"] = before.get("startTime") or format_time(now)
     if job_pods.is_indexed(job):
         counts = {"succeeded": progress.count, "failed": tally.failed}

@@ -17,6 +17,7 @@ from collections.abc import Sequence
 from datetime import datetime
 from typing import Any, NamedTuple
 
+from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.objects import Object, spec_of, status_of
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.jobs.job_backoff import compute_wait_s, find_end
@@ -97,13 +98,16 @@ def _is_ignored(job: Object, pod: Object) -> bool:
 
 
 def failed_indexes(job: Object, pods: Sequence[Object]) -> Indexes:
-    """Returns the indexes that have failed for good. It is empty for Jobs without `backoffLimitPerIndex`."""
+    """Returns the indexes that have failed for good. It is empty for Jobs without `backoffLimitPerIndex`.
+
+    The pods that a failed Job deletes do not fail their indexes.
+    """
     spec = spec_of(job)
     limit = spec.get("backoffLimitPerIndex")
     if limit is None:
         return Indexes()
     new = []
-    for index, pod in _find_new_failures(job, pods):
+    for index, pod in [] if is_condition_true(job, "FailureTarget") else _find_new_failures(job, pods):
         match = match_failure(job, pod)
         action = "Count" if match is None else match.action
         if action == "FailIndex" or (action != "Ignore" and _count(pod, FAILURES) >= limit):

@@ -16,6 +16,7 @@ Two rules are new in 1.37. A Parallel set replaces all unavailable pods of an ol
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
+from functools import partial
 from typing import Any
 
 from k8sfromscratch.api.objects import Object, is_deleting, labels_of, spec_of, status_of
@@ -103,6 +104,10 @@ def _list_ordinals(stateful_set: Object) -> range:
     return range(start, start + spec_of(stateful_set).get("replicas", 1))
 
 
+def _is_available(stateful_set: Object, pod: Object, now: datetime) -> bool:
+    return not is_deleting(pod) and objects.is_pod_available(pod, spec_of(stateful_set).get("minReadySeconds", 0), now)
+
+
 def _repair_pods(
     stateful_set: Object, pods: Mapping[int, Object], claims: Mapping[str, Object], now: datetime
 ) -> list[Step]:
@@ -112,7 +117,7 @@ def _repair_pods(
     spec = spec_of(stateful_set)
     wanted, has_claims = _list_ordinals(stateful_set), bool(spec.get("volumeClaimTemplates"))
     end = wanted.stop if spec.get("podManagementPolicy") == "Parallel" else wanted.start
-    while end in pods and objects.is_pod_available(pods[end], spec.get("minReadySeconds", 0), now):
+    while end in pods and _is_available(stateful_set, pods[end], now):
         end += 1
     steps: list[Step] = []
     for index, pod in pods.items():
@@ -134,10 +139,7 @@ def _next_steps(
     spec = spec_of(stateful_set)
     is_ordered = spec.get("podManagementPolicy", "OrderedReady") == "OrderedReady"
     wanted = _list_ordinals(stateful_set)
-
-    def is_available(pod: Object) -> bool:
-        return not is_deleting(pod) and objects.is_pod_available(pod, spec.get("minReadySeconds", 0), now)
-
+    is_available = partial(_is_available, stateful_set, now=now)
     steps: list[Step] = []
     first_updated = wanted.start + _count_outdated(stateful_set, pods, objects.name(current))
     for index in wanted:

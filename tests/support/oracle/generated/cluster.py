@@ -124,7 +124,8 @@ def generate_volumes(rng: Random) -> Case:
             volumeMode=[None] * 5 + ["Block"],
             claim=[None] * 4 + [f"c{number}"],
         )
-        actions.append(["add_storage", "pv", f"v{number}", gibibytes, choose_modes(), spec])
+        modes = choose_modes()[: 1 if "claim" in spec else None]  # upstream prefers fewer modes to a reservation
+        actions.append(["add_storage", "pv", f"v{number}", gibibytes, modes, spec])
     for number in rng.sample(range(3), 2):
         spec = choose_fields(rng, volume=[None, None, f"v{rng.randrange(3)}"])
         actions.append(["add_storage", "pvc", f"c{number}", rng.randint(1, 4), choose_modes(), spec])

@@ -76,10 +76,15 @@ async def report_pod(trial: Trial, nth: int, **state: Any) -> None:
 
 
 async def end_pod(trial: Trial, nth: int, code: int, age_s: int = LONG_AGO_S, is_removed: bool = False) -> None:
-    if name := _select_pod(trial, nth, is_running=True):
+    """Ends a pod. A negative age needs the only active pod, because 1.34.3 cannot update the status of a Job that has
+    ready pods during a back-off (Kubernetes issue 139428).
+    """
+    if (name := _select_pod(trial, nth, is_running=True)) and (age_s >= 0 or len(trial.pods()) == 1):
         await trial.report(name, code=code, age_s=age_s)
         if is_removed:
             await trial.delete("pod", name)
+        if trial.all("svc"):
+            await touch(trial, "svc")  # upstream does not notice the end of a pod that was not ready
 
 
 async def delete_pod(trial: Trial, nth: int, is_evicted: bool = False) -> None:
@@ -125,6 +130,14 @@ async def touch(trial: Trial, kind: str) -> None:
 async def delete_nth(trial: Trial, kind: str, nth: int) -> None:
     if names := sorted(trial.all(kind)):
         await trial.delete(kind, names[nth % len(names)])
+
+
+async def set_retention(trial: Trial, **policy: str) -> None:
+    """Changes the claims' retention policy of `w`, unless upstream would first wait for an unavailable pod."""
+    if found := trial.all("sts").get("w"):
+        counts = {found["spec"]["replicas"], found["status"].get("availableReplicas"), len(trial.all("pod"))}
+        if counts == {len(trial.pods())}:
+            await trial.set("sts", "w", persistentVolumeClaimRetentionPolicy=policy)
 
 
 async def add_cron(trial: Trial, **spec: Any) -> None:

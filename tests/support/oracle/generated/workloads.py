@@ -120,7 +120,7 @@ def generate_stateful_set(rng: Random) -> Case:
         others = [_scale(rng, "sts", 4), _scale(rng, "sts", 4), rng.choice(rare)]
         others.append(["set", "sts", "w", {"updateStrategy": choose_strategy()}])
         if has_claims:
-            others.append(["set", "sts", "w", {"persistentVolumeClaimRetentionPolicy": choose_retention()}])
+            others.append(["set_retention", choose_retention()])
         actions.append(_change_workload(rng, "sts", *others))
     is_parallel = "podManagementPolicy" in spec
     return Case("sts rev pvc", [action for action in actions if not (is_parallel and action[0] == "set_image")])
