@@ -314,6 +314,9 @@ deviations:
     differs:
       - "+cause UnexpectedServerResponse "
     in:
+      - "json_patches/indexes-of-lists/add before the first"
+      - "json_patches/indexes-of-lists/remove before the first"
+      - "json_patches/operations-without-a-value/test of a present member"
       - "protocol/patches/test fails"
       - "protocol/patches/unknown op"
       - "protocol/patches/no path"

@@ -6,8 +6,8 @@ A patch that is not an array fails with 400. An invalid operation, or one that d
 422. That includes a failed `test`.
 
 Upstream's library differs from the RFC, and clients rely on it: `replace` adds a member that does not exist, `copy` reads
-such a member as null, the text before the first slash of a pointer is ignored, and no operation applies to the whole
-document.
+such a member as null, a missing `value` is null, a negative index counts from the end, the text before the first slash
+of a pointer is ignored, and no operation applies to the whole document.
 """
 
 import re
@@ -26,7 +26,7 @@ COPIED_BYTES_MAX = 3 * 1024**2
 upstream's.
 """
 
-_INDEX = re.compile(r"0|[1-9][0-9]{0,9}")
+_INDEX = re.compile(r"-?[0-9]{1,10}")
 
 
 class _InapplicableError(Exception):
@@ -54,7 +54,7 @@ def apply_json_patch(obj: dict[str, Any], patch: Any) -> Any:
     for operation in patch:
         op = ""
         try:
-            op, path, source, has_value, value = _decode_operation(operation)
+            op, path, source, value = _decode_operation(operation)
             if op in ("copy", "move"):
                 value = _get(document, source, or_null=op == "copy")
                 if op == "copy":
@@ -67,8 +67,6 @@ def apply_json_patch(obj: dict[str, Any], patch: Any) -> Any:
                     raise _InapplicableError("a value cannot be moved into itself")
                 else:
                     _remove(document, source)
-            elif op != "remove" and not has_value:
-                raise _InapplicableError("the operation has no value")
             if op == "test":
                 _test(document, path, value)
             elif op == "remove":
@@ -91,15 +89,15 @@ def apply_json_patch(obj: dict[str, Any], patch: Any) -> Any:
     return document
 
 
-def _decode_operation(operation: Any) -> tuple[str, tuple[str, ...], tuple[str, ...], bool, Any]:
-    """Returns (op, path, from, whether the operation has a value, value)."""
+def _decode_operation(operation: Any) -> tuple[str, tuple[str, ...], tuple[str, ...], Any]:
+    """Returns (op, path, from, value)."""
     if not isinstance(operation, dict):
         raise _InapplicableError("the operation is not an object")
     op = operation.get("op")
     if op not in ("add", "remove", "replace", "move", "copy", "test"):
         raise _InapplicableError(f"{op!r} is not a valid operation")
     source = _split_pointer(operation.get("from")) if op in ("move", "copy") else ()
-    return op, _split_pointer(operation.get("path")), source, "value" in operation, operation.get("value")
+    return op, _split_pointer(operation.get("path")), source, operation.get("value")
 
 
 def _split_pointer(text: Any) -> tuple[str, ...]:
@@ -129,9 +127,9 @@ def _get_child(container: Any, part: str) -> Any:
 
 
 def _parse_index(container: list[Any], part: str, last: int) -> int:
-    if _INDEX.fullmatch(part) is None or int(part) > last:
+    if _INDEX.fullmatch(part) is None or not -last - 1 <= int(part) <= last:
         raise _InapplicableError(f"{part!r} is not an index of an array of {len(container)}")
-    return int(part)
+    return int(part) % (last + 1)
 
 
 def _put(document: Any, path: tuple[str, ...], value: Any, *, replace: bool) -> None:

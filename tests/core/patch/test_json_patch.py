@@ -69,7 +69,7 @@ def test_examples_of_the_rfc_and_of_upstream(document, patch, result):
         [{"op": "replace", "path": "", "value": {"b": 2}}],
         [{"op": "add", "path": "/x/y", "value": 1}],
         [{"op": "add", "path": "/l/4", "value": 1}],
-        [{"op": "add", "path": "/l/01", "value": 1}],
+        [{"op": "add", "path": "/l/-4", "value": 1}],
         [{"op": "remove", "path": "/l/-"}],
         [{"op": "add", "path": "/a/b", "value": 1}],
         [{"op": "move", "from": "/m", "path": "/m/n"}],
@@ -102,7 +102,6 @@ def test_patches_that_are_not_arrays_are_bad_requests(patch):
         {},
         {"op": "jump", "path": "/a"},
         {"op": "add", "path": "a", "value": 1},
-        {"op": "add", "path": "/a"},
         {"op": "copy", "path": "/a"},
     ],
 )

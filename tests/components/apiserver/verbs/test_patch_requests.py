@@ -83,7 +83,6 @@ def test_malformed_patches_are_bad_requests(with_api: RunWithApi, headers, body)
     [
         (JSON, [{"op": "nonsense", "path": "/data"}], [None]),
         (JSON, [{"op": "add", "path": "data", "value": 1}], [None]),
-        (JSON, [{"op": "add", "path": "/data"}], [None]),
         (JSON, [{"op": "replace", "path": "/data", "value": 5}], ["patch"]),
         (MERGE, {"data": 5}, ["patch"]),
         (MERGE, {"metadata": "x"}, ["patch"]),
