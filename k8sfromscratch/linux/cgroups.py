@@ -5,6 +5,7 @@ machine can have both at once, but each controller belongs to only one of them. 
 path in the hierarchy, such as `/kubepods/pod1`. The functions require root and raise OSError.
 """
 
+import os
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import cache
@@ -127,11 +128,13 @@ def find_group(groups: Sequence[str]) -> str | None:
 
 
 def remove_group(group: str) -> None:
-    """Removes the group from all hierarchies. Raises OSError if it still contains a process or another group."""
+    """Removes the group and those in it from all hierarchies. Raises OSError if one still contains a process.
+
+    containerd 1.6.20 can leave the empty group of a sandbox whose creation was canceled.
+    """
     for hierarchy in list_hierarchies():
-        directory = hierarchy / group.lstrip("/")
-        if directory.is_dir():
-            directory.rmdir()
+        for directory, _, _ in os.walk(hierarchy / group.lstrip("/"), topdown=False):
+            Path(directory).rmdir()
 
 
 def _make_directory(controller: str, group: str) -> tuple[Path, bool]:

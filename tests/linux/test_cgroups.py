@@ -38,6 +38,12 @@ def test_limits_are_set_changed_and_removed(group):
     assert not values(group, "pids.max")
 
 
+def test_empty_groups_of_containers_are_removed_with_their_pods_group(group):
+    cgroups.create_group(f"{group}/sandbox", GroupLimits(cpu_shares=2))
+    cgroups.remove_group(group)
+    assert cgroups.find_group([group]) is None
+
+
 def test_time_and_memory_are_limited(group):
     files = ("cpu.cfs_quota_us", "cpu.max", "memory.limit_in_bytes", "memory.max")
     cgroups.create_group(group, GroupLimits(512, cpu_quota_us=50_000, memory_bytes=64 << 20))

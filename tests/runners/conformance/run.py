@@ -88,7 +88,7 @@ class Runner:
     limit_s: float
     grace_s: float = GRACE_S
     variables: Mapping[str, str] = field(default_factory=dict)
-    """Additions to the environment of each spec."""
+    """Additions to the environment of the specs that request a public web page."""
 
     async def run_all(self, names: Sequence[str], at_once: int) -> list[Result]:
         """Runs all specs, and those that fail once more alone. Returns the last result of each spec."""
@@ -133,7 +133,7 @@ class Runner:
                     f"--ginkgo.focus={suite.focus(name)}",
                     f"--report-dir={reports}",
                     cwd=reports,
-                    env={**os.environ, **self.variables},
+                    env={**os.environ, **(self.variables if " Networking " in name else {})},
                     stdin=asyncio.subprocess.DEVNULL,
                     stdout=output,
                     stderr=asyncio.subprocess.STDOUT,

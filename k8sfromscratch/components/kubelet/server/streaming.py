@@ -46,11 +46,11 @@ def tunnel(request: Request, url: str) -> Upgrade:
                 await _copy(reader, client.writer)
                 # The runtime has closed its side, so it reads no more data from the client.
                 upstream.cancel()
-        except* ConnectionError as errors:
+        except* OSError as errors:  # also ENOTCONN, for the half-close of a connection that was reset
             log.debug("stream %s ended: %s", request.path, errors.exceptions[0])
         finally:
             writer.close()
-            with contextlib.suppress(ConnectionError):  # the runtime has closed the connection
+            with contextlib.suppress(OSError):  # the runtime has closed the connection
                 await writer.wait_closed()
 
     return Upgrade(run)

@@ -1,6 +1,8 @@
 """The kubelet's tunnel between a client and the runtime's streaming server, with real sockets."""
 
 import asyncio
+import errno
+import logging
 
 from k8sfromscratch.component_base.http.messages import Request, Response, Upgrade
 from k8sfromscratch.component_base.http.server import serve
@@ -91,6 +93,24 @@ def test_the_runtimes_connection_is_closed_after_the_client_disconnects():
         await left.wait()
 
     asyncio.run(_through(runtime_says, story))
+
+
+def test_a_failed_half_close_ends_the_stream_without_an_error(monkeypatch, caplog):
+    def fail(self):
+        raise OSError(errno.ENOTCONN, "Transport endpoint is not connected")
+
+    async def runtime_says(reader, writer):
+        await reader.read()
+        writer.close()
+
+    async def story(reader, writer):
+        writer.write(HEAD)
+        writer.transport.write_eof()
+        await reader.read()
+
+    monkeypatch.setattr(asyncio.StreamWriter, "write_eof", fail)
+    asyncio.run(_through(runtime_says, story))
+    assert not [record for record in caplog.records if record.levelno >= logging.ERROR]
 
 
 def test_a_missing_streaming_server_causes_status_502():
