@@ -150,7 +150,7 @@ class Processes:
         return until(find, f"the voters {names}")
 
 
-UNIT_VALUES = ("description", "inputs", "python", "package", "module", "argv", "stop_s", "watchdog_s")
+UNIT_VALUES = ("description", "inputs", "command", "is_upstream", "argv", "stop_s", "watchdog_s")
 JOIN = ["add", "remove", "add", "start", "promote"]
 """The first learner never starts, because its run is killed. The next run removes it."""
 KEY = BytesValue(value=b"kept").SerializeToString()
