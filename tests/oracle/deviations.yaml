@@ -92,6 +92,9 @@
 - why: "Upstream's flaw: a claim prefers a free volume with fewer access modes to the volume that is reserved for it"
   differs:
     - '^pv-reserved-with-more-modes \[2'
+- why: "Upstream's flaw: a deleted volume disappears if it loses its claimRef, although its claim is bound"
+  differs:
+    - '^pv-deleted-and-reference-removed \[3'
 - why: "Upstream's flaw: a finished foreground deletion still counts as a cycle, so an owner stops blocking"
   differs:
-    - '^cm-.*blockOwnerDeletion: false \| true'
+    - '^cm-foreground-deletion-after-another .*blockOwnerDeletion: false \| true'

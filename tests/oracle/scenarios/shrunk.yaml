@@ -36,7 +36,7 @@ sts-retention-while-unready:
       - 1
       - pod: {nodeName: shared}
         persistentVolumeClaimRetentionPolicy: {whenDeleted: Delete}
-        volumeClaimTemplates:
+        volumeClaimTemplates: &claims
           - metadata: {name: data}
             spec: {accessModes: [ReadWriteOnce], storageClassName: "", resources: {requests: {storage: 1Gi}}}
     - [report_pod, 0, {ready: false}]
@@ -95,3 +95,21 @@ cm-foreground-deletion-after-another:
     - [set_owners, c, [b, a]]
     - [delete, cm, c, Foreground]
     - [delete, cm, a, Foreground]
+sts-scaled-up-while-a-pod-terminates:
+  kinds: sts pvc
+  actions:
+    - - workload
+      - sts
+      - w
+      - 2
+      - {pod: {nodeName: shared}, persistentVolumeClaimRetentionPolicy: {whenScaled: Delete}, volumeClaimTemplates: *claims}
+    - [hold, true]
+    - [set, sts, w, {replicas: 0}]
+    - [set, sts, w, {replicas: 2}]
+pv-deleted-and-reference-removed:
+  kinds: pv pvc
+  actions:
+    - [add_storage, pv, v, 1, [ReadWriteOnce], {}]
+    - [add_storage, pvc, c, 1, [ReadWriteOnce], {}]
+    - [delete, pv, v]
+    - [set, pv, v, {claimRef: null}]

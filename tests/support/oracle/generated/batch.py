@@ -43,6 +43,8 @@ def generate_job(rng: Random) -> Case:
             rng.choice([["hold", rng.random() < 0.4], ["end_pod", nth, 1, -LONG_AGO_S, rng.random() < 0.5]]),
         ]
         actions.append(rng.choice(choices))
+        if "backoffLimitPerIndex" in spec and -LONG_AGO_S in actions[-1]:
+            break  # other indexes could become ready during the back-off, see `end_pod`
     return Case("job", actions)
 
 

@@ -107,7 +107,10 @@ def generate_garbage(rng: Random) -> Case:
         owners, blocking = rng.sample(names[:place], min(place, rng.randint(1, 2))), rng.choice([0, 1, 2])
         actions.append(["set_owners", name, owners[:blocking], owners[blocking:]])
     for name in rng.sample(names, 3):
-        actions.append(["delete", "cm", name, rng.choice(["Background", "Foreground", "Foreground", "Orphan"])])
+        policy = rng.choice(["Background", "Foreground", "Foreground", "Orphan"])
+        # Upstream takes a finished foreground deletion for a cycle in the next one.
+        is_second = policy == "Foreground" and any("Foreground" in action for action in actions)
+        actions.append(["delete", "cm", name, "Background" if is_second else policy])
     actions.append(["patch", "cm", rng.choice(names), {"metadata": {"finalizers": None}}])
     return Case("cm", actions)
 
@@ -134,7 +137,7 @@ def generate_volumes(rng: Random) -> Case:
         choices: list[Action] = [
             *[["delete_nth", "pvc", rng.randrange(2)]] * 2,
             ["delete_nth", "pv", rng.randrange(3)],
-            ["set", "pv", f"v{rng.randrange(3)}", {"claimRef": None}],
+            ["remove_claim_ref", f"v{rng.randrange(3)}"],
             ["pod", f"p{step}", {**BOUND, "volumes": volumes}],
             disturb_pod(rng),
         ]

@@ -177,6 +177,12 @@ async def add_storage(trial: Trial, kind: str, name: str, gibibytes: int, modes:
     await trial.add(kind, name, spec)
 
 
+async def remove_claim_ref(trial: Trial, name: str) -> None:
+    """Does nothing to a deleted volume, which upstream would then remove despite its claim."""
+    if (volume := trial.all("pv").get(trial.own(name))) and not is_deleted(volume):
+        await trial.set("pv", name, claimRef=None)
+
+
 async def set_metrics(trial: Trial, cpu: str | None, queue: Sequence[str]) -> None:
     trial.usage, trial.external = lambda pod: {"c": {"cpu": cpu}} if cpu else None, {"queue": queue}
 
