@@ -24,8 +24,11 @@ Action = list[Any]
 
 QUIET_S = 2.5
 """Upstream's controllers for Jobs and EndpointSlices collect changes for a second."""
-PERIODIC_QUIET_S = 6.0
-"""For upstream's autoscaler and volume binder, which work periodically."""
+PERIODIC_QUIET_S = 6.37
+"""For upstream's autoscaler and volume binder, which work periodically.
+
+It is no multiple of the period. Otherwise, on virtual time, each action would race with a pass of the autoscaler.
+"""
 
 
 @dataclass(frozen=True)
