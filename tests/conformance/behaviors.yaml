@@ -14,6 +14,12 @@ not_passed:
     It looks for a ControllerRevision with the bytes of its own encoding, which contains "creationTimestamp: null". Kubernetes
     omits this field since 1.34 (kubernetes/kubernetes#130989). kubectl 1.34 and later find our revisions in the same way.
   : - Daemon set should update pod when spec was updated and update strategy is RollingUpdate
+  "It changes the note of an event. Upstream's apiserver 1.34.3 rejects this too.":
+    - Events API should ensure that an event can be fetched, patched, deleted, and listed
+  "It rejects the exit code 137 for a container that never started. Upstream's kubelet 1.34.3 reports the same.":
+    - Pods Extended Pod Container Status should never report success for a pending container
+  "It lists the health checks of the Go program's internal parts, such as its informers. Our apiserver has other parts.":
+    - health handlers should contain necessary checks
 
 # Specs of v1.37 that 1.20 does not have, by the test of this repository that checks the behavior.
 added:

@@ -184,7 +184,7 @@ class Volumes:
         mount: Mounting | None = None
         if medium == "Memory":
             size_bytes = parse_bytes(str(options["sizeLimit"])) if options.get("sizeLimit") else 0
-            mount = partial(mounts.mount_tmpfs, size_bytes=size_bytes, mode=0o777)
+            mount = partial(mounts.mount_tmpfs, size_bytes=size_bytes, mode=0o1777)
         elif medium.startswith(MEDIUM):
             settings = f"pagesize={find_page_bytes(pod, volume)},mode=777"
             mount = partial(mounts.mount_filesystem, "hugetlbfs", options=settings)
@@ -195,7 +195,7 @@ class Volumes:
             gid = _fs_group(pod)
             if is_new and gid is not None:
                 os.fchown(directory.descriptor, -1, gid)
-                os.fchmod(directory.descriptor, 0o2777)
+                os.fchmod(directory.descriptor, 0o3777 if medium == "Memory" else 0o2777)
 
     def _make_volume(self, pod: Object, volume: Object, mode: int, mount: Mounting | None) -> tuple[Directory, bool]:
         """Opens the volume's directory, and returns whether it is new. Mounts its file system once, if it has one."""

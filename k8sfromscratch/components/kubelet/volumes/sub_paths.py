@@ -44,7 +44,7 @@ def mount_sub_path(pod: Directory, volume: Directory, sub_path: SubPath) -> str:
 
     Raises ConfigError if the subPath is outside of the volume, and OSError if it cannot be opened or mounted.
     """
-    mode = stat.S_IMODE(os.fstat(volume.descriptor).st_mode) & 0o2777
+    mode = stat.S_IMODE(os.fstat(volume.descriptor).st_mode) & 0o3777
     try:
         with volume.resolve_or_make(sub_path.path, mode) as source:
             return _mount(pod, source, sub_path)

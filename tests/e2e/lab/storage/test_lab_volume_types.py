@@ -1,5 +1,9 @@
-"""Each type of volume in real containers: modes, owners and contents, for whole volumes and for one path in them."""
+"""Each type of volume in real containers: modes, owners and contents, for whole volumes and for one path in them.
 
+Upstream's kubelet 1.34.3 passes this test too.
+"""
+
+import uuid
 from typing import Any
 
 from tests.e2e.lab.conftest import Lab, Namespace
@@ -22,7 +26,7 @@ VOLUMES = {
     "downward": {"downwardAPI": {"items": [{"path": "key", "fieldRef": {"fieldPath": "metadata.name"}}]}},
     "empty": {"emptyDir": {}},
     "memory": {"emptyDir": {"medium": "Memory"}},
-    "host": {"hostPath": {"path": "/run/volume-types", "type": "DirectoryOrCreate"}},
+    "host": {"hostPath": {"path": f"/run/volume-types-{uuid.uuid4()}", "type": "DirectoryOrCreate"}},
     "claim": {"persistentVolumeClaim": {"claimName": "data"}},
 }
 WRITABLE = ("claim", "empty", "memory")
@@ -32,7 +36,7 @@ WHOLE = """\
 claim 2777 0 2000
 empty 2777 0 2000
 host 755 0 0
-memory 2777 0 2000
+memory 3777 0 2000
 claim/file 644 1000 2000
 config/key 440 0 2000
 downward/key 644 0 2000
@@ -52,7 +56,7 @@ config 440 0 2000
 downward 644 0 2000
 empty 2777 0 2000
 host 755 0 0
-memory 2777 0 2000
+memory 3777 0 2000
 projected 644 0 2000
 secret 644 0 2000
 claim/file 644 1000 2000
