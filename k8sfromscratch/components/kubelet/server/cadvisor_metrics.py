@@ -126,20 +126,21 @@ def _build_processor(rows: Sequence[Row]) -> Iterator[Family]:
     yield seconds("usage", "Processor time.", lambda row: row.usage.cpu_ns / 1e9, cpu="total")
     yield seconds("user", "Processor time outside of the kernel.", lambda row: row.details.user_ns / 1e9)
     yield seconds("system", "Processor time in the kernel.", lambda row: row.details.system_ns / 1e9)
-    yield seconds(
-        "cfs_throttled",
+    limited = [row for row in rows if row.details.cpu_quota_us]  # also before the first period has ended
+    yield counter(
+        "container_cpu_cfs_throttled_seconds_total",
         "Time in which processes waited, because the processor limit was reached.",
-        lambda row: row.usage.throttled_ns / 1e9 if row.usage.periods else None,
+        _sample(limited, lambda row: row.usage.throttled_ns / 1e9),
     )
     yield counter(
         "container_cpu_cfs_periods_total",
         "Periods in which the processor limit applied.",
-        _sample(rows, lambda row: row.usage.periods or None),
+        _sample(limited, lambda row: row.usage.periods),
     )
     yield counter(
         "container_cpu_cfs_throttled_periods_total",
         "Periods in which the processor limit was reached.",
-        _sample(rows, lambda row: row.usage.throttled_periods if row.usage.periods else None),
+        _sample(limited, lambda row: row.usage.throttled_periods),
     )
 
 
