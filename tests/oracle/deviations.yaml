@@ -45,6 +45,9 @@
 - why: "Timing: ReplicaSets and EndpointSlices reach their state with another number of writes"
   differs:
     - '(rs|slice)/\S+ \.(metadata.generation|status.observedGeneration)|last-change-trigger-time'
+- why: "Timing: if the deletion of its last pod completes a Job without completions, we can notice it before the pod fails"
+  differs:
+    - '^job-work-queue-loses-a-fast-pod \[2 delete_pod\] job/j .status.failed: 1'
 - why: "Timing: ports and taints have another order"
   differs:
     - '^svc-(named|order-of)-ports .*ports\[|^node-goes-silent .*spec.taints'

@@ -113,3 +113,17 @@ pv-deleted-and-reference-removed:
     - [add_storage, pvc, c, 1, [ReadWriteOnce], {}]
     - [delete, pv, v]
     - [set, pv, v, {claimRef: null}]
+job-work-queue-loses-a-slow-pod:
+  kinds: job
+  actions:
+    - [job, j, {pod: {nodeName: shared}, parallelism: 2, podReplacementPolicy: Failed}]
+    - [end_pod, 0, 0]
+    - [hold, true]
+    - [delete_pod, 0]
+    - [hold, false]
+job-work-queue-loses-a-fast-pod:
+  kinds: job
+  actions:
+    - [job, j, {pod: {nodeName: shared}, parallelism: 2, podReplacementPolicy: Failed}]
+    - [end_pod, 0, 0]
+    - [delete_pod, 0]

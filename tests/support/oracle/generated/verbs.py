@@ -93,10 +93,21 @@ async def delete_pod(trial: Trial, nth: int, is_evicted: bool = False) -> None:
 
 
 async def delete_job_pod(trial: Trial, nth: int, is_evicted: bool = False) -> None:
-    """Deletes a pod that has long been unready. A Job counts its delay from then, so the delay is already over."""
+    """Deletes a pod that has long been unready. A Job counts its delay from then, so the delay is already over.
+
+    The deletion can complete a work queue. The pod then counts as failed only if it ends before the controller notices
+    the deletion, so it stops slowly.
+    """
     if name := _select_pod(trial, nth, is_running=True):
         await trial.report(name, ready=False, age_s=LONG_AGO_S)
+        is_ending = any(
+            "completions" not in job["spec"] and job["status"].get("succeeded") for job in trial.all("job").values()
+        )
+        was_holding, trial.is_holding = trial.is_holding, trial.is_holding or is_ending
         await (trial.request_eviction(name) if is_evicted else trial.delete("pod", name))
+        if is_ending:
+            await trial.settle()
+            trial.is_holding = was_holding
 
 
 async def label_pod(trial: Trial, nth: int, key: str, value: str | None) -> None:
