@@ -15,6 +15,7 @@ import asyncio
 import logging
 from collections import deque
 from collections.abc import AsyncIterator
+from contextlib import suppress
 from dataclasses import field
 from email.utils import formatdate
 from typing import cast
@@ -432,7 +433,8 @@ class HttpConnection(asyncio.Protocol):
         self._upgrade_input = None
         self._transport.resume_reading()
         if self._transport.can_write_eof():
-            self._transport.write_eof()
+            with suppress(OSError):  # the client has already left
+                self._transport.write_eof()
         self._idle_timer = self._loop.call_later(LINGER_S, self._transport.close)
 
     def close_idle(self) -> None:

@@ -290,5 +290,5 @@ async def write_stream(writer: asyncio.StreamWriter, data: bytes, *, is_last: bo
         await writer.drain()
         if is_last:
             writer.write_eof()
-    except (ConnectionError, RuntimeError) as error:
+    except (OSError, RuntimeError) as error:
         log.debug("the container has closed the connection: %s", error)
