@@ -25,11 +25,10 @@ from collections.abc import Callable, Mapping
 from contextlib import aclosing
 from typing import Any, TypeVar
 
-import orjson
-
 from k8sfromscratch.api.errors import ApiError, Forbidden, Gone, NotFound
 from k8sfromscratch.api.objects import Object, key_of
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.api.shapes import API_RESOURCE_LIST
 from k8sfromscratch.client.rest import Client
 from k8sfromscratch.client.shared_parts import SharedParts
 from k8sfromscratch.client.store import IndexFunction, Store
@@ -184,12 +183,10 @@ class Informer:
         if not self._may_be_missing or not self.resource.group:
             return False
         try:
-            reply = await self._client.raw("GET", f"/apis/{self.resource.api_version}")
-        except (ApiError, TransportError):
-            return False  # the caller logs the error of the list, and retries
-        if reply.status != 200:
-            return reply.status == 404
-        return all(entry["name"] != self.resource.plural for entry in orjson.loads(reply.body).get("resources") or ())
+            listed = await self._client.get_document(f"/apis/{self.resource.api_version}", API_RESOURCE_LIST)
+        except (ApiError, TransportError) as error:
+            return isinstance(error, NotFound)  # otherwise, the caller logs the error of the list, and retries
+        return all(entry["name"] != self.resource.plural for entry in listed.get("resources") or ())
 
     async def _list(self) -> None:
         listed = await self._client.list(
@@ -210,7 +207,7 @@ class Informer:
         for key in [k for k in self.store.keys() if k not in fresh]:  # noqa: SIM118
             self._notify(self.store.remove(key), None)
         await self._read_postponed()
-        self.resource_version = listed["metadata"]["resourceVersion"]
+        self.resource_version = listed["metadata"].get("resourceVersion") or ""
         self._synced.set()
 
     async def _watch(self) -> None:
@@ -233,7 +230,7 @@ class Informer:
                         self._notify(self.store.remove(key_of(event.object)), None)
                     if self._unread:
                         await self._read_postponed()
-                    self.resource_version = event.object["metadata"]["resourceVersion"]
+                    self.resource_version = event.object["metadata"].get("resourceVersion") or ""
         except TimeoutError as error:
             raise TransportError(f"the server did not end the watch after {timeout_s} s") from error
 

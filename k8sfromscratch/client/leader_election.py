@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, Any
 from k8sfromscratch.api.errors import AlreadyExists, ApiError, Conflict, NotFound
 from k8sfromscratch.api.objects import Object, spec_of
 from k8sfromscratch.api.registry import LEASES
+from k8sfromscratch.api.shapes import find_mismatch
 from k8sfromscratch.api.times import format_micro_time
 from k8sfromscratch.client.lease_fence import FencedTransport, LeaseFence
 from k8sfromscratch.client.rest import Client
@@ -182,7 +183,7 @@ class LeaderElector:
         if self._env.clock.boottime() - asked_at > self._renew_deadline_s:
             return False  # this process was paused during the request, so the response is outdated
         now = self._env.clock.monotonic()
-        spec = spec_of(lease)
+        spec = _read_spec(lease)
         if self._observed != spec:
             self._observed, self._observed_at = spec, now
         holder = spec.get("holderIdentity") or ""
@@ -230,10 +231,18 @@ class LeaderElector:
         try:
             async with asyncio.timeout(RELEASE_S):
                 lease = await self._client.get(LEASES, self._name, self._namespace)
-                spec = spec_of(lease)
+                spec = _read_spec(lease)
                 if spec.get("holderIdentity") == self._identity:
                     now = format_micro_time(self._env.clock.now())
                     given_back = {"holderIdentity": "", "leaseDurationSeconds": 1, "renewTime": now}
                     await self._client.update(LEASES, {**lease, "spec": {**spec, **given_back}})
         except (ApiError, TransportError, TimeoutError) as error:
             log.info("the lease %s could not be released: %s", self._name, error)
+
+
+def _read_spec(lease: Object) -> Object:
+    """Returns the spec of a Lease. Raises TransportError if its fields have wrong types."""
+    shape = {"spec": {"holderIdentity": str, "leaseDurationSeconds": int, "leaseTransitions": int}}
+    if mismatch := find_mismatch(lease, shape):
+        raise TransportError(f"the server's response{mismatch}")
+    return spec_of(lease)

@@ -5,17 +5,19 @@ The list comes from the apiserver's aggregated discovery, so it contains custom 
 
 from collections.abc import Callable, Iterable
 
-import orjson
-
-from k8sfromscratch.api.errors import from_status
 from k8sfromscratch.api.objects import Object, metadata_of
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.api.shapes import Required
 from k8sfromscratch.client.rest import Client
 
 _ACCEPT = ",".join(
     f"application/json;g=apidiscovery.k8s.io;v={version};as=APIGroupDiscoveryList" for version in ("v2", "v2beta1")
 )
 """Kubernetes 1.26 to 1.29 serves only v2beta1, which has the same form."""
+_RESOURCE = {"resource": Required(str), "responseKind": {"kind": str}, "verbs": [str], "shortNames": [str]}
+_DISCOVERY = {
+    "items": Required([{"metadata": dict, "versions": [{"version": Required(str), "resources": [_RESOURCE]}]}])
+}
 
 
 class ResourceNotServed(Exception):
@@ -70,24 +72,20 @@ class Resources:
         raise self._error(f"the cluster has {problem}; is its CustomResourceDefinition missing?")
 
     async def _read(self, path: str) -> Object:
-        reply = await self._client.raw("GET", path, headers={"Accept": _ACCEPT})
-        document: Object = orjson.loads(reply.body)
-        if reply.status != 200:
-            raise from_status(document, reply.status)
-        return document
+        return await self._client.get_document(path, _DISCOVERY, headers={"Accept": _ACCEPT})
 
 
 def _parse(document: Object) -> Iterable[Resource]:
     for group in document["items"]:
-        for version in group["versions"]:
+        for version in group.get("versions") or ():
             for entry in version.get("resources") or ():
                 yield Resource(
                     group=metadata_of(group).get("name") or "",
                     version=version["version"],
-                    kind=entry["responseKind"]["kind"],
+                    kind=(entry.get("responseKind") or {}).get("kind") or "",
                     plural=entry["resource"],
-                    namespaced=entry["scope"] == "Namespaced",
+                    namespaced=entry.get("scope") == "Namespaced",
                     singular=entry.get("singularResource") or "",
                     short_names=tuple(entry.get("shortNames") or ()),
-                    verbs=tuple(entry["verbs"]),
+                    verbs=tuple(entry.get("verbs") or ()),
                 )

@@ -6,18 +6,20 @@ possible. The caller handles all other errors.
 """
 
 import asyncio
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
 from contextlib import nullcontext
 from typing import TYPE_CHECKING, Any, Literal
 from urllib.parse import quote
 
 import orjson
 
+from k8sfromscratch.api import shapes
 from k8sfromscratch.api.encoding.managed_fields_cut import decode_trimmed
-from k8sfromscratch.api.errors import ApiError, BadRequest, Gone, from_status
+from k8sfromscratch.api.errors import BadRequest, Gone
 from k8sfromscratch.api.objects import Object, metadata_of
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.client.answers import decode_error, decode_event, decode_object, split_lines
 from k8sfromscratch.client.transport import NotConnected, Query, Reply, Transport, TransportError
 from k8sfromscratch.core.backoff import backoff_s
 
@@ -38,8 +40,6 @@ FIRST_CONTACT_TRIES_MAX = 16
 These attempts take 3 s too.
 """
 RETRY_AFTER_MAX_S = 10.0
-LINE_MAX_BYTES = 16 * 1024 * 1024
-"""Limit for one watch event. A longer line means that the stream is not a watch."""
 
 _METADATA = "application/json;as={};g=meta.k8s.io;v=v1,application/json"
 """Errors have no metadata, so the client accepts plain JSON, too."""
@@ -116,7 +116,7 @@ class Client:
         resource_version: str | None = None,
     ) -> Object:
         query = [("resourceVersion", resource_version)] if resource_version is not None else []
-        return await self._call("GET", _path(res, namespace, name, subresource), query)
+        return await self._call("GET", _path(res, namespace, name, subresource), query, shape=shapes.OBJECT)
 
     async def list(
         self,
@@ -141,18 +141,20 @@ class Client:
             first = [*first, ("resourceVersionMatch", "Exact")]
 
         async def read_page(query: Query) -> Object:
-            page = await self._call("GET", _path(res, namespace), query, headers=self._list_headers)
+            page = await self._call("GET", _path(res, namespace), query, headers=self._list_headers, shape=shapes.LIST)
             items = page.get("items") or []
             return page | {"items": items if transform is None else [*map(transform, items)]}
 
         result = page = await read_page([*first, ("limit", str(limit or PAGE_SIZE))])
         if limit is not None:
             return result
-        while token := (page["metadata"] or {}).get("continue"):
+        while token := page["metadata"].get("continue"):
             try:
                 page = await read_page([*base, ("limit", str(PAGE_SIZE)), ("continue", token)])
             except Gone:  # the snapshot of the pages has expired. client-go's pager also lists everything at once then.
                 return await read_page(base)
+            if page["metadata"].get("continue") == token:
+                raise TransportError(f"the server repeats a page of the list of {res.group_resource}")
             result["items"] += page["items"]
             result["metadata"] = page["metadata"]
         return result
@@ -175,7 +177,11 @@ class Client:
     async def update(self, res: Resource, obj: Object, *, subresource: str | None = None) -> Object:
         meta = obj["metadata"]
         return await self._call(
-            "PUT", _path(res, meta.get("namespace"), meta["name"], subresource), [], orjson.dumps(obj)
+            "PUT",
+            _path(res, meta.get("namespace"), meta["name"], subresource),
+            [],
+            orjson.dumps(obj),
+            shape=shapes.OBJECT,
         )
 
     async def patch(
@@ -194,7 +200,12 @@ class Client:
         if force:
             query.append(("force", "true"))
         return await self._call(
-            "PATCH", _path(res, namespace, name, subresource), query, orjson.dumps(patch), _PATCH_TYPES[patch_type]
+            "PATCH",
+            _path(res, namespace, name, subresource),
+            query,
+            orjson.dumps(patch),
+            _PATCH_TYPES[patch_type],
+            shape=shapes.OBJECT,
         )
 
     async def apply(
@@ -268,15 +279,18 @@ class Client:
             query.append(("allowWatchBookmarks", "true"))
         async with self._transport.stream("GET", _path(res, namespace), query=query, headers=self._headers) as reply:
             if reply.status != 200:
-                raise _error(reply.status, b"".join([chunk async for chunk in reply.chunks]))
-            async for line in _lines(reply.chunks):
-                event = _decoded(line, orjson.loads if needs_managed_fields else decode_trimmed)
-                kind, obj = event.get("type"), event.get("object")
-                if not isinstance(kind, str) or not isinstance(obj, dict):
-                    raise TransportError(f"not a watch event: {line[:100]!r}")
-                if kind == "ERROR":
-                    raise from_status(obj, int(obj.get("code") or 500))
-                yield WatchEvent(kind, obj)
+                raise decode_error(reply.status, b"".join([chunk async for chunk in reply.chunks]))
+            async for line in split_lines(reply.chunks):
+                yield WatchEvent(*decode_event(line, orjson.loads if needs_managed_fields else decode_trimmed))
+
+    async def get_document(
+        self, path: str, shape: shapes.Shape = dict, *, query: Query = (), headers: Mapping[str, str] | None = None
+    ) -> Object:
+        """Reads a JSON object that is not a resource, such as a discovery document, without retries."""
+        reply = await self.raw("GET", path, query=query, headers=headers)
+        if reply.status != 200:
+            raise decode_error(reply.status, reply.body)
+        return decode_object(reply.body, shape)
 
     async def raw(
         self, method: str, path: str, *, query: Query = (), headers: Mapping[str, str] | None = None, body: bytes = b""
@@ -290,7 +304,7 @@ class Client:
         """Yields the lines of a text, such as a log, as they arrive. Raises ApiError or TransportError."""
         async with self._transport.stream("GET", path, query=query, headers=self._headers) as reply:
             if reply.status != 200:
-                raise _error(reply.status, b"".join([chunk async for chunk in reply.chunks]))
+                raise decode_error(reply.status, b"".join([chunk async for chunk in reply.chunks]))
             rest = b""
             async for chunk in reply.chunks:
                 *lines, rest = (rest + chunk).split(b"\n")
@@ -310,6 +324,7 @@ class Client:
         body: bytes = b"",
         content_type: str = "application/json",
         headers: Mapping[str, str] | None = None,
+        shape: shapes.Shape = dict,
     ) -> Object:
         headers = headers or self._headers
         if body:
@@ -330,13 +345,13 @@ class Client:
                 continue
             self._has_response = True
             if reply.status < 300:
-                return _decoded(reply.body)
+                return decode_object(reply.body, shape)
             retry_after = reply.headers.get("retry-after", "")
-            if reply.status in (429, 503) and retry_after.isdigit() and attempt < TRIES_MAX:
+            if reply.status in (429, 503) and retry_after.isdecimal() and attempt < TRIES_MAX:
                 await asyncio.sleep(min(float(retry_after), RETRY_AFTER_MAX_S))
                 attempt += 1
                 continue
-            raise _error(reply.status, reply.body)
+            raise decode_error(reply.status, reply.body)
 
 
 def _path(res: Resource, namespace: str | None = None, name: str | None = None, subresource: str | None = None) -> str:
@@ -366,37 +381,3 @@ def _delete_options(
     if propagation_policy is not None:
         options["propagationPolicy"] = propagation_policy
     return orjson.dumps(options)
-
-
-def _error(status: int, body: bytes) -> ApiError:
-    try:
-        parsed = orjson.loads(body)
-    except orjson.JSONDecodeError:
-        parsed = None
-    if isinstance(parsed, dict) and parsed.get("kind") == "Status":
-        return from_status(parsed, status)
-    return from_status({"message": body[:500].decode(errors="replace") or f"HTTP {status}"}, status)
-
-
-def _decoded(body: bytes, decode: Callable[[bytes], Any] = orjson.loads) -> Object:
-    try:
-        decoded = decode(body)
-    except orjson.JSONDecodeError as error:
-        raise TransportError(f"the server's response is not JSON: {body[:100]!r}") from error
-    if not isinstance(decoded, dict):
-        raise TransportError(f"the server's response is not an object: {body[:100]!r}")
-    return decoded
-
-
-async def _lines(chunks: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
-    rest = bytearray()
-    async for chunk in chunks:
-        *lines, last = chunk.split(b"\n")
-        if lines and rest:
-            lines[0], rest = b"".join((rest, lines[0])), bytearray()
-        rest += last
-        for line in lines:
-            if line:
-                yield line
-        if len(rest) > LINE_MAX_BYTES:
-            raise TransportError(f"a watch event is longer than {LINE_MAX_BYTES} bytes")

@@ -6,6 +6,7 @@ sufficient because probes do not verify it.
 """
 
 import tempfile
+from collections import ChainMap
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -17,7 +18,7 @@ from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.errors import StartError
 from k8sfromscratch.component_base.http.messages import Handler, Request, Response, Upgrade
 from k8sfromscratch.component_base.http.server import Server, serve
-from k8sfromscratch.component_base.telemetry.health import PATHS, health_handler
+from k8sfromscratch.component_base.telemetry.health import PATHS, Check, health_handler, task_check
 from k8sfromscratch.component_base.telemetry.profiling import ROOT, Profiling
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.component_base.tls.contexts import TlsError, TlsFiles
@@ -47,15 +48,22 @@ class SecurePortFlags(Protocol):
 
 @asynccontextmanager
 async def secure_port(
-    name: str, flags: SecurePortFlags, env: Env, registry: CollectorRegistry, guard: Guard
+    name: str,
+    flags: SecurePortFlags,
+    env: Env,
+    registry: CollectorRegistry,
+    guard: Guard,
+    checks: dict[str, Check] | None = None,
 ) -> AsyncIterator[Server | None]:
     """Serves health and metrics while the block runs, with `profiling` also /debug/pprof. Yields None if the port is
-    turned off. Raises StartError if the certificate cannot be used.
+    turned off. Raises StartError if the certificate cannot be used. The caller can add to `checks` at any time.
     """
     if not flags.secure_port:
         yield None
         return
-    handler = health_handler(registry, {"ping": lambda: None})
+    handler = health_handler(
+        registry, ChainMap({} if checks is None else checks, {"ping": lambda: None}, task_check(env))
+    )
     handler = _guarded(_with_profiles(handler) if flags.profiling else handler, guard)
     with tempfile.TemporaryDirectory(prefix=f"{name}-") as directory:
         files = (

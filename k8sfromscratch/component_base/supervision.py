@@ -104,6 +104,14 @@ class Supervisor:
                 raise
 
 
+async def run_supervised(env: Env, owner: str, *runs: Callable[[], Awaitable[None]]) -> None:
+    """Runs functions until canceled, and restarts each one that ends. Reports use their names. Raises Fatal."""
+    async with Supervisor(env, owner) as tasks:
+        for run in runs:
+            tasks.start(run.__qualname__, run)
+        await tasks.wait()
+
+
 async def run_until_first(*works: Awaitable[object]) -> None:
     """Runs all, and cancels the others when the first one ends. Raises its exception."""
     tasks = [asyncio.ensure_future(work) for work in works]

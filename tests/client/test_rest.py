@@ -76,7 +76,7 @@ def test_the_number_of_attempts_is_limited(retry_after: str, asked: int) -> None
 
 
 def test_only_reads_without_a_connection_are_retried() -> None:
-    script = Script(ok({"kind": "Pod"}))
+    script = Script(ok({"metadata": {"name": "a"}}))
 
     async def main(env: Env) -> None:
         transport = FaultyTransport(DirectTransport(script.handle, None))

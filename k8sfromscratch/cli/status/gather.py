@@ -15,7 +15,6 @@ from pathlib import Path
 from typing import TypeVar
 from urllib.parse import urlsplit
 
-import orjson
 from cryptography import x509
 
 from k8sfromscratch.api.conditions import condition_of, is_condition_true
@@ -23,6 +22,7 @@ from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.nodes import node_addresses
 from k8sfromscratch.api.objects import Object, is_deleting, spec_of, status_of
 from k8sfromscratch.api.registry import DEPLOYMENTS, LEASES, NODES, PODS
+from k8sfromscratch.api.shapes import Required
 from k8sfromscratch.cli.status import store
 from k8sfromscratch.cli.status.store import Certificate, Member, days
 from k8sfromscratch.client import Client
@@ -199,14 +199,14 @@ def _versions(told: Iterable[str]) -> str:
 
 
 async def _version(client: Client) -> str:
-    return str(orjson.loads((await client.raw("GET", "/version")).body)["gitVersion"])
+    return str((await client.get_document("/version", {"gitVersion": Required(str)}))["gitVersion"])
 
 
 async def _checks(client: Client) -> dict[str, bool]:
     """Returns the result of each readiness check. /readyz lists `[+]name ok` or `[-]name failed`, and has status 500 if
     one failed.
     """
-    text = (await client.raw("GET", "/readyz", query=[("verbose", "")])).body.decode()
+    text = (await client.raw("GET", "/readyz", query=[("verbose", "")])).body.decode(errors="replace")
     lines = [line for line in text.splitlines() if line.startswith(("[+]", "[-]"))]
     return {line[3:].split(" ")[0]: line.startswith("[+]") for line in lines}
 

@@ -57,7 +57,9 @@ class SocketChannel:
         assert task is not None
         cancellations = task.cancelling()
         try:
-            return await call(request, timeout=timeout_s, metadata=metadata, wait_for_ready=wait_for_ready)
+            return _check_decoded(
+                await call(request, timeout=timeout_s, metadata=metadata, wait_for_ready=wait_for_ready)
+            )
         except grpc.aio.AioRpcError as error:
             if task.cancelling() > cancellations:
                 # If the call ends at the same moment, grpc hides the cancellation. Without this, the caller's timeout
@@ -68,10 +70,7 @@ class SocketChannel:
             if task.cancelling() > cancellations:
                 raise
             # `close` cancels running calls, not their callers. Without this, the tasks of the callers would end silently.
-            empty = grpc.aio.Metadata()
-            raise grpc.aio.AioRpcError(
-                grpc.StatusCode.CANCELLED, empty, empty, details="the connection was closed"
-            ) from error
+            raise _build_error(grpc.StatusCode.CANCELLED, "the connection was closed") from error
 
     async def stream(self, method: str, request: Any, response: Any) -> AsyncIterator[Any]:
         """Yields the responses of a method that returns a stream. Ends when the server ends the stream.
@@ -83,9 +82,20 @@ class SocketChannel:
         )(request)
         try:
             async for answer in call:
-                yield answer
+                yield _check_decoded(answer)
         finally:
             call.cancel()
 
     async def close(self) -> None:
         await self._channel.close()
+
+
+def _check_decoded(answer: Any) -> Any:
+    """Returns the message. Raises AioRpcError for None, which grpc returns if it cannot decode an answer."""
+    if answer is None:
+        raise _build_error(grpc.StatusCode.INTERNAL, "the answer is not a message of the expected type")
+    return answer
+
+
+def _build_error(code: grpc.StatusCode, details: str) -> grpc.aio.AioRpcError:
+    return grpc.aio.AioRpcError(code, grpc.aio.Metadata(), grpc.aio.Metadata(), details=details)

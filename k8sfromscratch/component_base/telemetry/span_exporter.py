@@ -55,7 +55,7 @@ class SpanExporter:
                 ) as response,
             ):
                 if response.status >= 300:
-                    problem = f"status {response.status}: {(await response.text())[:200]}"
+                    problem = f"status {response.status}: {(await response.content.read(200)).decode(errors='replace')}"
         except aiohttp.ClientResponseError:
             problem = "the answer is not HTTP/1.1. A collector receives HTTP at port 4318, and only gRPC at port 4317"
         except (aiohttp.ClientError, TimeoutError, OSError) as error:

@@ -4,7 +4,6 @@ Each controller has its own queue, workers and event source. All share one set o
 only the leader starts its controllers. The others serve /healthz and wait for the lease.
 """
 
-import asyncio
 import logging
 from collections.abc import Callable
 from decimal import Decimal
@@ -31,6 +30,8 @@ from k8sfromscratch.client.request_slots import RequestSlots
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.errors import StartError
 from k8sfromscratch.component_base.secure_port import secure_port
+from k8sfromscratch.component_base.supervision import Supervisor
+from k8sfromscratch.component_base.telemetry.health import Check
 from k8sfromscratch.component_base.tls.contexts import TlsError
 from k8sfromscratch.component_base.tls.pki import PkiError
 from k8sfromscratch.components.controller_manager.controller import Context
@@ -65,10 +66,12 @@ async def run_controllers(
     *,
     registry: CollectorRegistry | None = None,
     client_of: ClientOf | None = None,
+    checks: dict[str, Check] | None = None,
 ) -> None:
     """Runs all controllers that `options` enable, until canceled. Raises UnknownController.
 
-    `client` fills the shared caches. The controllers use it, too, if `client_of` is None.
+    `client` fills the shared caches. The controllers use it, too, if `client_of` is None. `checks` receives a health
+    check for each controller.
     """
     informers, shared = Informers(client, env, allows_missing_kinds=True, is_compact=True), dict[str, Informer]()
     registry = registry if registry is not None else CollectorRegistry()
@@ -82,10 +85,13 @@ async def run_controllers(
         runners.append(
             Runner(controller, own, env, recorder, metrics, workers=options.workers.get(name, WORKERS_DEFAULT))
         )
-    async with asyncio.TaskGroup() as group:
-        group.create_task(informers.run(), name="informers")
+    if checks is not None:
+        checks.update({runner.controller.name: runner.find_stall for runner in runners})
+    async with Supervisor(env, USER_AGENT) as tasks:
+        tasks.start("informers", informers.run)
         for runner in runners:
-            group.create_task(runner.run(), name=runner.controller.name)
+            tasks.start(runner.controller.name, runner.run)
+        await tasks.wait()
 
 
 async def run(flags: "ControllerManagerFlags", env: Env, connect: Connect = transport_for) -> None:
@@ -95,7 +101,7 @@ async def run(flags: "ControllerManagerFlags", env: Env, connect: Connect = tran
 
     Raises StartError or LostLease.
     """
-    registry = CollectorRegistry()
+    registry, checks = CollectorRegistry(), dict[str, Check]()
     register_component(registry)
     connect = measure_requests(registry, connect)
     try:
@@ -122,11 +128,12 @@ async def run(flags: "ControllerManagerFlags", env: Env, connect: Connect = tran
             options,
             registry=registry,
             client_of=client_of if flags.use_service_account_credentials else None,
+            checks=checks,
         )
 
     try:
         async with secure_port(
-            "kube-controller-manager", flags, env, registry, path_guard(DelegatedAccess(client, env))
+            "kube-controller-manager", flags, env, registry, path_guard(DelegatedAccess(client, env)), checks
         ):
             if not flags.leader_elect:
                 await lead(client)

@@ -2,14 +2,12 @@
 
 from typing import Any, TypeAlias
 
-import orjson
-
-from k8sfromscratch.api.errors import ApiError, NotFound, from_status
+from k8sfromscratch.api.errors import ApiError, NotFound
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import RESOURCES
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.api.shapes import API_GROUP, API_GROUP_LIST, API_RESOURCE_LIST
 from k8sfromscratch.client import Client, TransportError
-from k8sfromscratch.client.transport import Query
 
 Document: TypeAlias = dict[str, Any]
 
@@ -28,14 +26,14 @@ class Discovered:
 
 async def discover(client: Client) -> Discovered:
     """Reads all groups. Raises ApiError or TransportError if even the list of groups cannot be read."""
-    groups = (await get_document(client, "/apis")).get("groups") or []
+    groups = (await client.get_document("/apis", API_GROUP_LIST))["groups"]
     versions = ["v1"] + [version["groupVersion"] for group in groups for version in _preferred_first(group)]
     resources: dict[str, Resource] = {}
     failed: list[str] = []
     for group_version in versions:
         try:
-            listed = await get_document(
-                client, f"/apis/{group_version}" if "/" in group_version else f"/api/{group_version}"
+            listed = await client.get_document(
+                f"/apis/{group_version}" if "/" in group_version else f"/api/{group_version}", API_RESOURCE_LIST
             )
         except (ApiError, TransportError) as error:
             failed.append(f"{group_version}: {error}")
@@ -58,24 +56,15 @@ async def find_by_kind(client: Client, group: str, kind: str) -> Resource | None
     if built_in is not None:
         return built_in
     try:
-        versions = _preferred_first(await get_document(client, f"/apis/{group}")) if group else []
+        versions = _preferred_first(await client.get_document(f"/apis/{group}", API_GROUP)) if group else []
         for version in versions:
-            listed = await get_document(client, f"/apis/{version['groupVersion']}")
+            listed = await client.get_document(f"/apis/{version['groupVersion']}", API_RESOURCE_LIST)
             for entry in listed.get("resources") or ():
-                if entry["kind"] == kind and "/" not in entry["name"]:
+                if entry.get("kind") == kind and "/" not in entry["name"]:
                     return _build_resource(version["groupVersion"], entry)
     except NotFound:
         pass  # no longer served
     return None
-
-
-async def get_document(client: Client, path: str, query: Query = ()) -> Document:
-    """Reads a document that is not a resource of the registry. Raises ApiError or TransportError."""
-    reply = await client.raw("GET", path, query=query)
-    document: Document = orjson.loads(reply.body)
-    if reply.status != 200:
-        raise from_status(document, reply.status)
-    return document
 
 
 def _preferred_first(group: Document) -> list[Document]:
@@ -88,7 +77,7 @@ def _build_resource(group_version: str, entry: Document) -> Resource:
     return Resource(
         group=entry.get("group") or group,
         version=entry.get("version") or version,
-        kind=entry["kind"],
+        kind=entry.get("kind") or "",
         plural=entry["name"],
         namespaced=bool(entry.get("namespaced")),
         singular=entry.get("singularName") or "",

@@ -15,9 +15,10 @@ from urllib.parse import quote
 from k8sfromscratch.api.errors import ApiError, NotFound
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.selectors.labels import format_selector
+from k8sfromscratch.api.shapes import API_GROUP
 from k8sfromscratch.client import Client, TransportError
 from k8sfromscratch.client.transport import Query
-from k8sfromscratch.components.controller_manager.discovery import find_by_kind, get_document
+from k8sfromscratch.components.controller_manager.discovery import find_by_kind
 from k8sfromscratch.core.controllers.autoscaling.proposals import Answer
 from k8sfromscratch.core.controllers.autoscaling.types import MetricUnavailable
 
@@ -62,7 +63,7 @@ async def read_metric(client: Client, metric: Object, namespace: str, pod_select
 async def _read_custom(client: Client, namespace: str, described: str, source: Object, query: Query) -> Object:
     group = "custom.metrics.k8s.io"
     try:
-        served = {each["version"] for each in (await get_document(client, f"/apis/{group}"))["versions"]}
+        served = {each["version"] for each in (await client.get_document(f"/apis/{group}", API_GROUP))["versions"]}
     except NotFound:
         served = set()
     except (ApiError, TransportError) as error:
@@ -79,7 +80,7 @@ async def _read_custom(client: Client, namespace: str, described: str, source: O
 
 async def _read(client: Client, api: str, path: str, resource: str, query: Query) -> Object:
     try:
-        return await get_document(client, path, query)
+        return await client.get_document(path, query=query)
     except (ApiError, TransportError) as error:
         group = path.split("/")[2]
         text = f"unable to fetch metrics from {api} metrics API: {error} (get {resource}.{group})"

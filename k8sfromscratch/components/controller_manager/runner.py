@@ -15,8 +15,9 @@ Namespaces take turns in the queue, and one more worker runs than a namespace ma
 slow server does not delay the others. After a long plan, all other tasks run before any controller starts the next one
 (`long_work`). A leader therefore renews its lease on time, however long the queues are.
 
-No failure ends the controller. The runner logs and counts it, and retries the key. No plan can make the runner spin:
-every requested delay ends in the future, and the queue lets other tasks run between two plans.
+No failure ends the controller. The runner logs and counts it, and retries the key, or restarts the task.
+No plan can make the runner spin: every requested delay ends in the future, and the queue lets other tasks run
+between two plans.
 """
 
 import asyncio
@@ -31,6 +32,7 @@ from k8sfromscratch.api.objects import Object, key_of
 from k8sfromscratch.client import Client, EventRecorder, Informer, TransportError, WorkQueue
 from k8sfromscratch.component_base.clock import Env, Timer
 from k8sfromscratch.component_base.long_work import Pace, set_owner
+from k8sfromscratch.component_base.supervision import Supervisor
 from k8sfromscratch.components.controller_manager.controller import Controller, KeysOf
 from k8sfromscratch.components.controller_manager.executor import Executor, PlanFailed
 from k8sfromscratch.components.controller_manager.metrics import QueueFigures, WorkQueueMetrics
@@ -53,6 +55,9 @@ PAUSE_MAX_S = 1.0
 MANY_INPUTS = 100
 PAUSE_PER_INPUT_S = 100e-6
 """More than a plan needs for each input, so that a key of any size uses only a part of the processor."""
+
+STALL_S = 300.0
+"""A controller is unhealthy if it cannot begin any work for this time. One request can take 60 s."""
 
 SHARED = ""
 """The key under which the writes of a serial controller are recorded, since each plan waits for all of them."""
@@ -85,6 +90,7 @@ class Runner:
         """Timers of the next periodic check, by key."""
         self._added_at: dict[str, float] = {}
         self._started_at: dict[str, float] = {}
+        self._created_s = env.clock.monotonic()
         self._figures = metrics.queues[controller.name] = QueueFigures(self.queue.__len__, self._running_s)
 
     async def run(self) -> None:
@@ -99,12 +105,23 @@ class Runner:
             informer.add_handler(partial(self._on_change, informer, keys_of))
         for key in self.controller.first_keys:
             self.enqueue(key)
-        async with asyncio.TaskGroup() as group:
+        async with Supervisor(self._env, self.controller.name) as tasks:
             for number in range(self._workers):
-                group.create_task(self._work(pace), name=f"{self.controller.name} worker {number}")
-            group.create_task(self._recorder.run(), name=f"{self.controller.name} events")
+                tasks.start(f"worker {number}", partial(self._work, pace))
+            tasks.start("events", self._recorder.run)
             if self.controller.background is not None:
-                group.create_task(self.controller.background(self.enqueue), name=f"{self.controller.name} background")
+                tasks.start("background", partial(self.controller.background, self.enqueue))
+            await tasks.wait()
+
+    def find_stall(self) -> str | None:
+        """Returns what the controller has been waiting for too long, or None. This is its health check."""
+        empty = {informer.resource.group_resource for informer in self.controller.informers if not informer.synced}
+        if empty and self._env.clock.monotonic() - self._created_s > STALL_S:
+            return f"cannot list {', '.join(sorted(empty))}"
+        running_s = self._running_s()
+        if len(running_s) == self._workers and min(running_s) > STALL_S:
+            return f"no worker has finished a key for {min(running_s):.0f} s"
+        return None
 
     def enqueue(self, key: str) -> None:
         if key not in self._added_at:
@@ -128,7 +145,7 @@ class Runner:
         while True:
             key = await self.queue.get()
             started = self._env.clock.monotonic()
-            self._started_at[key], write_s = started, 0.0
+            self._started_at[key], write_s, inputs = started, 0.0, 0
             self._figures.waits_s.observe(started - self._added_at.pop(key, started))
             try:
                 if await self._wait_for_writes(key):
@@ -136,11 +153,12 @@ class Runner:
                     if pace.is_due():
                         await pace.pause()
                     write_s = await self._reconcile(key)
+                inputs = self.controller.count_inputs(key)
             finally:
                 del self._started_at[key]
                 work_s = self._env.clock.monotonic() - started
                 self._figures.work_s.observe(work_s)
-                self.queue.done(key, pause_s=_find_pause_s(self.controller.count_inputs(key), work_s, write_s))
+                self.queue.done(key, pause_s=_find_pause_s(inputs, work_s, write_s))
 
     async def _wait_for_writes(self, key: str) -> bool:
         """Returns True when the caches contain the writes that the key's plan depends on.

@@ -60,6 +60,8 @@ class WatchesOnDemand:
 
     async def run(self, enqueue: Callable[[str], None]) -> None:
         """Starts and ends the watches, until canceled."""
+        self._running.clear()  # the watches of a failed run have ended with it
+        self._changed.set()
         async with Supervisor(self._env, "watches on demand") as tasks:
             while True:
                 await self._changed.wait()

@@ -23,7 +23,8 @@ from k8sfromscratch.client import (
 )
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.server import serve
-from k8sfromscratch.component_base.telemetry.health import health_handler
+from k8sfromscratch.component_base.supervision import run_supervised
+from k8sfromscratch.component_base.telemetry.health import health_handler, task_check
 from k8sfromscratch.components.csi_sidecar.attacher import Attacher
 from k8sfromscratch.components.csi_sidecar.capacity import CapacityReporter
 from k8sfromscratch.components.csi_sidecar.config import SidecarFlags
@@ -45,7 +46,7 @@ async def run(flags: SidecarFlags, env: Env) -> None:
         stack.push_async_callback(driver.close)
         if flags.health_port:
             server = await serve(
-                health_handler(CollectorRegistry(), {}), host=flags.bind_address, port=flags.health_port
+                health_handler(CollectorRegistry(), task_check(env)), host=flags.bind_address, port=flags.health_port
             )
             stack.push_async_callback(server.close, 1.0)
         features = await read_features(driver)
@@ -84,16 +85,19 @@ async def run_jobs(
     """
     informers, events = Informers(client, env), EventRecorder(client, features.name, env)
     context = Context(client, env, informers, events, driver, features, node_name)
-    jobs: list[Provisioner | Attacher | Resizer] = [Provisioner(context), Attacher(context), Resizer(context)]
+    jobs: list[Provisioner | Attacher | Resizer | Snapshotter | Modifier | CapacityReporter] = [
+        Provisioner(context),
+        Attacher(context),
+        Resizer(context),
+    ]
     async with asyncio.TaskGroup() as tasks:
         tasks.create_task(events.run())
         tasks.create_task(informers.run())
         await informers.wait_synced()
-        for job in jobs:
-            tasks.create_task(job.run())
         if features.can("CREATE_DELETE_SNAPSHOT"):
-            tasks.create_task(Snapshotter(context).run())
+            jobs.append(Snapshotter(context))
         if features.can("MODIFY_VOLUME"):
-            tasks.create_task(Modifier(context).run())
+            jobs.append(Modifier(context))
         if capacity_namespace and features.can("GET_CAPACITY"):
-            tasks.create_task(CapacityReporter(context, capacity_namespace).run())
+            jobs.append(CapacityReporter(context, capacity_namespace))
+        await run_supervised(env, features.name, *(job.run for job in jobs))

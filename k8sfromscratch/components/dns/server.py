@@ -17,7 +17,7 @@ from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Handler, Request, Response
 from k8sfromscratch.component_base.http.server import Server as HttpServer
 from k8sfromscratch.component_base.http.server import serve
-from k8sfromscratch.component_base.telemetry.health import health_handler
+from k8sfromscratch.component_base.telemetry.health import TASKS, health_handler, task_check
 from k8sfromscratch.components.dns.chain import Chain
 from k8sfromscratch.components.dns.cluster import ClusterCaches
 from k8sfromscratch.components.dns.config import DnsFlags
@@ -160,9 +160,9 @@ class DnsServer:
     async def _open_endpoints(self, configuration: Configuration) -> None:
         """Opens new HTTP endpoints and closes old ones. Raises OSError."""
         handlers: dict[str, tuple[Address | None, Handler]] = {
-            "health": (configuration.health, _plain_handler(lambda: None)),
+            "health": (configuration.health, _plain_handler(task_check(self._env)[TASKS])),
             "ready": (configuration.ready, _plain_handler(lambda: self.problem)),
-            "prometheus": (configuration.metrics, health_handler(self._registry, {})),
+            "prometheus": (configuration.metrics, health_handler(self._registry, task_check(self._env))),
         }
         for name, (address, handler) in handlers.items():
             old = self._endpoints.get(name)

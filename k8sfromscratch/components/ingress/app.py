@@ -10,7 +10,7 @@ from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.errors import StartError
 from k8sfromscratch.component_base.http.listening import has_ipv6
 from k8sfromscratch.component_base.http.server import serve
-from k8sfromscratch.component_base.telemetry.health import health_handler
+from k8sfromscratch.component_base.telemetry.health import health_handler, task_check
 from k8sfromscratch.components.ingress.config import IngressFlags
 from k8sfromscratch.components.ingress.controller import IngressController
 from k8sfromscratch.components.ingress.nginx import Nginx
@@ -35,7 +35,9 @@ async def run(flags: IngressFlags, env: Env) -> None:
     server = None
     try:
         if flags.healthz_port:
-            server = await serve(health_handler(registry, checks), host="0.0.0.0", port=flags.healthz_port)
+            server = await serve(
+                health_handler(registry, {**checks, **task_check(env)}), host="0.0.0.0", port=flags.healthz_port
+            )
         await controller.run()
         raise StartError("nginx has ended")
     finally:

@@ -22,6 +22,7 @@ from k8sfromscratch.client import Client, Informers
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.long_work import call_on_loop, offload
+from k8sfromscratch.component_base.supervision import run_supervised
 from k8sfromscratch.components.ingress.config import IngressFlags
 from k8sfromscratch.components.ingress.external_names import ExternalNames
 from k8sfromscratch.components.ingress.gateway_api import ROUTES, GatewayApi
@@ -99,7 +100,7 @@ class IngressController:
         async with asyncio.TaskGroup() as tasks:
             helpers = [
                 tasks.create_task(self.informers.run()),
-                tasks.create_task(self._api.run()),
+                tasks.create_task(run_supervised(self._env, "ingress", self._api.run)),
                 tasks.create_task(self._secrets.run()),
                 tasks.create_task(
                     run_elected(
@@ -111,7 +112,7 @@ class IngressController:
                 ),
             ]
             await self.informers.wait_synced()
-            helpers.append(tasks.create_task(self._external_names.run()))
+            helpers.append(tasks.create_task(run_supervised(self._env, "ingress", self._external_names.run)))
             await self._external_names.wait_resolved()
             await self._api.wait_synced()  # a new pod gets requests only when it knows the Gateways
             while not self.is_ready or self._nginx.is_running:

@@ -4,11 +4,11 @@ import asyncio
 import logging
 from collections.abc import Callable, Sequence
 
-import orjson
-
+from k8sfromscratch.api.errors import ApiError, NotFound
 from k8sfromscratch.api.objects import Object, labels_of
 from k8sfromscratch.api.registry import NAMESPACES
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.api.shapes import API_RESOURCE_LIST
 from k8sfromscratch.client import Client, Informer, Informers
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
@@ -103,15 +103,14 @@ class GatewayApi:
             if GRANTS not in found and OLD_GRANTS.plural in await self._read_names("v1beta1"):
                 found.add(OLD_GRANTS)
             return frozenset(found)
-        except (TransportError, orjson.JSONDecodeError) as error:
+        except (ApiError, TransportError) as error:
             log.warning("cannot read which kinds of the Gateway API are installed: %s", error)
             return None
 
     async def _read_names(self, version: str) -> set[str]:
-        """Raises TransportError if the apiserver does not return the list."""
-        reply = await self._client.raw("GET", f"/apis/{GROUP}/{version}")
-        if reply.status == 404:
+        """Raises ApiError or TransportError if the apiserver does not return the list."""
+        try:
+            listed = await self._client.get_document(f"/apis/{GROUP}/{version}", API_RESOURCE_LIST)
+        except NotFound:
             return set()
-        if reply.status != 200:
-            raise TransportError(f"the apiserver answers with {reply.status}")
-        return {item["name"] for item in orjson.loads(reply.body).get("resources") or ()}
+        return {item["name"] for item in listed.get("resources") or ()}

@@ -23,6 +23,7 @@ from k8sfromscratch.api.registry import SECRETS
 from k8sfromscratch.client import Client, Informer
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.supervision import run_supervised
 from k8sfromscratch.core.network.gateway.secret_names import SecretName
 
 log = logging.getLogger(__name__)
@@ -124,7 +125,7 @@ class UsedSecrets:
             self._client, SECRETS, self._env, namespace=namespace, field_selector=selector, transform=decode_secret
         )
         async with asyncio.TaskGroup() as tasks:
-            tasks.create_task(informer.run())
+            tasks.create_task(run_supervised(self._env, f"Secret {namespace}/{name}", informer.run))
             await informer.wait_synced()
             self._store(followed, informer.store.get(f"{namespace}/{name}"))
             informer.add_handler(lambda old, new: self._store(followed, new))

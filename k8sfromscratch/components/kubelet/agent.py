@@ -13,6 +13,7 @@ from k8sfromscratch.client import Client, EventRecorder, Informers
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.errors import StartError
 from k8sfromscratch.component_base.http.server import Server, serve
+from k8sfromscratch.component_base.supervision import run_supervised
 from k8sfromscratch.component_base.telemetry.traced_handler import TracedHandler
 from k8sfromscratch.component_base.telemetry.tracing import Tracer
 from k8sfromscratch.components.kubelet.devices.manager import DeviceManager
@@ -252,30 +253,32 @@ class _Kubelet:
             self._reporter.serve_on(server.port)
         try:
             async with asyncio.TaskGroup() as tasks:
-                for run in (
-                    self._events.run,
-                    self._reporter.run,
-                    self._informers.run,
-                    self._dra_drivers.run,
-                    self._claims.run,
-                    self._plugins.run,
-                    self._resources.devices.run,
-                    self._pod_resources.run,
-                    self._csi_volumes.run,
-                    self._volume_stats.run,
-                    self._groups.run,
-                    self._pods.run,
-                    self._evictions.run,
-                    self._rotate_logs,
-                    *(rotation.run for rotation in self._rotations),
+                # These own sockets or tasks of pods and plugins, so that only a new process can start them again.
+                for owner in (
+                    self._informers,
+                    self._dra_drivers,
+                    self._resources.devices,
+                    self._pod_resources,
+                    self._csi_volumes,
+                    self._pods,
                 ):
-                    tasks.create_task(run())
-                if self._collector is not None:
-                    tasks.create_task(self._collector.run())
-                if self._cpuset_updates is not None:
-                    tasks.create_task(self._cpuset_updates.run())
-                if self._tracer.exporter is not None:
-                    tasks.create_task(self._tracer.exporter.run())
+                    tasks.create_task(owner.run())
+                loops = (
+                    self._events,
+                    self._reporter,
+                    self._claims,
+                    self._plugins,
+                    self._volume_stats,
+                    self._groups,
+                    self._evictions,
+                    self._collector,
+                    self._cpuset_updates,
+                    self._tracer.exporter,
+                    *self._rotations,
+                )
+                await run_supervised(
+                    self._env, "kubelet", self._rotate_logs, *(each.run for each in loops if each is not None)
+                )
         finally:
             await self._handlers.close()
             await self._dra_drivers.close()

@@ -43,7 +43,9 @@ async def run(flags: KubeletFlags, env: Env) -> None:
     try:
         if flags.healthz_port:
             health_server = await serve(
-                health.health_handler(None, {}), host=flags.healthz_bind_address, port=flags.healthz_port
+                health.health_handler(None, health.task_check(env)),
+                host=flags.healthz_bind_address,
+                port=flags.healthz_port,
             )
         await run_kubelet(client, env, runtime, options, registry)
     except TlsError as error:

@@ -14,7 +14,7 @@ from k8sfromscratch.api.volume_fields import LOCAL_PROVISIONER
 from k8sfromscratch.client import Client, client_for_addon
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.server import serve
-from k8sfromscratch.component_base.telemetry.health import health_handler
+from k8sfromscratch.component_base.telemetry.health import health_handler, task_check
 from k8sfromscratch.components.local_volumes.backend import Directories, SimulatedDirectories
 from k8sfromscratch.components.local_volumes.provisioner import Provisioner
 
@@ -39,6 +39,8 @@ async def run(flags: "ProvisionerFlags", env: Env) -> None:
     async with contextlib.AsyncExitStack() as stack:
         stack.push_async_callback(client.close)
         if flags.health_port:
-            server = await serve(health_handler(registry, checks), host=flags.bind_address, port=flags.health_port)
+            server = await serve(
+                health_handler(registry, {**checks, **task_check(env)}), host=flags.bind_address, port=flags.health_port
+            )
             stack.push_async_callback(server.close, 1.0)
         await provisioner.run()

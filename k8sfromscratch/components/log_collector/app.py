@@ -11,7 +11,7 @@ from k8sfromscratch.client import Informers, KubeconfigError, client_from_kubeco
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.errors import StartError
 from k8sfromscratch.component_base.http.server import serve
-from k8sfromscratch.component_base.telemetry.health import health_handler
+from k8sfromscratch.component_base.telemetry.health import health_handler, task_check
 from k8sfromscratch.component_base.tls.contexts import TlsError
 from k8sfromscratch.components.log_collector.files import (
     LogFiles,
@@ -59,7 +59,9 @@ async def run(flags: "LogCollectorFlags", env: Env) -> None:
     ]
     journal = Journal(positions, flags.node_name) if flags.journal else None
     host, _, port = flags.metrics_bind_address.rpartition(":")
-    server = await serve(health_handler(registry, {"store": lambda: store.problem or None}), host=host, port=int(port))
+    server = await serve(
+        health_handler(registry, {"store": lambda: store.problem or None, **task_check(env)}), host=host, port=int(port)
+    )
     try:
         async with asyncio.TaskGroup() as tasks:
             if informers is not None:

@@ -98,7 +98,7 @@ class Store:
                     self._url, data=body, headers={"Content-Type": "application/json"}, allow_redirects=False
                 ) as response,
             ):
-                return response.status, await response.text(errors="replace")
+                return response.status, (await response.read()).decode(errors="replace")
         except (aiohttp.ClientError, TimeoutError, OSError) as error:
             return 0, str(error) or type(error).__name__
 
@@ -108,6 +108,6 @@ def count_rejected(text: str) -> int:
     if "rejectedLogRecords" not in text:
         return 0
     try:
-        return int(orjson.loads(text)["partialSuccess"]["rejectedLogRecords"])
+        return max(int(orjson.loads(text)["partialSuccess"]["rejectedLogRecords"]), 0)
     except (ValueError, KeyError, TypeError):
         return 0

@@ -17,7 +17,7 @@ from k8sfromscratch.api.objects import Object, is_deleting, spec_of
 from k8sfromscratch.api.times import format_micro_time
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Handler, Request, Response, Upgrade
-from k8sfromscratch.component_base.telemetry.health import health_handler
+from k8sfromscratch.component_base.telemetry.health import TASKS, health_handler, task_check
 
 REMOVAL_TAINT = "ToBeDeletedByClusterAutoscaler"
 _HEADERS = {"X-Content-Type-Options": "nosniff"}
@@ -28,6 +28,7 @@ class ProxyHealth:
 
     def __init__(self, env: Env, versions: Iterable[int], find_node: Callable[[], Object | None]) -> None:
         self._clock, self._versions, self._find_node = env.clock, tuple(versions), find_node
+        self._checks = task_check(env)
         self.is_up_to_date = False
         self.updated_at: datetime | None = None
         """The time of the last successful update."""
@@ -42,13 +43,13 @@ class ProxyHealth:
         body: Object = {**of_rules, "currentTime": now, "status": {f"IPv{each}": of_rules for each in self._versions}}
         if request.path == "/healthz":
             body["nodeEligible"] = _is_eligible(self._find_node())
-        if is_healthy := self.is_up_to_date and body.get("nodeEligible", True):
+        if is_healthy := self.is_up_to_date and not self._checks[TASKS]() and body.get("nodeEligible", True):
             body["lastUpdated"] = now  # clients of old releases take an old time for a failure
         return Response(200 if is_healthy else 503, orjson.dumps(body), headers=dict(_HEADERS))
 
     def build_metrics_handler(self, registry: CollectorRegistry, mode: str) -> Handler:
         checks = {"rules": lambda: None if self.is_up_to_date else "the last update of the rules failed"}
-        common = health_handler(registry, checks)
+        common = health_handler(registry, {**checks, **self._checks})
 
         async def handle(request: Request) -> Response | Upgrade:
             if request.path == "/proxyMode":

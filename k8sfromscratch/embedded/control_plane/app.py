@@ -6,6 +6,7 @@ If the apiserver or its store fails, the process ends, because the other parts c
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable
+from dataclasses import replace
 from functools import partial
 
 from k8sfromscratch.client import Transport
@@ -32,9 +33,10 @@ async def run(flags: ControlPlaneFlags, env: Env) -> None:
         )
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(apiserver.tasks.wait(), name="apiserver")
-            manager = partial(run_controller_manager, flags.controller_manager, env, connect)
+            # Each part reports its own failures. A failed controller must not make the apiserver unready.
+            manager = partial(run_controller_manager, flags.controller_manager, replace(env, failures={}), connect)
             tasks.create_task(keep_running(CONTROLLER_MANAGER, manager), name=CONTROLLER_MANAGER)
-            scheduler = partial(run_scheduler, flags.scheduler, env, connect)
+            scheduler = partial(run_scheduler, flags.scheduler, replace(env, failures={}), connect)
             tasks.create_task(keep_running(SCHEDULER, scheduler), name=SCHEDULER)
 
 

@@ -198,3 +198,7 @@ def test_a_plan_that_only_records_an_event_cancels_the_delay_of_an_earlier_plan(
 def test_a_large_plan_runs_in_a_thread(size_bytes, inputs, is_on_loop):
     deciding = decide(lambda subject, pods: threading.get_ident(), {"data": "a" * size_bytes}, [{}] * inputs)
     assert (asyncio.run(deciding) == threading.get_ident()) == is_on_loop
+
+
+def test_a_key_whose_inputs_cannot_be_counted_is_planned_and_its_worker_continues():
+    assert count_plans(lambda: Plan(requeue_after_s=10), 25, count_inputs=lambda key: 1 // 0) == 3

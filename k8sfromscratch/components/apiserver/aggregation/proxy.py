@@ -20,6 +20,7 @@ import orjson
 from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.api.errors import InternalError, ServiceUnavailable
 from k8sfromscratch.api.registry import API_SERVICES, RESOURCES
+from k8sfromscratch.api.shapes import API_RESOURCE_LIST, Required, find_mismatch
 from k8sfromscratch.component_base.http.messages import Handler, Request, Response, Upgrade
 from k8sfromscratch.component_base.tls.contexts import TlsError, TlsFiles, reloading_client_context
 from k8sfromscratch.components.apiserver.aggregation.service_resolver import ServiceResolver, Unresolved
@@ -192,12 +193,8 @@ class Aggregation:
         Raises ValueError if `document` is not an APIResourceList.
         """
         said = orjson.loads(document)
-        if (
-            not isinstance(said, dict)
-            or not isinstance(said.get("resources"), list)
-            or not all(isinstance(entry, dict) for entry in said["resources"])
-        ):
-            raise ValueError("the response is not an APIResourceList")
+        if mismatch := find_mismatch(said, {"resources": Required(API_RESOURCE_LIST["resources"])}):
+            raise ValueError(f"the response is not an APIResourceList: response{mismatch}")
         if self.documents.get(remote.name) != said:
             self.documents[remote.name] = said
             self.changes += 1

@@ -13,13 +13,16 @@ import logging
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from datetime import datetime
+from functools import partial
 from typing import Any
 
 from k8sfromscratch.api.errors import ApiError, NotFound
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, key_of
 from k8sfromscratch.api.registry import CUSTOM_RESOURCE_DEFINITIONS
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.api.shapes import OWNERSHIP, find_mismatch
 from k8sfromscratch.client import Informer, TransportError
+from k8sfromscratch.component_base.supervision import Supervisor
 from k8sfromscratch.components.controller_manager.controller import Context, Controller
 from k8sfromscratch.components.controller_manager.discovery import discover
 from k8sfromscratch.core.controllers import garbage_collector
@@ -59,28 +62,32 @@ class Watches:
 
     async def run(self, enqueue: Callable[[str], None]) -> None:
         self._context.informer(CUSTOM_RESOURCE_DEFINITIONS).add_handler(lambda old, new: self._changed.set())
-        async with asyncio.TaskGroup() as group:
-            problems: tuple[str, ...] = ()
-            while True:
-                earlier = problems
-                self._changed.clear()
-                try:
-                    problems = await self._follow_discovery(group, enqueue)
-                except (ApiError, TransportError) as error:
-                    problems = (str(error),)
-                if problems:
-                    # The server of an aggregated API often starts a few seconds later than this controller.
-                    level = logging.WARNING if problems == earlier else logging.INFO
-                    log.log(level, "cannot read all resources: %s", "; ".join(problems))
-                try:
-                    async with asyncio.timeout(
-                        FAILED_DISCOVERY_RETRY_S if problems else self._context.options.gc_discovery_period_s
-                    ):
-                        await self._changed.wait()
-                except TimeoutError:
-                    continue
+        async with Supervisor(self._context.env, "garbage-collector-controller") as tasks:
+            tasks.start("discovery", partial(self._repeat_discovery, tasks, enqueue))
+            await tasks.wait()
 
-    async def _follow_discovery(self, group: asyncio.TaskGroup, enqueue: Callable[[str], None]) -> tuple[str, ...]:
+    async def _repeat_discovery(self, tasks: Supervisor, enqueue: Callable[[str], None]) -> None:
+        problems: tuple[str, ...] = ()
+        while True:
+            earlier = problems
+            self._changed.clear()
+            try:
+                problems = await self._follow_discovery(tasks, enqueue)
+            except (ApiError, TransportError) as error:
+                problems = (str(error),)
+            if problems:
+                # The server of an aggregated API often starts a few seconds later than this controller.
+                level = logging.WARNING if problems == earlier else logging.INFO
+                log.log(level, "cannot read all resources: %s", "; ".join(problems))
+            try:
+                async with asyncio.timeout(
+                    FAILED_DISCOVERY_RETRY_S if problems else self._context.options.gc_discovery_period_s
+                ):
+                    await self._changed.wait()
+            except TimeoutError:
+                continue
+
+    async def _follow_discovery(self, tasks: Supervisor, enqueue: Callable[[str], None]) -> tuple[str, ...]:
         """Starts and ends watches. Returns the errors of group versions that could not be read.
 
         The controller can work without them, since an owner of an unknown kind never counts as deleted.
@@ -92,7 +99,7 @@ class Watches:
             if task is not None:
                 task.cancel()
             for obj in informer.store.list():
-                self._enqueue_all(self.graph.forget(obj["metadata"]["uid"]), enqueue)
+                self._enqueue_all(self.graph.forget(obj["metadata"].get("uid")), enqueue)
         for resource in served.resources:
             self._kinds[resource.group, resource.kind.lower()] = resource
             if (
@@ -101,7 +108,7 @@ class Watches:
                 and set(resource.verbs) >= NEEDED_VERBS
                 and resource.group_resource not in IGNORED
             ):
-                self._informers[resource] = self._watch(resource, group, enqueue)
+                self._informers[resource] = self._watch(resource, tasks, enqueue)
         try:
             async with asyncio.timeout(SYNC_S):
                 for informer, _ in self._informers.values():
@@ -117,23 +124,21 @@ class Watches:
         return served.failed
 
     def _watch(
-        self, resource: Resource, group: asyncio.TaskGroup, enqueue: Callable[[str], None]
+        self, resource: Resource, tasks: Supervisor, enqueue: Callable[[str], None]
     ) -> tuple[Informer, asyncio.Task[None] | None]:
         shared = self._context.shared.get(resource.group_resource)
         informer = shared or Informer(self._context.metadata_client, resource, self._context.env)
 
         def on_change(old: Object | None, new: Object | None) -> None:
-            if new is not None:
+            if new is not None and shared is None and (mismatch := find_mismatch(new["metadata"], OWNERSHIP)):
+                log.info("ignoring %s %s: metadata%s", resource.group_resource, key_of(new), mismatch)
+            elif new is not None:
                 self._enqueue_all(self.graph.upsert(node_of(resource, new)), enqueue)
-            elif old is not None:
+            elif old is not None and old["metadata"].get("uid"):
                 self._enqueue_all(self.graph.remove(old["metadata"]["uid"]), enqueue)
 
         informer.add_handler(on_change)
-        return informer, (
-            None
-            if shared is not None
-            else group.create_task(informer.run(), name=f"garbage collector's {resource.group_resource}")
-        )
+        return informer, (None if shared is not None else tasks.start(resource.group_resource, informer.run))
 
     @staticmethod
     def _enqueue_all(uids: list[str], enqueue: Callable[[str], None]) -> None:

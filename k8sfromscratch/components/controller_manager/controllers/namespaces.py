@@ -8,6 +8,7 @@ from k8sfromscratch.api.errors import ApiError, MethodNotAllowed, NotFound
 from k8sfromscratch.api.objects import Object, is_deleting
 from k8sfromscratch.api.registry import CONFIG_MAPS, NAMESPACES, SERVICE_ACCOUNTS
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.client import TransportError
 from k8sfromscratch.components.controller_manager.controller import Context, Controller, KeysOf, Trigger, own_key
 from k8sfromscratch.components.controller_manager.discovery import discover
 from k8sfromscratch.core import objects
@@ -41,9 +42,9 @@ def namespace_controller(context: Context) -> Controller:
                     listed = await context.metadata_client.list(resource, key)
                 except (NotFound, MethodNotAllowed):
                     return Content(resource, ())  # no longer served, so there are no objects
-                except ApiError as error:
+                except (ApiError, TransportError) as error:
                     # For example, its conversion webhook is down. The controller still deletes all other contents.
-                    unlisted.append(f"{resource.group_resource}: {error.message}")
+                    unlisted.append(f"{resource.group_resource}: {error}")
                     return Content(resource, ())
             return Content(resource, listed["items"])
 

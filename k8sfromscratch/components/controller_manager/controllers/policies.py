@@ -11,7 +11,6 @@ from k8sfromscratch.api.schema import decode as schema
 from k8sfromscratch.api.schema.node import SchemaNode
 from k8sfromscratch.client import Client
 from k8sfromscratch.components.controller_manager.controller import Context, Controller, Trigger, own_key
-from k8sfromscratch.components.controller_manager.discovery import get_document
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.plan import NOTHING, Patch, Plan
 
@@ -83,6 +82,6 @@ async def _find_schema(client: Client, group: str, version: str, kind: str) -> S
 async def _read(client: Client, path: str) -> Object:
     """Returns a document of the apiserver. Returns an empty one if it does not exist."""
     try:
-        return await get_document(client, path)
+        return await client.get_document(path)
     except NotFound:
         return {}

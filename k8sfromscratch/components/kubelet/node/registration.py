@@ -21,6 +21,7 @@ from k8sfromscratch.api.times import format_micro_time
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.supervision import run_supervised
 from k8sfromscratch.components.kubelet.node import machine
 from k8sfromscratch.components.kubelet.node.node_object import (
     NodeFindings,
@@ -91,9 +92,7 @@ class NodeReporter:
         """The node after the last report."""
 
     async def run(self) -> None:
-        async with asyncio.TaskGroup() as tasks:
-            tasks.create_task(self._keep_status())
-            tasks.create_task(self._keep_lease())
+        await run_supervised(self._env, "kubelet", self._keep_status, self._keep_lease)
 
     def serve_on(self, port: int) -> None:
         """Sets the port of the kubelet's server, if the system has selected it."""

@@ -18,6 +18,7 @@ from pathlib import Path
 from k8sfromscratch.api.objects import Object, key_of
 from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.pods.static_pods import MIRROR_ANNOTATION, is_mirror_pod, is_static_pod
+from k8sfromscratch.component_base.supervision import run_supervised
 from k8sfromscratch.components.kubelet.log_links import remove_lost_links
 from k8sfromscratch.components.kubelet.node.node_pods import NodePods
 from k8sfromscratch.components.kubelet.pods.context import Context
@@ -62,9 +63,9 @@ class Pods:
             tasks.create_task(self._follow_api())
             if self._manifests is not None:
                 tasks.create_task(self._manifests.run(self._on_manifests))
-            tasks.create_task(self._mirrors.run())
-            tasks.create_task(self._watch_runtime())
-            tasks.create_task(self._release_orphans())
+            await run_supervised(
+                self._context.env, "kubelet", self._mirrors.run, self._watch_runtime, self._release_orphans
+            )
 
     async def _follow_api(self) -> None:
         await self._pods.bound.wait_synced()

@@ -94,7 +94,7 @@ class KubeletApi:
         return await route(request, rest)
 
     async def _healthz(self, request: Request, rest: list[str]) -> Response:
-        return health.report(request, {})
+        return health.report(request, health.task_check(self._env))
 
     async def _configz(self, request: Request, rest: list[str]) -> Response:
         return json_response({"kubeletconfig": dict(self._configuration)})

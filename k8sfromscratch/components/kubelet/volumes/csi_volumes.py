@@ -18,6 +18,7 @@ from k8sfromscratch.api.times import format_time
 from k8sfromscratch.client import Client, EventRecorder, Informer
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.supervision import run_supervised
 from k8sfromscratch.components.kubelet.sources.objects import Sources
 from k8sfromscratch.components.kubelet.volumes.attachments import Attachments
 from k8sfromscratch.components.kubelet.volumes.csi_drivers import CsiDrivers
@@ -64,10 +65,7 @@ class CsiVolumes:
     async def run(self) -> None:
         self._layout.create_directories()
         try:
-            async with asyncio.TaskGroup() as tasks:
-                tasks.create_task(self._attachments.run())
-                tasks.create_task(self.drivers.run())
-                tasks.create_task(self._mounter.run())
+            await run_supervised(self._env, "kubelet", self._attachments.run, self.drivers.run, self._mounter.run)
         finally:
             await self._mounter.close()
             await self.drivers.close()
