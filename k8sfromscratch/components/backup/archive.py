@@ -19,7 +19,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import IO, Any, cast
+from typing import IO, Any, Self, cast
 
 import pyrage
 from pydantic import AwareDatetime, BaseModel, ValidationError
@@ -120,6 +120,33 @@ def create_file(file: Path) -> Iterator[IO[bytes]]:
         partial.unlink(missing_ok=True)
 
 
+class _CheckedOutput:
+    """A stream for pyrage, which ignores the error of its last write. Raises the first OSError at the end of `with`."""
+
+    def __init__(self, stream: IO[bytes]) -> None:
+        self._stream = stream
+        self._error: OSError | None = None
+
+    def write(self, data: bytes) -> int:
+        try:
+            written = self._stream.write(data)
+            self._stream.flush()
+        except OSError as error:
+            self._error = self._error or error
+            raise
+        return written
+
+    def flush(self) -> None:
+        """Does nothing, because `write` flushes."""
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        if self._error is not None:
+            raise self._error
+
+
 def write_backup(content: Path, manifest: Manifest, file: Path, cipher: Cipher) -> None:
     """Packs the folder `content`, which has the layout above, into `file`. Raises BackupError, OSError."""
     (content / MANIFEST).write_text(manifest.model_dump_json(indent=1))
@@ -135,7 +162,8 @@ def write_backup(content: Path, manifest: Manifest, file: Path, cipher: Cipher) 
             if cipher.passphrase:  # the library has no stream for passphrases
                 output.write(pyrage.passphrase.encrypt(packed.read(), cipher.passphrase))
             else:
-                pyrage.encrypt_io(packed, output, list(cipher.keys))
+                with _CheckedOutput(output) as checked:
+                    pyrage.encrypt_io(packed, checked, list(cipher.keys))
         except pyrage.EncryptError as error:
             raise BackupError(f"{file} cannot be written: {error}") from error
 

@@ -3,6 +3,7 @@
 A backup has its name only when it is complete, in both places. `core.lifecycle.backups` decides which ones expire.
 """
 
+import os
 import re
 import shutil
 from collections.abc import Iterator
@@ -17,6 +18,9 @@ S3 = "s3://"
 REQUEST_TIMEOUT = timedelta(minutes=30)
 """A download is one request."""
 RETRIES = 4
+_CREDENTIAL_VARIABLES = re.compile(
+    r"AWS_(ACCESS_KEY_ID|SECRET_ACCESS_KEY|SESSION_TOKEN|WEB_IDENTITY_TOKEN_FILE|ROLE_\w+|CONTAINER_\w+)"
+)
 
 
 class Store(Protocol):
@@ -48,7 +52,7 @@ class Directory:
 
 
 class Bucket:
-    """`s3://BUCKET/PREFIX`. Without `credentials_file`, the variables AWS_* or the machine's role apply."""
+    """`s3://BUCKET/PREFIX`. Without `credentials_file`, credentials in variables or the machine's role apply."""
 
     def __init__(
         self, url: str, *, endpoint: str = "", region: str, credentials_file: str = "", ca_file: str = ""
@@ -61,7 +65,7 @@ class Bucket:
         config |= read_credentials(Path(credentials_file)) if credentials_file else {}
         client: Any = {"allow_http": endpoint.startswith("http://"), "timeout": REQUEST_TIMEOUT}
         client |= {"root_certificate": Path(ca_file).read_bytes()} if ca_file else {}
-        with self._explaining():
+        with self._explaining(), _hide_variables(keeps_credentials=not credentials_file):
             self._store = S3Store(
                 bucket,
                 prefix=prefix.strip("/") or None,
@@ -96,6 +100,22 @@ class Bucket:
         except (BaseError, FileNotFoundError, ValueError) as error:
             reason = str(error).partition("\n\nDebug source")[0]
             raise BackupError(f"{self._url}: {' '.join(reason.split())}") from error
+
+
+@contextmanager
+def _hide_variables(*, keeps_credentials: bool) -> Iterator[None]:
+    """Removes the variables AWS_* while obstore creates a store. It would mix them with our settings, and has no option
+    against this.
+    """
+    hidden = {
+        name: os.environ.pop(name)
+        for name in list(os.environ)
+        if name.startswith("AWS_") and not (keeps_credentials and _CREDENTIAL_VARIABLES.fullmatch(name))
+    }
+    try:
+        yield
+    finally:
+        os.environ.update(hidden)
 
 
 def read_credentials(file: Path) -> dict[str, str]:
