@@ -25,7 +25,13 @@ import yaml
 from pyinfra.api import Host
 from pyinfra.context import host, inventory
 
-from k8sfromscratch.core.lifecycle.redaction import list_spellings, redact, redact_fields
+from k8sfromscratch.core.lifecycle.redaction import (
+    list_spellings,
+    redact,
+    redact_fields,
+    redact_objects,
+    redact_strings,
+)
 from k8sfromscratch.provisioning.backup.opening import VERSION, archive, explaining
 from k8sfromscratch.provisioning.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.errors import LabError, SpecError
@@ -94,7 +100,8 @@ def _collect(file: Path, logs: str) -> None:
     problems = [f"{node_of(each).name} was not reached" for each in inventory if each not in connected]
     secrets = [str(password).encode() for each in inventory if (password := each.data.get("_sudo_password"))]
     secrets += _list_keys()
-    texts = {"cluster.yaml": _read_cluster_file()}
+    texts: dict[str, str] = {}
+    objects: dict[str, list[Any]] = {}
     for log in Path(logs).glob("*.log") if logs else ():
         texts[f"deployments/{log.name}"] = log.read_text(errors="replace")
     for machine, parts in run_on_all(_read_machine, connected).items():
@@ -104,18 +111,19 @@ def _collect(file: Path, logs: str) -> None:
     for master, state in states.items():
         problems += [f"{node_of(master).name}: {problem}" for problem in state["problems"]]
         secrets += map(base64.b64decode, state["secrets"] or ())
-        texts |= {
-            f"objects/{name}.json": json.dumps(redact_fields(items), indent=1)
-            for name, items in state["objects"].items()
-            if f"objects/{name}.json" not in texts
-        }
+        objects = state["objects"] | objects
     if all(state["secrets"] is None for state in states.values()):
         problems.append("the values of Secrets are unknown, so only keys and tokens were removed: read the logs first")
     summary = [f"k8sfromscratch {VERSION}", json.dumps(tasks.describe_cluster(), indent=1), *problems]
     spellings = list_spellings(secrets)
+    texts["summary.txt"] = "\n".join(summary) + "\n"
+    cleaned = {name: redact(text, spellings) for name, text in texts.items()}
+    cleaned["cluster.yaml"] = _read_cluster_file(spellings)
+    for name, items in redact_objects(objects, spellings).items():
+        cleaned[f"objects/{name}.json"] = json.dumps(items, indent=1)
     with explaining(), archive.create_file(file) as output, tarfile.open(fileobj=output, mode="w:gz") as tar:
-        for name, text in sorted({"summary.txt": "\n".join(summary) + "\n", **texts}.items()):
-            if content := redact(text, spellings).encode():
+        for name, text in sorted(cleaned.items()):
+            if content := text.encode():
                 entry = tarfile.TarInfo(f"{host.data.cluster_name}-support/{name}")
                 entry.size, entry.mtime = len(content), int(time.time())
                 tar.addfile(entry, io.BytesIO(content))
@@ -136,13 +144,14 @@ def _list_keys() -> list[bytes]:
     return [text.encode() for name, text in files if name.endswith((".key", ".secret"))]
 
 
-def _read_cluster_file() -> str:
+def _read_cluster_file(spellings: list[str]) -> str:
     """Leaves out the values of Helm charts. An inventory in Python is left out completely."""
     try:
         values = ClusterFile.read(Path(host.data.cluster_file)).values if host.data.get("cluster_file") else None
     except SpecError:
         return ""
-    return yaml.safe_dump(redact_fields(values, also=("values",)), sort_keys=False) if values else ""
+    cleaned = redact_strings(redact_fields(values, also=("values",)), spellings)
+    return yaml.safe_dump(cleaned, sort_keys=False) if values else ""
 
 
 def _read_machine(machine: Host) -> dict[str, str]:

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from k8sfromscratch.core.lifecycle.redaction import REMOVED, list_spellings, redact, redact_fields
+from k8sfromscratch.core.lifecycle.redaction import REMOVED, list_spellings, redact, redact_fields, redact_objects
 
 SECRET = b'correct "horse" battery/staple\n'
 
@@ -61,3 +61,39 @@ def test_free_text_of_users_is_removed_from_objects() -> None:
     pod = {"metadata": {"annotations": annotations}, "spec": {"containers": [container], "taints": [{"value": "gpu"}]}}
     text = json.dumps(redact_fields([pod]))
     assert "hidden" not in text and all(kept in text for kept in ("PASSWORD", "web", "gpu", '"a.k8s.io/b": "1"'))
+
+
+@pytest.mark.parametrize("secret", ["true", "null", "8080", "port", '": "', "move"])
+def test_a_secret_changes_only_the_strings_of_objects(secret: str) -> None:
+    kept = {"port": 8080, "ready": True, "time": None, "args": REMOVED}
+    service = {"metadata": {"labels": {secret: secret}}, "spec": kept}
+    (cleaned,) = redact_objects({"services": [service]}, list_spellings([secret.encode()]))["services"]
+    assert cleaned == {"metadata": {"labels": {REMOVED: REMOVED}}, "spec": kept}
+
+
+@pytest.mark.parametrize("uid", ["1", "of a deleted pod"])
+@pytest.mark.parametrize(
+    "output",
+    ['command timed out: "sh -c a\nb hidden', 'exec: "a hidden": not found', "bad hidden1", "hidden-2", "-a hidden3"],
+)
+def test_messages_do_not_repeat_the_commands_and_variables_of_a_pod(uid: str, output: str) -> None:
+    probe = {"exec": {"command": ["sh", "-c", "mysql -phidden1; redis-cli -a 'hidden3' || echo probe failed"]}}
+    container = {"env": [{"name": "A", "value": "hidden-2"}], "readinessProbe": probe}
+    status = {"containerStatuses": [{"state": {"terminated": {"message": output}}}]}
+    pod = {"metadata": {"uid": "1"}, "spec": {"containers": [container]}, "status": status}
+    event = {"metadata": {}, "involvedObject": {"uid": uid}, "message": f"(combined): Readiness probe failed: {output}"}
+    text = json.dumps(redact_objects({"pods": [pod], "events": [event]}, []))
+    assert "hidden" not in text and "Readiness probe failed: " in text
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        'command timed out: "a hidden"',
+        "preStop hook of container c: 'hidden'",
+        'error="exec: \\"a hidden\\": not found"',
+    ],
+)
+def test_quoted_commands_are_removed_from_logs(line: str) -> None:
+    cleaned = redact(f"{line}\nnext line", [])
+    assert "hidden" not in cleaned and cleaned.endswith("\nnext line")

@@ -287,8 +287,8 @@ class PodActions:
         if answer is None or answer.success:
             return
         name = container["name"]
-        # The output may contain secrets, so only the kubelet's log has it.
-        log.warning("pod %s: postStart hook of container %s: %s", key_of(pod), name, answer.message)
+        # The output may contain secrets, so only the kubelet's log has it. A bug report removes this one line.
+        log.warning("pod %s: postStart hook of container %s: %r", key_of(pod), name, answer.message)
         self._event(pod, name, "Warning", "FailedPostStartHook", "PostStartHook failed")
         self._event(pod, name, "Normal", "Killing", "FailedPostStartHook")
         try:
@@ -372,7 +372,7 @@ class PodActions:
             return
         answer = await self._hook("preStop", pod, container, action.id, sandbox, action.grace_s)
         if answer is not None and not answer.success:
-            log.warning("pod %s: preStop hook of container %s: %s", key_of(pod), action.name, answer.message)
+            log.warning("pod %s: preStop hook of container %s: %r", key_of(pod), action.name, answer.message)
             self._event(pod, action.name, "Warning", "FailedPreStopHook", "PreStopHook failed")
 
     async def stop_container(self, pod: Object, action: StopContainer, grace_s: float) -> None:
