@@ -99,7 +99,7 @@ class Manifests:
 
     def _plan_entry(self, source: Source) -> Iterator[Change]:
         if source.chart:
-            if action := releases.find_release_action(self._api, source):
+            if action := releases.find_release_action(self._api, self._kubeconfig, source):
                 yield Change(action, releases.refer_to_release(source))
             return
         for manifest in read_source(source):
@@ -111,7 +111,7 @@ class Manifests:
         namespace = Reference("", "Namespace", "", source.namespace)
         if self._api.get(namespace.build_stub()) is None:
             self._api.request("POST", "/api/v1/namespaces", namespace.build_stub())
-        if source.chart and releases.find_release_action(self._api, source):
+        if source.chart and releases.find_release_action(self._api, self._kubeconfig, source):
             self._protect_volumes(releases.refer_to_release(source))
             releases.install(self._api, self._kubeconfig, source)
             if revision := releases.read_revision(self._api, releases.refer_to_release(source)):

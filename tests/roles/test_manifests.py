@@ -144,6 +144,20 @@ def test_a_release_is_upgraded_only_after_a_change_and_leaves_its_volumes(site: 
     assert [site.has(each) for each in (settings, old, new)] == [False, True, True]
 
 
+def test_a_release_follows_what_helm_renders_from_a_linked_subchart(site: Site) -> None:
+    source, linked = site.write_chart(build("ConfigMap", "own")), site.directory / "linked"
+    (linked / "templates").mkdir(parents=True)
+    (linked / "Chart.yaml").write_text("{apiVersion: v2, name: linked, version: 1.0.0}")
+    Path(source.chart, "charts").mkdir()
+    Path(source.chart, "charts", "linked").symlink_to(linked)
+    site.deploy(source)
+    settings = build("ConfigMap", "linked", data={"password": "{{ randAlpha 20 }}"})
+    (linked / "README.md").write_text("No template reads this file.")
+    assert Manifests(Path(site.cluster.kubeconfig), [source]).plan() == []
+    (linked / "templates" / "all.yaml").write_text(yaml.safe_dump(settings))
+    assert site.deploy(source) == ["update HelmRelease/shop in shop"] and site.has(settings)
+
+
 def test_a_chart_of_a_repository_follows_its_version(site: Site) -> None:
     with serve_charts(site.directory) as url:
         for version, action in zip(VERSIONS, ("create", "update"), strict=True):
