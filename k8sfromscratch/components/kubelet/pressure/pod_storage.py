@@ -1,10 +1,13 @@
 """Measures what pods store on the node's disk: writable layers and logs of containers, and their own volumes.
 
-The result is in bytes or in inodes. The runtime knows the size of the layers. `du` measures the other directories, with one call for all pods. It follows no
-links, and stays on the file system.
+The result is in bytes or in inodes. The runtime knows the size of the layers. `du` measures the other directories, with
+one call for all pods. It follows no links, and skips the mount points in them. Its option `-x` cannot do this: on an
+overlay, files can have another device number than their directory, and `-x` then skips all files.
 """
 
+import asyncio
 import os
+import re
 from collections.abc import Iterable
 from pathlib import Path
 
@@ -15,9 +18,10 @@ from k8sfromscratch.core.kubelet.containers.container_config import log_director
 from k8sfromscratch.core.kubelet.pressure.storage_limits import PodStorage
 from k8sfromscratch.core.kubelet.volume_plugins import find_plugin
 from k8sfromscratch.linux.command import LOW_PRIORITY, run_command
+from k8sfromscratch.linux.kernel_tables import read_mounts
 from k8sfromscratch.node_interfaces.cri.interface import Runtime
 
-_DISK_USAGE = (*LOW_PRIORITY, "du", "-sx0")
+_DISK_USAGE = (*LOW_PRIORITY, "du", "-s0")
 TIMEOUT_S = 60.0
 
 
@@ -65,10 +69,22 @@ async def _measure(directories: list[Path], unit: str) -> dict[Path, int]:
         return {}
     # A file that disappears meanwhile makes the exit code 1.
     names = os.fsencode("\0".join(present))  # one pod can have more volumes than fit into the arguments
-    done = await run_command(*_DISK_USAGE, unit, "--files0-from=-", stdin=names, timeout_s=TIMEOUT_S, check=False)
+    options = [unit, "--files0-from=-", *await asyncio.to_thread(_exclude_mounts, present)]
+    done = await run_command(*_DISK_USAGE, *options, stdin=names, timeout_s=TIMEOUT_S, check=False)
     lines = done.stdout.decode(errors="surrogateescape").split("\0")
     pairs: list[tuple[str, str, str]] = [line.partition("\t") for line in lines if line]
     return {Path(path): int(size) for size, _, path in pairs}
+
+
+def _exclude_mounts(directories: list[str]) -> list[str]:
+    """Returns the options with which `du` skips what privileged containers have mounted below the directories."""
+    by_real_path = {Path(os.path.realpath(directory)): directory for directory in directories}
+    return [
+        "--exclude=" + re.sub(r"[\\*?\[]", r"\\\g<0>", f"{by_real_path[parent]}/{point.relative_to(parent)}")
+        for point in {Path(mount.point) for mount in read_mounts()}
+        for parent in point.parents
+        if parent in by_real_path
+    ]
 
 
 def _log_path(pod: Object, container: Object, log_root: Path) -> Path:
