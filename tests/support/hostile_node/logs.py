@@ -15,7 +15,8 @@ from k8sfromscratch.components.cri_dockerd.container_logs import ContainerLogs
 from k8sfromscratch.components.kubelet.log_files import read_log
 from k8sfromscratch.components.kubelet.measurements import Measurements
 from k8sfromscratch.components.kubelet.pods.pod_observer import _read_log_end
-from k8sfromscratch.components.kubelet.volumes.pod_volumes import TERMINATION_MESSAGE_BYTES_MAX, Volumes
+from k8sfromscratch.components.kubelet.volumes.pod_volumes import Volumes
+from k8sfromscratch.components.kubelet.volumes.writable_files import TERMINATION_MESSAGE_BYTES_MAX
 from k8sfromscratch.components.log_collector.app import BATCH_MAX
 from k8sfromscratch.components.log_collector.files import LogFiles, find_container_logs
 from k8sfromscratch.components.log_collector.pod_metadata import PodMetadata

@@ -7,6 +7,12 @@
 A program that watches `..data` gets one event per update. Many programs depend on this layout, which is that of
 upstream's AtomicWriter.
 
+The mount points of other volumes and their parents are real files and directories. An update keeps them, because the
+kernel unmounts a deleted mount point in all containers:
+
+    volume/conf/extra                     a mount point
+    volume/conf/key -> ../..data/conf/key
+
 Containers mount these volumes read-only, but earlier releases mounted them writable. So the code does not trust their
 contents: `..data` must contain a plain name, and `linux.beneath` follows no links.
 """
@@ -14,8 +20,8 @@ contents: `..data` must contain a plain name, and `linux.beneath` follows no lin
 import os
 import secrets
 import stat
-from collections.abc import Callable, Mapping
-from typing import Any
+from collections.abc import Callable, Collection, Iterable, Mapping
+from typing import Any, BinaryIO
 
 from k8sfromscratch.core.kubelet.volumes import File, measure_file
 from k8sfromscratch.linux.beneath import Directory
@@ -29,6 +35,7 @@ def write_files(
     files: Mapping[str, File],
     *,
     owner_gid: int | None = None,
+    mount_points: Collection[str] = (),
     check_room: Callable[[], None] = lambda: None,
 ) -> bool:
     """Writes the files of a volume. Returns whether they changed.
@@ -38,7 +45,7 @@ def write_files(
     """
     current = _find_current(volume)
     if current is not None and _has_files(volume, current, files):
-        _link_entries(volume, files)
+        _link_entries(volume, files, mount_points, owner_gid, is_update=False)
         return False
     check_room()
     new_name = f"..{secrets.token_hex(8)}"
@@ -54,10 +61,18 @@ def write_files(
     if volume.link_target(DATA) is None:
         volume.delete(DATA)
     volume.move(_NEXT_DATA, DATA)
-    _link_entries(volume, files)
-    for name in set(volume.entries()) - _top_level_names(files) - {DATA, new_name}:
-        volume.delete(name)
+    _link_entries(volume, files, mount_points, owner_gid, is_update=True)
     return True
+
+
+def fit_mount_point(volume: Directory, path: str, *, is_directory: bool) -> None:
+    """Replaces a mount point of `write_files` if it has the wrong type: a file can be mounted only on a file."""
+    if volume.link_target(path.partition("/")[0]) is not None:
+        return  # the runtime follows the link
+    status = volume.status(path)
+    if status is None or stat.S_ISDIR(status.st_mode) != is_directory:
+        volume.delete(path)
+        (volume.make_directory(path, 0o755) if is_directory else volume.create_file(path, 0o644)).close()
 
 
 def measure_files(volume: Directory) -> int:
@@ -89,13 +104,14 @@ def _write_file(directory: Directory, path: str, file: File, owner_gid: int | No
     parent, _, _ = path.rpartition("/")
     if parent:
         directory.make_directory(parent, 0o755).close()
-    mode = file.mode
-    if owner_gid is not None:
-        mode |= 0o440
     with directory.create_file(path, 0o600) as stream:
-        stream.write(file.content)
-        os.fchown(stream.fileno(), -1 if file.uid is None else file.uid, -1 if owner_gid is None else owner_gid)
-        os.fchmod(stream.fileno(), mode)
+        _fill_file(stream, file, owner_gid)
+
+
+def _fill_file(stream: BinaryIO, file: File, owner_gid: int | None) -> None:
+    os.fchown(stream.fileno(), -1 if file.uid is None else file.uid, -1 if owner_gid is None else owner_gid)
+    os.fchmod(stream.fileno(), file.mode if owner_gid is None else file.mode | 0o440)
+    stream.write(file.content)
 
 
 def _has_files(volume: Directory, name: str, files: Mapping[str, File]) -> bool:
@@ -114,8 +130,8 @@ def _has_files(volume: Directory, name: str, files: Mapping[str, File]) -> bool:
         return False
 
 
-def _layout(files: Mapping[str, File]) -> dict[str, Any]:
-    """Returns the tree of the names: {"a": …, "b/c": …} gives {"a": {}, "b": {"c": {}}}."""
+def _layout(files: Iterable[str]) -> dict[str, Any]:
+    """Returns the tree of the names: ["a", "b/c"] gives {"a": {}, "b": {"c": {}}}."""
     tree: dict[str, Any] = {}
     for file in files:
         level = tree
@@ -124,13 +140,51 @@ def _layout(files: Mapping[str, File]) -> dict[str, Any]:
     return tree
 
 
-def _link_entries(volume: Directory, files: Mapping[str, File]) -> None:
-    for name in sorted(_top_level_names(files)):
-        target = f"{DATA}/{name}"
-        if volume.link_target(name) != target:
-            volume.delete(name)
-            volume.make_link(name, target)
+def _link_entries(
+    volume: Directory,
+    files: Mapping[str, File],
+    mount_points: Collection[str],
+    owner_gid: int | None,
+    *,
+    is_update: bool,
+) -> None:
+    """Creates the links and the mount points. An update also deletes all other names, and the earlier files."""
+    pending = [("", _layout(files), _layout(mount_points))]
+    while pending:
+        prefix, keys, points = pending.pop()
+        with volume.open_directory(f"{prefix}.") as level:
+            for name in sorted({*keys, *points}):
+                path = prefix + name
+                target = f"{'../' * prefix.count('/')}{DATA}/{path}"
+                if level.link_target(name) == target and not (is_update and name in points):
+                    continue  # a running container may have a mount behind this link
+                if name not in points:
+                    level.delete(name)
+                    level.make_link(name, target)
+                elif _keep_mount_point(level, name, None if points[name] else files.get(path), owner_gid):
+                    pending.append((f"{path}/", keys.get(name, {}), points[name]))
+            if is_update:
+                for name in set(level.entries()) - {*keys, *points, DATA, level.link_target(DATA)}:
+                    level.delete(name)
 
 
-def _top_level_names(files: Mapping[str, File]) -> set[str]:
-    return {path.split("/")[0] for path in files}
+def _keep_mount_point(parent: Directory, name: str, hidden: File | None, owner_gid: int | None) -> bool:
+    """Creates a mount point or one of its parents if it is missing. Returns whether it is a directory.
+
+    `hidden` is the volume's own file with this name. Containers without the mount read it, so it is updated in place.
+    """
+    if parent.link_target(name) is not None:
+        parent.delete(name)
+    status = parent.status(name)
+    if status is None:
+        if hidden is None:
+            parent.make_directory(name, 0o755).close()
+        else:
+            _write_file(parent, name, hidden, owner_gid)
+        return hidden is None
+    content = b"" if hidden is None else hidden.content
+    if stat.S_ISREG(status.st_mode) and parent.read_file(name, len(content) + 1) != content:
+        with os.fdopen(parent.open_file(name, os.O_WRONLY | os.O_TRUNC), "wb") as stream:
+            if hidden is not None:
+                _fill_file(stream, hidden, owner_gid)
+    return stat.S_ISDIR(status.st_mode)

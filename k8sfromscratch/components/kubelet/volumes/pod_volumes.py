@@ -16,7 +16,7 @@ Containers can write to these directories at any time, so `linux.beneath` opens 
 import asyncio
 import os
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -32,22 +32,24 @@ from k8sfromscratch.components.kubelet.sources.objects import FRESH_S, Sources
 from k8sfromscratch.components.kubelet.volumes.atomic_writer import measure_files, write_files
 from k8sfromscratch.components.kubelet.volumes.host_paths import check_host_path
 from k8sfromscratch.components.kubelet.volumes.mount_failure import MountFailure
+from k8sfromscratch.components.kubelet.volumes.mount_points import fit_mount_points
 from k8sfromscratch.components.kubelet.volumes.persistent_volumes import PersistentVolumes
 from k8sfromscratch.components.kubelet.volumes.sub_paths import SUB_PATHS, SubPath, clear_sub_paths, mount_sub_path
 from k8sfromscratch.components.kubelet.volumes.volume_files import ON_TMPFS, BuiltVolume, VolumeFiles
+from k8sfromscratch.components.kubelet.volumes.writable_files import (
+    HOSTS,
+    TERMINATION_MESSAGE_BYTES_MAX,
+    locate_termination_log,
+    truncate_files,
+)
 from k8sfromscratch.core.kubelet.containers.environment import ConfigError, expand
 from k8sfromscratch.core.kubelet.containers.huge_pages import MEDIUM, find_page_bytes
 from k8sfromscratch.core.kubelet.containers.runtime_config import Device, Mount
+from k8sfromscratch.core.kubelet.nested_mounts import group_mount_points
 from k8sfromscratch.core.kubelet.volume_plugins import find_plugin
 from k8sfromscratch.core.kubelet.volumes import FROM_OBJECTS, MOUNTED, volume_type
 from k8sfromscratch.linux import mounts
 from k8sfromscratch.linux.beneath import Directory
-
-TERMINATION_MESSAGE_BYTES_MAX = 4096
-HOSTS_BYTES_MAX = 1 << 20
-"""Maximum size of /etc/hosts, to which containers may add lines. It is enough for about 20,000 names."""
-
-_HOSTS = "etc-hosts"
 
 Mounting = Callable[[int], None]
 """Mounts a file system on a directory with this descriptor."""
@@ -99,7 +101,7 @@ class Volumes:
         self._wanted[uid] = list(pod["spec"].get("volumes") or [])
         present = self._present.setdefault(uid, set())
         set_owner(pod["metadata"]["namespace"])
-        mounted, pace = [], Pace()
+        mounted, pace, mount_points = [], Pace(), group_mount_points(pod)
         failure: MountFailure | None = None
         for volume in self._wanted[uid]:
             if pace.is_due():
@@ -109,7 +111,8 @@ class Volumes:
                     mounted.append(volume)
                     continue
                 with self._measurements.measure_storage("volume_mount", find_plugin(volume)):
-                    await self._set_up_own(pod, volume, node_allocatable, host_ips, age_max_s)
+                    points = mount_points.get(volume["name"], ())
+                    await self._set_up_own(pod, volume, points, node_allocatable, host_ips, age_max_s)
                 present.add(volume["name"])
             except (ConfigError, OSError, ApiError, TransportError) as error:
                 failure = failure or MountFailure.of_step("MountVolume.SetUp", volume["name"], error)
@@ -126,11 +129,12 @@ class Volumes:
         self,
         pod: Object,
         volume: Object,
+        points: Collection[str],
         node_allocatable: Mapping[str, str],
         host_ips: tuple[str, ...],
         age_max_s: float,
     ) -> None:
-        """Sets up a volume that is not persistent."""
+        """Sets up a volume that is not persistent. `points` are the mount points that it needs."""
         kind = volume_type(volume)
         if kind == "hostPath":
             check_host_path(volume)
@@ -142,7 +146,9 @@ class Volumes:
                     exists = directory.status(_path(volume)) is not None
                 self._files.count(pod, volume, await offload(self._measure, pod, volume) if exists else 0)
             async with self._files.build(pod, volume, node_allocatable, host_ips, age_max_s) as built:
-                writing = asyncio.create_task(run_sized(built.size_bytes, self._write_files, pod, volume, built))
+                writing = asyncio.create_task(
+                    run_sized(built.size_bytes, self._write_files, pod, volume, built, points)
+                )
                 try:
                     await asyncio.shield(writing)
                 except asyncio.CancelledError:
@@ -155,12 +161,12 @@ class Volumes:
         with self._pod(pod["metadata"]["uid"]) as directory, directory.open_directory(_path(volume)) as found:
             return measure_files(found)
 
-    def _write_files(self, pod: Object, volume: Object, built: BuiltVolume) -> None:
+    def _write_files(self, pod: Object, volume: Object, built: BuiltVolume, points: Collection[str]) -> None:
         mount = partial(mounts.mount_tmpfs, mode=0o755) if volume_type(volume) in ON_TMPFS else None
         directory, _ = self._make_volume(pod, volume, 0o755, mount)
         with directory:
             check_room = partial(built.check_room, directory.descriptor)
-            write_files(directory, built.files, owner_gid=_fs_group(pod), check_room=check_room)
+            write_files(directory, built.files, owner_gid=_fs_group(pod), mount_points=points, check_room=check_room)
 
     def count(self) -> Counter[tuple[str, str]]:
         """Returns the number of volumes by plugin and state: those that pods need, and those that are set up."""
@@ -223,12 +229,13 @@ class Volumes:
                 self._volume_mount(directory, pod, container, position, env)
                 for position in range(len(container.get("volumeMounts") or []))
             ]
+            fit_mount_points(pod, container, found, lambda volume: directory.open_directory(_path(volume)))
             mounted_paths = {mount.container_path.rstrip("/") for mount in found}
-            if "/etc/hosts" not in mounted_paths and directory.status(_HOSTS) is not None:
-                found.append(Mount("/etc/hosts", str(self._root / uid / _HOSTS)))
+            if "/etc/hosts" not in mounted_paths and directory.status(HOSTS) is not None:
+                found.append(Mount("/etc/hosts", str(self._root / uid / HOSTS)))
             message_path = container.get("terminationMessagePath") or "/dev/termination-log"
             if message_path not in mounted_paths:
-                path = _termination_log(container["name"], attempt)
+                path = locate_termination_log(container["name"], attempt)
                 directory.make_directory(path.rpartition("/")[0], 0o750).close()
                 directory.overwrite_file(path, b"", 0o666)
                 found.append(Mount(message_path, str(self._root / uid / path)))
@@ -281,13 +288,13 @@ class Volumes:
 
     def write_hosts(self, pod: Object, content: str) -> None:
         with self._pod(pod["metadata"]["uid"]) as directory:
-            directory.overwrite_file(_HOSTS, content.encode(), 0o644)
+            directory.overwrite_file(HOSTS, content.encode(), 0o644)
 
     def termination_message(self, uid: str, name: str, attempt: int) -> str:
         """Returns the message that the container left, or an empty string."""
         try:
             with self._pods() as pods:
-                path = f"{uid}/{_termination_log(name, attempt)}"
+                path = f"{uid}/{locate_termination_log(name, attempt)}"
                 return pods.read_file(path, TERMINATION_MESSAGE_BYTES_MAX).decode(errors="replace")
         except FileNotFoundError:
             return ""
@@ -299,9 +306,7 @@ class Volumes:
         with self._pods() as pods:
             for uid in pods.entries():
                 with suppress(FileNotFoundError), pods.open_directory(uid) as directory:
-                    _truncate(directory, _HOSTS, HOSTS_BYTES_MAX)
-                    for path in _termination_logs(directory):
-                        _truncate(directory, path, TERMINATION_MESSAGE_BYTES_MAX)
+                    truncate_files(directory)
 
     # Tearing down
 
@@ -368,29 +373,6 @@ def _is_read_only(volume: Object) -> bool:
 def _path(volume: Object) -> str:
     """Returns the path below the pod's directory."""
     return f"volumes/{find_plugin(volume).replace('/', '~')}/{volume['name']}"
-
-
-def _termination_log(name: str, attempt: int) -> str:
-    return f"containers/{name}/{attempt}"
-
-
-def _termination_logs(directory: Directory) -> list[str]:
-    if directory.status("containers") is None:
-        return []
-    with directory.open_directory("containers") as containers:
-        names = containers.entries()
-    found = []
-    for name in names:
-        with directory.open_directory(f"containers/{name}") as attempts:
-            found += [f"containers/{name}/{attempt}" for attempt in attempts.entries()]
-    return found
-
-
-def _truncate(directory: Directory, path: str, bytes_max: int) -> None:
-    status = directory.status(path)
-    if status is not None and status.st_size > bytes_max:
-        with os.fdopen(directory.open_file(path, os.O_WRONLY), "wb") as stream:
-            stream.truncate(bytes_max)
 
 
 def _fs_group(pod: Object) -> int | None:
