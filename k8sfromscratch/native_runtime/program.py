@@ -7,6 +7,7 @@ The order matters. Each step needs a right that a later one removes:
 
 import ctypes
 import os
+import resource
 import signal
 import sys
 from contextlib import suppress
@@ -23,6 +24,8 @@ _PR_SET_DUMPABLE, _PR_SET_NO_NEW_PRIVS = 4, 38
 _SYS_CLOSE_RANGE, _CLOSE_ON_EXEC, _DESCRIPTOR_MAX = 436, 4, 2**32 - 1
 CANNOT_EXECUTE, NOT_FOUND = 126, 127
 """Exit codes with which shells and Docker report a program that does not start."""
+OPEN_FILES_MAX = 1 << 20
+"""The runtime's own limit can be a billion, and some programs allocate memory for each possible file."""
 
 _libc = ctypes.CDLL(None, use_errno=True)
 
@@ -78,6 +81,8 @@ def execute(process: Process, profile: bytes, stdio: tuple[int, int, int]) -> No
     for number, descriptor in enumerate(stdio):
         os.dup2(descriptor, number)
     _close_others_on_exec()
+    open_files = min(resource.getrlimit(resource.RLIMIT_NOFILE)[1], OPEN_FILES_MAX)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (open_files, open_files))
     user = find_user(process.user)
     for number in range(3):
         with suppress(OSError):  # /dev/null of a read-only file system

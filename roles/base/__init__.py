@@ -10,6 +10,7 @@ from pyinfra.operations import server
 
 from k8sfromscratch.roles.base.environment import environment, read_installed
 from k8sfromscratch.roles.base.installation import packages
+from k8sfromscratch.roles.base.limits import AT_BOOT, raise_limits
 from k8sfromscratch.roles.lib import http_proxy
 from k8sfromscratch.roles.lib.artifacts import get_artifacts
 from k8sfromscratch.roles.lib.cluster import get_setting, node_of
@@ -60,10 +61,12 @@ def base() -> None:
     proxy = http_proxy.build_apt_files()
     files(name="The proxy of apt", wanted=proxy, unwanted=[] if proxy else [http_proxy.APT_FILE])
     packages(name="System packages", wanted=(f"python{wanted.python}", *list_packages()))
+    raise_limits(name="Limits of the kernel")
     files(
         name="Kernel settings, users, the probe",
         wanted=[
             PROBE,
+            AT_BOOT,
             File(
                 "/etc/modules-load.d/k8sfromscratch.conf",
                 "".join(f"{module}\n" for module in list_modules()),

@@ -17,6 +17,7 @@ from pyinfra.context import ctx_host, host
 
 from k8sfromscratch.provisioning.notices import notify
 from k8sfromscratch.roles.base import PACKAGES, SYSCTLS, SYSCTLS_IPV6, USERS, WIREGUARD_PACKAGE
+from k8sfromscratch.roles.base.limits import RAISED
 from k8sfromscratch.roles.lib.facts import CommandSucceeds
 from k8sfromscratch.roles.lib.lock import hold_lock
 from k8sfromscratch.roles.lib.plan import announce
@@ -91,7 +92,7 @@ TABLES = {
 def build_script(*names: str, keeps_volumes: bool = False) -> str:
     """Returns the scripts of this folder with their variables, for the standard input of `sh`."""
     variables = {name: " ".join(words) for name, words in TABLES.items()}
-    variables |= {"RECORD": RECORD, "KEPT": VOLUMES if keeps_volumes else ""}
+    variables |= {"RECORD": RECORD, "RAISED": RAISED, "KEPT": VOLUMES if keeps_volumes else ""}
     assignments = "".join(f"{name}={shlex.quote(value)}\n" for name, value in variables.items())
     text = "".join(Path(__file__).with_name(f"{name}.sh").read_text() for name in ("remember", *names))
     # In braces, the shell reads the whole script before any program can read the standard input.

@@ -16,6 +16,7 @@ reset() {
         stop_units $(grep -xE 'containerd.service|docker.service' "$RECORD/units" || :)
         unmount
         reset_network
+        restore_limits
         remove_data
         restore_files
         touch "$RECORD/restored"
@@ -75,6 +76,15 @@ remove_pods() {
     done
     echo "processes of pods do not end in $groups: restart the machine, then run the command again" >&2
     return 1
+}
+
+# A limit that the machine's owner has changed since the deployment remains.
+restore_limits() {
+    [ -e "$RAISED" ] || return 0
+    tac "$RAISED" | while read -r file earlier raised; do
+        if [ -w "$file" ] && [ "$(cat "$file")" = "$raised" ]; then echo "$earlier" >"$file"; fi
+    done
+    rm "$RAISED"
 }
 
 keep_data() { printf 'used %s\n' "$@" >>"$RECORD/data"; }

@@ -2,6 +2,7 @@
 
 import os
 import pty
+import resource
 import signal
 import subprocess
 from pathlib import Path
@@ -35,6 +36,14 @@ def test_limits_and_rights(run) -> None:
     done = run("box", script)
     assert done.stdout.split() == ["CapEff:", "00000000a80425fb", "Seccomp:", "2"]
     assert len(done.stderr.splitlines()) == 3
+
+
+def test_a_container_does_not_inherit_the_shells_soft_limit_for_open_files(run) -> None:
+    hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    done = run(
+        "box", "ulimit -n; ulimit -Hn", preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_NOFILE, (512, hard))
+    )
+    assert done.stdout.split() == [str(min(hard, 1048576))] * 2
 
 
 def test_errors_name_the_remedy(run, tmp_path: Path) -> None:

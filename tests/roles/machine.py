@@ -22,6 +22,7 @@ from k8sfromscratch.core.lifecycle.rollout import Release
 from k8sfromscratch.provisioning.artifacts.environment import VENV
 from k8sfromscratch.roles.addons import UnappliedObjects
 from k8sfromscratch.roles.base.installation import FINISH_DPKG, UPDATE
+from k8sfromscratch.roles.base.limits import WritableLimits
 from k8sfromscratch.roles.lib.commands import File, Steps
 from k8sfromscratch.roles.lib.facts import (
     CommandSucceeds,
@@ -112,6 +113,7 @@ class Machine:
             Sysctl: lambda self, keys: {key: int(self.sysctls[key]) for key in keys if key in self.sysctls},
             InstalledRelease: Machine._installed,
             MissingUsers: lambda self, users: [each for each in users if each not in self.users],
+            WritableLimits: lambda self: {},
             MissingModules: lambda self, modules: [],
             ContainerdImages: lambda self: self.images,
             CommandSucceeds: lambda self, check: self.healthy,

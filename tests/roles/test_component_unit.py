@@ -15,6 +15,11 @@ def test_percent_signs_are_not_specifiers_of_systemd() -> None:
     assert f"\n    {flag.replace('%', '%%')}\n" in unit
 
 
+@pytest.mark.parametrize("runtime", ["containerd", "docker"])
+def test_containers_inherit_a_finite_limit_for_open_files(runtime: str) -> None:
+    assert "\nLimitNOFILE=1048576\n" in render(f"systemd/{runtime}.service.j2", inputs="", proxy=[])
+
+
 @pytest.mark.parametrize(
     ("unit", "needs"),
     [

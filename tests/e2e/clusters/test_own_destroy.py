@@ -28,12 +28,19 @@ nft add table ip mine && iptables -A FORWARD -s 192.0.2.1 -j DROP && sync
 """The machine has its own containerd and firewall rules, and files that a pod mounts. The lab's image contains our
 environment, which is deleted.
 """
+OWN_LIMITS = """
+for each in instances=128 watches=4000000; do
+    file=$(mktemp -p /run) && echo ${each#*=} >$file && mount --bind $file /proc/sys/fs/inotify/max_user_${each%=*}
+done
+"""
+"""Files stand in for two limits that a container cannot change."""
+READ_LIMITS = "cat /proc/sys/fs/inotify/max_user_*"
 
 
 def test_destroy_restores_a_machine_with_other_software_also_without_the_state_directory(clusters: Clusters) -> None:
     machines = clusters.boot()
     cluster = clusters.own(machines)
-    machines.ssh("master-1", FOREIGN)
+    machines.ssh("master-1", FOREIGN + OWN_LIMITS)
     before = read_state(machines, "master-1")
 
     cluster.write(workers=[{"name": "absent", "address": "192.0.2.1", "ssh": {"host": "127.0.0.1", "port": 1}}])
@@ -43,6 +50,8 @@ def test_destroy_restores_a_machine_with_other_software_also_without_the_state_d
 
     cluster.write(workers=None)
     cluster.apply()
+    assert machines.ssh("master-1", READ_LIMITS).split() == ["8192", "4000000"]
+    assert machines.ssh("master-1", "systemctl show --value --property=LimitNOFILE containerd") == "1048576\n"
     assert cluster.kfs("ssh", "master-1", "hostname").stdout == "master-1\n"
     cluster.kubectl("apply", "-f", "-", stdin=POD)
     cluster.kubectl("wait", "pod/mounts", "--for=condition=Ready", "--timeout=300s")
@@ -54,5 +63,6 @@ def test_destroy_restores_a_machine_with_other_software_also_without_the_state_d
     shutil.rmtree(cluster.directory)
     cluster.kfs("destroy", "--yes")
     assert compare(before, read_state(machines, "master-1")) == []
+    assert machines.ssh("master-1", READ_LIMITS).split() == ["128", "4000000"]
     assert not cluster.directory.exists()
     cluster.kfs("destroy", "--yes")

@@ -5,6 +5,7 @@ facts:
   Files: {all: absent}
   MissingModules: [br_netfilter, vxlan]
   KernelModules: {}
+  WritableLimits: {}
   MissingUsers: all
   Sysctl:
     net.ipv4.ip_forward: 0
@@ -18,6 +19,7 @@ operations:
       - install python3.11 libstdc++6 ca-certificates iproute2 nftables iptables conntrack procps
   - Kernel settings, users, the probe:
       - write /usr/local/lib/k8sfromscratch/probe.py 755 root:root
+      - write /etc/sysctl.d/00-k8sfromscratch.conf
       - write /etc/modules-load.d/k8sfromscratch.conf
       - write /etc/sysctl.d/90-k8sfromscratch.conf
       - write /etc/sysusers.d/k8sfromscratch.conf

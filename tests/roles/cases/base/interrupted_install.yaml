@@ -4,6 +4,7 @@ facts:
   MissingPackages: []
   Files: {all: as wanted}
   MissingModules: []
+  WritableLimits: {}
   MissingUsers: []
   Sysctl:
     net.ipv4.ip_forward: 1

@@ -5,6 +5,7 @@ facts:
   Files: {/etc/modules-load.d/k8sfromscratch.conf: changed, all: as wanted}
   MissingModules: [br_netfilter]
   KernelModules: {}
+  WritableLimits: {}
   MissingUsers: []
   Sysctl:
     net.ipv4.ip_forward: 1

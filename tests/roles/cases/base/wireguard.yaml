@@ -6,6 +6,7 @@ facts:
   Files: {all: as wanted}
   MissingModules: [wireguard]
   KernelModules: {}
+  WritableLimits: {}
   MissingUsers: []
   Sysctl:
     net.ipv4.ip_forward: 1

@@ -4,6 +4,7 @@ facts:
   MissingPackages: [conntrack]
   Files: {/etc/sysctl.d/90-k8sfromscratch.conf: absent, all: as wanted}
   MissingModules: []
+  WritableLimits: {}
   MissingUsers: []
   Sysctl:
     net.ipv4.ip_forward: 0
