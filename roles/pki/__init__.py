@@ -19,6 +19,7 @@ from typing import Any
 
 from pyinfra.context import host
 
+from k8sfromscratch.core.lifecycle.key_format import convert_key
 from k8sfromscratch.core.lifecycle.keys import (
     AUTHORITIES,
     CROSS_CERTIFICATES,
@@ -143,17 +144,13 @@ def _administrators_clusters() -> dict[str, str]:
 
 def _kubeconfig(name: str, user: str, clusters: Mapping[str, str]) -> str:
     """Renders a kubeconfig. `clusters` maps names to URLs of the apiserver. The current context uses the first."""
-
-    def encode_file(file: str) -> str:
-        return base64.b64encode(_read_pki_file(file).encode()).decode()
-
     return render(
         "kubeconfig.j2",
         clusters=clusters,
         ca=base64.b64encode(_read_trusted("ca.crt").encode()).decode(),
         user=user,
-        certificate=encode_file(f"{name}.crt"),
-        key=encode_file(f"{name}.key"),
+        certificate=base64.b64encode(_read_pki_file(f"{name}.crt").encode()).decode(),
+        key=base64.b64encode(convert_key(_read_pki_file(f"{name}.key").encode())).decode(),
     )
 
 

@@ -21,10 +21,11 @@ from typing import Literal
 from cryptography import x509
 from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives import hashes, serialization
-from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
+from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from k8sfromscratch.api.records import record
+from k8sfromscratch.core.lifecycle.key_format import encode_key
 
 Usage = Literal["server", "client"]
 Algorithm = Literal["ec", "rsa"]
@@ -174,10 +175,8 @@ def certificate_pem(certificate: x509.Certificate) -> bytes:
     return certificate.public_bytes(serialization.Encoding.PEM)
 
 
-def key_pem(key: PrivateKey | ed25519.Ed25519PrivateKey) -> bytes:
-    return key.private_bytes(
-        serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
-    )
+def key_pem(key: PrivateKey) -> bytes:
+    return encode_key(key)
 
 
 def public_key_pem(key: PrivateKey) -> bytes:

@@ -18,6 +18,7 @@ from datetime import datetime, timedelta
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from k8sfromscratch.api.conditions import condition_of, is_condition_true
 from k8sfromscratch.api.errors import NotFound
@@ -27,7 +28,6 @@ from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.times import parse_optional_time
 from k8sfromscratch.client import Client
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.component_base.tls.pki import key_pem
 from k8sfromscratch.core.kubelet.containers.environment import ConfigError
 from k8sfromscratch.core.kubelet.volumes import Credentials
 
@@ -114,7 +114,10 @@ class PodCertificates:
                 "spec": body,
             },
         )
-        projection.request, projection.key = created["metadata"]["name"], key_pem(key)
+        projection.request = created["metadata"]["name"]
+        projection.key = key.private_bytes(
+            Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()
+        )  # the API specifies this form
 
     async def _uid(self, resource: Resource, name: str, namespace: str | None) -> str:
         return str((await self._client.get(resource, name, namespace))["metadata"]["uid"])
