@@ -42,7 +42,7 @@ class ControlApi:
                 await self._running.advance(read_duration(request.query))
                 return json_response({"time": self._running.clock.now().isoformat(timespec="seconds")})
             case "POST", ["faults"]:
-                self._running.injector.start(read_faults(request.body))
+                self._running.injector.start(read_faults(await request.read_body()))
                 return json_response({})
             case "DELETE", ["faults"]:
                 return json_response({"injected": self._running.injector.stop()})

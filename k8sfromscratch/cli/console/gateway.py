@@ -108,6 +108,7 @@ class Gateway:
         return await forward(request, transport, headers)
 
     def _start_session(self, request: Request) -> Response:
+        """Does not wait for a large body, because a valid code is short."""
         token = self._sign_in.exchange(request.body.decode(errors="replace")) if request.method == "POST" else None
         if token is None:
             raise Unauthorized("this address was used already: `kfs console` prints a new one after each use")
@@ -188,7 +189,7 @@ async def forward(request: Request, transport: HttpsTransport, credentials: Mapp
     headers = {name: request.headers[name] for name in SENT if name in request.headers}
     try:
         reply = await transport.request(
-            request.method, request.raw_path, headers={**headers, **credentials}, body=request.body
+            request.method, request.raw_path, headers={**headers, **credentials}, body=await request.read_body()
         )
     except TransportError as error:
         raise ServiceUnavailable(f"the apiserver does not answer: {error}") from error

@@ -70,7 +70,10 @@ class TraceProxy:
         try:
             reply = await stack.enter_async_context(
                 self._transport.stream(
-                    request.method, request.raw_path, headers=self._build_headers(request), body=request.body
+                    request.method,
+                    request.raw_path,
+                    headers=self._build_headers(request),
+                    body=await request.read_body(),
                 )
             )
             headers = {name: value for name, value in reply.headers.items() if name not in _NOT_RETURNED}

@@ -1,6 +1,6 @@
-"""HTTP/1.1 connection of a server: an asyncio protocol that uses the parser of httptools.
+"""HTTP/1.1 connection of a server: an asyncio protocol that answers requests in order.
 
-    bytes ─► parser ─► Request ─► queue ─► one task: handler ─┬─► Response ─► bytes (whole body, or chunk by chunk)
+    bytes ─► reader ─► Request ─► queue ─► one task: handler ─┬─► Response ─► writer (whole body, or chunk by chunk)
                                                               └─► Upgrade ─► `upgrade.hand_over`
 
 It supports what the Kubernetes API needs: keep-alive, pipelining, bodies with a length or in chunks, Expect, HEAD, and
@@ -9,37 +9,34 @@ HTTP/1.0. A general server library needed 70 µs for a GET whose handler takes 4
 The size of a request's head and body, the number of pipelined requests, and the time to send a request and to read a
 response are limited. An invalid request is answered with a Status object. The connection is then closed if the start of
 the next request is unknown.
+
+The socket is not read between the head of a request with a large body and the handler's `Request.read_body`. All bytes
+that wait for the client count in the server's `budget`. A closed connection has no reference cycle, and an idle one
+does not keep its last request.
 """
 
 import asyncio
 import logging
 from collections import deque
-from collections.abc import AsyncIterator
 from contextlib import suppress
 from dataclasses import field
 from email.utils import formatdate
-from typing import cast
+from typing import cast, get_args
 
-import httptools
-
-from k8sfromscratch.api.errors import ApiError, BadRequest, RequestEntityTooLarge, Timeout
+from k8sfromscratch.api.errors import ApiError, Timeout, from_status
 from k8sfromscratch.api.records import mutable_record
 from k8sfromscratch.component_base.http import head as http_head
 from k8sfromscratch.component_base.http import upgrade
 from k8sfromscratch.component_base.http.answer import answer, error_response
+from k8sfromscratch.component_base.http.budget import SMALL_BYTES, Account, Budget, Party
 from k8sfromscratch.component_base.http.listening import read_client_address
-from k8sfromscratch.component_base.http.messages import Handler, Request, Response, Upgrade
-from k8sfromscratch.component_base.http.sockets import watch_peer
-from k8sfromscratch.component_base.long_work import Pace
+from k8sfromscratch.component_base.http.messages import Handler, Request, Upgrade
+from k8sfromscratch.component_base.http.reader import Exchange, RequestReader
+from k8sfromscratch.component_base.http.sockets import limit_buffers, watch_peer
+from k8sfromscratch.component_base.http.writer import ResponseWriter
 
 log = logging.getLogger(__name__)
 
-HEAD_MAX_BYTES = 96 * 1024
-"""Limit for the request line and all headers. Label selectors and tokens can be long, and proxies add headers."""
-HEADER_COST_BYTES = 32
-"""Added to the size of each header, so that the limit also applies to thousands of tiny headers."""
-FRAMING_MAX = 2
-"""A chunked body with its framing and trailers may be this many times as large as the limit of the body."""
 BODY_READ_S = 30.0
 """Time limit for sending a request's body."""
 IDLE_S = 75.0
@@ -51,16 +48,17 @@ STALL_MAX_S = 300.0
 watcher that hangs must not stay connected.
 """
 LINGER_S = 1.0
-"""Time for a client to read the last error response. Closing a connection that has unread input would reset it, and the
-client would lose the response.
+"""Time for a client to read the last error response after it has stopped sending. Closing a connection that has unread
+input would reset it, and the client would lose the response.
 """
 PIPELINED_MAX = 16
 """Number of pipelined requests that may wait for their response. The server then pauses reading."""
-SLICE_BYTES = 128 * 1024
-"""A large body is encrypted in slices of this size. Encrypting a list of 8 MB at once needed three new buffers of that
-size, and their page faults cost more than the encryption. A slice fits into the processor's cache, and the client
-decrypts it while the server encrypts the next.
-"""
+STRANGER_BYTES = 24 * 1024
+"""The charge for a connection without an authenticated request. A server keeps about 2,000 of them."""
+BUFFERS_BYTES = 192 * 1024
+"""The charge for the buffers of TLS and of the transport, if a client has filled them in one direction."""
+EXCHANGE_BYTES, PARSED_FACTOR = 1024, 4
+"""Estimates of the memory of a parsed request: a fixed part, and a multiple of its size."""
 
 
 @mutable_record
@@ -70,6 +68,7 @@ class Shared:
     handler: Handler
     body_max_bytes: int
     open: "set[HttpConnection]" = field(default_factory=set)
+    budgets: dict[Party, Budget] = field(default_factory=lambda: {party: Budget() for party in get_args(Party)})
     draining: bool = False
     empty: asyncio.Event = field(default_factory=asyncio.Event)
     """Set when the last connection of a draining server is closed."""
@@ -87,52 +86,28 @@ class Shared:
         return self._date[1]
 
 
-@mutable_record
-class _Exchange:
-    """A request that waits for its response, or the error that it is answered with."""
-
-    request: Request | ApiError
-    keep_alive: bool = False
-    http11: bool = True
-    bodiless: bool = False
-    """True for HEAD: the response has no body."""
-
-
 class HttpConnection(asyncio.Protocol):
     def __init__(self, shared: Shared) -> None:
         self._shared = shared
         self._loop = asyncio.get_running_loop()
-        self._transport: asyncio.Transport
-        self._parser = httptools.HttpRequestParser(self)
-        # State of the message that is being parsed.
-        self._url = b""
-        self._headers: dict[str, str] = {}
-        self._repeated: dict[str, list[str]] = {}
-        self._body: list[bytes] = []
-        self._body_bytes = 0
-        self._head_bytes = 0
-        self._fed_bytes = 0
-        self._in_head = self._in_body = False
-        self._fault: ApiError | None = None
-        self._body_timer: asyncio.TimerHandle | None = None
-        # Requests that wait for their response.
-        self._waiting: deque[_Exchange] = deque()
+        self._waiting: deque[Exchange] = deque()
+        """Requests that wait for the handler."""
         self.task: asyncio.Task[None] | None = None
         """One task serves all requests of the connection, because starting a task for each costs more than parsing it.
         """
         self.is_busy = False
-        self._next: asyncio.Future[_Exchange] | None = None
+        self._served_bytes = 0
+        """The size of the request that is being answered."""
+        self._next: asyncio.Future[None] | None = None
         """The task waits on this future between two requests."""
-        self._ignores_input = False
-        """True if further input is not parsed, because the connection was upgraded or is about to close."""
+        self._upload: tuple[Request, asyncio.Future[None]] | None = None
+        """The request whose handler waits for the body, and the future on which it waits."""
+        self._refusal: dict[str, object] | None = None
+        """The Status that explains why the input has ended."""
         self._upgrade_input: bytes | None = None
         """Bytes that followed the head of an upgrade request."""
-        self._is_handed_over = False
-        """True after an upgrade. Another protocol then receives the events of the transport."""
-        # State of the writing side.
-        self._is_write_paused = False
-        self._writable: asyncio.Future[None] | None = None
-        self._lost = False
+        self._is_read_paused = self._has_dropped_input = self._lost = False
+        self._body_timer: asyncio.TimerHandle | None = None
         self._idle_timer: asyncio.TimerHandle | None = None
         self._idle_since_s = 0.0
 
@@ -143,195 +118,147 @@ class HttpConnection(asyncio.Protocol):
         peer, tls, sock = (transport.get_extra_info(name) for name in ("peername", "ssl_object", "socket"))
         self._transport = cast("asyncio.Transport", transport)
         self._remote = read_client_address(str(peer[0])) if peer else ""
-        self._certificate: bytes | None = tls.getpeercert(binary_form=True) if tls is not None else None
+        certificate = tls.getpeercert(binary_form=True) if tls is not None else None
+        self._account = Account(self._shared.budgets, self._remote, self._evict)
+        self._reader = RequestReader(
+            self._enqueue, self._shared.body_max_bytes, self._remote, certificate, self._account
+        )
+        self._writer = ResponseWriter(self._transport, self._charge)
         if sock is not None:
             watch_peer(sock, stall_max_s=STALL_MAX_S)
+            limit_buffers(sock, self._transport)
         self._shared.open.add(self)
         self._start_idle_timer()
+        self._charge()
 
     def connection_lost(self, error: Exception | None) -> None:
-        self._lost = self._ignores_input = True
         self._shared.forget(self)
-        self._stop_timers()
-        self.resume_writing()
-        self._waiting.clear()
+        self._drop_state()
         if self.task is not None:
             self.task.cancel()
+            self.task = None
 
     def data_received(self, data: bytes) -> None:
-        if self._ignores_input:
+        reader = self._reader
+        if reader.is_closed:
             if self._upgrade_input is not None:
                 self._upgrade_input += data
+            self._has_dropped_input = True
             return
         try:
-            self._parser.feed_data(data)
-        except httptools.HttpParserUpgrade as found:
-            self._ignores_input, self._upgrade_input = True, data[found.args[0] :]
-            self._transport.pause_reading()
-        except httptools.HttpParserError as error:
-            self._refuse(self._fault or BadRequest(f"the request is not HTTP: {error}"))
-        if self._in_head:
-            self._fed_bytes += len(data)
-            if self._fed_bytes > HEAD_MAX_BYTES + len(data) and not self._ignores_input:
-                self._refuse(_head_too_large())
-        elif self._in_body and not self._ignores_input:
-            self._fed_bytes += len(data)
-            if self._fed_bytes > HEAD_MAX_BYTES + FRAMING_MAX * self._shared.body_max_bytes + len(data):
-                return self._refuse(_body_too_large(self._shared.body_max_bytes))
-            if self._body_timer is None:
-                self._body_timer = self._loop.call_later(
-                    BODY_READ_S, self._refuse, Timeout("the request's body did not arrive in time")
-                )
+            self._upgrade_input = reader.feed(data)
+        except ApiError as error:
+            return self._refuse(error)
+        if self._upgrade_input is not None:
+            reader.close()
+        elif reader.in_body and reader.early is None:
+            self._await_body(may_write=not self.is_busy)
+        elif not (reader.in_head or reader.in_body or self._body_timer or self._served_bytes or len(self._waiting) > 1):
+            return  # the usual case: one complete request
+        if self._upload is not None and self._upload[0].receive_body is None:
+            self._end_upload()
+        self._regulate()
 
     def pause_writing(self) -> None:
-        self._is_write_paused = True
+        self._writer.is_paused = True
 
     def resume_writing(self) -> None:
-        self._is_write_paused = False
-        if self._writable is not None and not self._writable.done():
-            self._writable.set_result(None)
+        self._writer.resume()
 
-    # -- calls of the parser
+    # -- receiving
 
-    def on_message_begin(self) -> None:
-        self._url, self._headers, self._repeated, self._body = b"", {}, {}, []
-        self._body_bytes = self._head_bytes = self._fed_bytes = 0
-        self._in_head, self._fault = True, None
-
-    def on_url(self, url: bytes) -> None:
-        self._url += url
-        self._count(len(url))
-
-    def on_header(self, name: bytes, value: bytes) -> None:
-        if not self._in_head:
-            return  # a trailer after a chunked body
-        self._count(len(name) + len(value) + HEADER_COST_BYTES)
-        key, text = http_head.header_name(name), value.decode("utf-8", "replace")
-        # A repeated header is equivalent to one header with all values in a list (RFC 9110 §5.3). SPDY clients offer
-        # their protocols in this way.
-        before = self._headers.get(key)
-        if before is None:
-            self._headers[key] = text
-        else:
-            self._repeated.setdefault(key, [before]).append(text)
-            self._headers[key] = f"{before}, {text}"
-
-    def on_headers_complete(self) -> None:
-        self._in_head, self._in_body = False, True
-        announced = self._headers.get("content-length", "")
-        if announced.isdigit() and int(announced[:19]) > self._shared.body_max_bytes:
-            self._raise_too_large()
-        elif (
-            self._headers.get("expect", "").lower() == "100-continue"
-            and not self.is_busy
-            and self._parser.get_http_version() == "1.1"
-        ):
-            self._transport.write(b"HTTP/1.1 100 Continue\r\n\r\n")
-
-    def on_body(self, chunk: bytes) -> None:
-        self._body_bytes += len(chunk)
-        if self._body_bytes > self._shared.body_max_bytes:
-            self._raise_too_large()
-        self._body.append(chunk)
-
-    def on_message_complete(self) -> None:
-        self._in_body = False
-        if self._body_timer is not None:
-            self._body_timer.cancel()
-            self._body_timer = None
-        parser, method = self._parser, self._parser.get_method().decode("latin-1")
-        body = self._body[0] if len(self._body) == 1 else b"".join(self._body)
-        self._body = []
-        try:
-            raw_path, path, query = http_head.target(self._url)
-        except ApiError as error:
-            request: Request | ApiError = error
-        else:
-            request = Request(
-                method,
-                path,
-                query,
-                self._headers,
-                body,
-                self._remote,
-                raw_path,
-                self._certificate,
-                repeated=self._repeated,
-            )
-        self._enqueue(
-            _Exchange(request, parser.should_keep_alive(), parser.get_http_version() != "1.0", method == "HEAD")
-        )
-
-    def _count(self, size: int) -> None:
-        self._head_bytes += size
-        if self._head_bytes > HEAD_MAX_BYTES:
-            self._fault = _head_too_large()
-            raise self._fault
-
-    def _raise_too_large(self) -> None:
-        self._fault = _body_too_large(self._shared.body_max_bytes)
-        raise self._fault
-
-    # -- serving requests in order
-
-    def _enqueue(self, exchange: _Exchange) -> None:
-        if self.is_busy:
-            self._waiting.append(exchange)
-            if len(self._waiting) == PIPELINED_MAX:
-                self._transport.pause_reading()
-            return
+    def _enqueue(self, exchange: Exchange) -> None:
+        if self._body_timer is not None and self._upload is None:
+            self._stop_body_timer()
+        if exchange is self._reader.early and isinstance(exchange.request, Request):
+            exchange.request.receive_body = self._receive_body
+        self._waiting.append(exchange)
         self.is_busy = True
-        if self._next is None:
-            self.task = self._loop.create_task(self._serve(exchange))
-        elif not self._next.done():
-            self._next.set_result(exchange)
+        if self.task is None:
+            self.task = self._loop.create_task(self._serve())
+        elif self._next is not None and not self._next.done():
+            self._next.set_result(None)
+
+    def _await_body(self, *, may_write: bool) -> None:
+        if may_write and self._reader.pop_expectation():
+            self._transport.write(b"HTTP/1.1 100 Continue\r\n\r\n")
+        if self._body_timer is None:
+            self._body_timer = self._loop.call_later(BODY_READ_S, self._time_out)
+
+    async def _receive_body(self, request: Request) -> None:
+        """Returns when the request has its body. Raises ApiError."""
+        await self._account.reserve(self._reader.announced_bytes or self._shared.body_max_bytes)
+        if request.receive_body is not None and not self._reader.is_closed:
+            self._upload = request, (received := self._loop.create_future())
+            self._await_body(may_write=True)
+            self._regulate()
+            await received
+        if request.receive_body is not None:
+            raise from_status(self._refusal or {"message": "the request's body is incomplete"}, 400)
+
+    def _end_upload(self) -> None:
+        if self._upload is not None and not self._upload[1].done():
+            self._upload[1].set_result(None)
+        self._upload = None
+        if not self._reader.in_body or self._reader.early is not None:
+            self._stop_body_timer()
+
+    def _time_out(self) -> None:
+        self._refuse(Timeout("the request's body did not arrive in time"))
 
     def _refuse(self, error: ApiError) -> None:
         """Answers with an error and closes the connection, because the start of the next request is unknown or the
         client is too slow.
         """
-        self._ignores_input = True
-        self._stop_timers()
-        self._enqueue(_Exchange(error))
+        if self._reader.early is None:
+            self._enqueue(Exchange(error_response(error)))
+        self._refusal = error.status()
+        self._stop_input()
+        self._regulate()
 
-    async def _serve(self, exchange: _Exchange) -> None:
+    def _regulate(self) -> None:
+        """Reads the socket only if its bytes are wanted."""
+        must_pause = (
+            self._upgrade_input is not None
+            or len(self._waiting) >= PIPELINED_MAX
+            or (self._reader.early is not None and self._upload is None)
+        )
+        if must_pause != self._is_read_paused and not self._lost:
+            self._is_read_paused = must_pause
+            (self._transport.pause_reading if must_pause else self._transport.resume_reading)()
+        self._charge()
+
+    def _charge(self) -> None:
+        """Reports the bytes to the budget that wait for the client and have no reservation."""
+        reader, account = self._reader, self._account
+        size_bytes = STRANGER_BYTES if account.is_stranger else 0
+        if reader.early is not None or reader.is_closed:
+            size_bytes += BUFFERS_BYTES
+        elif reader.in_head or reader.in_body:
+            size_bytes += PARSED_FACTOR * reader.fed_bytes
+        if self._served_bytes > SMALL_BYTES:
+            size_bytes += self._served_bytes
+        if self._waiting:
+            size_bytes += sum(EXCHANGE_BYTES + PARSED_FACTOR * exchange.size_bytes for exchange in self._waiting)
+        if self._writer.blocked_bytes:
+            size_bytes += BUFFERS_BYTES + max(self._writer.blocked_bytes - account.reserved, 0)
+        account.charge(size_bytes)
+
+    # -- serving requests in order
+
+    async def _serve(self) -> None:
         try:
-            while True:
-                request = exchange.request
-                response = (
-                    await answer(self._shared.handler, request)
-                    if isinstance(request, Request)
-                    else error_response(request)
-                )
-                if isinstance(response, Upgrade):
-                    assert isinstance(request, Request)
-                    self._ignores_input = self._is_handed_over = True
-                    self._stop_timers()
-                    return await upgrade.hand_over(
-                        self._transport, request.body + (self._upgrade_input or b""), response, request.raw_path
-                    )
-                # After a refused upgrade the connection is closed, because the following bytes may belong to the other
-                # protocol.
-                keep_alive = bool(self._waiting) or (
-                    exchange.keep_alive and not self._ignores_input and not self._shared.draining
-                )
-                if isinstance(response.body, bytes):
-                    await self._write_body(exchange, response, response.body, keep_alive)
-                else:
-                    keep_alive = keep_alive and exchange.http11  # HTTP/1.0 clients read until the connection ends
-                    await self._write_chunks(exchange, response, response.body, keep_alive)
-                if self._waiting:
-                    exchange = self._waiting.popleft()
-                    if len(self._waiting) == PIPELINED_MAX - 1 and not self._ignores_input:
-                        # If an upgrade request is waiting, reading stays paused until it is answered.
-                        self._transport.resume_reading()
-                    continue
-                if not keep_alive or self._ignores_input or self._shared.draining:
-                    return self._close_after_response()
-                self.is_busy = False
-                self._start_idle_timer()
-                self._next = self._loop.create_future()
-                exchange = await self._next
+            while self._waiting and await self._answer(self._waiting.popleft()):
+                self._served_bytes = 0
+                if self._account.reserved:
+                    self._account.release()
+                if len(self._waiting) < PIPELINED_MAX and (self._account.charged or self._is_read_paused):
+                    self._regulate()
+                if not self._waiting:
+                    self.is_busy = False
+                    self._start_idle_timer()
+                    self._next = self._loop.create_future()
+                    await self._next
         except ConnectionError as error:
             log.debug("%s: the client disconnected: %s", self._remote, error)
             self._transport.abort()
@@ -340,72 +267,48 @@ class HttpConnection(asyncio.Protocol):
             self._transport.abort()  # the client must not mistake this for the end of the response
         finally:
             self.task, self.is_busy = None, False
-            if self._is_handed_over:
-                self._shared.forget(self)
+            self._stop_input()
+            self._account.release()
 
-    async def _write_body(self, exchange: _Exchange, response: Response, body: bytes, keep_alive: bool) -> None:
-        length = len(body) if response.status not in http_head.BODILESS else None
-        head = http_head.response_head(
-            response, self._shared.date(self._loop.time()), length=length, keep_alive=keep_alive, http11=exchange.http11
-        )
-        if exchange.bodiless or length is None:
-            self._transport.write(head)
-        elif length <= SLICE_BYTES:
-            self._transport.write(head + body)
+    async def _answer(self, exchange: Exchange) -> bool:
+        """Answers one request. Returns whether the connection serves further ones."""
+        request, reader, shared = exchange.request, self._reader, self._shared
+        self._served_bytes = exchange.size_bytes
+        if exchange.size_bytes > SMALL_BYTES:
+            self._charge()
+        response = await answer(shared.handler, request) if isinstance(request, Request) else request
+        if reader.early is exchange:  # the handler does not want the body
+            self._stop_input()
+            self._regulate()
+        if isinstance(response, Upgrade):
+            assert isinstance(request, Request)
+            await self._hand_over(request, response)
+            return False
+        # After a refused upgrade the connection is closed, because the following bytes may belong to the other protocol.
+        keep_alive = bool(self._waiting) or (exchange.keep_alive and not reader.is_closed and not shared.draining)
+        body, date, http11 = response.body, shared.date(self._loop.time()), exchange.http11
+        if isinstance(body, bytes):
+            length = len(body) if response.status not in http_head.BODILESS else None
+            head = http_head.response_head(response, date, length=length, keep_alive=keep_alive, http11=http11)
+            await self._writer.write(head, b"" if exchange.bodiless or length is None else body)
         else:
-            self._transport.write(head)
-            await self._write_large(body)
-        if self._is_write_paused:
-            await self._wait_writable()
+            keep_alive = keep_alive and http11  # HTTP/1.0 clients read until the connection ends
+            head = http_head.response_head(response, date, length=None, keep_alive=keep_alive, http11=http11)
+            self._charge()
+            await self._writer.write_chunks(head, body, is_framed=http11, is_bodiless=exchange.bodiless)
+        if self._waiting or (keep_alive and not reader.is_closed and not shared.draining):
+            return True
+        self._close_after_response()
+        return False
 
-    async def _write_chunks(
-        self, exchange: _Exchange, response: Response, chunks: AsyncIterator[bytes], keep_alive: bool
-    ) -> None:
-        """Sends chunks as they arrive. The iterator waits while the client reads slowly, and is closed if the client
-        disconnects.
-        """
-        write, http11 = self._transport.write, exchange.http11
-        write(
-            http_head.response_head(
-                response, self._shared.date(self._loop.time()), length=None, keep_alive=keep_alive, http11=http11
-            )
-        )
+    async def _hand_over(self, request: Request, response: Upgrade) -> None:
+        """Runs an upgrade. Another protocol then receives the events of the transport."""
+        unread = request.body + (self._upgrade_input or b"")
+        self._drop_state()
         try:
-            if exchange.bodiless:
-                return
-            async for chunk in chunks:
-                if not chunk:
-                    continue
-                framed = b"%x\r\n%b\r\n" % (len(chunk), chunk) if http11 else chunk
-                if len(framed) <= SLICE_BYTES:
-                    write(framed)
-                else:
-                    await self._write_large(framed)
-                if self._is_write_paused:
-                    await self._wait_writable()
-            if http11:
-                write(b"0\r\n\r\n")
+            await upgrade.hand_over(self._transport, unread, response, request.raw_path)
         finally:
-            close = getattr(chunks, "aclose", None)
-            if close is not None:
-                await close()
-
-    async def _write_large(self, data: bytes) -> None:
-        view, pace = memoryview(data), Pace()
-        for start in range(0, len(data), SLICE_BYTES):
-            if pace.is_due():
-                await pace.pause()
-            if self._is_write_paused or self._lost:
-                await self._wait_writable()
-            self._transport.write(view[start : start + SLICE_BYTES])
-
-    async def _wait_writable(self) -> None:
-        """Returns when the transport accepts more data. Raises ConnectionResetError if the client disconnected."""
-        while self._is_write_paused:
-            self._writable = self._loop.create_future()
-            await self._writable
-        if self._lost:
-            raise ConnectionResetError("the connection was lost")
+            self._shared.forget(self)
 
     # -- idle time and closing
 
@@ -417,7 +320,7 @@ class HttpConnection(asyncio.Protocol):
 
     def _close_if_idle(self) -> None:
         self._idle_timer = None
-        if self.is_busy or self._in_body:
+        if self.is_busy or self._reader.in_body:
             return self._start_idle_timer()
         left_s = self._idle_since_s + IDLE_S - self._loop.time()
         if left_s <= 0:
@@ -428,14 +331,23 @@ class HttpConnection(asyncio.Protocol):
         """Closes the connection after the last response. If input was ignored, waits briefly so that the client can
         read the response.
         """
-        if not self._ignores_input or self._lost:
+        if not self._reader.is_closed or self._lost:
             return self._transport.close()
-        self._upgrade_input = None
-        self._transport.resume_reading()
         if self._transport.can_write_eof():
             with suppress(OSError):  # the client has already left
                 self._transport.write_eof()
-        self._idle_timer = self._loop.call_later(LINGER_S, self._transport.close)
+        if self._idle_timer is not None:
+            self._idle_timer.cancel()
+        self._upgrade_input, self._has_dropped_input = None, True
+        self._linger(self._loop.time() + BODY_READ_S)
+        self._regulate()
+
+    def _linger(self, end_s: float) -> None:
+        """Drops input while it arrives. Many clients read the response only after they have sent the whole body."""
+        if not self._has_dropped_input or self._loop.time() > end_s:
+            return self._transport.close()
+        self._has_dropped_input = False
+        self._idle_timer = self._loop.call_later(LINGER_S, self._linger, end_s)
 
     def close_idle(self) -> None:
         """Closes the connection if no request is being answered."""
@@ -445,16 +357,28 @@ class HttpConnection(asyncio.Protocol):
     def abort(self) -> None:
         self._transport.abort()
 
-    def _stop_timers(self) -> None:
-        for timer in (self._idle_timer, self._body_timer):
-            if timer is not None:
-                timer.cancel()
-        self._idle_timer = self._body_timer = None
+    def _evict(self) -> None:
+        log.info("closing a connection of %s from %s: too many bytes wait for it", self._account.owner, self._remote)
+        self._drop_state()
+        if self.task is not None:
+            self.task.cancel()
+        self._transport.abort()
 
+    def _stop_body_timer(self) -> None:
+        if self._body_timer is not None:
+            self._body_timer.cancel()
+            self._body_timer = None
 
-def _body_too_large(body_max_bytes: int) -> RequestEntityTooLarge:
-    return RequestEntityTooLarge(f"Request entity too large: limit is {body_max_bytes}")
+    def _stop_input(self) -> None:
+        self._reader.close()
+        self._end_upload()
 
-
-def _head_too_large() -> BadRequest:
-    return BadRequest(f"the request's head is larger than the limit of {HEAD_MAX_BYTES} bytes")
+    def _drop_state(self) -> None:
+        self._lost, self._upgrade_input = True, None
+        self._stop_input()
+        self._writer.close()
+        self._account.close()
+        self._waiting.clear()
+        if self._idle_timer is not None:
+            self._idle_timer.cancel()
+            self._idle_timer = None

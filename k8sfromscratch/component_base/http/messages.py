@@ -13,6 +13,7 @@ from typing import Any
 import orjson
 
 from k8sfromscratch.api.records import mutable_record
+from k8sfromscratch.component_base.http.budget import Account
 
 
 @mutable_record
@@ -44,6 +45,19 @@ class Request:
 
     answer_headers: Mapping[str, str] = field(default_factory=dict, repr=False)
     """Headers that the server adds to the answer, also to an error."""
+    account: Account | None = field(default=None, repr=False)
+    """The connection's part of the server's budget of bytes. None for a request from the same process."""
+    receive_body: "Callable[[Request], Awaitable[None]] | None" = field(default=None, repr=False)
+    """Set while a large body is unread. `body` is then empty."""
+
+    async def read_body(self) -> bytes:
+        """Receives and returns `body`. Call it after the client is authorized, before any use of `body`.
+
+        Raises ApiError if the body is too large, malformed or late, or if the budget has no room for it.
+        """
+        if self.receive_body is not None:
+            await self.receive_body(self)
+        return self.body
 
     @property
     def is_websocket(self) -> bool:

@@ -1,4 +1,4 @@
-"""Sets the options of TCP sockets: detects dead peers, and limits how much a tenant's server can send at once.
+"""Sets the options of TCP sockets: detects dead peers, and limits how much a peer can send at once.
 
 If a machine loses power, TCP alone would notice only after hours. So each connection has two options of the kernel:
 
@@ -6,13 +6,41 @@ If a machine loses power, TCP alone would notice only after hours. So each conne
     user timeout    closes a connection if the peer does not acknowledge or read sent data in time (Linux only)
 """
 
+import asyncio
 import socket
+import sys
+from contextlib import suppress
 from typing import Any
 
 IDLE_S, PROBE_EVERY_S, PROBES = 15, 10, 3
 """The idle time is Go's default. A dead peer is detected in 45 s, before its leases and nodes expire after 60 s."""
 TENANT_BUFFER_BYTES = 16 * 1024
 """The event loop parses all that a socket has received in one turn. One MiB of tiny chunks or headers takes 0.2 s."""
+RECEIVE_BYTES = 32 * 1024
+"""Linux doubles this value. TLS keeps two buffers as large as a connection's largest read, 600 KiB without a limit."""
+UNSENT_BYTES = 256 * 1024
+"""Without a limit, the kernel keeps 4 MiB for each client that does not read."""
+STREAM_RECEIVE_BYTES = 4 * 1024**2
+_SO_BUF_LOCK = 72
+
+
+def limit_buffers(sock: socket.socket, transport: asyncio.Transport) -> None:
+    """Limits the bytes that the kernel and TLS hold for a client of a server."""
+    if sock.family in (socket.AF_INET, socket.AF_INET6):
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, RECEIVE_BYTES)
+        if hasattr(socket, "TCP_NOTSENT_LOWAT"):
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, UNSENT_BYTES)
+    if hasattr(transport, "set_read_buffer_limits"):  # only TLS, which has these buffers on top of the socket's
+        transport.set_read_buffer_limits(RECEIVE_BYTES)
+        transport.set_write_buffer_limits(RECEIVE_BYTES)
+
+
+def widen_receive_buffer(sock: socket.socket) -> None:
+    """Ends the limit for a stream such as that of `kubectl cp`, which would be slow over a long distance."""
+    sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, STREAM_RECEIVE_BYTES)
+    if sys.platform == "linux":
+        with suppress(OSError):  # before Linux 5.14, the kernel cannot adapt the size again
+            sock.setsockopt(socket.SOL_SOCKET, _SO_BUF_LOCK, 0)
 
 
 def create_tenant_socket(address: tuple[Any, ...]) -> socket.socket:

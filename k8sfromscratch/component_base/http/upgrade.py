@@ -10,7 +10,7 @@ import contextlib
 import logging
 
 from k8sfromscratch.component_base.http.messages import Connection, Upgrade
-from k8sfromscratch.component_base.http.sockets import watch_peer
+from k8sfromscratch.component_base.http.sockets import watch_peer, widen_receive_buffer
 
 log = logging.getLogger(__name__)
 
@@ -26,6 +26,7 @@ async def hand_over(transport: asyncio.Transport, unread: bytes, upgrade: Upgrad
     sock = transport.get_extra_info("socket")
     if sock is not None:
         watch_peer(sock, stall_max_s=0)  # a person may leave a pager open for any time
+        widen_receive_buffer(sock)
     connection = _take(transport, unread)
     try:
         await upgrade.run(connection)

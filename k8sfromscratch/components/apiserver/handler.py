@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING
 from k8sfromscratch.api import errors, warnings
 from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.component_base.http.messages import Request, Response, Upgrade
-from k8sfromscratch.component_base.long_work import set_owner
 from k8sfromscratch.component_base.telemetry.tracing import end_step, measure, recording
 from k8sfromscratch.components.apiserver.aggregation.proxy import Aggregation
 from k8sfromscratch.components.apiserver.published.paths import Paths
@@ -26,6 +25,7 @@ from k8sfromscratch.components.apiserver.requests.inflight import Streams, is_lo
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
 from k8sfromscratch.components.apiserver.requests.metrics import Metrics
 from k8sfromscratch.components.apiserver.requests.negotiation import PROTOBUF, Endpoint
+from k8sfromscratch.components.apiserver.requests.owners import assign_owner
 from k8sfromscratch.components.apiserver.requests.renewals import Renewals, is_renewal
 from k8sfromscratch.components.apiserver.requests.request_metrics import build_kind, waited_s
 from k8sfromscratch.components.apiserver.requests.terminations import Overloaded, TimeLimitExceeded
@@ -107,6 +107,8 @@ class RequestHandler:
                 request.record.failed(error)
             unknown = errors.InternalError("an error on the server has prevented the request from succeeding")
             response = await responses.finish(responses.from_error(unknown, request), request)
+        finally:
+            record, request.record = request.record, None  # the record refers to the request, which would be a cycle
         if isinstance(response, Response):
             response.headers.update(request.answer_headers)
             response.headers.setdefault("Cache-Control", responses.NOT_CACHED)
@@ -114,7 +116,7 @@ class RequestHandler:
             self.metrics.requests.observe(kind, request, response.status, None if is_long_running(info) else duration_s)
             if requests_log.isEnabledFor(logging.DEBUG):
                 _log_request(request, response, duration_s)
-        return response if request.record is None else request.record.answered(response)
+        return response if record is None else record.answered(response)
 
     async def _process(self, request: Request, info: RequestInfo) -> Response | Upgrade:
         """Authenticates the client, applies the limits of its flow, and returns the response. Raises ApiError."""
@@ -122,9 +124,12 @@ class RequestHandler:
             await self.renewals.gather()
         user = await self.access.authenticate(request, info)
         end_step("authentication")
-        set_owner(_find_owner(user))
+        assign_owner(request, user)
         flow = self.flow_control.classify(info, user)
         request.answer_headers = flow.headers
+        if request.receive_body is not None:  # before the request has a seat, which a slow client would keep
+            self.access.authorize(request, info, user)
+            await request.read_body()
         if is_long_running(info):
             self.streams.check(user)
             response = await self._dispatch(request, info, user)
@@ -195,11 +200,6 @@ class RequestHandler:
         if call.warnings:
             response.headers["Warning"] = format_warnings(call.warnings)
         return await responses.finish(response, request)
-
-
-def _find_owner(user: UserInfo) -> str:
-    """Returns the owner of a request's long work. A tenant can create service accounts, so those of a namespace are one."""
-    return user.name.rpartition(":")[0] if user.name.startswith("system:serviceaccount:") else user.name
 
 
 def _log_request(request: Request, response: Response, duration_s: float) -> None:

@@ -58,7 +58,7 @@ async def echo(request: Request) -> Response:
         "method": request.method,
         "path": request.path,
         "query": request.query,
-        "body": request.body.decode("latin-1"),
+        "body": (await request.read_body()).decode("latin-1"),
     }
     return Response(200, orjson.dumps(said))
 

@@ -37,7 +37,7 @@ class Site:
         self.seen.append(request)
         match request.path:
             case "/echo":
-                return Response(200, request.body, "text/plain", {"X-Method": request.method})
+                return Response(200, await request.read_body(), "text/plain", {"X-Method": request.method})
             case "/stream":
                 return Response(200, self._chunks())
             case "/breaks":

@@ -221,7 +221,7 @@ def test_a_webhook_receives_lists_of_events(tmp_path: Path, api_server: ServeApi
 
     async def handle(request: Request) -> Response:
         assert (request.method, request.path) == ("POST", "/audit")
-        received.append(orjson.loads(request.body))
+        received.append(orjson.loads(await request.read_body()))
         return Response(200, b"{}")
 
     async def main() -> None:

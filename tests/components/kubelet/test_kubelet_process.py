@@ -72,7 +72,7 @@ def test_the_process_registers_the_node_runs_a_pod_and_stops_after_a_signal(cont
         spans: list[dict] = []
 
         async def collect(request: Request) -> Response:
-            for resource in json.loads(request.body)["resourceSpans"]:
+            for resource in json.loads(await request.read_body())["resourceSpans"]:
                 spans.extend(resource["scopeSpans"][0]["spans"])
             return Response(200, b"{}")
 

@@ -40,7 +40,7 @@ def send(texts: list[str], answer: Callable[[list[str]], Response]) -> tuple[int
     registry = CollectorRegistry()
 
     async def handle(request: Request) -> Response:
-        (resource,) = json.loads(request.body)["resourceLogs"]
+        (resource,) = json.loads(await request.read_body())["resourceLogs"]
         return answer([record["body"]["stringValue"] for record in resource["scopeLogs"][0]["logRecords"]])
 
     async def main() -> None:

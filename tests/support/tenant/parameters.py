@@ -13,7 +13,7 @@ import orjson
 from k8sfromscratch.api.openapi.documents import build_openapi_v3
 from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.component_base.http.connection import HEAD_MAX_BYTES
+from k8sfromscratch.component_base.http.reader import HEAD_MAX_BYTES
 from tests.support.recorded.generated import NAMESPACE
 from tests.support.tenant.cases import JSON, MERGE, NAME, Answer, Send
 from tests.support.tenant.namespace import Rights

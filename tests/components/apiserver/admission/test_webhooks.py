@@ -35,7 +35,7 @@ class Hooks:
     async def handle(self, request: Request) -> Response:
         if self.raw is not None:
             return await self.raw(request)
-        review = orjson.loads(request.body)
+        review = orjson.loads(await request.read_body())
         self.requests.append((request.path, review["request"]))
         response = {"uid": review["request"]["uid"], "allowed": True, **self.answers[request.path](review["request"])}
         return Response(

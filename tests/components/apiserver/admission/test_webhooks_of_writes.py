@@ -35,7 +35,7 @@ def reviewed(api_server: ServeApi, tmp_path: Path) -> Run:
         asked: list[dict[str, Any]] = []
 
         async def answer(request: Request) -> Response:
-            review = orjson.loads(request.body)
+            review = orjson.loads(await request.read_body())
             asked.append(review["request"])
             response: dict[str, Any] = {"uid": review["request"]["uid"], "allowed": True}
             if patch and request.path == "/mutating":

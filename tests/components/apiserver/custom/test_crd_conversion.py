@@ -51,7 +51,7 @@ class Hook:
         self.gate.set()
 
     async def handle(self, request: Request) -> Response:
-        review = orjson.loads(request.body)
+        review = orjson.loads(await request.read_body())
         asked, self.review_version = review.pop("request"), review["apiVersion"]
         self.calls.append((asked["desiredAPIVersion"].rpartition("/")[2], len(asked["objects"])))
         await self.gate.wait()

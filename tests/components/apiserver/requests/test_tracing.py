@@ -66,7 +66,7 @@ def test_the_collector_receives_spans_of_the_clients_trace() -> None:
 
     async def collect(request: Request) -> Response:
         assert (request.method, request.path) == ("POST", "/v1/traces")
-        bodies.append(orjson.loads(request.body))
+        bodies.append(orjson.loads(await request.read_body()))
         return Response(200, b"{}")
 
     async def main() -> None:
@@ -97,7 +97,7 @@ def test_spans_wait_for_a_collector_that_is_away() -> None:
     received = []
 
     async def collect(request: Request) -> Response:
-        received.extend(orjson.loads(request.body)["resourceSpans"][0]["scopeSpans"][0]["spans"])
+        received.extend(orjson.loads(await request.read_body())["resourceSpans"][0]["scopeSpans"][0]["spans"])
         return Response(200, b"{}")
 
     async def main() -> None:

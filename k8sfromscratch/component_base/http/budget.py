@@ -1,0 +1,181 @@
+"""Limits the bytes that a server holds for its clients, in both directions, and shares them fairly between users.
+
+Each connection has an `Account`, which belongs to an owner: a user, or the address of a client without credentials.
+
+    reserve   before the server reads or builds a large body     without room, the request waits, and then gets 429
+    charge    for buffers that wait for the client               without room, the largest owner loses a connection
+
+An owner can reserve only less than what then stays free. With 64 MiB, the first owner gets up to 32, the next 16, and
+so on. Small bodies need no reservation, so leases and most other requests never wait. Each `Party` has a budget of its
+own: strangers cannot displace users, and users cannot displace nodes.
+"""
+
+import asyncio
+from collections.abc import Callable
+from typing import Literal
+
+from k8sfromscratch.api.errors import TooManyRequests
+
+Party = Literal["strangers", "users", "cluster"]
+
+SMALL_BYTES = 32 * 1024
+"""A body of this size needs less memory than its connection."""
+RESERVED_MAX_BYTES = 64 * 1024**2
+"""Lets one user send ten bodies of the largest size at the same time."""
+CHARGED_MAX_BYTES = 48 * 1024**2
+"""Enough for the buffers of about 250 clients that do not read."""
+PARTS_MIN = 4
+"""One connection counts as at most a quarter of a limit, because a list can be larger than the whole budget."""
+WAIT_S = 15.0
+"""How long a request waits for room. It waits as long for a seat of priority and fairness."""
+STALLED_S = 5.0
+"""While requests wait, the largest owner loses each reservation whose client has made no progress for this time."""
+
+
+class NoRoom(TooManyRequests):
+    """The budget has no room for `size_bytes`."""
+
+    def __init__(self, size_bytes: int) -> None:
+        super().__init__("Too many bytes are in flight, please try again later.", retry_after_s=1)
+        self.size_bytes = size_bytes
+
+
+class _Ledger:
+    """The bytes of accounts, by owner. An owner's accounts are in the order of their last entry."""
+
+    def __init__(self, limit: int) -> None:
+        self.free, self.part_max = limit, limit // PARTS_MIN
+        self.sums: dict[str, int] = {}
+        self.accounts: dict[str, dict[Account, int]] = {}
+
+    def enter(self, account: "Account", size_bytes: int) -> None:
+        """Replaces the bytes of an account."""
+        owner, size_bytes = account.owner, min(size_bytes, self.part_max)
+        accounts = self.accounts.setdefault(owner, {})
+        change = size_bytes - accounts.pop(account, 0)
+        self.free -= change
+        self.sums[owner] = self.sums.get(owner, 0) + change
+        if size_bytes:
+            accounts[account] = size_bytes
+        elif not accounts:
+            del self.accounts[owner], self.sums[owner]
+
+    def has_room(self, owner: str, size_bytes: int) -> bool:
+        return self.sums.get(owner, 0) + 2 * min(size_bytes, self.part_max) < self.free
+
+    def list_largest(self) -> "list[Account]":
+        """Returns the accounts of the owner with the most bytes."""
+        return list(self.accounts[max(self.sums, key=self.sums.__getitem__)]) if self.sums else []
+
+
+class Budget:
+    """The reservations, charges and waiting requests of one party."""
+
+    def __init__(self) -> None:
+        self.reserved, self.charged = _Ledger(RESERVED_MAX_BYTES), _Ledger(CHARGED_MAX_BYTES)
+        self.waiting: dict[str, dict[Account, tuple[int, asyncio.Future[None]]]] = {}
+        """The requests of each owner, the oldest first."""
+
+    def grant(self) -> None:
+        """Continues the waiting requests that fit. The owner with the fewest bytes is the first."""
+        for owner in sorted(self.waiting, key=lambda owner: self.reserved.sums.get(owner, 0)):
+            for account, (size_bytes, granted) in self.waiting[owner].items():
+                if granted.done():
+                    continue
+                if not self.reserved.has_room(owner, size_bytes):
+                    break
+                account.set_reserved(size_bytes)
+                granted.set_result(None)
+
+    def evict_stalled(self) -> None:
+        before_s = asyncio.get_running_loop().time() - STALLED_S
+        for account in self.reserved.list_largest():
+            if account.charged and account.charged_at_s <= before_s:
+                account.evict()
+
+
+class Account:
+    """The bytes that a server holds for one connection. `abort` closes the connection."""
+
+    def __init__(self, budgets: dict[Party, Budget], address: str, abort: Callable[[], None]) -> None:
+        self._budgets, self._budget = budgets, budgets["strangers"]
+        self._abort: Callable[[], None] | None = abort
+        self.owner, self.is_stranger = address, True
+        self.reserved = self.charged = 0
+        self.charged_at_s = 0.0
+
+    def identify(self, owner: str, party: Party = "users") -> None:
+        """Moves the account to an authenticated owner. Call it before the request reserves anything."""
+        if owner != self.owner or self._budget is not self._budgets[party]:
+            charged = self.charged
+            self.charge(0)
+            self.owner, self._budget, self.is_stranger = owner, self._budgets[party], False
+            self.charge(charged)
+
+    def require(self, size_bytes: int) -> None:
+        """Reserves bytes until the response is sent, or raises NoRoom at once.
+
+        An existing reservation always grows. Otherwise, requests could wait for each other's bytes.
+        """
+        if size_bytes <= max(SMALL_BYTES, self.reserved):
+            return
+        budget = self._budget
+        if not self.reserved and (self.owner in budget.waiting or not budget.reserved.has_room(self.owner, size_bytes)):
+            raise NoRoom(size_bytes)
+        self.set_reserved(size_bytes)
+
+    async def reserve(self, size_bytes: int) -> None:
+        """Reserves bytes like `require`, but waits for room. Raises NoRoom after WAIT_S."""
+        budget = self._budget
+        try:
+            return self.require(size_bytes)
+        except NoRoom:
+            if self.charged > SMALL_BYTES and not budget.charged.has_room(self.owner, self.charged):
+                raise  # the buffers of a waiting upload need room too
+        granted: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        waiting = budget.waiting.setdefault(self.owner, {})
+        waiting[self] = size_bytes, granted
+        try:
+            for _ in range(round(WAIT_S / STALLED_S)):
+                budget.evict_stalled()
+                await asyncio.wait([granted], timeout=STALLED_S)
+                if granted.done():
+                    return
+            raise NoRoom(size_bytes)
+        finally:
+            del waiting[self]
+            if not waiting:
+                del budget.waiting[self.owner]
+            budget.grant()
+
+    def set_reserved(self, size_bytes: int) -> None:
+        self.reserved = size_bytes
+        self._budget.reserved.enter(self, size_bytes)
+
+    def release(self) -> None:
+        """Ends the reservation."""
+        if self.reserved:
+            self.set_reserved(0)
+            self._budget.grant()
+
+    def charge(self, size_bytes: int) -> None:
+        """Sets the bytes that wait for the client, and notes its progress. Closes connections if there are too many."""
+        if self._abort is None:
+            return
+        ledger = self._budget.charged
+        self.charged, self.charged_at_s = size_bytes, asyncio.get_running_loop().time()
+        ledger.enter(self, size_bytes)
+        while size_bytes and ledger.free < 0:
+            ledger.list_largest()[0].evict()
+
+    def evict(self) -> None:
+        """Closes the connection. Its task ends the reservation."""
+        abort = self._abort
+        self.close()
+        if abort is not None:
+            abort()
+
+    def close(self) -> None:
+        """Ends all charges."""
+        self.charge(0)
+        self._abort = None

@@ -1,0 +1,88 @@
+"""Writes the responses of an HTTP/1.1 connection, only as fast as the client reads them."""
+
+import asyncio
+from collections.abc import AsyncIterator, Callable
+
+from k8sfromscratch.component_base.long_work import Pace
+
+SLICE_BYTES = 64 * 1024
+"""A large body is encrypted in slices of this size. A slice fits into the processor's cache, and the client decrypts it
+while the server encrypts the next. TLS keeps a buffer of this size until the connection ends.
+"""
+
+
+class ResponseWriter:
+    """Calls `on_blocked` when it begins and ends to wait for the client."""
+
+    def __init__(self, transport: asyncio.Transport, on_blocked: Callable[[], None]) -> None:
+        self._transport = transport
+        self._on_blocked: Callable[[], None] | None = on_blocked
+        self._writable: asyncio.Future[None] | None = None
+        self.is_paused = False
+        self.blocked_bytes = 0
+        """The size of the body or chunk whose client does not read now."""
+
+    def resume(self) -> None:
+        self.is_paused = False
+        if self._writable is not None and not self._writable.done():
+            self._writable.set_result(None)
+
+    def close(self) -> None:
+        self._on_blocked = None
+        self.resume()
+
+    async def write(self, head: bytes, body: bytes) -> None:
+        """Returns when the transport accepts more data. Raises ConnectionResetError if the client disconnected."""
+        if len(body) <= SLICE_BYTES:
+            self._transport.write(head + body)
+        else:
+            self._transport.write(head)
+            view, pace = memoryview(body), Pace()
+            for start in range(0, len(body), SLICE_BYTES):
+                if pace.is_due():
+                    await pace.pause()
+                if self.is_paused or self._on_blocked is None:
+                    await self._wait_writable(len(body))
+                self._transport.write(view[start : start + SLICE_BYTES])
+        if self.is_paused:
+            await self._wait_writable(len(head) + len(body))
+
+    async def write_chunks(
+        self, head: bytes, chunks: AsyncIterator[bytes], *, is_framed: bool, is_bodiless: bool
+    ) -> None:
+        """Sends chunks as they arrive. The iterator waits while the client reads slowly, and is always closed."""
+        write = self._transport.write
+        try:
+            write(head)
+            if is_bodiless:
+                return
+            async for chunk in chunks:
+                if not is_framed:
+                    await self.write(b"", chunk)
+                elif len(chunk) > SLICE_BYTES:
+                    await self.write(b"%x\r\n" % len(chunk), chunk)
+                    write(b"\r\n")
+                elif chunk:
+                    write(b"%x\r\n%b\r\n" % (len(chunk), chunk))
+                    if self.is_paused:
+                        await self._wait_writable(len(chunk))
+                del chunk  # the next one may take hours
+            if is_framed:
+                write(b"0\r\n\r\n")
+        finally:
+            close = getattr(chunks, "aclose", None)
+            if close is not None:
+                await close()
+
+    async def _wait_writable(self, size_bytes: int) -> None:
+        self._report(size_bytes)
+        while self.is_paused:
+            self._writable = asyncio.get_running_loop().create_future()
+            await self._writable
+        self._report(0)
+
+    def _report(self, blocked_bytes: int) -> None:
+        if self._on_blocked is None:
+            raise ConnectionResetError("the connection was lost")
+        self.blocked_bytes = blocked_bytes
+        self._on_blocked()
