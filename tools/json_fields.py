@@ -8,7 +8,7 @@ usr/share/gocode/src/k8s.io of Debian's packages golang-k8s-*-dev. `api.schema.j
 The list contains the stable types and the types that they refer to.
 
 Go's encoder omits a zero number, string, list or map only if the field's tag contains `omitempty`. It never omits a
-struct for that reason, and omits a pointer only if it is nil.
+struct for that reason, and omits a pointer only if it is nil and has this tag.
 """
 
 import re
@@ -67,12 +67,14 @@ def _structs(folder: Path) -> Iterator[tuple[str, Struct]]:
 
 
 def _kept(name: str, structs: dict[str, Struct]) -> list[str]:
-    """`name` of a field that is always written, `*name` of one that is written if it is set."""
+    """`name` of a field that is always written, `*name` of one that is written if it is set, `?name` if else as null."""
     kept = []
     for field in _fields(structs[name]):
         referred = _referred(structs[name], field.type)
         if "inline" in field.options or (not field.name and not field.is_pointer):
             kept += _kept(referred, structs) if referred in structs else []
+        elif field.is_pointer and not {"omitempty", "omitzero"} & {*field.options}:
+            kept.append(f"?{field.name}")
         elif field.is_pointer:
             kept += [] if referred in structs else [f"*{field.name}"]
         elif "omitzero" not in field.options:

@@ -55,13 +55,14 @@ def build_pod_condition(pod: Mapping[str, Any], kind: str, status: str, now: dat
 def with_condition(conditions: Sequence[Condition], wanted: Condition) -> list[Condition]:
     """Replaces the condition of the same type by `wanted`, or appends `wanted`.
 
-    The lastTransitionTime stays if the status does not change.
+    The lastTransitionTime stays if the status does not change. Null times stay too, so that equal conditions compare equal.
     """
     present = find_condition(conditions, wanted["type"])
     if present is None:
         return [*conditions, wanted]
     if present["status"] == wanted["status"] and present.get("lastTransitionTime"):
         wanted = {**wanted, "lastTransitionTime": present["lastTransitionTime"]}
+    wanted = {**{key: None for key, value in present.items() if value is None}, **wanted}
     return [wanted if c.get("type") == wanted["type"] else c for c in conditions]
 
 

@@ -177,22 +177,6 @@ deviations:
       - "code 404 → 403"
     in:
       - "access/escalation/binding of more"
-  - why: "Choice: a field that upstream writes as null is omitted; if it is a list, it is empty"
-    differs:
-      - "-kept.status/conditions.0.lastProbeTime"
-      - "-object.deprecatedFirstTimestamp"
-      - "-object.deprecatedLastTimestamp"
-      - "-object.eventTime"
-      - "-object.firstTimestamp"
-      - "-object.lastTimestamp"
-      - "~object.rules*"
-      - "~object.spec.drivers.0.topologyKeys*"
-    in:
-      - "access/roles/empty"
-      - "cluster/storage/csi node"
-      - "cluster/events/created"
-      - "cluster/events/new"
-      - "pods/pod-subresources/bound"
   - why: "Choice: an invalid request never causes a 5xx answer"
     differs:
       - "code 500 → 400"
@@ -299,11 +283,6 @@ deviations:
       - "protocol/paths/nothing"
       - "protocol/paths/unknown group"
       - "protocol/paths/unknown check"
-  - why: "Choice: the watch paths that 1.11 deprecated do not exist"
-    differs:
-      - "code 200 → 404"
-    in:
-      - "protocol/paths/old watch"
   - why: "Choice: the message lists everything that is accepted"
     differs:
       - "message*"
@@ -317,6 +296,7 @@ deviations:
       - "json_patches/indexes-of-lists/add before the first"
       - "json_patches/indexes-of-lists/remove before the first"
       - "json_patches/operations-without-a-value/test of a present member"
+      - "paths_and_nulls/nulls/appended"
       - "protocol/patches/test fails"
       - "protocol/patches/unknown op"
       - "protocol/patches/no path"

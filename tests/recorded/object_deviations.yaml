@@ -5,6 +5,9 @@ deviations:
   - why: "1.37 adds a status to CSINodes"
     differs: ["+object.status"]
     in: [CSINode]
+  - why: "releases after 1.34 omit the devices of an empty ResourceSlice instead of writing null"
+    differs: ["-object.spec.devices"]
+    in: [ResourceSlice]
   - why: "releases after 1.34 added metadata.generation to more kinds"
     differs: ["+object.metadata.generation"]
     in: [HorizontalPodAutoscaler, HorizontalPodAutoscaler/status]

@@ -86,11 +86,10 @@ def objects() -> Mapping[str, list[Generated]]:
 
 
 def comparable(value: Any, sent: str, key: str = "") -> Any:
-    """Replaces values that differ each time. Upstream writes empty lists and times as null; ours omits them."""
+    """Replaces values that differ each time."""
     match value:
         case dict():
-            found = {name: comparable(one, sent, name) for name, one in value.items()}
-            return {name: one for name, one in found.items() if one is not None and one != []}
+            return {name: comparable(one, sent, name) for name, one in value.items()}
         case list():
             return [comparable(one, sent, key) for one in value]
         case str():

@@ -9,6 +9,7 @@ import pytest
 PACKAGE = Path(__file__).resolve().parents[2] / "k8sfromscratch"
 FIXED_ARGUMENTS = {
     "api/schema/json_fields.py: find_kept_fields",
+    "api/schema/null_fields.py: _list_places",
     "api/encoding/protobuf_encode.py: _create_message_writer",
     "api/encoding/protobuf_messages.py: get_fields",
     "api/schema/decode.py: _load_schema",

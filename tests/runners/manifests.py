@@ -160,7 +160,7 @@ def _decode(reply: Reply) -> Any:
 
 def _is_settled(definition: Object) -> bool:
     """Returns True if the server serves the definition, or if another one already uses its names."""
-    conditions = {each["type"]: each["status"] for each in definition.get("status", {}).get("conditions", ())}
+    conditions = {each["type"]: each["status"] for each in definition.get("status", {}).get("conditions") or ()}
     return conditions.get("Established") == "True" or conditions.get("NamesAccepted") == "False"
 
 

@@ -7,11 +7,11 @@ another form, such a write would change the object.
     stored    {"containers": [{"name": "c", "resources": {}}], "priority": 0}
 
 `json_fields.txt` has a line for each struct. It lists the fields that are written although they have a zero value:
-`name` is always written, and `*name` (a pointer) is written if it is set. All other fields are omitted if they are
-zero, `false`, or an empty string, list or map. `tools/json_fields.py` prints the file.
+`name` is always written, `*name` (a pointer) is written if it is set, and `?name` is a pointer that is null otherwise.
+All other fields are omitted if they are zero, `false`, or an empty string, list or map. `tools/json_fields.py` prints
+the file.
 
-Two things differ from upstream: lists that upstream writes as null are empty, and other fields that it writes as null
-are omitted.
+The results contain no nulls: such a list is empty, and another such field is absent. `null_fields` adds them for clients.
 
 `compile` adds fields while it checks an object. This module omits fields with a serializer of pydantic-core,
 whose option `exclude_defaults` omits default values. Both are compiled code and take a third of the time of the check.
@@ -40,6 +40,8 @@ class KeptFields(NamedTuple):
 
     always: frozenset[str]
     pointers: frozenset[str]
+    nullable: frozenset[str]
+    """The pointers that are written as null if they are not set."""
 
 
 @cache
@@ -54,8 +56,11 @@ def find_kept_fields(definition: str) -> KeptFields:
     Raises KeyError if the definition has no line in the file.
     """
     names = _read_lines()[find_listed_type(definition)].split()
-    pointers = frozenset(name[1:] for name in names if name[0] == "*")
-    return KeptFields(frozenset(names) - {f"*{name}" for name in pointers}, pointers)
+    return KeptFields(
+        frozenset(name for name in names if name[0] not in "*?"),
+        frozenset(name[1:] for name in names if name[0] in "*?"),
+        frozenset(name[1:] for name in names if name[0] == "?"),
+    )
 
 
 def build_zero_value(node: SchemaNode) -> Any:

@@ -10,7 +10,8 @@ from k8sfromscratch.api.bounded_cache import cached
 from k8sfromscratch.api.errors import BadRequest
 from k8sfromscratch.api.records import record
 
-_TERM = re.compile(r"([^=!,\\]+)(==|!=|=)((?:[^,\\=]|\\[,=\\])*)")
+_VALUE = r"((?:[^,\\=]|\\[,=\\])*+)"
+_TERM = re.compile(rf"([^=!,\\]+)(==|!=|=){_VALUE}")
 
 
 @record
@@ -42,6 +43,19 @@ def parse(text: str) -> FieldSelector:
         if match is None or (match.end() < len(text) and text[match.end()] != ","):
             raise BadRequest(f"invalid selector: '{text}'; can't understand '{text[position:].split(',')[0]}'")
         field, operator, value = match.groups()
-        terms.append(Term(field.strip(), operator != "!=", re.sub(r"\\([,=\\])", r"\1", value)))
+        terms.append(Term(field.strip(), operator != "!=", _unescape(value)))
         position = match.end() + 1
     return FieldSelector(tuple(terms))
+
+
+def find_required(text: str, field: str) -> str:
+    """Returns the value that a selector requires of a field, or "". Of several values, it returns the smallest.
+
+    Authorization needs only this, and must not spend the time to parse a long selector. A match is a complete term of
+    each selector that `parse` accepts, because values cannot contain a plain `=`.
+    """
+    return _unescape(min(re.findall(rf"(?:^|,){re.escape(field)}==?{_VALUE}(?=,|\Z)", text), default=""))
+
+
+def _unescape(value: str) -> str:
+    return re.sub(r"\\([,=\\])", r"\1", value)

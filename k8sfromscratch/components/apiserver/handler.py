@@ -32,6 +32,7 @@ from k8sfromscratch.components.apiserver.requests.terminations import Overloaded
 from k8sfromscratch.components.apiserver.requests.tracer import RequestTracer
 from k8sfromscratch.components.apiserver.requests.warning_header import format_warnings
 from k8sfromscratch.components.apiserver.requests.work_size import estimate_work
+from k8sfromscratch.components.apiserver.store.cache import CacheReplaced
 from k8sfromscratch.components.apiserver.store.catalog import Catalog, Served
 from k8sfromscratch.components.apiserver.store.feed import Feed
 from k8sfromscratch.components.apiserver.verbs.routes import Routes
@@ -163,14 +164,18 @@ class RequestHandler:
             return await finish(await self.paths.respond(request, user), request)
         if not self.feed.is_synced:
             raise errors.ServiceUnavailable("the server is starting: its caches are not filled yet", retry_after_s=1)
-        try:
-            served = self.catalog.find(info.group, info.version, info.resource)
-        except errors.NotFound:
-            remote = self.aggregation.find(info.group, info.version)
-            if remote is None:
-                raise
-            return await self.aggregation.proxy(request, user, remote)
-        return await self._call_verb(request, info, user, served)
+        while True:
+            try:
+                served = self.catalog.find(info.group, info.version, info.resource)
+            except errors.NotFound:
+                remote = self.aggregation.find(info.group, info.version)
+                if remote is None:
+                    raise
+                return await self.aggregation.proxy(request, user, remote)
+            try:
+                return await self._call_verb(request, info, user, served)
+            except CacheReplaced:
+                continue  # The definition has changed while the request waited. It has had no effect yet.
 
     async def _call_verb(
         self, request: Request, info: RequestInfo, user: UserInfo, served: Served
@@ -178,8 +183,8 @@ class RequestHandler:
         """Calls the verb of a request, and adds all warnings to the response, even to that of a failed request."""
         if served.custom is not None:
             await self.feed.wait_until_filled(served.directory)
-        if info.namespace and not served.resource.namespaced and info.resource != "namespaces":
-            raise errors.NotFound("the server could not find the requested resource")
+            served.cache.check_current()
+        verb = self.routes.find(request.method, info, served.resource)
         endpoint = Endpoint.CUSTOM_RESOURCE
         if served.custom is None and "beta" not in served.resource.version:
             endpoint = Endpoint.COLLECTION if info.verb in ("list", "watch") else Endpoint.RESOURCE
@@ -190,7 +195,7 @@ class RequestHandler:
         if deprecation:
             call.warnings.append(deprecation)
         try:
-            response = await self.routes.find(call)(call)
+            response = await verb(call)
         except errors.ApiError as error:
             if not call.warnings:
                 raise

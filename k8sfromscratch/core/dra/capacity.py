@@ -38,7 +38,7 @@ def find_consumption(device: Object, requests: Mapping[str, object]) -> Amounts 
             if not _is_allowed(amount, policy):
                 return None
         else:
-            amount = parse_quantity(str(policy.get("default", capacity["value"])))
+            amount = parse_quantity(str(policy.get("default") or capacity["value"]))
         consumed[name] = amount
     return consumed
 

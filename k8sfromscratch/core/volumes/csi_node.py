@@ -91,7 +91,7 @@ def add_driver(csi_node: Object, driver: DriverOnNode) -> Object | None:
     if driver.volumes_max > 0:
         entry["allocatable"] = {"count": min(driver.volumes_max, COUNT_MAX)}
     present = next((found for found in _drivers(csi_node) if found["name"] == driver.name), {})
-    if {"topologyKeys": [], **present} == entry:
+    if {**present, "topologyKeys": present.get("topologyKeys") or []} == entry:
         return None
     return _with_drivers(csi_node, [*_others(csi_node, driver.name), entry])
 

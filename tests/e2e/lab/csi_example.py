@@ -91,7 +91,8 @@ def installed_driver(lab: Lab, *, is_shared: bool = False) -> Iterator[None]:
 
 
 def wait_for_registration(lab: Lab) -> None:
-    # An index such as [0] is an error in an empty list.
-    registered = f'--for=jsonpath={{.spec.drivers[?(@.name=="{DRIVER}")].name}}={DRIVER}'
-    for name in lab.workers:
-        lab.kubectl("wait", f"csinode/{name}", registered, "--timeout=60s", timeout_s=70)
+    def is_registered(name: str) -> bool:
+        # kubectl's filters fail while the list is null.
+        return any(driver["name"] == DRIVER for driver in lab.get("csinode", name)["spec"]["drivers"] or ())
+
+    lab.wait_until(lambda: all(map(is_registered, lab.workers)), "the registration of the driver", 120)

@@ -32,7 +32,7 @@ def test_hints_appear_and_disappear_with_the_zones_of_the_nodes() -> None:
                 )
             cluster.advance(seconds=5)
             (found,) = cluster.list("endpointslices", selector="kubernetes.io/service-name=web")
-            return sorted(str(endpoint.get("hints")) for endpoint in found["endpoints"])
+            return sorted(str(endpoint.get("hints")) for endpoint in found["endpoints"] or ())
 
         cluster.apply(APPLICATION)
         cluster.wait_for("deployment/web", "Available")

@@ -114,7 +114,7 @@ class RequestAudit:
     # -- events
 
     def _judge(self, user: UserInfo) -> None:
-        attributes = build_attributes(user, self._info, self._request)
+        attributes = build_attributes(user, self._info)
         self._outcome = self._auditor.policy.evaluate(attributes)
         if self._outcome.level == "None":
             return

@@ -142,7 +142,7 @@ class CustomController:
             for entry in list(storage.cache.entries()):
                 await self._delete(storage, entry)
             await self._feed.caught_up()
-            if len(storage.cache):
+            if len(storage.cache) or storage.cache.is_ended:
                 return False
         await self._write_condition(
             name,

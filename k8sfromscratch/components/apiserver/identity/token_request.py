@@ -13,6 +13,7 @@ from k8sfromscratch.api import errors
 from k8sfromscratch.api.errors import Cause
 from k8sfromscratch.api.objects import Object, metadata_of, spec_of
 from k8sfromscratch.api.registry import NODES, PODS, SECRETS, SERVICE_ACCOUNTS
+from k8sfromscratch.api.schema.null_fields import with_nulls
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Response
@@ -74,7 +75,7 @@ class TokenRequests:
         body = await read_typed_body(call, _AUTHENTICATION, "TokenRequest")
         # The cache may not contain the account or the pod yet, if the client has just created it.
         await self._feed.caught_up()
-        return await call.run(responses.from_object, await self.answer(body, call), output, 201)
+        return await call.run(responses.from_object, with_nulls(await self.answer(body, call)), output, 201)
 
     async def answer(self, request: Object, call: Call) -> Object:
         """Returns the TokenRequest with a token in its status.

@@ -55,7 +55,7 @@ class AccessControl:
 
     def authorize(self, request: Request, info: RequestInfo, user: UserInfo) -> None:
         """Checks whether the user has the permission for the request. Raises Forbidden."""
-        attributes = build_attributes(user, info, request)
+        attributes = build_attributes(user, info)
         decision = self.decide(attributes)
         if request.record is not None:
             request.record.authorized(decision)
@@ -64,7 +64,7 @@ class AccessControl:
 
     def authorize_create(self, call: Call) -> None:
         """Checks whether the user of an update or patch may also create the object. Raises Forbidden."""
-        attributes = build_attributes(call.user, call.info, call.request)._replace(verb="create")
+        attributes = build_attributes(call.user, call.info)._replace(verb="create")
         decision = self.decide(attributes)
         if not decision.allowed:
             raise build_forbidden(attributes, decision)

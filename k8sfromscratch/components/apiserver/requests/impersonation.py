@@ -39,7 +39,7 @@ def find_impersonation(
         unquote(key.removeprefix(_EXTRA)): tuple(request.header_values(key)) for key in sent if key.startswith(_EXTRA)
     }
     wanted = UserInfo(name, groups, sent.get("impersonate-uid", ""), extra)
-    result = impersonate(wanted, build_attributes(user, info, request), authorize)
+    result = impersonate(wanted, build_attributes(user, info), authorize)
     if isinstance(result, Denial):
         raise build_forbidden(result.attributes, result.decision)
     return result

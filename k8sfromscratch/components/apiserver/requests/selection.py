@@ -6,9 +6,8 @@ from k8sfromscratch.api.errors import BadRequest
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.selectors import fields, labels
 from k8sfromscratch.api.selectors.field_reader import FieldReader
-from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.component_base.long_work import collect, run_sized
-from k8sfromscratch.components.apiserver.store.catalog import Served
+from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.store.entries import Entry
 from k8sfromscratch.components.apiserver.store.listeners import Term
 
@@ -55,9 +54,10 @@ class Selection:
         return self.namespace is None or key.startswith(self.namespace + "/")
 
 
-async def parse_selection(request: Request, served: Served, namespace: str | None) -> Selection:
+async def parse_selection(call: Call) -> Selection:
     """Parses the selectors of a request. Raises BadRequest if one is malformed or contains an unsupported field."""
-    label_text, field_text = request.arg("labelSelector"), request.arg("fieldSelector")
+    served, name = call.served, call.info.name
+    label_text, field_text = call.request.arg("labelSelector"), call.info.field_selector
     field_selector = await run_sized(len(field_text), fields.parse, field_text) if field_text else None
     if field_selector is not None:
         unknown = [term.field for term in field_selector.terms if term.field not in served.cache.read_fields.names]
@@ -67,5 +67,10 @@ async def parse_selection(request: Request, served: Served, namespace: str | Non
                     f'"{unknown[0]}" is not a known field selector: only "metadata.name", "metadata.namespace"'
                 )
             raise BadRequest(f"field label not supported: {unknown[0]}")
+    if name and call.info.is_watch_path:
+        if field_selector is None or not field_selector.terms:
+            field_selector = fields.FieldSelector((fields.Term("metadata.name", True, name),))
+        elif fields.find_required(field_text, "metadata.name") != name:
+            raise BadRequest("fieldSelector metadata.name doesn't match requested name")
     label_selector = await run_sized(len(label_text), labels.parse, label_text) if label_text else None
-    return Selection(namespace or None, label_selector, field_selector, served.cache.read_fields)
+    return Selection(call.namespace or None, label_selector, field_selector, served.cache.read_fields)

@@ -14,6 +14,7 @@ from k8sfromscratch.api.errors import BadRequest, NotAcceptable
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods.spec import is_terminal
 from k8sfromscratch.api.registry import PODS
+from k8sfromscratch.api.schema.null_fields import with_nulls
 from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.component_base.http.messages import Response
 from k8sfromscratch.component_base.long_work import collect, map_sized
@@ -144,7 +145,7 @@ class Transformer:
             )
         if include == "None":
             return None
-        return obj if include == "Object" else self._build_partial(call, obj)
+        return with_nulls(obj) if include == "Object" else self._build_partial(call, obj)
 
 
 def _build_column_definitions(table_columns: Iterable[columns.Column]) -> list[Object]:

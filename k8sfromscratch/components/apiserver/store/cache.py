@@ -42,6 +42,10 @@ _ENCODED_BYTES_MAX = 4 * 1024**2
 """Enough for the largest object. Watchers that keep up read the same events at nearly the same time."""
 
 
+class CacheReplaced(Exception):
+    """The cache of a custom resource no longer receives changes. The handler repeats the request with the new cache."""
+
+
 class ResourceCache:
     def __init__(
         self,
@@ -94,6 +98,11 @@ class ResourceCache:
         """Whether the objects are custom resources."""
         return self._read_stored is not None
 
+    def check_current(self) -> None:
+        """Raises CacheReplaced if the cache lacks changes up to the feed's revision. Call it after waiting for the feed."""
+        if self.is_ended:
+            raise CacheReplaced
+
     def get(self, key: str) -> Entry | None:
         return self._entries.get(key)
 
@@ -140,6 +149,13 @@ class ResourceCache:
         If the value is not a valid object, the exception can have any type.
         """
         return Entry.from_stored(key, self.complete(stored), revision)
+
+    def find_entry(self, key: str, stored: bytes, revision: int) -> Entry:
+        """Returns the entry for a value of any age from the store. An older release may have written it."""
+        cached = self._entries.get(key)
+        if cached is not None and cached.revision == revision:
+            return cached
+        return self.build_entry(key, self.upgrade(stored), revision)
 
     def complete(self, stored: bytes) -> bytes:
         """Adds the default values of the storage version to a stored custom resource. Removes its unknown fields.

@@ -23,6 +23,7 @@ from k8sfromscratch.api.encoding.protobuf_encode import encode_content
 from k8sfromscratch.api.objects import Object, spec_of, status_of
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.schema import decode as schema
+from k8sfromscratch.api.schema.null_fields import drop_nulls, with_nulls
 from k8sfromscratch.components.apiserver.store.catalog import Served
 from k8sfromscratch.components.apiserver.store.entries import Entry
 from k8sfromscratch.core.patch.values import copy_object
@@ -35,7 +36,7 @@ def convert_json(served: Served, raw: bytes) -> bytes:
     """
     if served.resource is served.stored:
         return raw
-    return orjson.dumps(convert_to_served(served, orjson.loads(raw)))
+    return orjson.dumps(with_nulls(convert_to_served(served, drop_nulls(orjson.loads(raw)))))
 
 
 async def convert_version(served: Served, obj: Object) -> Object:

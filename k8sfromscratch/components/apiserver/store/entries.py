@@ -23,6 +23,7 @@ from k8sfromscratch.api.registry import CONTROLLER_REVISIONS
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.result_cache import ResultCache
 from k8sfromscratch.api.schema import decode as schema
+from k8sfromscratch.api.schema.null_fields import drop_nulls, with_nulls
 from k8sfromscratch.api.selectors.field_reader import FieldReader
 
 STORED_DEPTH_MAX = DEPTH_MAX - 14
@@ -37,8 +38,10 @@ _share_labels = ResultCache[dict[str, str]](lambda labels, _: labels)
 def encode(obj: Object) -> bytes:
     """Encodes an object for the store: without resourceVersion, and with sorted keys after the type and the metadata.
 
-    Equal objects have equal bytes. The apiserver compares these to find updates that change nothing.
+    Equal objects have equal bytes. The apiserver compares these to find updates that change nothing. The result
+    contains the nulls that clients expect, and `Entry.decode` removes them.
     """
+    obj = with_nulls(obj)
     metadata = obj["metadata"]
     if "resourceVersion" in metadata:
         metadata = {key: value for key, value in metadata.items() if key != "resourceVersion"}
@@ -74,18 +77,24 @@ def upgrade_stored(resource: Resource, stored: bytes) -> bytes:
     """Returns the bytes that this release would store for a built-in object from an older release.
 
     Older releases stored the empty fields that clients sent. Otherwise, an update without these fields would seem to
-    change the object. Returns an invalid value unchanged.
+    change the object. They also stored no nulls. Returns an invalid value unchanged.
     """
     try:
         obj = orjson.loads(stored)
     except orjson.JSONDecodeError:
         return stored
-    checked = schema.find_schema(resource).check(obj, complete=True)
+    is_typed = isinstance(obj, dict) and (obj.get("apiVersion"), obj.get("kind")) == (
+        resource.api_version,
+        resource.kind,
+    )
+    if not is_typed:
+        return stored
+    checked = schema.find_schema(resource).check(drop_nulls(obj), complete=True)
     if checked.problems or "name" not in checked.value["metadata"]:
         return stored
     if resource == CONTROLLER_REVISIONS:
         _upgrade_template(checked.value)
-    return stored if checked.value == obj else encode(checked.value)
+    return stored if (upgraded := encode(checked.value)) == stored else upgraded
 
 
 def _upgrade_template(revision: Object) -> None:
@@ -100,7 +109,8 @@ def _upgrade_template(revision: Object) -> None:
     directive = {"$patch": template.pop("$patch")} if "$patch" in template else {}
     checked = schema.Schema(schema.find_definition(_TEMPLATE)).check(template, complete=True)
     if not checked.problems:
-        spec["template"] = {**checked.value, **directive}
+        owner = with_nulls({"apiVersion": "v1", "kind": "PodTemplate", "template": checked.value})
+        spec["template"] = {**owner["template"], **directive}
 
 
 def insert_revision(stored: bytes, revision: int) -> bytes:
@@ -146,8 +156,7 @@ class Entry:
 
     def decode(self) -> Object:
         """Returns the decoded object as a new dict, which the caller may change."""
-        obj: Object = orjson.loads(self.raw)
-        return obj
+        return drop_nulls(orjson.loads(self.raw))
 
     def shared(self) -> Object:
         """Returns the decoded object, which all callers share. Admission and authorization read it.
@@ -156,7 +165,7 @@ class Entry:
         """
         decoded = self._decoded
         if decoded is None:
-            decoded = self._decoded = orjson.loads(self.raw)
+            decoded = self._decoded = self.decode()
         return decoded
 
     def release(self) -> None:
@@ -170,7 +179,7 @@ class Entry:
         """
         message = self._protobuf
         if message is None:
-            message = self._protobuf = encode_content(orjson.loads(self.raw))
+            message = self._protobuf = encode_content(self.decode())
         return message
 
     def selectable(self, read_fields: FieldReader) -> tuple[dict[str, str], dict[str, str]]:

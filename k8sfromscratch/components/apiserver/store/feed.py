@@ -230,9 +230,8 @@ class Feed:
             filling.filled.set()
 
     async def wait_until_filled(self, directory: str) -> None:
-        """Waits until the cache of a directory is complete."""
-        filling = self._fillings.get(directory)
-        if filling is not None:
+        """Waits until the cache of a directory is complete. Another cache can replace it meanwhile."""
+        while (filling := self._fillings.get(directory)) is not None:
             await filling.filled.wait()
 
     async def _fill(self, directory: str, filling: _Filling) -> None:
@@ -240,7 +239,8 @@ class Feed:
         while self._fillings.get(directory) is filling:
             try:
                 stored, revision = await self._snapshot(prefix)
-            except StorageError as error:
+                await self.reach(revision)  # lists and watches report the feed's revision as that of the objects
+            except (StorageError, Timeout) as error:
                 log.warning("%s cannot be read, trying again: %s", directory, error)
                 await asyncio.sleep(_RETRY_S)
                 continue

@@ -33,7 +33,7 @@ class ComponentStatuses:
         return await self._reads.respond(call, await self._check(call.info.name))
 
     async def list_objects(self, call: Call) -> Response:
-        chosen = await parse_selection(call.request, call.served, None)
+        chosen = await parse_selection(call)
         entries = await asyncio.gather(*map(self._check, self._checks))
         return await self._reads.respond_list(call, [entry for entry in entries if chosen.matches(entry)], 0)
 

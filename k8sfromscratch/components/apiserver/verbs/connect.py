@@ -111,7 +111,7 @@ class Streaming:
             raise BadRequest("Upgrade request required")
         if call.info.verb != "create":
             # A WebSocket begins with GET, but running commands needs the right to create.
-            attributes = build_attributes(call.user, call.info, call.request)._replace(verb="create")
+            attributes = build_attributes(call.user, call.info)._replace(verb="create")
             decision = self._authorizer.authorize(attributes, self._view) if self._authorizer is not None else None
             if decision is not None and not decision.allowed:
                 raise build_forbidden(attributes, decision)

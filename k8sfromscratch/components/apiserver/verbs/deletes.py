@@ -170,8 +170,9 @@ class Deletes:
     async def delete_collection(self, call: Call) -> Response:
         options = await call.run(parse_options, call.request)
         _warn(call, options)
-        chosen = await parse_selection(call.request, call.served, call.namespace)
+        chosen = await parse_selection(call)
         at = await self._feed.caught_up()
+        call.served.cache.check_current()
         entries: Sequence[Entry] = call.served.cache.entries(chosen.namespace)
         if not chosen.is_unfiltered:
             entries = await chosen.select(await call.served.convert_entries(entries))

@@ -6,6 +6,7 @@ from typing import Any
 from k8sfromscratch.api import errors
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.schema import decode as schema
+from k8sfromscratch.api.schema.null_fields import with_nulls
 from k8sfromscratch.components.apiserver.requests import negotiation
 from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.verbs.object_decoder import SCALE
@@ -33,7 +34,7 @@ def build_patcher(call: Call) -> Patcher:
         )
     patch = negotiation.decode_json(call.request.body)
     if kind == JSON_PATCH:
-        return lambda obj: _check_object(apply_json_patch(obj, patch))
+        return lambda obj: _check_object(apply_json_patch(with_nulls(obj), patch))
     if kind == MERGE_PATCH:
         return lambda obj: apply_merge_patch(obj, patch)
     kind_schema = schema.field_schema(SCALE if call.info.subresource == "scale" else call.served.resource)

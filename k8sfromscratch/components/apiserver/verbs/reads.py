@@ -82,7 +82,7 @@ class Reads:
 
     async def list_objects(self, call: Call) -> Response:
         request = call.request
-        chosen = await parse_selection(request, call.served, call.namespace)
+        chosen = await parse_selection(call)
         limit = _parse_limit(request.arg("limit"))
         parse_seconds(request.arg("timeoutSeconds"))
         token = request.arg("continue")
@@ -161,7 +161,9 @@ class Reads:
         if call.info.name and (call.namespace or not served.resource.namespaced):
             prefix = served.storage_key(served.key(call.info.name, call.namespace))
             end = prefix + b"\0"
-        key = served.storage_key(after) + b"\0" if after else prefix
+        key = max(prefix, served.storage_key(after) + b"\0")  # the client chooses `after`
+        if key >= end:
+            return [], False, 0
         entries: list[Entry] = []
         pace = Pace()
         while True:
@@ -191,7 +193,7 @@ class Reads:
             except StorageError as error:
                 raise errors.ServiceUnavailable(f"the store cannot be read: {error}", retry_after_s=1) from error
             candidates = await collect(
-                served.cache.build_entry(kv.key[prefix_length:].decode(), kv.value, kv.mod_revision) for kv in page.kvs
+                served.cache.find_entry(kv.key[prefix_length:].decode(), kv.value, kv.mod_revision) for kv in page.kvs
             )
             for index, entry in enumerate(await served.convert_entries(candidates)):
                 if chosen.matches(entry):
@@ -212,6 +214,7 @@ def _check_readable(cache: ResourceCache, key: str) -> None:
 
     A client would treat an object as deleted if the list did not contain it.
     """
+    cache.check_current()
     unreadable = next(
         (name for name in cache.unreadable if name == key or (key[-1:] in ("", "/") and name.startswith(key))), None
     )

@@ -1,4 +1,6 @@
-"""The routing table: maps (resource, subresource, verb) to the function that answers the request.
+"""The routing tables: the forms of paths that exist, and the function for each (resource, subresource, verb).
+
+All other paths of resources have the status 404, also if the user has the right that `requests.info` reads from them.
 
 An entry with the name of a resource has priority over one with `*`. `ApiServerOptions.routes` adds the entries of other
 packages: tokens, access reviews, exec.
@@ -8,7 +10,9 @@ from collections.abc import Mapping
 
 from k8sfromscratch.api import errors
 from k8sfromscratch.api.records import record
-from k8sfromscratch.components.apiserver.requests.call import Call, Route, Verb
+from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.components.apiserver.requests.call import Route, Verb
+from k8sfromscratch.components.apiserver.requests.info import RequestInfo
 from k8sfromscratch.components.apiserver.verbs.component_statuses import ComponentStatuses
 from k8sfromscratch.components.apiserver.verbs.deletes import Deletes
 from k8sfromscratch.components.apiserver.verbs.reads import Reads
@@ -16,7 +20,30 @@ from k8sfromscratch.components.apiserver.verbs.subresources import Subresources
 from k8sfromscratch.components.apiserver.verbs.watches import Watches
 from k8sfromscratch.components.apiserver.verbs.writes import Writes
 
-_NEED_NAME = ("get", "update", "patch", "delete")
+_COLLECTION = frozenset({"list", "watch", "create", "deletecollection"})
+_OBJECT = frozenset({"get", "update", "patch", "delete"})
+_SUBRESOURCE = _OBJECT | {"create", "options"}
+_WATCH = frozenset({"watch"})
+
+_CLUSTER_PATHS = {
+    "RESOURCE": _COLLECTION,
+    "RESOURCE/NAME": _OBJECT,
+    "RESOURCE/NAME/SUBRESOURCE": _SUBRESOURCE,
+    "RESOURCE/NAME/SUBRESOURCE/REST": _SUBRESOURCE,
+    "watch/RESOURCE": _WATCH,
+    "watch/RESOURCE/NAME": _WATCH,
+}
+"""The verbs of each form of a path, for cluster-scoped resources. Only the subresource `proxy` has a REST."""
+_NAMESPACED_PATHS = {
+    "RESOURCE": frozenset({"list", "watch"}),
+    "namespaces/NAMESPACE/RESOURCE": _COLLECTION,
+    "namespaces/NAMESPACE/RESOURCE/NAME": _OBJECT,
+    "namespaces/NAMESPACE/RESOURCE/NAME/SUBRESOURCE": _SUBRESOURCE,
+    "namespaces/NAMESPACE/RESOURCE/NAME/SUBRESOURCE/REST": _SUBRESOURCE,
+    "watch/RESOURCE": _WATCH,
+    "watch/namespaces/NAMESPACE/RESOURCE": _WATCH,
+    "watch/namespaces/NAMESPACE/RESOURCE/NAME": _WATCH,
+}
 
 
 @record
@@ -63,21 +90,14 @@ class Routes:
             table[resource, subresource, "patch"] = writes.patch
         self._table = {**table, **additional}
 
-    def find(self, call: Call) -> Verb:
-        """Returns the function for a request. Raises NotFound if the subresource does not exist, MethodNotAllowed."""
-        resource, info = call.served.resource, call.info
-        if resource.namespaced and not info.namespace and info.name and info.verb not in ("list", "watch"):
+    def find(self, method: str, info: RequestInfo, resource: Resource) -> Verb:
+        """Returns the function for a request. Raises NotFound if the path does not exist, MethodNotAllowed."""
+        verbs = _find_verbs(info, resource)
+        if verbs is None:
             raise errors.NotFound("the server could not find the requested resource")
-        if call.request.method == "HEAD" and info.subresource != "proxy":
+        is_wrong_method = method != "GET" if info.verb == "watch" else method == "HEAD" and info.subresource != "proxy"
+        if is_wrong_method or info.verb not in verbs:
             raise errors.MethodNotAllowed("the server does not allow this method on the requested resource")
-        if (info.verb in _NEED_NAME and not info.name) or (
-            info.verb == "create" and info.name and not info.subresource
-        ):
-            raise errors.MethodNotAllowed("the server does not allow this method on the requested resource")
-        if resource.namespaced and not info.namespace and info.verb not in ("list", "watch"):
-            raise errors.MethodNotAllowed("the server does not allow this method on the requested resource")
-        if info.subresource and info.subresource not in resource.subresources:
-            raise errors.NotFound("the server could not find the requested resource")
         verb = self._table.get((resource.group_resource, info.subresource, info.verb)) or self._table.get(
             ("*", info.subresource, info.verb)
         )
@@ -87,3 +107,19 @@ class Routes:
         if verb is None or (not info.subresource and info.verb not in resource.verbs):
             raise errors.MethodNotAllowed("the server does not allow this method on the requested resource")
         return verb
+
+
+def _find_verbs(info: RequestInfo, resource: Resource) -> frozenset[str] | None:
+    """Returns the verbs of a path, or None if the resource has no such path."""
+    form = info.form
+    if "SUBRESOURCE" in form and (
+        not info.name
+        or info.subresource not in resource.subresources
+        or (form.endswith("REST") and info.subresource != "proxy")
+    ):
+        return None
+    if resource.namespaced:
+        # Client libraries send `namespaces//pods` for the pods of all namespaces.
+        return _NAMESPACED_PATHS.get(form if info.namespace else form.replace("namespaces/NAMESPACE/", ""))
+    # Rights in a namespace apply to its Namespace, but not to a custom resource with the plural `namespaces`.
+    return None if info.namespace and info.group else _CLUSTER_PATHS.get(form)

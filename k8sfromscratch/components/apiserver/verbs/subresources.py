@@ -251,6 +251,7 @@ class Subresources:
         await self._store.update(served, served.key(verdict.budget_name, call.namespace), step, dry_run=call.dry_run)
 
     def _find_entry(self, call: Call) -> Entry:
+        call.served.cache.check_current()
         entry = call.served.cache.get(call.key)
         if entry is None:
             raise errors.not_found(call.served.resource.plural, call.info.name, call.served.resource.group)

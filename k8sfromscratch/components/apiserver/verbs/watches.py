@@ -72,7 +72,7 @@ class Watches:
     async def watch(self, call: Call) -> Response:
         request = call.request
         check_streamed(call.output)
-        chosen = await parse_selection(request, call.served, call.namespace)
+        chosen = await parse_selection(call)
         revision = parse_revision(request.arg("resourceVersion"))
         bookmarks = request.arg("allowWatchBookmarks") in ("true", "1")
         initial = self._has_initial_events(call, revision)
@@ -86,6 +86,7 @@ class Watches:
         stream = _Stream(self, call, chosen, bookmarks)
         # There is no `await` between reading the cursor and the objects, so that no event is missing.
         cache, now = call.served.cache, self._feed.revision
+        cache.check_current()
         try:
             cursor = cache.cursor_after(now if initial else revision or now)
         except WindowPassed:
@@ -161,12 +162,12 @@ class Watches:
                     break
                 if stream.bookmarks and now_s >= bookmark_s:
                     bookmark_s = now_s + _BOOKMARK_S
-                    yield stream.encode_bookmark(feed.revision)
+                    yield stream.encode_bookmark(max(feed.revision, after))
                     continue
                 await listener.wait(min(end_s, bookmark_s) if stream.bookmarks else end_s)
-            if stream.bookmarks:
-                # The stream has just sent all events up to this revision.
-                yield stream.encode_bookmark(feed.revision)
+            if stream.bookmarks and not cache.is_ended:
+                # The stream has just sent all events up to this revision. An ended cache lacks the latest ones.
+                yield stream.encode_bookmark(max(feed.revision, after))
         except errors.ApiError as error:
             # An object cannot be converted. The client lists the objects again, which fails until the conversion works.
             yield stream.encode_error(error)

@@ -10,6 +10,7 @@ Source: plugin/pkg/auth/authorizer/node.
 
 from k8sfromscratch.api.objects import spec_of
 from k8sfromscratch.api.registry import LEASE_NAMESPACE, POD_CERTIFICATE_REQUESTS, RESOURCE_SLICES
+from k8sfromscratch.api.selectors.fields import find_required
 from k8sfromscratch.core.apiserver.authz.node_graph import NodeGraph
 from k8sfromscratch.core.apiserver.authz.rules import Rule
 from k8sfromscratch.core.apiserver.authz.types import Attributes, Decision, UserInfo
@@ -121,7 +122,7 @@ class NodeAuthorizer:
             return _deny("cannot use this subresource of pods")
         if a.verb in ("create", "delete"):
             return _ALLOWED
-        if a.verb in ("list", "watch") and _selects(a.field_selector, "spec.nodeName", node):
+        if a.verb in ("list", "watch") and _selects_node(a, node):
             return _ALLOWED
         if a.verb not in ("get", "list", "watch"):
             return _deny("can only get, list, watch, create and delete pods")
@@ -155,7 +156,7 @@ def _authorize_certificate_request(node: str, a: Attributes, view: CachedView) -
         return _ALLOWED
     if a.verb not in ("get", "list", "watch"):
         return _deny("can only create, get, list and watch pod certificate requests")
-    if _selects(a.field_selector, "spec.nodeName", node):
+    if _selects_node(a, node):
         return _ALLOWED
     if not a.name:
         return _deny("can only list/watch pod certificate requests with spec.nodeName field selector")
@@ -171,7 +172,7 @@ def _authorize_slice(node: str, a: Attributes, view: CachedView) -> Decision:
     if a.verb == "create":
         return _ALLOWED
     if a.verb in ("list", "watch", "deletecollection"):
-        if _selects(a.field_selector, "spec.nodeName", node):
+        if _selects_node(a, node):
             return _ALLOWED
         return _deny("can only list/watch/deletecollection resourceslices with nodeName field selector")
     if a.verb not in _OWN_VERBS:
@@ -195,9 +196,8 @@ def _authorize_own_object(node: str, a: Attributes) -> Decision:
     return _ALLOWED
 
 
-def _selects(field_selector: str, field: str, value: str) -> bool:
-    """Returns whether a field selector requires field=value."""
-    return any(term in (f"{field}={value}", f"{field}=={value}") for term in field_selector.split(","))
+def _selects_node(a: Attributes, node: str) -> bool:
+    return find_required(a.field_selector, "spec.nodeName") == node
 
 
 def _deny_unrelated(node: str) -> Decision:

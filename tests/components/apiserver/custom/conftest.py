@@ -61,7 +61,7 @@ async def _establish(api: Api, definition: Object) -> Object:
             created = (await events.next())["object"]
             if any(
                 one["type"] == "Established" and one["status"] == "True"
-                for one in created["status"].get("conditions", ())
+                for one in created["status"]["conditions"] or ()
             ):
                 return created
 

@@ -81,8 +81,7 @@ def test_requests_that_exceed_the_time_limit_are_terminations(with_api: RunWithA
         async def hang(*_: Any) -> None:
             await asyncio.sleep(3600)
 
-        find = api.server.handler.routes.find
-        api.server.handler.routes.find = lambda call: hang if call.info.verb == "get" else find(call)  # type: ignore[method-assign]
+        api.server.handler.routes.find = lambda *_, **__: hang  # type: ignore[method-assign]
         await api.json("GET", f"{PODS}/web", status=504)
         text = (await api.request("GET", "/metrics")).body.decode()
         assert re.findall(r"^apiserver_request_terminations_total{(.*)} (.*)$", text, re.MULTILINE) == [

@@ -6,8 +6,9 @@ A client can therefore write back an object without changing it.
 import orjson
 import pytest
 
+from k8sfromscratch.api.registry import CONTROLLER_REVISIONS
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.components.apiserver.store.entries import encode
+from k8sfromscratch.components.apiserver.store.entries import encode, upgrade_stored
 from k8sfromscratch.core.etcd.mvcc.types import PutOp, RangeOp
 from k8sfromscratch.storage.local import LocalStorage
 from tests.components.apiserver.conftest import Api, RunWithApi, ServeApi
@@ -124,3 +125,45 @@ def test_objects_of_older_releases_are_upgraded_when_they_are_read(api_server: S
         await storage.close()
 
     run_virtual(main)
+
+
+@pytest.mark.parametrize("is_old", [False, True])
+def test_unset_times_are_null_in_all_reads(api_server: ServeApi, is_old: bool) -> None:
+    async def main(env: Env) -> None:
+        storage, path = LocalStorage.memory(env), "/api/v1/namespaces/default/events"
+        async with api_server(env, storage) as api:
+            for name in "abc":
+                event = await api.json("POST", path, {"metadata": {"name": name}}, status=201)
+                if is_old:
+                    del event["metadata"]["resourceVersion"]
+                    old = orjson.dumps({key: value for key, value in event.items() if value is not None})
+                    await storage.txn([], [PutOp(f"/registry/events/default/{name}".encode(), old)])
+        async with api_server(env, storage) as api:
+            first = await api.json("GET", path, limit="1")
+            await api.json("DELETE", f"{path}/c", status=200)
+            rest = await api.json("GET", path, continue_=first["metadata"]["continue"])
+            table = {"accept": "application/json;as=Table;v=v1;g=meta.k8s.io"}
+            row = (await api.json("GET", path, headers=table, includeObject="Object"))["rows"][0]
+            async with api.watch(path) as events:
+                watched = (await events.next())["object"]
+            found = [await api.json("GET", f"{path}/a"), *first["items"], *rest["items"], row["object"], watched]
+            assert [event["lastTimestamp"] for event in found] == [None] * 6
+            assert await api.json("PUT", f"{path}/a", found[0], status=200) == found[0]
+        await storage.close()
+
+    run_virtual(main)
+
+
+def test_an_old_revision_gets_the_nulls_of_its_owners_template(with_api: RunWithApi) -> None:
+    """Otherwise, an upgrade would replace the pods of StatefulSets and DaemonSets."""
+
+    async def main(api: Api) -> None:
+        owner = deployment()
+        owner["spec"]["template"]["spec"]["volumes"] = [{"name": "v", "projected": {}}]
+        data = {"spec": {"template": (await api.json("POST", DEPLOYMENTS, owner, status=201))["spec"]["template"]}}
+        new = encode({"apiVersion": "apps/v1", "kind": "ControllerRevision", "metadata": {"name": "r"}, "data": data})
+        old = new.replace(b"null", b"[]")
+        assert old != new
+        assert [orjson.loads(upgrade_stored(CONTROLLER_REVISIONS, each))["data"] for each in (old, new)] == [data] * 2
+
+    with_api(main)

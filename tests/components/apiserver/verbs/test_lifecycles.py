@@ -11,6 +11,7 @@ import yaml
 
 from k8sfromscratch.api.registry import RESOURCES
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.api.schema.null_fields import drop_nulls
 from k8sfromscratch.component_base.tls import pki
 from tests.components.apiserver.conftest import Api, Events, RunWithApi
 
@@ -204,11 +205,11 @@ async def report(api: Api, resource: Resource) -> None:
     created = await api.json("POST", resource.path("default"), sent, status=201)
     status = STATUSES[resource.plural]
     patched = await api.json("PATCH", f"{path}/status", {"status": status}, headers=MERGE, status=200)
-    assert patched["status"].items() >= status.items()
+    assert drop_nulls(patched)["status"].items() >= status.items()
     patched["metadata"]["annotations"] = {"step": "updated"}
     await api.json("PUT", f"{path}/status", {**patched, "spec": {}}, status=200)
     final = await api.json("GET", path, status=200)
-    assert final["status"].items() >= status.items()
+    assert drop_nulls(final)["status"].items() >= status.items()
     assert final["spec"] == created["spec"]
 
 

@@ -2,6 +2,7 @@
 
 import pytest
 
+from k8sfromscratch.components.apiserver.verbs.reads import encode_continue
 from tests.components.apiserver.conftest import Api, RunWithApi
 
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"
@@ -216,5 +217,20 @@ def test_large_responses_are_compressed_if_the_client_supports_it(with_api: RunW
         assert "Content-Encoding" not in plain.headers
         assert packed.headers["Content-Encoding"] == "gzip"
         assert len(packed.body) * 10 < len(plain.body)
+
+    with_api(main)
+
+
+@pytest.mark.parametrize("start", ["a", "default/a", "kube-public/", "kube-public/a", "kube-system/a", "z"])
+@pytest.mark.parametrize("name", ["", "c"])
+def test_no_continue_token_leads_out_of_the_namespace_or_name(with_api: RunWithApi, start: str, name: str) -> None:
+    async def main(api: Api) -> None:
+        for namespace in ("default", "kube-public", "kube-system"):
+            for each in "bc":
+                await api.json("POST", f"/api/v1/namespaces/{namespace}/secrets", {"metadata": {"name": each}})
+        path, selector = "/api/v1/namespaces/kube-public/secrets", name and f"metadata.name={name}"
+        page = await api.json("GET", path, continue_=encode_continue(-1, start), fieldSelector=selector)
+        keys = ["{namespace}/{name}".format(**item["metadata"]) for item in page["items"]]
+        assert keys == [key for each in name or "bc" if (key := f"kube-public/{each}") > start]
 
     with_api(main)

@@ -407,9 +407,9 @@ def test_aggregated_roles_are_updated(play):
         await cluster.apply(CLUSTER_ROLES, "part", None, None, rules=[rule], metadata={"labels": {"to": "sum"}})
         await cluster.until(lambda: rules(cluster, [rule]))
         await cluster.client.delete(CLUSTER_ROLES, "part")
-        await cluster.until(lambda: rules(cluster, []))
+        await cluster.until(lambda: rules(cluster, None))
 
     async def rules(cluster, wanted):
-        return (await cluster.get(CLUSTER_ROLES, "sum")).get("rules", []) == wanted
+        return (await cluster.get(CLUSTER_ROLES, "sum"))["rules"] == wanted
 
     play(story, nodes=0)
