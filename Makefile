@@ -64,7 +64,7 @@ up: venv ## run a cluster in this process, with simulated nodes, until Ctrl-C
 	@exec $(BIN)/kfs up
 
 lab: tools ## create and start a local cluster, or apply a changed configuration
-	@$(BIN)/python -m k8sfromscratch.lab up
+	@$(BIN)/python -m k8sfromscratch.lab up $(if $(filter yes,$(DISCARD_VOLUMES)),--discard-volumes)
 
 lab-down: $(VENV)/ready ## remove the local cluster with its machines, bridge and firewall rules
 	@$(BIN)/python -m k8sfromscratch.lab down

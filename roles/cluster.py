@@ -8,8 +8,6 @@ from pyinfra.context import host
 
 from k8sfromscratch.roles.addons import addons
 from k8sfromscratch.roles.api_address import api_address
-from k8sfromscratch.roles.backup import backup
-from k8sfromscratch.roles.backup.guard import guard_store
 from k8sfromscratch.roles.base import base
 from k8sfromscratch.roles.checks import checks
 from k8sfromscratch.roles.control_plane import control_plane
@@ -19,15 +17,17 @@ from k8sfromscratch.roles.lib.cluster import get_setting
 from k8sfromscratch.roles.lib.hooks import hooked
 from k8sfromscratch.roles.log_collector import log_collector
 from k8sfromscratch.roles.manifests import manifests
-from k8sfromscratch.roles.members import make_way, remove_departed
+from k8sfromscratch.roles.members import has_only_dead_departures, make_way, remove_departed
 from k8sfromscratch.roles.node import node
 from k8sfromscratch.roles.pki import pki
 from k8sfromscratch.roles.preflight import has_passed, preflight
+from k8sfromscratch.roles.preflight.store_guard import guard_store
 from k8sfromscratch.roles.registry import registry
 from k8sfromscratch.roles.renewal import renewal
 from k8sfromscratch.roles.reset import remember
 from k8sfromscratch.roles.rollout import finish_rollout, is_first_installation, is_partial_upgrade, rollout
 from k8sfromscratch.roles.runtime import runtime
+from k8sfromscratch.roles.scheduled_backups import backup
 
 
 def cluster() -> None:
@@ -62,6 +62,9 @@ def cluster() -> None:
     backup()
     hooked(checks)()
     finish_rollout()
+    if has_only_dead_departures():
+        remove_departed()  # the user's workloads would wait for their pods on these nodes
     if "masters" in host.groups:
         hooked(manifests)()
-    remove_departed()
+    if not has_only_dead_departures():
+        remove_departed()

@@ -26,7 +26,8 @@ USAGE = """usage: python -m k8sfromscratch.lab COMMAND
 
 Creates and removes a Kubernetes cluster on machines of this host.
 
-  up            create the machines and deploy the cluster, or apply a changed configuration
+  up            create the machines and deploy the cluster, or apply a changed configuration;
+                with --discard-volumes, also if that deletes a machine with local volumes
   down          remove the cluster, its machines and everything else that the lab created
   status        list the machines with their state and address
   stop NAME     power a machine off at once
@@ -39,13 +40,13 @@ inventories/lab.yaml and the variables LAB_* configure the lab, for example LAB_
 """
 
 
-def up(spec: ClusterSpec) -> int:
+def up(spec: ClusterSpec, *, discards_volumes: bool = False) -> int:
     if not IS_CHECKOUT:
         raise LabError("this command needs the project's checkout: use `kfs cluster init` and `kfs cluster apply`")
     console = Console(highlight=False, soft_wrap=True)
     provider = provider_for(spec)
     pyinfra = Pyinfra(ROOT / provider.inventory, ROOT, LAB_DIR / "logs", console)
-    outcome = lifecycle.up(provider, pyinfra, ["deploy.py"], {"prune": True})
+    outcome = lifecycle.up(provider, pyinfra, ["deploy.py"], {"prune": True, "discard_volumes": discards_volumes})
     if outcome.status == 0:
         console.print(
             f"The cluster is ready after {outcome.took_s:.1f} s. Use it with:\n\n    {kubectl.ensure()} --kubeconfig"
@@ -86,6 +87,8 @@ def main(argv: Sequence[str]) -> int:
         match list(argv):
             case ["up"]:
                 return up(_reject_external_machines(load_spec()))
+            case ["up", "--discard-volumes"]:
+                return up(_reject_external_machines(load_spec()), discards_volumes=True)
             case ["down"]:
                 return down(_reject_external_machines(fixed_fields.load_existing_spec()))
             case [("kubectl" | "helm") as program]:

@@ -1,7 +1,6 @@
 """Creates or updates the objects in YAML files. Runs on a master.
 
     apply.py [--absent=NODE,…] MANIFESTS…    creates, updates and deletes objects, and prints `create Kind/name` for each
-    apply.py --ready DIRECTORY               fails if a Deployment or DaemonSet of the manifests lacks available pods
     apply.py --remove-policies DIRECTORY     deletes our admission policies that the manifests do not contain
 
 A dry run sends this program and the wanted manifests to a master, and calls `converge` there.
@@ -56,7 +55,6 @@ POLICIES = {
     "ValidatingAdmissionPolicyBinding": "validatingadmissionpolicybindings",
     "ValidatingAdmissionPolicy": "validatingadmissionpolicies",
 }
-WORKLOADS = ("Deployment", "DaemonSet")
 CONFLICTS_MAX = 10
 """Kubelets and controllers write a new Node several times in its first seconds."""
 REUSE_S = 1.0
@@ -199,39 +197,6 @@ def is_edited(live: Mapping[str, Any]) -> bool:
     return any(owner["manager"] != MANAGER and "f:data" in owner.get("fieldsV1", {}) for owner in owners)
 
 
-def missing_pods(live: Mapping[str, Any]) -> str | None:
-    """Returns what a Deployment or DaemonSet still waits for, or None if all its pods are available. Other objects need
-    no pods.
-    """
-    name, status = f"{live['kind']}/{live['metadata']['name']}", live.get("status", {})
-    if live["kind"] == "Deployment":
-        wanted, updated, available = live["spec"]["replicas"], "updatedReplicas", "availableReplicas"
-    elif live["kind"] == "DaemonSet":
-        wanted, updated, available = (
-            status.get("desiredNumberScheduled", 0),
-            "updatedNumberScheduled",
-            "numberAvailable",
-        )
-    else:
-        return None
-    if status.get("observedGeneration", 0) < live["metadata"]["generation"]:
-        return f"{name}: the controller manager has not processed it yet"
-    count = min(status.get(updated, 0), status.get(available, 0))
-    return None if count >= wanted else f"{name}: {count} of {wanted} pods are available"
-
-
-def check_pods(api: Api, directory: Path) -> None:
-    """Ends the program with an error if pods are missing."""
-    problems = []
-    for manifest in _read_directory(directory, WORKLOADS):
-        if manifest["kind"] in WORKLOADS and not is_removed(manifest):
-            live = api.get(manifest)
-            if live is not None and (problem := missing_pods(live)):
-                problems.append(problem)
-    if problems:
-        raise SystemExit("; ".join(problems))
-
-
 def remove_policies(api: Api, directory: Path) -> None:
     """Deletes the admission policies that only a later release has, because they can reject the earlier add-ons.
 
@@ -325,8 +290,6 @@ def _converge_node(api: Api, manifest: Object, is_absent: bool, is_dry: bool) ->
 
 def main(argv: list[str]) -> None:
     api = Api(KUBECONFIG)
-    if argv[0] == "--ready":
-        return check_pods(api, Path(argv[1]))
     if argv[0] == "--remove-policies":
         return remove_policies(api, Path(argv[1]))
     absent = argv.pop(0).partition("=")[2].split(",") if argv[0].startswith("--absent=") else []

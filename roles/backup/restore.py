@@ -3,17 +3,19 @@
     pyinfra INVENTORY k8sfromscratch.roles.backup.restore.restore file=cluster.age identity=backup.key
     pyinfra INVENTORY deploy.py
 
-`core.lifecycle.backups` has the conditions and the order of the steps. The machines need only a shell, so they can be
-new. All data stay within /var/lib/etcd, which can be a disk of its own:
+`core.lifecycle.backups` has the conditions and the order of the steps, and `rehearsal` runs the checks of that deployment
+before them. The machines can be new. All data stay within /var/lib/etcd, which can be a disk of its own:
 
     restored/db/        the new database, until all masters have it
     before-TIME/        the earlier database and log
     restore-unfinished  makes the preflight refuse a deployment while some masters have old data and others new
 """
 
+import json
 import re
 import shlex
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
@@ -29,13 +31,16 @@ from k8sfromscratch.core.lifecycle.backups import (
     find_restore_problems,
     format_time,
 )
+from k8sfromscratch.core.lifecycle.keys import REVOCATIONS, KeySet
 from k8sfromscratch.core.lifecycle.restored_keys import list_other_keys, select_restored_keys
+from k8sfromscratch.core.lifecycle.revocations import select_restored_revocations
 from k8sfromscratch.provisioning.artifacts.environment import VENV
 from k8sfromscratch.provisioning.backup.authorities import has_common_authority
 from k8sfromscratch.provisioning.backup.opening import VERSION, Backup, archive, open_backup
 from k8sfromscratch.provisioning.backup.restored_data import build_members
 from k8sfromscratch.provisioning.keys import install_key_set, read_key_set
 from k8sfromscratch.provisioning.notices import notify
+from k8sfromscratch.roles.backup.rehearsal import list_obstacles, rehearse_deployment
 from k8sfromscratch.roles.lib import tasks
 from k8sfromscratch.roles.lib.cluster import API_PORT, get_setting, masters, node_of, nodes
 from k8sfromscratch.roles.lib.etcd_members import build_peer_url
@@ -56,6 +61,7 @@ from k8sfromscratch.roles.lib.tasks import (
 from k8sfromscratch.roles.pki import ENCRYPTION_CONFIGURATION, REMOTE
 from k8sfromscratch.roles.pki.copies import COPY, read_masters_keys
 from k8sfromscratch.roles.preflight.known_machines import read_known_machines
+from k8sfromscratch.roles.preflight.survey import get_survey
 from k8sfromscratch.roles.reset import RECORD, build_script
 
 STAGED = f"{DATA}/restored"
@@ -75,6 +81,7 @@ def restore(file: str, identity: str = "", replace_keys: bool = False, ignore_ad
     cluster now uses.
     """
     hold_lock()
+    rehearse_deployment()
 
     def run() -> None:
         with open_backup(Path(file).expanduser(), identity) as backup:
@@ -88,15 +95,18 @@ def restore(file: str, identity: str = "", replace_keys: bool = False, ignore_ad
 def _restore(backup: Backup, may_replace_keys: bool, ignored: Sequence[str]) -> None:
     now, directory, manifest = datetime.now(UTC), Path(host.data.pki_directory), backup.manifest
     connected, connected_masters = tasks.list_connected(), tasks.list_connected("masters")
-    lost_nodes = sorted({*manifest.masters, *manifest.workers} - {node.name for node in nodes()})
+    saved_nodes = {**manifest.masters, **manifest.workers}
+    lost_nodes = sorted(saved_nodes.keys() - {node.name for node in nodes()})
+    own_keys, copies = read_key_set(directory), run_on_all(read_masters_keys, connected)
+    revoked = _collect_revocations([backup.keys, *copies.values(), own_keys], lost_nodes, now)
     data = build_members(
         backup.folder / archive.SNAPSHOT,
         backup.folder,
         {node.name: build_peer_url(node.address) for node in masters()},
         bump=choose_bump(backup.revision, now),
         lost_nodes=lost_nodes,
+        revoked=revoked,
     )
-    own_keys, copies = read_key_set(directory), run_on_all(read_masters_keys, connected)
 
     def read_target(machine: Host) -> Target:
         name, is_master = node_of(machine).name, "masters" in machine.groups
@@ -122,10 +132,13 @@ def _restore(backup: Backup, may_replace_keys: bool, ignored: Sequence[str]) -> 
         bool(get_setting("external_etcd")),
         may_replace_keys,
     )
-    if problems := find_restore_problems(found):
+    kept_nodes = {name: address for name, address in saved_nodes.items() if name not in lost_nodes}
+    if problems := [*find_restore_problems(found), *list_obstacles(kept_nodes)]:
         raise StepFailed("\n  - ".join(("the restore stops before any change:", *problems)))
     aside, has_other_keys = f"before-{format_time(now)}", any(target.other_keys for target in targets)
     keys = select_restored_keys(backup.keys, [own_keys, *copies.values()])
+    if revoked:
+        keys = replace(keys, files={**keys.files, REVOCATIONS: json.dumps(revoked, indent=1)})
 
     def on_masters(command: str) -> object:
         return run_on_all(lambda each: run_on(each, f"{command} && sync {DATA}"), connected_masters)
@@ -147,9 +160,20 @@ def _restore(backup: Backup, may_replace_keys: bool, ignored: Sequence[str]) -> 
         f" of volumes. If a master had data, they are now in {DATA}/{aside}."
     )
     if lost_nodes:
-        notify(f"Left out the nodes {', '.join(lost_nodes)}, which the list lacks, and their pods. Keep them off.")
+        notify(
+            f"Left out the nodes {', '.join(lost_nodes)}, which the list lacks, and their pods. They are locked out."
+        )
     if has_other_keys:
         notify("The cluster has the backup's keys again. If they were replaced after a leak, run `kfs cluster rotate`.")
+
+
+def _collect_revocations(copies: Sequence[KeySet | None], lost_nodes: Sequence[str], now: datetime) -> dict[str, str]:
+    survey, files = get_survey(), [keys.files for keys in copies if keys]
+    earlier = [*lost_nodes, *(each.name for each in survey.known)]
+    try:
+        return select_restored_revocations(files, survey.revoked, earlier, [node.name for node in nodes()], now)
+    except ValueError as error:
+        raise StepFailed(f"the restore stops before any change: {error}") from error
 
 
 def _list_earlier_masters(backup: Backup, connected: list[Host]) -> set[str]:

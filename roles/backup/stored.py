@@ -12,12 +12,12 @@ from pyinfra.context import host
 
 from k8sfromscratch.provisioning.backup.stored import Stored, list_bucket, report_stored
 from k8sfromscratch.provisioning.notices import notify
-from k8sfromscratch.roles.backup import SERVICE
 from k8sfromscratch.roles.lib import tasks
 from k8sfromscratch.roles.lib.cluster import get_setting, node_of
 from k8sfromscratch.roles.lib.remote import run_on, run_on_all
 from k8sfromscratch.roles.lib.role import role
 from k8sfromscratch.roles.lib.tasks import DEFAULTS
+from k8sfromscratch.roles.scheduled_backups import SERVICE
 
 
 @role("Stored backups", data_defaults=DEFAULTS)

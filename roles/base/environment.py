@@ -16,7 +16,7 @@ from pyinfra.context import host, state
 from k8sfromscratch import DATA_FORMAT
 from k8sfromscratch.core.lifecycle.rollout import APISERVER, Release, check_version
 from k8sfromscratch.provisioning.artifacts.environment import VENV, Environment
-from k8sfromscratch.roles.lib.cluster import node_of
+from k8sfromscratch.roles.lib.cluster import is_rehearsal, node_of
 from k8sfromscratch.roles.lib.commands import Steps
 from k8sfromscratch.roles.lib.installed_code import NEXT, Installed, InstalledRelease, change_release
 from k8sfromscratch.roles.lib.pending import get_pending
@@ -33,7 +33,7 @@ def read_installed(wanted: Environment) -> Installed:
     change, if the machine must not get the code `wanted`.
     """
     installed = host.data.installed_code = host.get_fact(InstalledRelease)
-    if installed.current and installed.units and not installed.is_restored:
+    if installed.current and installed.units and not (installed.is_restored or is_rehearsal()):
         name, release = node_of(host).name, describe_release(wanted)
         problem = check_version(name, installed.current, release)
         if "masters" in host.groups and APISERVER not in installed.units and installed.current != release:

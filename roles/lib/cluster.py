@@ -64,6 +64,11 @@ def is_unreachable(host: Host) -> bool:
     return state.is_host_in_limit(host) and (host not in state.activated_hosts or is_absent(host))
 
 
+def is_rehearsal(machine: Host = host) -> bool:
+    """Returns whether the roles only run their checks before a restore (`roles.backup.rehearsal`)."""
+    return getattr(getattr(machine, "data", None), "is_rehearsal", None) is True
+
+
 def uses_balancer() -> bool:
     """Returns whether this machine's components use a local load balancer for the apiservers.
 

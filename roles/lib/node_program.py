@@ -2,6 +2,8 @@
 
     list                          prints a line `node=NAME ADDRESS…` for each node, its traits, and `nodes=listed`
     drain SECONDS NAME…           cordons the nodes and evicts their pods; uncordons them if that fails
+    workloads NAMESPACE…          prints JSON: the nodes, and the namespaces' Deployments, DaemonSets, pods and claims
+    evict NAMESPACE NAME          evicts a pod
     unmanaged NAME                prints the pods that a drain would evict, and that no controller would replace
     uncordon NAME…                reverts the cordon of `drain`, but not that of a user
     revoke NAME TIME              the apiservers reject the node's certificates from before now, or the Unix time if later
@@ -9,8 +11,8 @@
     demote NAME                   removes the label and the taint of a master
     delete NAME                   deletes the node
 
-All commands can be repeated. The machine may have an earlier release, so `roles.lib.nodes` sends this program, and it
-imports nothing of the project.
+`revoke` and `admit` print the new entry. All commands can be repeated. The machine may have an earlier release, so
+`roles.lib.nodes` sends this program, and it imports nothing of the project.
 """
 
 import base64
@@ -95,7 +97,8 @@ def is_ready(found: Object) -> bool:
 
 
 def list_nodes(api: Api) -> Iterator[str]:
-    for node in api.list("/api/v1/nodes"):
+    nodes = api.list("/api/v1/nodes")
+    for node in nodes:
         name, addresses = node["metadata"]["name"], node.get("status", {}).get("addresses", ())
         yield " ".join((f"node={name}", *(each["address"] for each in addresses if each["type"] == "InternalIP")))
         if MASTER in node["metadata"].get("labels", {}):
@@ -103,13 +106,41 @@ def list_nodes(api: Api) -> Iterator[str]:
         if CORDONED in node["metadata"].get("annotations", {}):
             yield f"cordoned={name}"
     for volume in api.list("/api/v1/persistentvolumes"):
-        for term in volume["spec"].get("nodeAffinity", {}).get("required", {}).get("nodeSelectorTerms", ()):
-            for rule in (*term.get("matchExpressions", ()), *term.get("matchFields", ())):
-                if rule["key"] in ("kubernetes.io/hostname", "metadata.name") and rule["operator"] == "In":
-                    yield from (f"volume={name} {volume['metadata']['name']}" for name in rule["values"])
+        spec, phase = volume["spec"], volume.get("status", {}).get("phase")
+        if (phase, spec.get("persistentVolumeReclaimPolicy")) == ("Released", "Delete"):
+            continue  # its owner has deleted the claim
+        claim = " of the claim {namespace}/{name}".format(**spec["claimRef"]) if phase == "Bound" else ""
+        for term in spec.get("nodeAffinity", {}).get("required", {}).get("nodeSelectorTerms", ()):
+            yield from (f"volume={name} {volume['metadata']['name']}{claim}" for name in select_nodes(term, nodes))
     for name, entry in (api.request("GET", f"{CONFIG_MAPS}/{REVOKED}") or {}).get("data", {}).items():
         yield f"revoked={name} {entry}"
     yield "nodes=listed"
+
+
+def select_nodes(term: Object, nodes: Sequence[Object]) -> list[str]:
+    """Returns the names to which the `In` rules of a node selector term bind a volume, also those of deleted nodes."""
+    selected = []
+    for rule in (*term.get("matchExpressions", ()), *term.get("matchFields", ())):
+        if rule["operator"] == "In":
+            labels = {node["metadata"]["name"]: node["metadata"].get("labels", {}).get(rule["key"]) for node in nodes}
+            names = {name for name, label in labels.items() if label in rule["values"]}
+            if rule["key"] in ("kubernetes.io/hostname", "metadata.name"):
+                names |= {*rule["values"]} - {*labels.values()}
+            selected.append(names)
+    return sorted(set.intersection(*selected)) if selected else []
+
+
+def list_workloads(api: Api, namespaces: Sequence[str]) -> dict[str, Sequence[Object]]:
+    found = {"nodes": api.list("/api/v1/nodes")}
+    for root, plurals in (("apis/apps", ("deployments", "daemonsets")), ("api", ("pods", "persistentvolumeclaims"))):
+        for plural in plurals:
+            found[plural] = [each for name in namespaces for each in api.list(f"/{root}/v1/namespaces/{name}/{plural}")]
+    return found
+
+
+def evict(api: Api, namespace: str, name: str) -> None:
+    eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name, "namespace": namespace}}
+    api.request("POST", f"/api/v1/namespaces/{namespace}/pods/{name}/eviction", eviction)
 
 
 def cordon(api: Api, name: str) -> None:
@@ -199,9 +230,8 @@ class Drain:
             return f"{namespace}/{name} waits for the replacement of another pod"
         is_replaced = is_ready(pod) and owner.get("kind") in REPLACING_KINDS
         ready = sum(map(is_ready, self._list_pods(namespace, owner["uid"]))) if is_replaced else 0
-        eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name, "namespace": namespace}}
         try:
-            self._api.request("POST", f"/api/v1/namespaces/{namespace}/pods/{name}/eviction", eviction)
+            evict(self._api, namespace, name)
         except Refused as error:
             return f"{namespace}/{name}: {error}"
         if is_replaced:
@@ -233,6 +263,7 @@ def write_revocation(api: Api, name: str, entry: str) -> None:
     if api.request("PATCH", f"{CONFIG_MAPS}/{REVOKED}", {"data": {name: entry}}) is None:
         created = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": REVOKED}, "data": {name: entry}}
         api.request("POST", CONFIG_MAPS, created)
+    print(entry)
 
 
 def revoke(api: Api, name: str, time_s: float) -> None:
@@ -258,6 +289,10 @@ def run(api: Api, argv: Sequence[str]) -> None:
             print(*list_nodes(api), sep="\n")
         case ["drain", timeout_s, *names]:
             drain(api, float(timeout_s), names)
+        case ["workloads", *namespaces]:
+            print(json.dumps(list_workloads(api, namespaces)))
+        case ["evict", namespace, name]:
+            evict(api, namespace, name)
         case ["unmanaged", name]:
             print(*list_unmanaged_pods(api, name))
         case ["uncordon", *names]:
@@ -277,7 +312,7 @@ def run(api: Api, argv: Sequence[str]) -> None:
 
 def main(argv: Sequence[str]) -> None:
     """Repeats a command that changes something for `ANSWER_S`, if the apiserver restarts or a write has a conflict."""
-    until_s = time.monotonic() + (0 if argv[0] == "list" else ANSWER_S)
+    until_s = time.monotonic() + (0 if argv[0] in ("list", "workloads") else ANSWER_S)
     while True:
         try:
             return run(Api(KUBECONFIG), argv)

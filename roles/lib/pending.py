@@ -4,6 +4,7 @@ pyinfra can evaluate each operation twice, to predict changes and to make them. 
 """
 
 from collections import defaultdict
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -32,6 +33,10 @@ class Pending:
     unfinished: tuple[str, ...] | None = None
     """Units that an interrupted deployment has restarted, perhaps without success."""
     checks: list[Check] = field(default_factory=list)
+    cluster_checks: list[Callable[[], object]] = field(default_factory=list)
+    """They run on the control host after all restarts, and raise StepFailed."""
+    lasting_steps: list[str] = field(default_factory=list)
+    """Completed changes of etcd's members and of nodes, which going back does not undo."""
 
     @property
     def has_work(self) -> bool:

@@ -17,13 +17,14 @@ from pyinfra.context import host, state
 from k8sfromscratch.core.lifecycle.departures import plan_changes, plan_replacements
 from k8sfromscratch.core.lifecycle.topology import Action, Refused, Role, Step
 from k8sfromscratch.provisioning.notices import report_removal
-from k8sfromscratch.roles.lib.cluster import node_of, uses_balancer
+from k8sfromscratch.roles.lib.cluster import is_absent, node_of, uses_balancer
 from k8sfromscratch.roles.lib.plan import announce
 from k8sfromscratch.roles.lib.remote import StepFailed, once, run_once
 from k8sfromscratch.roles.lib.role import role, select_defaults
 from k8sfromscratch.roles.lib.services import removed_services
 from k8sfromscratch.roles.members.etcd_steps import POLL_S, SETTLE_S, converge
 from k8sfromscratch.roles.members.machines import Machines, MemberFiles, list_locked_out, member_files
+from k8sfromscratch.roles.pki.copies import record_departure, record_revocations
 from k8sfromscratch.roles.preflight.known_machines import announce_retired_keys, remember_machines
 from k8sfromscratch.roles.preflight.survey import Survey, get_survey
 
@@ -33,6 +34,12 @@ _DEFAULTS = select_defaults("admin_kubeconfig", "pki_directory")
 def is_moving() -> bool:
     """Returns whether the current host's member gets another address. It needs its old certificates until then."""
     return any((step.action, step.name) == (Action.MOVE, node_of(host).name) for step in get_survey().plan.joins)
+
+
+def has_only_dead_departures() -> bool:
+    """Returns whether machines have left the inventory, and none of them responds."""
+    formers = [] if is_absent(host) else get_survey().topology.select(Role.FORMER)
+    return bool(formers) and not any(machine.is_read for machine in formers)
 
 
 def join_members(files: MemberFiles) -> None:
@@ -53,7 +60,7 @@ def make_way() -> None:
 
 @role("Members", data_defaults=_DEFAULTS)
 def remove_departed() -> None:
-    """Removes the machines and control planes that have left the inventory. Call it on all hosts, as the last role."""
+    """Removes the machines and control planes that have left the inventory. Call it on all hosts, after `finish_rollout`."""
     survey = get_survey()
     if not uses_balancer() and "apiserver-balancer" in survey.list_units(host):
         removed_services(name="No balancer for the apiservers", units=["apiserver-balancer.service"])
@@ -68,8 +75,8 @@ def remove_departed() -> None:
 def changes(planned: Sequence[Step], function: Callable[[], None], is_uncertain: bool) -> Generator[Any, None, None]:
     """Calls `function` once for all hosts. With `is_uncertain` it also runs if no step is planned."""
     for step in planned:
-        verb, subject, effect = step.action.value
-        announce(verb, subject, effect, machine=step.name)
+        verb, _, effect = step.action.value
+        announce(verb, step.subject, effect, machine=step.name)
         if step.action is Action.FORGET:
             announce_retired_keys(step.name)
     if planned:
@@ -113,6 +120,7 @@ def _make_way() -> None:
         steps = plan_replacements(survey.topology)
     except Refused as refused:
         raise StepFailed("\n".join(refused.args)) from None
+    record_revocations(survey.revoked)  # those of users, and of releases that did not record them
     _perform(survey, steps)
     has_revoked = any(step.action is Action.REVOKE for step in steps)
     Machines(_read_nodes(survey) if has_revoked else survey).admit()
@@ -131,6 +139,9 @@ def _remove() -> None:
 
 def _perform(survey: Survey, steps: Sequence[Step]) -> None:
     machines, drained = Machines(survey), [step.name for step in steps if step.action is Action.DRAIN]
+    if leaving := {step.name for step in steps if step.action in (Action.REVOKE, Action.DEMOTE, Action.CLEAN)}:
+        gone = [each for each in survey.topology.machines if each.name in leaving]
+        record_departure(is_master=any(each.was_master or each.has_control_plane for each in gone))
     for step in steps:
         if step.action in (Action.LEAD, Action.REMOVE_MEMBER):
             converge(machines, with_removals=True)

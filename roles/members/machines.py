@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding
@@ -24,6 +25,7 @@ from k8sfromscratch.roles.lib.nodes import change_node, drain, uncordon
 from k8sfromscratch.roles.lib.pending import get_pending
 from k8sfromscratch.roles.lib.remote import StepFailed, run_on
 from k8sfromscratch.roles.lib.services import UNIT_DIRECTORY, get_patience
+from k8sfromscratch.roles.pki.copies import record_departure, record_revocations
 from k8sfromscratch.roles.pki.directory import locate
 from k8sfromscratch.roles.preflight.known_machines import forget_machine
 from k8sfromscratch.roles.preflight.survey import Survey, connected
@@ -95,6 +97,8 @@ class Machines:
         return self._survey.read_again(with_nodes=False).topology
 
     def ask(self, machine: Machine, *words: str) -> str:
+        if words[0] == "remove":
+            record_departure(is_master=True)
         return self._run(machine, build_member_command(self.patience, *words))
 
     def start(self, machine: Machine, variables: dict[str, str], *, waits: bool) -> None:
@@ -117,20 +121,25 @@ class Machines:
         notify(f"{machine.name} had the data of a removed member of etcd. They are now in {DATA}/removed-*")
 
     def report(self, step: Step) -> None:
-        verb, subject, _ = step.action.value
-        logger.info(f"    {step.name}: {verb} {subject}: done")
+        done = f"{step.name}: {step.action.value[0]} {step.subject}"
+        logger.info(f"    {done}: done")
+        get_pending().lasting_steps.append(done)
         if step.action is Action.REMOVE_MEMBER and step.name != step.address:  # a member without a name never ran
             notify(ROTATE)
 
     # Nodes and machines
 
-    def _with_api(self, function: Callable[..., object], *words: str) -> None:
+    def _with_api(self, function: Callable[..., Any], *words: str) -> Any:
         """Calls a function of `roles.lib.nodes` with a master of the file whose apiserver responds."""
         master = self._survey.find_apiserver()
         if master is None:
             raise StepFailed("no apiserver responds: read `journalctl --unit kube-apiserver` on the masters")
         with self._connect(master) as found:
-            function(found, *words)
+            return function(found, *words)
+
+    def _change_revocation(self, command: str, name: str, argument: str) -> None:
+        if entry := self._with_api(change_node, command, name, argument).strip():
+            record_revocations({name: entry})
 
     def perform(self, step: Step, drained: Iterable[str] = ()) -> None:
         """`drained` are all nodes of the plan that are drained, so that no pod moves to one of them."""
@@ -144,9 +153,13 @@ class Machines:
             case Action.STOP_CONTROL_PLANE:
                 self._run(step, _stop(CONTROL_PLANE))
             case Action.REVOKE:
-                self._with_api(change_node, "revoke", step.name, str(time.time()))
+                self._change_revocation("revoke", step.name, str(time.time()))
             case Action.DELETE_NODE:
                 self._with_api(change_node, "delete", step.name)
+            case Action.DISCARD_VOLUME:
+                notify(
+                    f"The {step.subject} has left with {step.name}. Its pods cannot start until they get a new claim"
+                )
             case Action.DEMOTE:
                 self._demote(step)
             case Action.CLEAN:
@@ -190,7 +203,7 @@ class Machines:
     def admit(self) -> None:
         """Lets the apiservers accept the present certificates of machines whose names were revoked."""
         for name, fingerprint in list_locked_out(self._survey).items():
-            self._with_api(change_node, "admit", name, fingerprint)
+            self._change_revocation("admit", name, fingerprint)
 
 
 def list_locked_out(survey: Survey) -> dict[str, str]:

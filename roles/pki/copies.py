@@ -4,15 +4,19 @@ With them, the masters renew certificates and write backups, and another adminis
 writes the control host's keys to the masters. Before that, its preflight replaces them if a master has newer ones.
 """
 
+import json
 from pathlib import Path
 
 from pyinfra import logger
 from pyinfra.api import Host
 from pyinfra.context import ctx_host, host, inventory, state
 
-from k8sfromscratch.core.lifecycle.keys import KeySet, format_key_set, is_outdated, parse_key_set
+from k8sfromscratch.core.lifecycle.keys import EXPOSED, REVOCATIONS, KeySet, format_key_set, is_outdated, parse_key_set
+from k8sfromscratch.core.lifecycle.revocations import Entries, merge_revocations, read_revocations
+from k8sfromscratch.core.lifecycle.rotation import is_exposed_by
 from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.provisioning.keys import record_changes
+from k8sfromscratch.provisioning.permissions import write_private
 from k8sfromscratch.roles.lib.commands import FRESH, File
 from k8sfromscratch.roles.lib.plan import THIS_HOST, announce, is_dry_run
 from k8sfromscratch.roles.lib.remote import StepFailed, run_on
@@ -43,6 +47,32 @@ def update_copies() -> None:
         raise StepFailed(str(error)) from error
     for master in list_active_masters():
         write_copy(master, keys)
+
+
+def record_revocations(entries: Entries) -> None:
+    """Stores revocations of nodes with the keys, so that a restore keeps them. Raises StepFailed."""
+    if entries and (keys := read_keys(host.data.pki_directory)):
+        try:
+            stored = read_revocations(keys.files)
+        except ValueError as error:
+            raise StepFailed(str(error)) from error
+        if (merged := merge_revocations(stored, entries)) != stored:
+            _store(REVOCATIONS, json.dumps(merged, indent=1))
+
+
+def record_departure(*, is_master: bool) -> None:
+    """Records that the rotation in progress must be repeated. Call it before a machine leaves. Raises StepFailed."""
+    keys = read_keys(host.data.pki_directory)
+    if keys and is_exposed_by(keys.rotation, is_master=is_master):
+        _store(EXPOSED, "")
+
+
+def _store(name: str, text: str) -> None:
+    try:
+        write_private(Path(host.data.pki_directory, name), text)
+    except OSError as error:
+        raise StepFailed(f"the cluster's keys cannot be written: {error}") from error
+    update_copies()
 
 
 def read_masters_keys(master: Host) -> KeySet | None:

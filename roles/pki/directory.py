@@ -1,4 +1,6 @@
-"""The control host's `pki` directory during one run. A dry run works on a temporary copy of it."""
+"""The control host's `pki` directory during one run. A dry run works on a temporary copy of it, and a rehearsal
+on an empty one.
+"""
 
 import atexit
 import shutil
@@ -15,6 +17,7 @@ from k8sfromscratch.core.lifecycle.keys import SPEC, KeySet
 from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.provisioning.keys import ensure_certificates, install_key_set, read_key_set, record_changes
 from k8sfromscratch.provisioning.permissions import make_private, write_private
+from k8sfromscratch.roles.lib.cluster import is_rehearsal
 from k8sfromscratch.roles.lib.plan import THIS_HOST, announce, is_dry_run
 
 _LOCK = threading.Lock()
@@ -25,11 +28,11 @@ _UNWANTED = ("flannel.crt", "flannel.key")
 @cache
 def locate(directory: str) -> Path:
     """Returns the directory that this run reads and writes in place of `directory`. Raises OSError."""
-    if not is_dry_run():
+    if not (is_dry_run() or is_rehearsal()):
         return Path(directory)
     temporary = tempfile.mkdtemp(prefix="kfs-plan-")
     atexit.register(shutil.rmtree, temporary, ignore_errors=True)
-    if Path(directory).exists():
+    if Path(directory).exists() and not is_rehearsal():
         shutil.copytree(directory, Path(temporary, "pki"))
     return Path(temporary, "pki")
 
@@ -61,7 +64,7 @@ def _ensure(directory: str, spec: str) -> KeySet:
         reasons = ensure_certificates(place, spec)
     except LabError as error:
         raise PyinfraError(str(error).replace(str(place), directory)) from error
-    for path, reason in reasons.items() if is_dry_run() else ():
+    for path, reason in reasons.items() if is_dry_run() and not is_rehearsal() else ():
         file = Path(directory, path)
         announce("update" if file.exists() else "create", str(file), reason, machine=THIS_HOST)
     write_private(place / SPEC, spec)

@@ -13,6 +13,7 @@ from collections.abc import Generator
 from dataclasses import replace
 from ipaddress import ip_network
 
+from pyinfra.api import Host
 from pyinfra.api.command import StringCommand
 from pyinfra.api.operation import operation
 from pyinfra.context import host, inventory, state
@@ -73,6 +74,11 @@ def preflight() -> None:
 def has_passed() -> bool:
     """Returns whether this host has no problems. In a dry run, a machine that does not run yet has none."""
     return is_absent(host) or not _problems_by_host[host.name]
+
+
+def get_problems(machine: Host) -> list[str]:
+    """Returns the unmet requirements of a host. The list is empty for one that was not reached."""
+    return _problems_by_host.get(machine.name, [])
 
 
 def _check_machine() -> list[str]:

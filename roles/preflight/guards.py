@@ -10,7 +10,7 @@ a machine may have keys and units although no cluster exists yet. Only `has_join
 """
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from k8sfromscratch.core.lifecycle.departures import plan_changes
 from k8sfromscratch.core.lifecycle.topology import Topology
@@ -38,14 +38,19 @@ class ControlHost:
     api_address: str = ""
     may_prune: bool = False
     has_own_etcd: bool = True
+    may_discard_volumes: bool = False
+    is_before_restore: bool = False
+    """True if a restore replaces the keys, the data and etcd's members before the deployment."""
 
     def build_topology(self, machines: Sequence[Machine]) -> Topology:
-        return build_topology(machines, self.nodes, may_prune=self.may_prune, has_own_etcd=self.has_own_etcd)
+        found = build_topology(machines, self.nodes, may_prune=self.may_prune, has_own_etcd=self.has_own_etcd)
+        return replace(found, may_discard_volumes=self.may_discard_volumes)
 
 
 def find_problems(machines: Sequence[Machine], control_host: ControlHost) -> list[str]:
     """Returns the problems of the first guard that finds any, because later ones would report their consequences."""
-    for guard in (_check_keys, _check_settings, _check_new_cluster, _check_api_address, _check_changes):
+    guards = (_check_keys, _check_settings, _check_new_cluster, _check_api_address, _check_changes)
+    for guard in (_check_settings, _check_api_address) if control_host.is_before_restore else guards:
         if found := list(dict.fromkeys(guard(machines, control_host))):
             return found
     return []

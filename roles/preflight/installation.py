@@ -89,7 +89,7 @@ class Installation:
     cordoned_nodes: frozenset[str] = frozenset()
     """Nodes that a deployment has cordoned."""
     volumes: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
-    """Name of a node → the PersistentVolumes that are bound to it."""
+    """Name of a node → the PersistentVolumes that are bound to it, with their claims."""
     revoked: Mapping[str, str] = field(default_factory=dict)
     """The entries of `core.apiserver.authn.revocation`."""
 
@@ -126,7 +126,7 @@ def parse(lines: Sequence[str]) -> Installation:
     units = values.get("unit", [])
     flags = {(unit, flag): value for unit, flag, value in (each.split(" ", 2) for each in values.get("flag", ()))}
     etcd_data, etcd = parse_status(lines)
-    volumes = [each.split() for each in values.get("volume", ())]
+    volumes = [each.split(" ", 1) for each in values.get("volume", ())]
     authorities = {name: fingerprint_certificates(pem.replace("|", "\n")) for name, pem in pairs("certificate").items()}
     ips = tuple(flags.get(("flanneld", flag)) for flag in ("public-ip", "public-ipv6"))
     plugin = {"cni": "flannel" if "flanneld" in units else "none"} if "kubelet" in units else {}

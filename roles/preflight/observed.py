@@ -39,15 +39,16 @@ def build_topology(
     if apiserver := find_apiserver(machines):
         found = apiserver[1]
         nodes = [
-            topology.Node(
-                name, ips, name in found.master_nodes, name in found.cordoned_nodes, found.volumes.get(name, ())
-            )
+            topology.Node(name, ips, name in found.master_nodes, name in found.cordoned_nodes)
             for name, ips in (found.nodes or {}).items()
         ]
     else:
         has_worked = any(found.has_joined for _, found in list_installations(machines))
         nodes = [topology.Node(name, ips) for name, ips in last_nodes.items() if has_worked]
-    return Topology(tuple(map(_convert, machines)), _select_etcd(machines), tuple(nodes), may_prune, has_own_etcd)
+    volumes = apiserver[1].volumes if apiserver else {}
+    return Topology(
+        tuple(map(_convert, machines)), _select_etcd(machines), tuple(nodes), may_prune, has_own_etcd, volumes
+    )
 
 
 def _select_etcd(machines: Sequence[Machine]) -> Etcd | None:

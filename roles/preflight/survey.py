@@ -26,7 +26,7 @@ from k8sfromscratch.core.lifecycle.topology import Plan, Topology
 from k8sfromscratch.lab.connector import LabConnector
 from k8sfromscratch.provisioning.dry_run import ABSENCE
 from k8sfromscratch.provisioning.own_connector import unreachable as reasons
-from k8sfromscratch.roles.lib.cluster import Node, is_absent, is_unreachable, node_of
+from k8sfromscratch.roles.lib.cluster import Node, is_absent, is_rehearsal, is_unreachable, node_of
 from k8sfromscratch.roles.lib.remote import StepFailed, run_on
 from k8sfromscratch.roles.lib.settings import read_setting
 from k8sfromscratch.roles.pki import read_last_deployment
@@ -203,7 +203,8 @@ def _check_former(former: KnownMachine, found: Installation | str, control_host:
         if listed := [node.name for node in map(node_of, inventory) if node.address in found.addresses]:
             found = f"it is the machine {listed[0]}"
         elif (
-            authority not in (None, control_host.keys.get("ca.crt"))
+            not control_host.is_before_restore
+            and authority not in (None, control_host.keys.get("ca.crt"))
             and ("ca.crt", authority) not in control_host.rotated_keys
         ):
             found = "it has the CA of another cluster"
@@ -241,7 +242,7 @@ def _read_connected(machine: Host) -> Installation | str:
     if found.uid != 0:
         return NOT_ROOT.format(uid=found.uid)
     try:
-        if "masters" in machine.groups and found.keys:
+        if "masters" in machine.groups and found.keys and not is_rehearsal(machine):
             take_newer_keys(machine)
     except StepFailed as error:
         return str(error)
@@ -272,4 +273,6 @@ def _read_control_host() -> ControlHost:
         api_address=str(host.data.api_address),
         may_prune=getattr(host.data, "prune", None) is True and state.limit_hosts is None,
         has_own_etcd=not getattr(host.data, "external_etcd", None),
+        may_discard_volumes=getattr(host.data, "discard_volumes", None) is True,
+        is_before_restore=is_rehearsal(),
     )

@@ -96,6 +96,12 @@ def confirmed() -> Generator[str, None, None]:
 def _confirm() -> None:
     def check_all() -> None:
         run_on_all(lambda each: wait_until_healthy(each, get_pending(each.name).checks), list_machines())
+        for machine in list_machines():
+            for check in get_pending(machine.name).cluster_checks:
+                try:
+                    check()
+                except StepFailed as error:
+                    raise MachineBroken(machine, error) from error
 
     if is_rolling() and len(list_machines()) == len(inventory):
         _go_back_on_failure(check_all)
@@ -139,7 +145,6 @@ def _go_back(broken: str) -> str:
         commit_all()
     except StepFailed as error:
         return f"Going back has failed too: {error}\nRepair the cause. Then deploy again, or run `kfs cluster rollback`"
-    return (
-        f"The deployment has gone back on {', '.join(changed) or 'no machine'}, and the cluster runs as before."
-        " Repair the cause and deploy again"
-    )
+    lasting = "; ".join(step for each in inventory for step in get_pending(each.name).lasting_steps)
+    result = f"but these steps remain done: {lasting}" if lasting else "and the cluster runs as before"
+    return f"The deployment has gone back on {', '.join(changed) or 'no machine'}, {result}. Repair the cause and deploy again"

@@ -81,7 +81,7 @@ def _read_former_voters(master: Host) -> dict[str, bool]:
 
 
 def _require_quorum(machine: Host, units: Iterable[str]) -> None:
-    if ETCD in units and len(masters()) >= 3:
+    if ETCD in units:
         name = node_of(machine).name
         if check_quorum(name, read_members(machine) | _read_former_voters(machine)) and (
             problem := check_quorum(name, read_members(machine, MEMBER_WAIT_S) | _read_former_voters(machine))

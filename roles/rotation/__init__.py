@@ -44,7 +44,7 @@ def rotate(parts: str | Sequence[str] = ()) -> None:
     """Deploys the present stage and stores the next one. Run it until it reports that the rotation is complete.
 
     `parts` are some of certificates, authorities, service-account and encryption, separated by commas. The default is
-    those of the rotation in progress, or all.
+    those of the rotation in progress. It is all parts for a new rotation, and if a machine has left with the new keys.
     """
     complete_host_data()
     before = _read_first_keys(host.data.pki_directory)
@@ -60,7 +60,7 @@ def rotate(parts: str | Sequence[str] = ()) -> None:
         return
     names = parts.split(",") if isinstance(parts, str) else parts
     try:
-        selected = rotation.select_parts(filter(None, names), get_keys().rotation)
+        selected = rotation.select_parts(filter(None, names), rotation.find_useful_rotation(get_keys()))
     except ValueError as error:
         raise PyinfraError(str(error)) from error
     _end_stage(selected)
@@ -74,18 +74,17 @@ def _read_first_keys(directory: str) -> KeySet | None:
 
 @role("Rotation")
 def _end_stage(parts: tuple[Part, ...]) -> None:
-    once(name="The next stage", function=partial(_advance, get_keys(), parts))
+    once(name="The next stage", function=partial(_advance, parts))
 
 
-def _advance(keys: KeySet, parts: tuple[Part, ...]) -> None:
+def _advance(parts: tuple[Part, ...]) -> None:
     masters = list(inventory.get_group("masters"))
     _require(_find_missing_machines())
-    _wait_for_conditions(keys, masters[0])
     try:
-        if keys.rotation is None:
-            following = rotation.begin(keys, parts, create_successors(keys, datetime.now(UTC)))
-        else:
-            following = rotation.advance(keys)
+        keys = read_keys(host.data.pki_directory)  # a master may have left in this deployment
+        assert keys is not None
+        _wait_for_conditions(keys, masters[0])
+        following = rotation.take_step(keys, parts, partial(create_successors, now=datetime.now(UTC)))
         # If this process is killed in between, the next run takes the stage from the masters.
         for master in masters:
             write_copy(master, following)

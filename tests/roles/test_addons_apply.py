@@ -13,7 +13,6 @@ from k8sfromscratch.roles.addons.apply import (
     MASTER_ROLE,
     build_node_patch,
     method_for,
-    missing_pods,
 )
 from k8sfromscratch.roles.addons.gateway_api import build_definitions
 from k8sfromscratch.roles.lib.files import render
@@ -72,31 +71,6 @@ def test_an_edited_corefile_remains(manager: str, method: str | None) -> None:
     older = live(**{ANNOTATION: "older"})
     older["metadata"]["managedFields"] = [{"manager": manager, "fieldsV1": {"f:data": {"f:Corefile": {}}}}]
     assert method_for(manifest, DIGEST, older) == method
-
-
-@pytest.mark.parametrize(
-    ("kind", "status", "problem"),
-    [
-        ("Deployment", {}, "Deployment/dns: the controller manager has not processed it yet"),
-        ("Deployment", {"observedGeneration": 2}, "Deployment/dns: 0 of 2 pods are available"),
-        (
-            "Deployment",
-            {"observedGeneration": 2, "updatedReplicas": 1, "availableReplicas": 2},
-            "Deployment/dns: 1 of 2 pods are available",
-        ),
-        ("Deployment", {"observedGeneration": 2, "updatedReplicas": 2, "availableReplicas": 2}, None),
-        (
-            "DaemonSet",
-            {"observedGeneration": 2, "desiredNumberScheduled": 3, "updatedNumberScheduled": 3, "numberAvailable": 1},
-            "DaemonSet/dns: 1 of 3 pods are available",
-        ),
-        ("DaemonSet", {"observedGeneration": 2}, None),
-        ("ConfigMap", {}, None),
-    ],
-)
-def test_missing_pods_of_an_addon_are_reported(kind: str, status: dict[str, int], problem: str | None) -> None:
-    workload = {"kind": kind, "metadata": {"name": "dns", "generation": 2}, "spec": {"replicas": 2}, "status": status}
-    assert missing_pods(workload) == problem
 
 
 def test_an_addon_that_is_turned_off_is_deleted_unless_a_user_has_replaced_it() -> None:

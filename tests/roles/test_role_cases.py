@@ -17,7 +17,7 @@ from tests.roles.machine import cluster_data
 from tests.roles.role_case import CASES, BadCase, Case, load, run
 from tests.roles.test_preflight import GOOD, NOW_S
 
-WITHOUT_CASES = {"backup", "members", "reset", "rollback", "rollout", "rotation", "support"}
+WITHOUT_CASES = {"backup", "members", "reset", "rollback", "rollout", "rotation", "scheduled_backups", "support"}
 """Roles whose steps involve several machines. tests/e2e/clusters runs them."""
 ROLES = sorted(
     {file.parent.name for file in Path(preflight.__file__).parents[1].glob("*/__init__.py")} - {"lib"} - WITHOUT_CASES

@@ -14,6 +14,7 @@ from k8sfromscratch.cli.cluster import selection
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     selection.add_cluster_arguments(parser)
     parser.add_argument("--prune", action="store_true", help="remove machines and objects that have left the file")
+    selection.add_discard_volumes(parser)
     selection.add_limit(parser)
     selection.add_bundle(parser)
     selection.add_yes(parser)
@@ -33,12 +34,15 @@ def run(arguments: argparse.Namespace) -> int:
             selection.print_json({"name": cluster.name, "succeeded": False})
         return selection.NOT_CONFIRMED
     data: dict[str, Any] = {"prune": arguments.prune or (arguments.yes and not arguments.limit)}
+    data["discard_volumes"] = arguments.discard_volumes
     data |= selection.read_bundle(arguments, cluster)
     status = cluster.apply(limit=arguments.limit, **data)
     first = cluster.outcome
     if status == 0 and first.removals and not data["prune"] and not arguments.limit:
         listed = "".join(f"  {subject}\n" for subject in first.removals)
         if selection.confirm(f"No longer in {cluster.source.path}:\n{listed}Remove them?", arguments):
+            # Only an answer on the terminal leads here, and the question has named the volumes.
+            data["discard_volumes"] |= any(subject.startswith("volume ") for subject in first.removals)
             status = cluster.apply(limit=(), **data | {"prune": True})
             cluster.outcome.changes[:0] = first.changes
             cluster.outcome.took_s += first.took_s

@@ -13,6 +13,7 @@ from k8sfromscratch.lab.providers.base import Provider
 from k8sfromscratch.lab.providers.table import provider_for
 from k8sfromscratch.lab.record import LAB_DIR, LabRecord
 from k8sfromscratch.lab.spec import FILE_VARIABLE, ClusterSpec, Machine, parse_spec
+from k8sfromscratch.provisioning import kubectl
 from k8sfromscratch.provisioning.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.errors import LabError, MissingTool, SpecError
 from k8sfromscratch.provisioning.plan import AFTER_CONFIRMATION, Change, describe_absent
@@ -66,6 +67,11 @@ class LabCluster(ManagedCluster):
         detail = "with its disk, after a drain" + ("" if prunes else f"; {AFTER_CONFIRMATION}")
         changes += [Change(name, "delete", "machine", detail) for name in self.spec.surplus(existing)]
         return changes, len(absent) < len(self.spec.machines)
+
+    def check_deployment(self) -> None:
+        self.check_host()
+        fixed_fields.check(self.spec)
+        kubectl.ensure()
 
     def require_machines(self) -> None:
         self.check_host()

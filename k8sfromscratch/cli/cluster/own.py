@@ -67,7 +67,7 @@ class OwnCluster(ManagedCluster):
         pyinfra = self.build_pyinfra(options=[] if skips_unreachable else ["--fail-percent=0"])
         self.outcome = replace(pyinfra, tolerates_unreachable=skips_unreachable).run([RESET], {})
         # The keys stay unless each machine is clean or unreachable. A killed pyinfra reports neither.
-        unreachable = {each.host for each in self.outcome.failures if each.phase == "Machine"}
+        unreachable = self.outcome.unreachable
         if self.outcome.status != 0 and not (skips_unreachable and unreachable >= set(self.machine_names)):
             return self.outcome.status
         # The directory can be one of the user's, with other files.

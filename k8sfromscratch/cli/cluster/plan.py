@@ -21,6 +21,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     selection.add_cluster_arguments(parser)
     parser.add_argument("--diff", action="store_true", help="show the changed lines of files, without secrets")
     parser.add_argument("--prune", action="store_true", help="show what `apply --prune` would do")
+    selection.add_discard_volumes(parser)
     selection.add_limit(parser)
     selection.add_bundle(parser)
     parser.add_argument("--exit-code", action="store_true", help=f"exit with {HAS_CHANGES} if there are changes")
@@ -48,6 +49,7 @@ def _run_dry(cluster: selection.ManagedCluster, arguments: argparse.Namespace) -
     """Raises LabError if pyinfra ends without a plan."""
     from k8sfromscratch.lab.deployment.events import build_fatal_event
 
+    data = {"prune": arguments.prune, "discard_volumes": arguments.discard_volumes}
     bundle = selection.read_bundle(arguments, cluster)
     # Without --config, pyinfra would execute a config.py next to the cluster file, which may be any program.
     options = ["--dry", "--yes", f"--config={os.devnull}", *["--diff"] * arguments.diff]
@@ -55,7 +57,7 @@ def _run_dry(cluster: selection.ManagedCluster, arguments: argparse.Namespace) -
     with tempfile.TemporaryDirectory(prefix="kfs-plan-") as directory:
         file = Path(directory, "plan.json")
         done = subprocess.run(
-            pyinfra.build_command([selection.DEPLOY], {"plan_file": file, "prune": arguments.prune, **bundle}),
+            pyinfra.build_command([selection.DEPLOY], {"plan_file": file, **data, **bundle}),
             cwd=pyinfra.cwd,
             env=pyinfra.build_environment() | {"TMPDIR": directory},
             stdin=subprocess.DEVNULL,

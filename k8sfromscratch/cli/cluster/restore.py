@@ -1,6 +1,6 @@
 """`kfs cluster restore`: returns the cluster to a backup, on the machines of the cluster file.
 
-open the backup ─► ask ─► the deploy `restore` replaces data and keys ─► `apply` starts the cluster
+open the backup ─► ask ─► the deploy `restore` checks all, and replaces data and keys ─► `apply` starts the cluster
 """
 
 import argparse
@@ -30,6 +30,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="the address of an earlier master that another cluster now uses",
     )
     selection.add_cluster_arguments(parser)
+    selection.add_bundle(parser)
     selection.add_yes(parser)
 
 
@@ -44,7 +45,8 @@ def run(arguments: argparse.Namespace) -> int:
                 output.write(saved.read_bytes())
             print(f"Wrote the backup's {file}. For other machines, answer no and edit it.", file=sys.stderr)
     cluster = selection.select(arguments)
-    cluster.check_host()
+    cluster.check_deployment()
+    bundle = selection.read_bundle(arguments, cluster)
     question = (
         f"Return the cluster {cluster.name} ({', '.join(cluster.machine_names)}) to the backup of"
         f" {backup.manifest.cluster} from {backup.manifest.created:%Y-%m-%d %H:%M:%S %Z}? All later changes are undone,"
@@ -55,6 +57,7 @@ def run(arguments: argparse.Namespace) -> int:
     began_s = time.monotonic()
     status = cluster.run_task(
         RESTORE,
+        host_data=bundle,
         file=arguments.backup,
         identity=arguments.identity,
         replace_keys=arguments.replace_keys,
@@ -62,9 +65,14 @@ def run(arguments: argparse.Namespace) -> int:
     )
     if status != 0:
         return status
-    if cluster.apply() != 0:
-        print("The data are restored. `kfs cluster apply` continues from here.", file=sys.stderr)
+    unreachable = cluster.outcome.unreachable
+    limit = [name for name in cluster.machine_names if name not in unreachable] if unreachable else []
+    if cluster.apply(limit=limit, **bundle) != 0:
+        option = f" --limit {','.join(limit)}" if limit else ""
+        print(f"The data are restored. `kfs cluster apply{option}` continues from here.", file=sys.stderr)
         return selection.FAILED
+    if unreachable:
+        print(f"Not reached: {', '.join(sorted(unreachable))}. Run `kfs cluster apply` when they are back.")
     print(
         f"The cluster {cluster.name} is restored after {time.monotonic() - began_s:.1f} s. Use it with:\n\n"
         f"    export KUBECONFIG={shlex.quote(str(cluster.kubeconfig))}\n"

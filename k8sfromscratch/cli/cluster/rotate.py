@@ -31,15 +31,20 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(arguments: argparse.Namespace) -> int:
     cluster = selection.select(arguments)
-    from k8sfromscratch.core.lifecycle.rotation import select_parts
+    from k8sfromscratch.core.lifecycle.rotation import find_useful_rotation, select_parts
 
     keys = _read_keys(cluster)
+    running = find_useful_rotation(keys)
+    if keys.rotation and not running:
+        print(
+            "A machine has left with the new keys of the interrupted rotation. A new one follows it.", file=sys.stderr
+        )
     try:
-        parts = select_parts(arguments.parts, keys.rotation)
+        parts = select_parts(arguments.parts, running)
     except ValueError as error:
         raise SpecError(str(error)) from error
     effects = "".join(f"  {part}: {EFFECTS[part]}\n" for part in parts)
-    if not keys.rotation and not selection.confirm(f"Keys of {cluster.name}:\n{effects}Replace them?", arguments):
+    if not running and not selection.confirm(f"Keys of {cluster.name}:\n{effects}Replace them?", arguments):
         return selection.NOT_CONFIRMED
     cluster.check_host()
     while True:

@@ -184,13 +184,17 @@ class ManagedCluster(ABC):
         self.outcome = self.build_pyinfra().run(build_call(function, arguments), host_data or {})
         return self._finish()
 
-    def run_task(self, function: str, /, **arguments: Any) -> int:
+    def run_task(self, function: str, /, *, host_data: Mapping[str, Any] | None = None, **arguments: Any) -> int:
         """The same as `run_deploy`, but the function decides which machines it needs: others may be unreachable."""
         from k8sfromscratch.lab.deployment.run import build_call
 
         pyinfra = replace(self.build_pyinfra(), tolerates_unreachable=True)
-        self.outcome = pyinfra.run(build_call(function, arguments), {})
+        self.outcome = pyinfra.run(build_call(function, arguments), host_data or {})
         return self._finish()
+
+    def check_deployment(self) -> None:
+        """Raises the LabError with which `apply` would end before it connects to a machine."""
+        self.check_host()
 
     def require_machines(self) -> None:
         """Raises LabError if the cluster's machines do not exist. Connecting to those of a lab would create them."""
@@ -263,6 +267,14 @@ def add_limit(parser: argparse.ArgumentParser) -> None:
 
 def add_yes(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("-y", "--yes", action="store_true", help="answer all questions with yes")
+
+
+def add_discard_volumes(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "--discard-volumes",
+        action="store_true",
+        help="agree to lose the local volumes of nodes that leave; --yes and --prune do not include this",
+    )
 
 
 def add_bundle(parser: argparse.ArgumentParser) -> None:

@@ -6,11 +6,13 @@
     other address             no step: the kubelet reports it
     other machine, same name  REVOKE, and the new kubelet continues the node
 
+A node with local volumes goes only if the user has also agreed to lose them.
+
 A machine stays FORMER until FORGET, so a killed run continues. Each step can be repeated. Nodes that no deployment has
 installed, such as those of a user's own kubelets, are never removed unless a listed machine needs their address.
 """
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
 from k8sfromscratch.core.lifecycle.membership import MemberPlan, plan_members
 from k8sfromscratch.core.lifecycle.topology import CONFIRM, Action, Machine, Node, Plan, Refused, Role, Step, Topology
@@ -19,11 +21,15 @@ from k8sfromscratch.core.lifecycle.topology import CONFIRM, Action, Machine, Nod
 def plan_changes(topology: Topology) -> Plan:
     """Returns the steps after which the cluster has the machines of the file, or the reasons why that is not safe."""
     try:
-        members = plan_members(topology)
-        topology = members.joined
-        replacements = plan_replacements(topology)
+        return _plan(topology)
     except Refused as refused:
         return Plan(problems=refused.args)
+
+
+def _plan(topology: Topology) -> Plan:
+    members = plan_members(topology)
+    topology = members.joined
+    replacements = plan_replacements(topology)
     leaving = [machine for machine in topology.select(Role.FORMER) if not _has_successor(topology, machine)]
     demoted = [each for each in topology.select(Role.WORKER) if each.is_usable and _is_master(topology, each)]
     staying = {machine.name for machine in topology.listed if machine.is_usable} - {step.name for step in replacements}
@@ -35,6 +41,10 @@ def plan_changes(topology: Topology) -> Plan:
     known = {machine.address for machine in (*leaving, *demoted)}
     kept = (
         *(f"machine {_describe(topology, machine)}" for machine in leaving),
+        *(
+            f"{step.subject} on {step.name}"
+            for step in _list_lost_volumes(topology, _list_freed_names(topology, leaving))
+        ),
         *(f"the control plane of {machine.name}" for machine in demoted),
         *(f"etcd member {each.name} ({each.address})" for each in members.kept if each.address not in known),
     )
@@ -116,13 +126,10 @@ def _make_way(topology: Topology, node: Node) -> Iterator[Step]:
     if successor is namesake and not is_running:
         yield Step(Action.REVOKE, node.name)
         return
-    if (is_running or node.volumes) and not topology.may_prune:
-        loss = (
-            "which still runs" if is_running else f"whose volumes no pod can use afterwards ({', '.join(node.volumes)})"
-        )
+    if is_running and not topology.may_prune:
         raise Refused(
             f"{successor.name} ({successor.address}) replaces the node {node.name} ({', '.join(sorted(node.addresses))}),"
-            f" {loss}: restore the list, or {CONFIRM}"
+            f" which still runs: restore the list, or {CONFIRM}"
         )
     has_network = is_running or bool(renamed and renamed.own_addresses & node.addresses)
     if has_network and not _has_master_moved(topology):
@@ -131,14 +138,38 @@ def _make_way(topology: Topology, node: Node) -> Iterator[Step]:
         yield Step(Action.STOP_NODE, renamed.name, renamed.address)
     yield Step(Action.REVOKE, node.name)
     yield Step(Action.DELETE_NODE, node.name)
+    yield from _discard_volumes(topology, [node.name])
+
+
+def _list_freed_names(topology: Topology, leaving: list[Machine]) -> list[str]:
+    """If a listed machine has the name of one that leaves, the node is its own by now."""
+    return [*dict.fromkeys(each.name for each in leaving if _find_listed(topology, each.name) is None)]
+
+
+def _list_lost_volumes(topology: Topology, names: Collection[str]) -> list[Step]:
+    """Returns a step for each volume that only these nodes can use."""
+    kept = {each for node in topology.nodes if node.name not in names for each in topology.volumes.get(node.name, ())}
+    lost = {each: name for name in names for each in topology.volumes.get(name, ()) if each not in kept}
+    return [Step(Action.DISCARD_VOLUME, name, volume=volume) for volume, name in lost.items()]
+
+
+def _discard_volumes(topology: Topology, names: Collection[str]) -> list[Step]:
+    """Raises Refused if these nodes have volumes, and the user has not agreed to lose them."""
+    steps = _list_lost_volumes(topology, names)
+    if steps and not topology.may_discard_volumes:
+        raise Refused(
+            *(f"the {step.subject} would be lost with the node {step.name}" for step in steps),
+            "keep these nodes until you have copied the data and deleted the claims, or agree to the loss with `kfs"
+            " cluster apply --prune --discard-volumes` (make: DISCARD_VOLUMES=yes; pyinfra: --data discard_volumes=true)",
+        )
+    return steps
 
 
 def _list_removals(
     topology: Topology, members: MemberPlan, leaving: list[Machine], demoted: list[Machine]
 ) -> Iterator[Step]:
     leaving = [machine for machine in leaving if not _is_undecided(topology, machine)]
-    # If a listed machine has the name, the node is its own by now.
-    names = dict.fromkeys(each.name for each in leaving if _find_listed(topology, each.name) is None)
+    names = _list_freed_names(topology, leaving)
     registered = [name for name in names if any(node.name == name for node in topology.nodes)]
     yield from (Step(Action.DRAIN, name) for name in registered)
     for machine in (*leaving, *demoted):
@@ -148,6 +179,7 @@ def _list_removals(
     yield from (Step(Action.DEMOTE, machine.name, machine.address) for machine in demoted)
     yield from (Step(Action.REVOKE, name) for name in names)
     yield from (Step(Action.DELETE_NODE, name) for name in registered)
+    yield from _discard_volumes(topology, names)
     for machine in leaving:
         yield Step(Action.CLEAN, machine.name, machine.address)
         yield Step(Action.FORGET, machine.name, machine.address)

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from dataclasses import replace
 
-from k8sfromscratch.core.lifecycle.keys import AUTHORITIES, ENCRYPTION_KEY, SPEC, KeySet, list_encryption_keys
+from k8sfromscratch.core.lifecycle.keys import AUTHORITIES, ENCRYPTION_KEY, EXPOSED, SPEC, KeySet, list_encryption_keys
 
 IDENTITY = (*(f"{name}.key" for name in AUTHORITIES), "sa.key")
 
@@ -32,4 +32,6 @@ def select_restored_keys(saved: KeySet, found: Iterable[KeySet | None]) -> KeySe
     if list_other_keys(newest, saved):
         newest = replace(saved, step=newest.step + 1, revision=newest.revision)
     files = {name: text for name, text in newest.files.items() if name != SPEC}
+    if newest.rotation:
+        files[EXPOSED] = ""  # masters may have left since the backup, or leave with this restore
     return replace(newest, revision=newest.revision + 1, files=files)

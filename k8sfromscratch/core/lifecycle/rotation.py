@@ -8,9 +8,11 @@
 `advance` moves the files of a `KeySet` to the next stage, and an ordinary deployment installs them. A stage ends only
 when all machines have it. Two machines are therefore at most one stage apart, and each trusts what the other uses.
 `roles.rotation` runs the stages, and `components.pki.conditions` checks their conditions on the machines.
+
+A machine that leaves in between takes new keys with it. The rotation then ends as usual, and another one follows.
 """
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import replace
 from typing import Literal
 
@@ -19,6 +21,7 @@ from k8sfromscratch.core.lifecycle.keys import (
     CROSS_CERTIFICATES,
     ENCRYPTION_KEY,
     ENCRYPTION_KEY_NAME,
+    EXPOSED,
     NEXT,
     PARTS,
     PREVIOUS,
@@ -48,6 +51,24 @@ _CONDITIONS: Mapping[tuple[Stage, Part], Condition] = {
 }
 
 
+def is_exposed_by(running: Rotation | None, *, is_master: bool) -> bool:
+    """Returns whether a machine that leaves now has new keys. Of a worker's, only kube-proxy's is not revoked."""
+    return running is not None and (is_master or ("authorities" in running.parts and running.stage != "trust"))
+
+
+def find_useful_rotation(keys: KeySet) -> Rotation | None:
+    """Returns the rotation in progress, or None if a new one must begin."""
+    return None if EXPOSED in keys.files else keys.rotation
+
+
+def take_step(keys: KeySet, parts: tuple[Part, ...], create_keys: Callable[[KeySet], Files]) -> KeySet:
+    """Returns the next stage on the way to new keys for `parts` that no departed machine has."""
+    following = advance(keys) if keys.rotation else keys
+    if following.rotation or find_useful_rotation(keys):
+        return following
+    return begin(following, parts, create_keys(following))
+
+
 def select_parts(names: Iterable[str], running: Rotation | None) -> tuple[Part, ...]:
     """Returns the parts to replace. Without names, these are the parts of the running rotation, or all.
 
@@ -68,7 +89,8 @@ def begin(keys: KeySet, parts: tuple[Part, ...], fresh: Files) -> KeySet:
     """Returns the first stage. `fresh` contains new `FILES` of the parts."""
     assert keys.rotation is None
     added = {NEXT + name: fresh[name] for part in parts for name in FILES[part]}
-    begun = replace(keys, step=keys.step + 1, rotation=Rotation(parts, "trust"), files={**keys.files, **added})
+    kept = {path: text for path, text in keys.files.items() if path != EXPOSED}
+    begun = replace(keys, step=keys.step + 1, rotation=Rotation(parts, "trust"), files=kept | added)
     return begun if added else advance(begun)
 
 

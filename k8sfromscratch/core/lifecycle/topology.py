@@ -9,7 +9,8 @@ them. `membership` and `departures` choose the steps.
 Nothing records a plan. Each run observes the cluster again, so it continues the work of a killed run.
 """
 
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 from enum import Enum, auto
 from functools import cached_property
 
@@ -79,8 +80,6 @@ class Node:
     is_master: bool = False
     is_drained: bool = False
     """True if a deployment has cordoned it."""
-    volumes: tuple[str, ...] = ()
-    """PersistentVolumes that only pods on a node with this name can use."""
 
 
 @dataclass(frozen=True)
@@ -93,6 +92,10 @@ class Topology:
     """True if the user has confirmed removals, and the run is not limited to some machines."""
     has_own_etcd: bool = True
     """False if the cluster's data are in an etcd of the user."""
+    volumes: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    """Name of a node → the PersistentVolumes that are bound to it, with their claims. The Node may be deleted."""
+    may_discard_volumes: bool = False
+    """True if the user has agreed to lose the volumes of nodes that leave."""
 
     def select(self, *roles: Role) -> list[Machine]:
         return [machine for machine in self.machines if machine.role in roles]
@@ -137,6 +140,7 @@ class Action(Enum):
     STOP_CONTROL_PLANE = ("stop", "control plane", "clients use the other masters")
     REVOKE = ("revoke", "node certificates", "the apiservers reject them from now on")
     DELETE_NODE = ("delete", "node", "with its labels and its remaining pods")
+    DISCARD_VOLUME = ("discard", "volume", "no pod can use its data afterwards")
     DEMOTE = ("delete", "control plane", "with its keys and etcd's data; the machine remains a worker")
     CLEAN = ("delete", "machine", "it loses our software, or is deleted with its disk in a lab")
     FORGET = ("forget", "machine", "this host no longer looks for it")
@@ -150,6 +154,11 @@ class Step:
     name: str
     address: str = ""
     member_id: int = 0
+    volume: str = ""
+
+    @property
+    def subject(self) -> str:
+        return f"{self.action.value[1]} {self.volume}".strip()
 
 
 @dataclass(frozen=True)

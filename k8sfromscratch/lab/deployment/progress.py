@@ -105,9 +105,12 @@ class Progress:
         """Whether each host has finished."""
         return self._rows.keys() - {THIS_HOST} != set() and all(row.state == "done" for row in self._rows.values())
 
+    def list_unreachable(self) -> set[str]:
+        return {event.host for event in self.failures if event.phase == "Machine"}
+
     def excuse_unreachable(self) -> bool:
         """Turns failed connections into notices if all other hosts have finished. Returns whether that is the case."""
-        unreachable = {event.host for event in self.failures if event.phase == "Machine"}
+        unreachable = self.list_unreachable()
         others = {name: row for name, row in self._rows.items() if name not in (*unreachable, THIS_HOST)}
         if not unreachable or not others or any(row.state != "done" for row in others.values()):
             return False

@@ -50,6 +50,8 @@ class Outcome:
     notices: list[str] = field(default_factory=list)
     removals: list[str] = field(default_factory=list)
     """What remains only because `prune` was not set."""
+    unreachable: set[str] = field(default_factory=set)
+    """Names of the machines to which no connection was possible."""
 
 
 @dataclass(frozen=True)
@@ -86,6 +88,7 @@ class Pyinfra:
         """Runs `pyinfra INVENTORY WORDS… -y` with more host data, and prints the progress and a summary."""
         with Progress(self._create_log_path(), self.console) as progress:
             status = self._follow(self.build_command(words, data), progress, prepare)
+            unreachable = progress.list_unreachable()
             if self.tolerates_unreachable and progress.excuse_unreachable():
                 status = 0
             if status != 0 or not progress.is_complete:
@@ -99,7 +102,9 @@ class Pyinfra:
             text = f"The deployment failed. Run the command again to continue. Complete log: {progress.log}"
             self.console.print(text, markup=False)
         notices, removals = (list(progress.messages[kind]) for kind in ("notice", "removal"))
-        return Outcome(status, took_s, progress.log, progress.changes, progress.failures, notices, removals)
+        return Outcome(
+            status, took_s, progress.log, progress.changes, progress.failures, notices, removals, unreachable
+        )
 
     def _follow(self, command: list[str], progress: Progress, prepare: Callable[[], object] | None) -> int:
         read_fd, write_fd = os.pipe()

@@ -1,6 +1,6 @@
 """Builds the database of each member of a restored cluster on the control host, so that masters need no program for it.
 
-    snapshot ─► raise the revision, compact ─► drop what belongs to lost machines ─► one copy for each member, gzipped
+    snapshot ─► raise the revision, compact ─► add revocations, drop lost machines ─► one copy for each member, gzipped
 
 The members get a new cluster ID, so that they reject each member of the earlier cluster.
 """
@@ -8,16 +8,23 @@ The members get a new cluster ID, so that they reject each member of the earlier
 import gzip
 import secrets
 import shutil
+import uuid
 from collections.abc import Collection, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
+from datetime import UTC, datetime
 from pathlib import Path
+from typing import Any
 
 import lmdb
 import orjson
 
 from k8sfromscratch.api.objects import spec_of
+from k8sfromscratch.api.times import format_time
 from k8sfromscratch.components.etcd.restore import NewMember, RestoreFlags, restore
+from k8sfromscratch.core.apiserver.authn import revocation
 from k8sfromscratch.core.etcd.mvcc.types import KeyValue
+from k8sfromscratch.core.lifecycle.revocations import Entries, merge_revocations
 from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.storage.disk.lmdb_backend import CopyFailed, LmdbBackend
 from k8sfromscratch.storage.engine.engine import QUOTA_BYTES
@@ -28,6 +35,7 @@ LEASES = (
     b"/registry/leases/kube-system/kube-scheduler",
 )
 """Their holders are stopped. The new processes would wait until they expire, and Services would use old addresses."""
+REVOKED = f"/registry/configmaps/{revocation.NAMESPACE}/{revocation.NAME}".encode()
 
 
 @dataclass(frozen=True)
@@ -40,10 +48,16 @@ class RestoredData:
 
 
 def build_members(
-    snapshot: Path, folder: Path, peer_urls: Mapping[str, str], *, bump: int, lost_nodes: Collection[str]
+    snapshot: Path,
+    folder: Path,
+    peer_urls: Mapping[str, str],
+    *,
+    bump: int,
+    lost_nodes: Collection[str],
+    revoked: Entries,
 ) -> RestoredData:
     """Writes the files into `folder`. `lost_nodes` and their pods are left out, so that controllers replace the pods at
-    once. Raises LabError, SnapshotError, OSError.
+    once. `revoked` is added to the revocations of the snapshot. Raises LabError, SnapshotError, OSError.
     """
     token = secrets.token_hex(16)
     cluster = ",".join(f"{name}={url}" for name, url in peer_urls.items())
@@ -60,6 +74,8 @@ def build_members(
         revision = restore(snapshot, folder / "data", next(iter(members.values())), bump=bump)
         backend = LmdbBackend(folder / "data" / "db", QUOTA_BYTES, sync=False)
         try:
+            if revoked:
+                _add_revocations(backend, revoked, revision)
             _drop_lost(backend, lost_nodes)
             for name, member in members.items():
                 backend.identify(member.identity)
@@ -71,6 +87,20 @@ def build_members(
     except (lmdb.Error, CopyFailed) as error:
         raise LabError(f"this host cannot write the restored database in {folder.parent}: {error}") from error
     return RestoredData(files, copy.stat().st_size, revision)
+
+
+def _add_revocations(backend: LmdbBackend, revoked: Entries, revision: int) -> None:
+    """Writes the ConfigMap at the raised revision, which no other key has. An apiserver knows it from its first request."""
+    metadata = {"name": revocation.NAME, "namespace": revocation.NAMESPACE, "uid": str(uuid.uuid4())}
+    metadata["creationTimestamp"] = format_time(datetime.now(UTC))
+    config_map: dict[str, Any] = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata}
+    for stored_at, kv in backend.values():
+        if kv.key == REVOKED:
+            backend.drop([stored_at])
+            with suppress(orjson.JSONDecodeError):  # upstream's apiserver stores protobuf; `revoked` has its entries
+                config_map = orjson.loads(kv.value)
+    config_map["data"] = merge_revocations(config_map.get("data") or {}, revoked)
+    backend.put((revision, 0), KeyValue(REVOKED, orjson.dumps(config_map), revision, revision, 1))
 
 
 def _drop_lost(backend: LmdbBackend, lost_nodes: Collection[str]) -> None:

@@ -14,6 +14,7 @@ from k8sfromscratch.lab.deployment.run import Outcome
 
 FILE = "name: mine\nmasters: [{name: m, address: 192.0.2.1}]\n"
 EARLIER = FILE + "workers: [{name: w, address: 192.0.2.2}]\n"
+REMOVALS = ["machine w", "volume pv-1 of the claim shop/data on w"]
 
 
 class Terminal(io.StringIO):
@@ -45,7 +46,8 @@ def test_removals_need_a_confirmation(
 
     def deploy(_cluster: OwnCluster, _pyinfra: Any, data: dict[str, Any]) -> Outcome:
         pruned.append(data["prune"])
-        return Outcome(0, removals=[] if data["prune"] else ["machine w"])
+        assert data["discard_volumes"] == (len(pruned) == 2), "only an answer to the question includes the volume"
+        return Outcome(0, removals=[] if data["prune"] else REMOVALS)
 
     home = tmp_path / "clusters" / "mine"
     home.mkdir(parents=True)
@@ -63,5 +65,5 @@ def test_removals_need_a_confirmation(
         ["cluster", "apply", "--json", f"-f{tmp_path}/cluster.yaml", *words]
     )
     assert (arguments.run_subcommand(arguments), pruned) == (status, runs)
-    assert json.loads(capsys.readouterr().out)["pending_removals"] == ([] if runs[-1] else ["machine w"])
+    assert json.loads(capsys.readouterr().out)["pending_removals"] == ([] if runs[-1] else REMOVALS)
     assert ((home / "cluster.yaml").read_text() == EARLIER) != runs[-1], "`destroy` still finds a kept machine"

@@ -27,10 +27,12 @@ def unread(name: str, address: str, role: Role = Role.FORMER, **changes: Any) ->
     return Machine(name, address, role, frozenset({address}), **changes)
 
 
-def plan(*machines: Machine, size: int = 1, down: int = 0, nodes: tuple[Node, ...] = NODES, prune: bool = False) -> str:
+def plan(
+    *machines: Machine, size: int = 1, down: int = 0, nodes: tuple[Node, ...] = NODES, prune: bool = False, **more: Any
+) -> str:
     """Returns the three parts of the plan, what it keeps, and its problems. The last member leads."""
     members = tuple(Member(n, f"m{n}", f"a{n}", False, n != down, n == size) for n in range(1, size + 1))
-    found = plan_changes(Topology(machines, Etcd(7, members), nodes, prune))
+    found = plan_changes(Topology(machines, Etcd(7, members), nodes, prune, **more))
     parts = [
         ", ".join(f"{step.action.name} {step.name}" for step in steps)
         for steps in (found.joins, found.replacements, found.removals)
@@ -106,8 +108,32 @@ def test_a_replacement_that_loses_something_needs_confirmation() -> None:
     machines = master(1), machine("w", "a8", node_name=""), machine("w", "a9", Role.FORMER)
     assert "which still runs" in plan(*machines)
     assert plan(*machines, prune=True) == "DRAIN w, REVOKE w, DELETE_NODE w | CLEAN w, FORGET w"
-    with_volume = (replace(NODES[1], volumes=("pv-1",)),)
-    assert "no pod can use afterwards (pv-1)" in plan(master(1), machine("new", "a9", node_name="w"), nodes=with_volume)
+
+
+DATA = "pv-1 of the claim shop/data"
+
+
+@pytest.mark.parametrize(
+    ("machines", "nodes"),
+    [
+        ([machine("w", "a9", Role.FORMER)], NODES),
+        ([machine("w", "a9", Role.FORMER)], NODES[:1]),
+        ([unread("w", "a9")], NODES),
+        ([machine("new", "a9", node_name="w")], NODES),
+        ([machine("w", "a8", node_name=""), machine("w", "a9", Role.FORMER)], NODES),
+    ],
+    ids=["leaves", "its Node was deleted by hand", "dead", "renamed", "replaced"],
+)
+def test_lost_volumes_need_a_consent_of_their_own(machines: list[Machine], nodes: tuple[Node, ...]) -> None:
+    options = {"nodes": nodes, "prune": True, "volumes": {"w": (DATA,)}}
+    assert plan(master(1), *machines, **options).startswith(f"the volume {DATA} would be lost with the node w | keep")
+    assert "DISCARD_VOLUME w" in plan(master(1), *machines, **options, may_discard_volumes=True)
+
+
+def test_the_question_names_the_volumes_that_no_other_node_can_use() -> None:
+    volumes = {"w": (DATA, "shared"), "m1": ("shared", "other")}
+    said = plan(master(1), machine("w", "a9", Role.FORMER), volumes=volumes)
+    assert said == f"keeps machine w | keeps volume {DATA} on w"
 
 
 @pytest.mark.parametrize(

@@ -1,11 +1,13 @@
 """The stages of a rotation, with texts in place of keys."""
 
+from dataclasses import replace
 from itertools import combinations, pairwise
 
 import pytest
 
 from k8sfromscratch.core.lifecycle import rotation
 from k8sfromscratch.core.lifecycle.keys import (
+    EXPOSED,
     PARTS,
     KeySet,
     Rotation,
@@ -16,6 +18,7 @@ from k8sfromscratch.core.lifecycle.keys import (
     list_encryption_keys,
     parse_key_set,
 )
+from k8sfromscratch.core.lifecycle.restored_keys import select_restored_keys
 
 NAMES = [name for names in rotation.FILES.values() for name in names]
 OLD = KeySet("a", files={name: f"<old {name}>" for name in (*NAMES, "admin.key", "etcd/peer-a.key", "spec.json")})
@@ -93,3 +96,28 @@ def test_only_keys_without_a_copy_are_archived() -> None:
 def test_damaged_copies_are_rejected(text: str) -> None:
     with pytest.raises(ValueError, match=r"."):
         parse_key_set(text)
+
+
+@pytest.mark.parametrize("stage", [1, 2, 3])
+@pytest.mark.parametrize("names", [(), ("encryption",)])
+def test_no_key_of_a_master_that_left_during_a_rotation_stays_in_use(stage: int, names: tuple[str, ...]) -> None:
+    departed = list_stages(OLD, ("encryption",))[stage]
+    assert rotation.is_exposed_by(departed.rotation, is_master=True)
+    keys = replace(departed, files={**departed.files, EXPOSED: ""})
+    while keys.rotation:
+        before, parts = keys, rotation.select_parts(names, rotation.find_useful_rotation(keys))
+        keys = rotation.take_step(keys, parts, lambda _: {name: f"<newer {name}>" for name in NAMES})
+        assert list_encryption_keys(keys.files)[0] in list_encryption_keys(before.files)
+    used = {keys.files[name] for part in names or PARTS for name in rotation.FILES[part]}
+    assert used.isdisjoint(departed.files.values()) and EXPOSED not in keys.files
+
+
+def test_a_worker_exposes_only_a_certificate_of_the_new_authority() -> None:
+    exposed = [rotation.is_exposed_by(keys.rotation, is_master=False) for keys in list_stages(OLD, ())]
+    assert exposed == [False, False, True, True, False]
+    assert not rotation.is_exposed_by(Rotation(("encryption",), "switch"), is_master=False)
+
+
+def test_a_restored_rotation_is_repeated() -> None:
+    restored = select_restored_keys(list_stages(OLD, ())[1], [])
+    assert restored.rotation and not rotation.find_useful_rotation(restored)

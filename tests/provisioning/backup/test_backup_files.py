@@ -161,7 +161,9 @@ async def watch_pods(etcd: EtcdProcess, revision: int) -> dict:
 def test_restored_members_have_a_raised_and_compacted_revision(source: Source, tmp_path: Path) -> None:
     with open_backup(source.backup, str(source.identity)) as backup:
         urls = {"new": "http://127.0.0.1:2380"}
-        data = build_members(backup.folder / archive.SNAPSHOT, tmp_path, urls, bump=10**14, lost_nodes=["worker-1"])
+        data = build_members(
+            backup.folder / archive.SNAPSHOT, tmp_path, urls, bump=10**14, lost_nodes=["worker-1"], revoked={}
+        )
     (tmp_path / "member/db").mkdir(parents=True)
     (tmp_path / "member/db/data.mdb").write_bytes(gzip.decompress(data.files["new"].read_bytes()))
     with EtcdProcess(tmp_path / "member", name="new") as etcd:
@@ -174,11 +176,44 @@ def test_restored_members_have_a_raised_and_compacted_revision(source: Source, t
         assert lost == {b"/registry/minions/worker-1", b"/registry/pods/default/on-worker-1"}
 
 
+async def revoke_another_node(etcd: EtcdProcess) -> dict[str, str]:
+    """Returns all entries afterwards."""
+    storage = RemoteStorage([etcd.endpoint])
+    server = embedded(storage, Env(), signing_key=pki.make_key(), advertises=False)
+    await server.start()
+    try:
+        path, kind = "/api/v1/namespaces/kube-system/configmaps/revoked-nodes", "application/merge-patch+json"
+        reply = await server.loopback.raw("PATCH", path, headers={"content-type": kind}, body=b'{"data": {"c": "3"}}')
+        return json.loads(reply.body)["data"]
+    finally:
+        await server.stop()
+        await storage.close()
+
+
+def test_restored_data_have_the_revocations_of_the_backup_and_the_later_ones(source: Source, tmp_path: Path) -> None:
+    with open_backup(source.backup, str(source.identity)) as backup:
+        snapshot, expected = backup.folder / archive.SNAPSHOT, {"c": "3"}
+        for name in "ab":
+            folder, revoked = tmp_path / name, {name: "2027-01-01T00:00:00Z"}
+            data = build_members(
+                snapshot, folder, {"new": "http://127.0.0.1:2380"}, bump=9, lost_nodes=[], revoked=revoked
+            )
+            (folder / "member/db").mkdir(parents=True)
+            (folder / "member/db/data.mdb").write_bytes(gzip.decompress(data.files["new"].read_bytes()))
+            snapshot, expected = folder / "snapshot", expected | revoked
+            with EtcdProcess(folder / "member", name="new") as etcd:
+                assert asyncio.run(revoke_another_node(etcd)) == expected
+                access = etcd_tool.Access([f"http://{etcd.endpoint}"])
+                etcd_tool.save_snapshot(snapshot, access.endpoints[0], access)
+
+
 def test_each_restore_forms_a_new_cluster(source: Source, tmp_path: Path) -> None:
     urls, identities = {name: f"https://{name}:2380" for name in "abc"}, []
     with open_backup(source.backup, str(source.identity)) as backup:
         for attempt in ("first", "second"):
-            data = build_members(backup.folder / archive.SNAPSHOT, tmp_path / attempt, urls, bump=1, lost_nodes=[])
+            data = build_members(
+                backup.folder / archive.SNAPSHOT, tmp_path / attempt, urls, bump=1, lost_nodes=[], revoked={}
+            )
             for file in data.files.values():
                 file.with_suffix("").write_bytes(gzip.decompress(file.read_bytes()))
                 identities.append(read_identity(file.with_suffix("")))

@@ -144,3 +144,21 @@ def test_a_master_becomes_a_worker_and_keeps_other_taints(running: Running) -> N
             assert error.status == 409
     found = running.api.request("GET", path)["spec"]["taints"]
     assert mine in found and taints[1] not in found
+
+
+def test_volumes_are_listed_with_their_nodes_and_claims(running: Running) -> None:
+    running.api.request("PATCH", "/api/v1/nodes/node-2", {"metadata": {"labels": {"driver/node": "b"}}})
+    size, common = {"storage": "1Mi"}, {"accessModes": ["ReadWriteOnce"], "storageClassName": ""}
+    for name, key, value in (("local", "kubernetes.io/hostname", "gone"), ("csi", "driver/node", "b")):
+        terms = [{"matchExpressions": [{"key": key, "operator": "In", "values": [value]}]}]
+        spec = {
+            "capacity": size,
+            "local": {"path": "/data"},
+            "nodeAffinity": {"required": {"nodeSelectorTerms": terms}},
+        }
+        running.api.request("POST", "/api/v1/persistentvolumes", {"metadata": {"name": name}, "spec": spec | common})
+    claim = {"metadata": {"name": "data"}, "spec": {"volumeName": "csi", "resources": {"requests": size}} | common}
+    running.api.request("POST", "/api/v1/namespaces/default/persistentvolumeclaims", claim)
+    running.cluster.wait_for("persistentvolume/csi", lambda volume: volume["status"].get("phase") == "Bound")
+    listed = [line for line in node_program.list_nodes(running.api) if line.startswith("volume=")]
+    assert listed == ["volume=node-2 csi of the claim default/data", "volume=gone local"]

@@ -92,6 +92,25 @@ def test_masters_that_have_left_the_inventory_count_for_the_quorum(
         machines._require_quorum(state.inventory.get_host("master-1"), [ETCD])
 
 
+def test_a_dead_member_counts_if_the_inventory_has_one_master(state: State, monkeypatch: pytest.MonkeyPatch) -> None:
+    first = machines.masters()[:1]
+    monkeypatch.setattr(machines, "masters", lambda: first)
+    monkeypatch.setattr(machines, "read_members", lambda *_: {"master-1": True})
+    monkeypatch.setattr(machines, "_read_former_voters", lambda _: {"192.0.2.2": True, "192.0.2.3": False})
+    with pytest.raises(StepFailed, match="would lose its quorum"):
+        machines._require_quorum(state.inventory.get_host("master-1"), [ETCD])
+
+
+def test_going_back_names_the_steps_that_remain(
+    state: State, commands: list[tuple[str, str]], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(machines, "read_release", lambda _: Installed(OLD))
+    assert "runs as before" in rollout._go_back("master-1")
+    get_pending("master-1").lasting_steps.append("master-3: delete etcd member")
+    said = rollout._go_back("master-1")
+    assert "runs as before" not in said and "remain done: master-3: delete etcd member" in said
+
+
 def test_a_rollback_takes_back_the_files_of_machines_that_have_not_restarted(
     state: State, commands: list[tuple[str, str]], monkeypatch: pytest.MonkeyPatch
 ) -> None:

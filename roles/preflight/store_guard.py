@@ -3,7 +3,7 @@
 from pyinfra.api import DeployError
 from pyinfra.context import host
 
-from k8sfromscratch.roles.lib.cluster import get_setting, node_of
+from k8sfromscratch.roles.lib.cluster import get_setting, is_rehearsal, node_of
 from k8sfromscratch.roles.lib.remote import run_on
 from k8sfromscratch.roles.lib.role import role
 from k8sfromscratch.roles.lib.tasks import DATA, DEFAULTS, EXTERNAL_ETCD, UNFINISHED
@@ -12,7 +12,7 @@ from k8sfromscratch.roles.lib.tasks import DATA, DEFAULTS, EXTERNAL_ETCD, UNFINI
 @role("Preflight", data_defaults=DEFAULTS)
 def guard_store() -> None:
     """A machine that cannot be read is left to the preflight, which explains the reason."""
-    if "masters" not in host.groups:
+    if "masters" not in host.groups or is_rehearsal():
         return
     found = run_on(host, f"ls -d {UNFINISHED} {EXTERNAL_ETCD} {DATA}/db 2>/dev/null", check=False).stdout.split()
     start = f"preflight: the deployment stops before any change: {node_of(host).name}:"
