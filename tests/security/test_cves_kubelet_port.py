@@ -13,7 +13,7 @@ from k8sfromscratch.components.kubelet.server.http_api import KubeletApi
 class Gate:
     """Every client has all permissions."""
 
-    async def check(self, request: Request) -> None:
+    async def check(self, request: Request, subresources: object) -> None:
         return None
 
 

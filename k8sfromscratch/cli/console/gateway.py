@@ -21,9 +21,10 @@ The page receives watches and followed logs by WebSocket, since browsers open on
 
 import base64
 import binascii
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from functools import partial
+from typing import TYPE_CHECKING, NamedTuple
 from urllib.parse import urlsplit
 
 import orjson
@@ -39,6 +40,7 @@ from k8sfromscratch.client.https import HttpsTransport
 from k8sfromscratch.client.kubeconfig import Access, transport_for
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.http.messages import Request, Response, Upgrade
+from k8sfromscratch.component_base.http.routing import find_route
 from k8sfromscratch.core.explain.answer import explain
 from k8sfromscratch.core.explain.start_order import draw_needs
 from k8sfromscratch.core.protocols.streams.websocket_handshake import BEARER_PROTOCOL
@@ -49,12 +51,21 @@ if TYPE_CHECKING:
 LOCAL_NAMES = ("127.0.0.1", "localhost")
 CALLBACK_PATH = "/console/callback"
 API_PATHS = ("api", "apis", "openapi", "version")
+API_METHODS = ("GET", "HEAD", "POST", "PUT", "PATCH", "DELETE")
 
 SENT = ("accept", "content-type")
 """Headers of the browser that the apiserver receives."""
 RETURNED = ("warning", "retry-after")
 """Headers of the apiserver that the browser receives."""
 NOT_A_PAGE = {"Content-Security-Policy": "sandbox; default-src 'none'", "X-Content-Type-Options": "nosniff"}
+
+
+class Route(NamedTuple):
+    """`answer` receives the request and its token. The token is empty for a public route."""
+
+    methods: tuple[str, ...]
+    answer: Callable[[Request, str], Awaitable[Response | Upgrade]]
+    is_public: bool = False
 
 
 class Gateway:
@@ -72,11 +83,22 @@ class Gateway:
         openid: "OpenIdSessions | None" = None,
     ) -> None:
         self._access, self._sign_in = access, sign_in
-        self._assets = {**assets, CALLBACK_PATH: assets["/"]}
         self._state, self._on_signed_in = state, on_signed_in
         self._own = transport_for(access)
         self._without_credentials = transport_for(access.without_credentials())
         self._openid = openid
+        files = {**assets, CALLBACK_PATH: assets["/"]}
+        self._routes = {
+            **{f"/{first}/{{rest...}}": Route(API_METHODS, self._forward) for first in API_PATHS},
+            "/console/why": Route(("GET",), partial(self._answer_question, answer_why)),
+            "/console/needs": Route(("GET",), partial(self._answer_question, answer_needs)),
+            "/console/session": Route(("POST",), self._start_session, is_public=True),
+            "/console/openid/issuer": Route(("GET",), self._describe_issuer, is_public=True),
+            "/console/openid/begin": Route(("POST",), self._begin_openid, is_public=True),
+            "/console/openid/finish": Route(("POST",), self._finish_openid, is_public=True),
+            "/console/openid/end": Route(("POST",), self._end_openid, is_public=True),
+            **{path: Route(("GET", "HEAD"), partial(_send_file, file), is_public=True) for path, file in files.items()},
+        }
 
     async def close(self) -> None:
         if self._openid is not None:
@@ -86,30 +108,28 @@ class Gateway:
 
     async def handle(self, request: Request) -> Response | Upgrade:
         check_origin(request.headers)
-        if request.method in ("GET", "HEAD") and request.path in self._assets:
-            return self._assets[request.path]
-        if request.path == "/console/session":
-            return self._start_session(request)
-        if request.path.startswith("/console/openid/"):
-            return await self._answer_openid(request)
-        first = request.path.split("/")[1]
-        if request.path not in QUESTIONS and first not in API_PATHS:
+        route, _ = find_route(self._routes, request.path)
+        if route is None or request.method not in route.methods:
             raise NotFound("the console has no such page")
-        token, protocols = read_token(request.headers)
+        if route.is_public:
+            return await route.answer(request, "")
+        token, _ = read_token(request.headers)
         if not token:
             raise Unauthorized("sign in first")
         if self._openid is not None:
             token = await self._openid.get_id_token(token) or token
-        if request.path in QUESTIONS:
-            return await self._answer_question(request, token)
+        return await route.answer(request, token)
+
+    async def _forward(self, request: Request, token: str) -> Response | Upgrade:
         transport, headers = self._authorize(token)
         if request.headers.get("upgrade", "").lower() == "websocket":
+            _, protocols = read_token(request.headers)
             return Upgrade(lambda browser: relay(browser, request, transport, headers, protocols))
         return await forward(request, transport, headers)
 
-    def _start_session(self, request: Request) -> Response:
+    async def _start_session(self, request: Request, _: str) -> Response:
         """Does not wait for a large body, because a valid code is short."""
-        token = self._sign_in.exchange(request.body.decode(errors="replace")) if request.method == "POST" else None
+        token = self._sign_in.exchange(request.body.decode(errors="replace"))
         if token is None:
             raise Unauthorized("this address was used already: `kfs console` prints a new one after each use")
         self._on_signed_in()
@@ -118,23 +138,25 @@ class Gateway:
     def _describe_session(self, token: str) -> Response:
         return _answer_json({"token": token, **self._state})
 
-    async def _answer_openid(self, request: Request) -> Response:
-        """Answers the steps of a sign-in with the OpenID provider. Raises ApiError."""
-        step = f"{request.method} {request.path.removeprefix('/console/openid/')}"
-        if step == "GET issuer":
-            return _answer_json(self._openid.provider.describe() if self._openid else {"url": ""})
-        if step == "POST end":  # every page sends this
-            if self._openid is not None:
-                await self._openid.end(read_token(request.headers)[0])
-            return _answer_json({})
+    async def _describe_issuer(self, request: Request, _: str) -> Response:
+        return _answer_json(self._openid.provider.describe() if self._openid else {"url": ""})
+
+    async def _begin_openid(self, request: Request, _: str) -> Response:
+        return _answer_json(self._get_openid().begin(f"http://{request.headers['host']}{CALLBACK_PATH}"))
+
+    async def _finish_openid(self, request: Request, _: str) -> Response:
+        attempt, _, query = request.body.decode(errors="replace").partition("?")
+        return self._describe_session(await self._get_openid().finish(attempt, query))
+
+    async def _end_openid(self, request: Request, _: str) -> Response:
+        if self._openid is not None:  # every page sends this request
+            await self._openid.end(read_token(request.headers)[0])
+        return _answer_json({})
+
+    def _get_openid(self) -> "OpenIdSessions":
         if self._openid is None:
             raise NotFound("the console was started without --oidc-issuer-url")
-        if step == "POST begin":
-            return _answer_json(self._openid.begin(f"http://{request.headers['host']}{CALLBACK_PATH}"))
-        if step == "POST finish":
-            attempt, _, query = request.body.decode(errors="replace").partition("?")
-            return self._describe_session(await self._openid.finish(attempt, query))
-        raise NotFound("the console has no such page")
+        return self._openid
 
     def _authorize(self, token: str) -> tuple[HttpsTransport, dict[str, str]]:
         """Returns a transport, and the headers that identify the user."""
@@ -142,8 +164,9 @@ class Gateway:
             return self._own, {}
         return self._without_credentials, {"Authorization": f"Bearer {token}"}
 
-    async def _answer_question(self, request: Request, token: str) -> Response:
-        answer = QUESTIONS[request.path]
+    async def _answer_question(
+        self, answer: Callable[[Request, Client], Awaitable[Response]], request: Request, token: str
+    ) -> Response:
         if self._sign_in.is_session(token):
             return await answer(request, Client(self._own))
         client = Client(transport_for(replace(self._access.without_credentials(), token=token)))
@@ -151,6 +174,10 @@ class Gateway:
             return await answer(request, client)
         finally:
             await client.close()
+
+
+async def _send_file(file: Response, request: Request, _: str) -> Response:
+    return file
 
 
 def _answer_json(content: Mapping[str, str]) -> Response:
@@ -223,6 +250,3 @@ async def answer_needs(request: Request, client: Client) -> Response:
     if not snapshot.objects:
         raise Forbidden("you may not list the workloads here: select a namespace in which you may")
     return Response(200, orjson.dumps({"drawings": draw_needs(snapshot)}), headers=dict(NOT_A_PAGE))
-
-
-QUESTIONS = {"/console/why": answer_why, "/console/needs": answer_needs}

@@ -65,9 +65,9 @@ class Request:
         return "websocket" in self.headers.get("upgrade", "").lower()
 
     def arg(self, name: str, default: str = "") -> str:
-        """Returns the last value of a query parameter."""
+        """Returns the first value of a query parameter. Servers in Go, to which we forward requests, use the same one."""
         values = self.query.get(name)
-        return values[-1] if values else default
+        return values[0] if values else default
 
     def header_values(self, name: str) -> Sequence[str]:
         """Returns the values of a header as the client sent them. Use it for headers whose values may contain commas."""

@@ -124,8 +124,8 @@ def create_routes(guard: Security, kubelets: Kubelets) -> Callable[[ApiServer], 
             from k8sfromscratch.components.apiserver.nodes.proxy import Proxy
             from k8sfromscratch.components.apiserver.verbs.connect import Streaming
 
-            proxy = Proxy(kubelets, server.view, server.env.rng, server.options.simulated_pods)
-            return Streaming(kubelets, server.feed, server.view, server.admission, guard.authorizer, proxy)
+            proxy = Proxy(kubelets, server.env.rng, server.options.simulated_pods)
+            return Streaming(kubelets, server.feed, server.admission, server.access.authorize_create, proxy)
 
         return {**guard.routes(server), **build_connect_routes(create_streaming)}
 

@@ -35,6 +35,7 @@ from k8sfromscratch.components.apiserver.requests.work_size import estimate_work
 from k8sfromscratch.components.apiserver.store.cache import CacheReplaced
 from k8sfromscratch.components.apiserver.store.catalog import Catalog, Served
 from k8sfromscratch.components.apiserver.store.feed import Feed
+from k8sfromscratch.components.apiserver.store.scope import Scope, WholeStore
 from k8sfromscratch.components.apiserver.verbs.routes import Routes
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
 
@@ -54,6 +55,7 @@ _CHANGING = frozenset({"create", "update", "patch", "delete", "deletecollection"
 class RequestHandler:
     clock: Clock
     catalog: Catalog
+    whole: WholeStore
     feed: Feed
     access: AccessControl
     flow_control: FlowControl
@@ -188,7 +190,9 @@ class RequestHandler:
         endpoint = Endpoint.CUSTOM_RESOURCE
         if served.custom is None and "beta" not in served.resource.version:
             endpoint = Endpoint.COLLECTION if info.verb in ("list", "watch") else Endpoint.RESOURCE
-        call = Call(request, info, user, served, negotiation.choose_output(request, endpoint))
+        name = request_info.split_name(info.name)[1] if info.subresource == "proxy" else info.name
+        scope = Scope(self.whole, served, info.namespace, name, info.subresource)
+        call = Call(request, info, user, served, scope, negotiation.choose_output(request, endpoint))
         if info.verb in _CHANGING:
             call.work_bytes = estimate_work(call)
         deprecation = warnings.find_deprecation(served.resource) if served.custom is None else served.custom.deprecation

@@ -64,6 +64,7 @@ from k8sfromscratch.components.apiserver.store.catalog import CacheView, Catalog
 from k8sfromscratch.components.apiserver.store.event_leases import EventLeases
 from k8sfromscratch.components.apiserver.store.feed import Feed
 from k8sfromscratch.components.apiserver.store.objects import Store
+from k8sfromscratch.components.apiserver.store.scope import WholeStore
 from k8sfromscratch.components.apiserver.verbs.component_statuses import ComponentStatuses, FindProblem
 from k8sfromscratch.components.apiserver.verbs.default_objects import DefaultObjects
 from k8sfromscratch.components.apiserver.verbs.deletes import COLLECTION_WORKERS, Deletes
@@ -193,6 +194,7 @@ class ApiServer:
         self.feed = Feed(self.storage, self.catalog.caches)
         is_stale = None if self.encryption is None else self.encryption.storage.is_stale
         self.store = Store(self.storage, self.feed, EventLeases(self.storage, env.clock, options.event_ttl_s), is_stale)
+        self.whole = WholeStore(self.storage, self.store, self.catalog, self.view)
         # The audit log contains only requests.
         creator = self.loopback if self.auditor else DefaultObjects(self.catalog, self.store, env, _AGENT)
         self.create_default: Callable[[Resource, Object], Awaitable[object]] = creator.create
@@ -214,13 +216,12 @@ class ApiServer:
         kms_problem = None if self.encryption is None else self.encryption.problem
         self.health = Health(env, self.feed, (name for name, _ in self._hooks), kms_problem)
 
-        self._access = AccessControl(options.authenticator, options.authorizer, self.view)
+        self.access = AccessControl(options.authenticator, options.authorizer, self.view)
         self.admission = self._create_admission()
         self._streams = Streams(self.metrics)
         self.verbs = self._create_verbs()
         self._custom = CustomController(
-            self.catalog,
-            self.store,
+            self.whole,
             self.feed,
             self.verbs.deletes.delete_object,
             CustomDefinitions(self.catalog, self.feed, self._webhook_client, env.uid),
@@ -232,7 +233,7 @@ class ApiServer:
         def create_versions() -> "Versions":
             from k8sfromscratch.components.apiserver.admission.versions import Versions
 
-            return Versions(self.catalog, self._access.decide)
+            return Versions(self.catalog, self.access.decide)
 
         def create_targets() -> "PolicyTargets":
             from k8sfromscratch.components.apiserver.admission.policy_targets import PolicyTargets
@@ -269,24 +270,12 @@ class ApiServer:
     def _create_verbs(self) -> Verbs:
         env, admission, allocations = self.env, self.admission, self.allocations
         transformer, decoder = Transformer(env.clock), ObjectDecoder()
-        reads = Reads(self.storage, self.feed, transformer)
+        reads = Reads(self.feed, transformer)
         watches = Watches(self._streams, self.feed, transformer, env.rng)
-        writes = Writes(
-            self.store,
-            self.feed,
-            decoder,
-            admission,
-            self.view,
-            allocations,
-            reads,
-            env,
-            self._access.authorize_create,
-        )
+        writes = Writes(self.feed, decoder, admission, allocations, reads, env, self.access.authorize_create)
         workers = self.options.delete_collection_workers
-        deletes = Deletes(self.store, self.feed, admission, allocations, reads, env, workers)
-        subresources = Subresources(
-            self.catalog, self.store, self.feed, decoder, writes, deletes, admission, self.view, transformer, env
-        )
+        deletes = Deletes(self.feed, admission, allocations, reads, env, workers)
+        subresources = Subresources(self.feed, decoder, writes, deletes, admission, transformer, env)
         statuses = ComponentStatuses({**self.options.components, "etcd-0": self.health.find_store_problem}, reads)
         return Verbs(reads, watches, writes, deletes, subresources, statuses)
 
@@ -304,8 +293,9 @@ class ApiServer:
         return RequestHandler(
             clock=self.env.clock,
             catalog=self.catalog,
+            whole=self.whole,
             feed=self.feed,
-            access=self._access,
+            access=self.access,
             flow_control=FlowControl(
                 sum(limits) if all(limits) else 0, self.catalog, self.metrics.flows, self.env.clock
             ),
@@ -383,7 +373,7 @@ class ApiServer:
     async def stop(self) -> None:
         """Lets /readyz fail, ends all watches, removes this apiserver from the Service `kubernetes`, and ends all tasks."""
         self.health.is_stopping = True
-        self.verbs.watches.stop(self.catalog.caches.values())
+        self.verbs.watches.stop(cache.listeners for cache in self.catalog.caches.values())
         await self.tasks.stop()
         await self._webhook_client.close()
         await self.feed.stop()

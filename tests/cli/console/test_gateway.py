@@ -40,13 +40,19 @@ def gateway(console: Console) -> Gateway:
 def test_the_key_of_an_address_works_once(gateway: Gateway) -> None:
     assert gateway.ask("/console/session", method="POST", body=gateway.key)[0] == 401
     assert gateway.ask("/console/session", method="POST", body="guess")[0] == 401
-    assert gateway.ask("/console/session")[0] == 401
+    assert gateway.ask("/console/session")[0] == 404
 
 
 def test_only_the_token_gives_access(gateway: Gateway) -> None:
     assert gateway.ask("/api/v1/nodes", Authorization=f"Bearer {gateway.token}")[0] == 200
     assert gateway.ask("/api/v1/nodes")[0] == 401
     assert gateway.ask("/console/why?target=node/node-1")[0] == 401
+
+
+@pytest.mark.parametrize("path", ["/metrics", "/api/../metrics", "/api/%2e%2e/metrics", "/console/why/more", "*"])
+def test_only_the_paths_of_the_table_are_served(gateway: Gateway, path: str) -> None:
+    status, body = gateway.ask(path, Authorization=f"Bearer {gateway.token}")
+    assert status == 404 and b"no such page" in body
 
 
 def test_another_token_does_not_get_the_kubeconfigs_credentials(gateway: Gateway) -> None:

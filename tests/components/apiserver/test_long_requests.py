@@ -23,6 +23,7 @@ from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.requests.negotiation import Output
 from k8sfromscratch.components.apiserver.requests.work_size import estimate_work
 from k8sfromscratch.components.apiserver.store import cache, entries
+from k8sfromscratch.components.apiserver.store.scope import Scope
 from k8sfromscratch.components.apiserver.verbs import object_decoder, ownership
 from k8sfromscratch.core.apiserver.admission.pod_security.plugin import PodSecurity
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
@@ -205,7 +206,10 @@ def test_openapi_documents_are_built_in_a_thread_and_once(monkeypatch: pytest.Mo
 def test_a_short_body_that_can_cause_much_work_is_large(with_api: RunWithApi, content_type: str, body: bytes) -> None:
     async def main(api: Api) -> None:
         request = Request("POST", CONFIG_MAPS, {}, {"content-type": content_type}, body)
-        call = Call(request, info.parse(request), LOOPBACK, api.server.catalog.find("", "v1", "configmaps"), Output())
+        parsed, served = info.parse(request), api.server.catalog.find("", "v1", "configmaps")
+        call = Call(
+            request, parsed, LOOPBACK, served, Scope(api.server.whole, served, parsed.namespace, parsed.name), Output()
+        )
         assert len(body) < INLINE_BYTES_MAX < estimate_work(call)
 
     with_api(main)

@@ -21,10 +21,11 @@ from k8sfromscratch.components.apiserver.custom.definitions import CustomDefinit
 from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.requests.info import parse
 from k8sfromscratch.components.apiserver.requests.negotiation import Output
-from k8sfromscratch.components.apiserver.store.catalog import Catalog, Served
+from k8sfromscratch.components.apiserver.store.catalog import Served
 from k8sfromscratch.components.apiserver.store.entries import Entry
 from k8sfromscratch.components.apiserver.store.feed import Feed
-from k8sfromscratch.components.apiserver.store.objects import Delete, Outcome, Store, Write
+from k8sfromscratch.components.apiserver.store.objects import Delete, Outcome, Write
+from k8sfromscratch.components.apiserver.store.scope import Scope, WholeStore
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
 from k8sfromscratch.core.apiserver.custom import names
 from k8sfromscratch.core.apiserver.custom.condition_types import TERMINATING
@@ -46,10 +47,10 @@ DeleteObject = Callable[[Call, str, DeleteOptions], Awaitable[Outcome]]
 
 class CustomController:
     def __init__(
-        self, catalog: Catalog, store: Store, feed: Feed, delete: DeleteObject, definitions: CustomDefinitions, env: Env
+        self, whole: WholeStore, feed: Feed, delete: DeleteObject, definitions: CustomDefinitions, env: Env
     ) -> None:
-        self._served = catalog.get(CUSTOM_RESOURCE_DEFINITIONS)
-        self._store = store
+        self._served = whole.catalog.get(CUSTOM_RESOURCE_DEFINITIONS)
+        self._whole, self._store = whole, whole.store
         self._feed = feed
         self._delete_object = delete
         self._definitions = definitions
@@ -156,7 +157,7 @@ class CustomController:
             return
         namespace, _, name = entry.key.rpartition("/")
         request = Request("DELETE", storage.resource.path(namespace, name))
-        call = Call(request, parse(request), LOOPBACK, storage, Output())
+        call = Call(request, parse(request), LOOPBACK, storage, Scope(self._whole, storage, namespace, name), Output())
         await self._ignore_missing(
             self._delete_object(call, entry.key, DeleteOptions(uid=entry.shared()["metadata"]["uid"]))
         )

@@ -83,7 +83,6 @@ class Security:
                 self.issuer,
                 audiences,
                 server.feed,
-                server.view,
                 server.admission,
                 self.env,
                 max_s=self.token_max_s,

@@ -53,18 +53,16 @@ class TokenRequests:
         issuer: TokenIssuer,
         api_audiences: tuple[str, ...],
         feed: Feed,
-        view: View,
         admission: Admission,
         env: Env,
         *,
         max_s: int = 0,
         extend: bool = True,
     ) -> None:
-        self._issuer, self._api_audiences, self._feed, self._view, self._admission, self._env = (
+        self._issuer, self._api_audiences, self._feed, self._admission, self._env = (
             issuer,
             api_audiences,
             feed,
-            view,
             admission,
             env,
         )
@@ -83,7 +81,7 @@ class TokenRequests:
         Raises NotFound, Invalid, Conflict, BadRequest, Forbidden.
         """
         name, namespace = call.info.name, call.namespace
-        account = self._view.get(SERVICE_ACCOUNTS, name, namespace)
+        account = call.objects.get(SERVICE_ACCOUNTS, name, namespace)
         if account is None:
             raise errors.not_found("serviceaccounts", name)
         spec = _parse_spec(request, name, namespace)
@@ -118,7 +116,7 @@ class TokenRequests:
         answer["spec"] = spec
         if not spec.get("audiences"):
             spec["audiences"] = list(self._api_audiences)
-        bound = self._find_bound_objects(spec.get("boundObjectRef"), account, namespace)
+        bound = self._find_bound_objects(call.objects, spec.get("boundObjectRef"), account, namespace)
         spec.setdefault("expirationSeconds", DEFAULT_S)
         if self._max_s:
             spec["expirationSeconds"] = min(spec["expirationSeconds"], self._max_s)
@@ -141,7 +139,7 @@ class TokenRequests:
         answer["status"] = {"token": token, "expirationTimestamp": format_time(now + timedelta(seconds=asked_s))}
         return answer
 
-    def _find_bound_objects(self, ref: Object | None, account: Object, namespace: str) -> dict[str, Object]:
+    def _find_bound_objects(self, view: View, ref: Object | None, account: Object, namespace: str) -> dict[str, Object]:
         if ref is None:
             return {}
         resource = _BINDABLE.get((ref.get("apiVersion") or "v1", ref.get("kind", "")))
@@ -151,7 +149,7 @@ class TokenRequests:
                 f" {ref.get('kind')}"
             )
         name = ref.get("name", "")
-        obj = self._view.get(resource, name, namespace if resource.namespaced else None)
+        obj = view.get(resource, name, namespace if resource.namespaced else None)
         if obj is None:
             raise errors.not_found(resource.plural, name)
         if ref.get("uid") and ref["uid"] != obj["metadata"]["uid"]:
@@ -167,7 +165,7 @@ class TokenRequests:
                     f'cannot bind token for serviceaccount "{account["metadata"]["name"]}" to pod running with'
                     " different serviceaccount name."
                 )
-            node = self._view.get(NODES, obj["spec"].get("nodeName") or "")
+            node = view.get(NODES, obj["spec"].get("nodeName") or "")
             if node is not None:
                 bound["node"] = node
         return bound

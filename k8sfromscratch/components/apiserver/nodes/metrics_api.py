@@ -15,6 +15,7 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import NODES, PODS
 from k8sfromscratch.client import Client
 from k8sfromscratch.component_base.http.messages import Request, Response, json_response
+from k8sfromscratch.components.apiserver.requests.info import RequestInfo, parse
 from k8sfromscratch.core.telemetry.metrics import objects
 from k8sfromscratch.core.telemetry.metrics.usage import ClusterUsage
 
@@ -30,30 +31,25 @@ class MetricsApi:
 
     async def handle(self, request: Request) -> Response:
         """Answers a request. Raises ApiError."""
-        if request.method != "GET" or request.arg("watch") in ("1", "true"):
+        info = parse(request)
+        if request.method != "GET" or info.verb == "watch":
             raise MethodNotAllowed("metrics support only get and list")
-        _, _, version, *rest = request.path.strip("/").split("/")
-        match rest:
-            case []:
-                return json_response(objects.build_resource_list(version))
-            case ["nodes"]:
-                return json_response(
-                    objects.build_list("NodeMetrics", await self._list_nodes(request, version), version)
-                )
-            case ["nodes", name]:
+        version, namespace, name = info.version, info.namespace, info.name
+        match info.form.replace("RESOURCE", info.resource, 1), info.verb:
+            case "", _ if info.path.startswith("/apis/"):
+                return json_response(objects.build_resource_list(info.path.split("/")[3]))
+            case "nodes", "list":
+                return json_response(objects.build_list("NodeMetrics", await self._list_nodes(request, info), version))
+            case "nodes/NAME", "get":
                 node = await self._client.get(NODES, name)
                 usage = (await self._read_usage()).nodes.get(name)
                 if usage is None:
                     raise not_found("nodemetrics", name, objects.GROUP)
                 return json_response(objects.build_node_metrics(node, usage, version))
-            case ["pods"]:
-                return json_response(
-                    objects.build_list("PodMetrics", await self._list_pods(request, None, version), version)
-                )
-            case ["namespaces", namespace, "pods"]:
-                found = await self._list_pods(request, namespace, version)
+            case "pods" | "namespaces/NAMESPACE/pods", "list":
+                found = await self._list_pods(request, info)
                 return json_response(objects.build_list("PodMetrics", found, version))
-            case ["namespaces", namespace, "pods", name]:
+            case "namespaces/NAMESPACE/pods/NAME", "get":
                 pod = await self._client.get(PODS, name, namespace)
                 containers = (await self._read_usage()).pods.get((namespace, name))
                 if not containers:
@@ -61,21 +57,25 @@ class MetricsApi:
                 return json_response(objects.build_pod_metrics(pod, containers, version))
         raise NotFound("the server could not find the requested resource")
 
-    async def _list_nodes(self, request: Request, version: str) -> list[Object]:
+    async def _list_nodes(self, request: Request, info: RequestInfo) -> list[Object]:
         usages = (await self._read_usage()).nodes
-        nodes = await self._client.list(NODES, label_selector=request.arg("labelSelector"))
+        nodes = await self._client.list(
+            NODES, label_selector=request.arg("labelSelector"), field_selector=info.field_selector
+        )
         return [
-            objects.build_node_metrics(node, usages[name], version)
+            objects.build_node_metrics(node, usages[name], info.version)
             for node in nodes["items"]
             if (name := node["metadata"]["name"]) in usages
         ]
 
-    async def _list_pods(self, request: Request, namespace: str | None, version: str) -> list[Object]:
+    async def _list_pods(self, request: Request, info: RequestInfo) -> list[Object]:
         usages = (await self._read_usage()).pods
-        label_selector, field_selector = request.arg("labelSelector"), request.arg("fieldSelector")
-        pods = await self._client.list(PODS, namespace, label_selector=label_selector, field_selector=field_selector)
+        label_selector, field_selector = request.arg("labelSelector"), info.field_selector
+        pods = await self._client.list(
+            PODS, info.namespace or None, label_selector=label_selector, field_selector=field_selector
+        )
         return [
-            objects.build_pod_metrics(pod, containers, version)
+            objects.build_pod_metrics(pod, containers, info.version)
             for pod in pods["items"]
             if (containers := usages.get((pod["metadata"]["namespace"], pod["metadata"]["name"])))
         ]

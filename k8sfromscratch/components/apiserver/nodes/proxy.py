@@ -30,6 +30,7 @@ from k8sfromscratch.component_base.tls.contexts import client_context
 from k8sfromscratch.components.apiserver.nodes.fetching import fetch
 from k8sfromscratch.components.apiserver.nodes.kubelet import Endpoint, Kubelets, filter_headers
 from k8sfromscratch.components.apiserver.requests.call import Call
+from k8sfromscratch.components.apiserver.requests.info import split_name
 from k8sfromscratch.core.apiserver.verbs.html_links import proxied_url, rewrite_links
 from k8sfromscratch.core.network import service_endpoints
 from k8sfromscratch.core.network.service_endpoints import is_proxyable, is_simulated
@@ -41,10 +42,8 @@ PART_BYTES = 256 * 1024
 
 
 class Proxy:
-    def __init__(
-        self, kubelets: Kubelets, view: View, rng: random.Random, simulated_pods: IPv4Network | None = None
-    ) -> None:
-        self._kubelets, self._view, self._rng, self._simulated_pods = kubelets, view, rng, simulated_pods
+    def __init__(self, kubelets: Kubelets, rng: random.Random, simulated_pods: IPv4Network | None = None) -> None:
+        self._kubelets, self._rng, self._simulated_pods = kubelets, rng, simulated_pods
 
     async def serve(self, call: Call) -> Response:
         """Forwards a request. Raises BadRequest, NotFound, ServiceUnavailable, InternalError."""
@@ -64,21 +63,23 @@ class Proxy:
         resource, name, namespace = call.served.resource, call.info.name, call.namespace
         if resource == NODES:
             scheme, name, port = split_name(name)
-            endpoint = self._kubelets.endpoint(name, self._view)
+            endpoint = self._kubelets.endpoint(name, call.objects)
             if port and port != str(endpoint.port):
                 raise BadRequest(f"the proxy supports only the kubelet's port of a node, {endpoint.port}")
             return endpoint
         scheme, name, port = split_name(name)
         host, number = (
-            self._find_pod(name, namespace, port) if resource == PODS else self._find_service(name, namespace, port)
+            self._find_pod(call.objects, name, namespace, port)
+            if resource == PODS
+            else self._find_service(call.objects, name, namespace, port)
         )
         if is_simulated(host, self._simulated_pods):
             raise ServiceUnavailable(f"{host} is the address of a simulated pod, which accepts no connections")
         # Upstream does not verify certificates of pods either, because they are usually self-signed.
         return Endpoint(host, number, client_context(insecure=True) if scheme == "https" else None)
 
-    def _find_pod(self, name: str, namespace: str, port: str) -> tuple[str, int]:
-        pod = self._view.get(PODS, name, namespace)
+    def _find_pod(self, view: View, name: str, namespace: str, port: str) -> tuple[str, int]:
+        pod = view.get(PODS, name, namespace)
         if pod is None:
             raise not_found(PODS.plural, name)
         address = status_of(pod).get("podIP")
@@ -94,8 +95,8 @@ class Proxy:
             return address, number
         return address, ports[0]["containerPort"] if ports else 80
 
-    def _find_service(self, name: str, namespace: str, port: str) -> tuple[str, int]:
-        service = self._view.get(SERVICES, name, namespace)
+    def _find_service(self, view: View, name: str, namespace: str, port: str) -> tuple[str, int]:
+        service = view.get(SERVICES, name, namespace)
         if service is None:
             raise not_found(SERVICES.plural, name)
         ports = service["spec"].get("ports") or []
@@ -108,7 +109,7 @@ class Proxy:
             raise ServiceUnavailable(
                 f'no endpoints available for service "{name}"' if port else f"a port is required for service {name}"
             )
-        choices = list(service_endpoints.addresses(self._view, namespace, name, wanted.get("name") or ""))
+        choices = list(service_endpoints.addresses(view, namespace, name, wanted.get("name") or ""))
         if not choices:
             raise ServiceUnavailable(f'no endpoints available for service "{name}"')
         return self._rng.choice(choices)
@@ -140,23 +141,6 @@ async def _resolve(endpoint: Endpoint) -> Endpoint:
     if not all(is_proxyable(host) for host in hosts):
         raise BadRequest("address not allowed")
     return replace(endpoint, host=hosts[0], server_name=endpoint.server_name or endpoint.host)
-
-
-def split_name(name: str) -> tuple[str, str, str]:
-    """Splits [scheme:]name[:port] into (scheme, name, port). Raises BadRequest.
-
-    A missing scheme becomes "http", a missing port "". In `https:web`, `https` is the scheme.
-    """
-    parts = name.split(":")
-    if len(parts) == 1:
-        return "http", name, ""
-    if len(parts) == 2 and parts[0] not in ("http", "https"):
-        return "http", parts[0], parts[1]
-    if len(parts) == 2:
-        return parts[0], parts[1], ""
-    if len(parts) == 3 and parts[0] in ("http", "https", ""):
-        return parts[0] or "http", parts[1], parts[2]
-    raise BadRequest(f'invalid proxy request name "{name}": [scheme:]name[:port] is expected')
 
 
 async def _rewrite_response(response: Response, rewrite: Callable[[str], str]) -> Response:
@@ -231,5 +215,7 @@ def _split_path(call: Call) -> tuple[str, str]:
     # /api/v1/namespaces/NAMESPACE/pods/NAME/proxy/REST, or /api/v1/nodes/NAME/proxy/REST
     depth = 8 if call.served.resource.namespaced else 6
     parts = path.split("/", depth)
+    if any("%2f" in part.lower() for part in parts[:depth]):  # admission has seen another rest of the path
+        raise BadRequest("the path must not contain %2F before /proxy/")
     rest = f"/{parts[depth]}" if len(parts) > depth else ""
     return "/".join(parts[:depth]), rest + mark + query

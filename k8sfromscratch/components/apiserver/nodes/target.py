@@ -45,7 +45,7 @@ def find_container(pod: Object, requested: str) -> str:
 
 def parse_streams(request: Request) -> RequestedStreams:
     """Returns the requested streams. Raises BadRequest."""
-    streams = RequestedStreams(*(_is_true(request, name) for name in ("stdin", "stdout", "stderr", "tty")))
+    streams = RequestedStreams(*(is_true(request, name) for name in ("stdin", "stdout", "stderr", "tty")))
     if not (streams.stdin or streams.stdout or streams.stderr):
         raise BadRequest("you must specify at least 1 of stdin, stdout, stderr")
     if streams.tty and streams.stderr:
@@ -83,7 +83,7 @@ def build_port_forward_target(pod: Object, ports: list[str]) -> str:
 
 def build_log_target(pod: Object, container: str, request: Request) -> str:
     """Returns the URL for a log. Raises BadRequest, Invalid."""
-    query = [(name, "true") for name in _LOG_FLAGS if _is_true(request, name)]
+    query = [(name, "true") for name in _LOG_FLAGS if is_true(request, name)]
     causes = []
     for name, minimum in _LOG_NUMBERS.items():
         text = request.arg(name)
@@ -120,5 +120,5 @@ def _build_pod_path(pod: Object) -> str:
     return f"{quote(pod['metadata']['namespace'])}/{quote(pod['metadata']['name'])}"
 
 
-def _is_true(request: Request, name: str) -> bool:
+def is_true(request: Request, name: str) -> bool:
     return request.arg(name) in ("true", "1", "True")

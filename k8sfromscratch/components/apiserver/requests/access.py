@@ -63,7 +63,7 @@ class AccessControl:
             raise build_forbidden(attributes, decision)
 
     def authorize_create(self, call: Call) -> None:
-        """Checks whether the user of an update or patch may also create the object. Raises Forbidden."""
+        """Checks whether the user also has the right `create`, for example for an update of a missing object. Raises Forbidden."""
         attributes = build_attributes(call.user, call.info)._replace(verb="create")
         decision = self.decide(attributes)
         if not decision.allowed:

@@ -13,6 +13,7 @@ from k8sfromscratch.component_base.long_work import run_sized
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
 from k8sfromscratch.components.apiserver.requests.negotiation import JSON, Output
 from k8sfromscratch.components.apiserver.store.catalog import Served
+from k8sfromscratch.components.apiserver.store.scope import Scope
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
 
 T = TypeVar("T")
@@ -35,6 +36,8 @@ class Call:
     info: RequestInfo
     user: UserInfo
     served: Served
+    objects: Scope
+    """The stored objects that the verb may use."""
     output: Output
     warnings: list[str] = field(default_factory=list)
     work_bytes: int = 0

@@ -15,6 +15,7 @@ Source: apiserver/pkg/endpoints/request/requestinfo.go.
 
 from typing import NamedTuple
 
+from k8sfromscratch.api.errors import BadRequest
 from k8sfromscratch.api.selectors.fields import find_required
 from k8sfromscratch.component_base.http.messages import Request
 
@@ -101,6 +102,23 @@ def parse(request: Request) -> RequestInfo:
     elif not name and verb == "delete":
         verb, selector = "deletecollection", request.arg("fieldSelector")
     return RequestInfo(verb, path, True, group, version, parts[0], subresource, namespace, name, rest, form, selector)
+
+
+def split_name(name: str) -> tuple[str, str, str]:
+    """Splits [scheme:]name[:port] into (scheme, name, port). Raises BadRequest.
+
+    A missing scheme becomes "http", a missing port "". In `https:web`, `https` is the scheme.
+    """
+    parts = name.split(":")
+    if len(parts) == 1:
+        return "http", name, ""
+    if len(parts) == 2 and parts[0] not in ("http", "https"):
+        return "http", parts[0], parts[1]
+    if len(parts) == 2:
+        return parts[0], parts[1], ""
+    if len(parts) == 3 and parts[0] in ("http", "https", ""):
+        return parts[0] or "http", parts[1], parts[2]
+    raise BadRequest(f'invalid proxy request name "{name}": [scheme:]name[:port] is expected')
 
 
 def _is_set(request: Request, name: str) -> bool:

@@ -27,7 +27,7 @@ class Selection:
         return self.labels is None and self.fields is None
 
     def matches(self, entry: Entry) -> bool:
-        """Returns whether the selectors match. The caller must check the namespace."""
+        """Returns whether the selectors match. `store.scope` limits the namespace."""
         if self.is_unfiltered:
             return True
         entry_labels, entry_fields = entry.selectable(self.read_fields)
@@ -49,9 +49,6 @@ class Selection:
             if term.field == "metadata.name" or not (is_converted or term.field == "metadata.namespace"):
                 return term.field, term.value
         return None if self.namespace is None else ("metadata.namespace", self.namespace)
-
-    def is_in_namespace(self, key: str) -> bool:
-        return self.namespace is None or key.startswith(self.namespace + "/")
 
 
 async def parse_selection(call: Call) -> Selection:

@@ -17,7 +17,7 @@ def estimate_work(call: Call) -> int:
     content_type = call.request.headers.get("content-type", "").lower()
     if _can_repeat_values(body, content_type):
         return BODY_BYTES_MAX
-    present = served.cache.get(call.key) if call.info.name else None
+    present = call.objects.peek() if call.info.name else None
     size_bytes = _weigh_body(body, content_type) + (0 if present is None else len(present.raw))
     return size_bytes * _RULES_FACTOR if served.custom is not None and served.custom.rules else size_bytes
 

@@ -72,7 +72,7 @@ class ResourceCache:
         self.unreadable: Mapping[str, str] = {}
         """The keys of stored values that are not valid objects, with the errors.
 
-        `entries` does not contain them. `verbs.reads` rejects requests for them.
+        `entries` does not contain them. `scope` rejects requests for them.
         """
         self.loaded_revision = 0
         """The revision at which all objects were read from the store."""

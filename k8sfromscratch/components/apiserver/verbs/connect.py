@@ -4,7 +4,7 @@ This module runs admission and authorization. `nodes.target` builds the paths of
 `nodes.proxy` forward the data.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from k8sfromscratch.api.errors import ApiError, BadRequest, Forbidden, InternalError, NotFound, not_found
 from k8sfromscratch.api.objects import Object
@@ -19,13 +19,9 @@ from k8sfromscratch.components.apiserver.nodes.fetching import Fetched, fetch
 from k8sfromscratch.components.apiserver.nodes.kubelet import Kubelets
 from k8sfromscratch.components.apiserver.nodes.messages import LOG_PROTOCOLS, send_log
 from k8sfromscratch.components.apiserver.nodes.proxy import Proxy
-from k8sfromscratch.components.apiserver.requests.authorization import build_attributes
 from k8sfromscratch.components.apiserver.requests.call import Call
-from k8sfromscratch.components.apiserver.store.catalog import CacheView
 from k8sfromscratch.components.apiserver.store.feed import Feed
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
-from k8sfromscratch.core.apiserver.authz.chain import Authorizer
-from k8sfromscratch.core.apiserver.authz.errors import build_forbidden
 from k8sfromscratch.core.protocols.streams import remotecommand
 from k8sfromscratch.core.protocols.streams.websocket_handshake import select_protocol
 
@@ -35,19 +31,12 @@ class Streaming:
         self,
         kubelets: Kubelets,
         feed: Feed,
-        view: CacheView,
         admission: Admission,
-        authorizer: Authorizer | None,
+        authorize_create: Callable[[Call], None],
         proxy: Proxy,
     ) -> None:
-        """Without an authorizer, all users have all rights."""
-        self._kubelets, self._feed, self._view, self._admission, self._authorizer = (
-            kubelets,
-            feed,
-            view,
-            admission,
-            authorizer,
-        )
+        self._kubelets, self._feed, self._admission = kubelets, feed, admission
+        self._authorize_create = authorize_create
         self._proxy = proxy
 
     async def log(self, call: Call) -> Response | Upgrade:
@@ -58,7 +47,7 @@ class Streaming:
         if not pod["spec"].get("nodeName"):
             return Response(200, b"", "text/plain")
         unchecked = call.request.arg("insecureSkipTLSVerifyBackend") in ("true", "1")
-        endpoint = self._kubelets.endpoint(pod["spec"]["nodeName"], self._view, unchecked=unchecked)
+        endpoint = self._kubelets.endpoint(pod["spec"]["nodeName"], call.objects, unchecked=unchecked)
 
         async def open_log() -> Fetched:
             fetched = await fetch(endpoint, "GET", target)
@@ -77,7 +66,7 @@ class Streaming:
         pod = await self._prepare_connection(call)
         request, subresource = call.request, call.info.subresource
         container = streaming_target.find_container(pod, request.arg("container"))
-        endpoint = self._kubelets.endpoint(streaming_target.find_host(pod), self._view)
+        endpoint = self._kubelets.endpoint(streaming_target.find_host(pod), call.objects)
         wanted = streaming_target.parse_streams(request)
         target = streaming_target.build_command_target(
             subresource, pod, container, wanted, request.query.get("command") or []
@@ -90,7 +79,7 @@ class Streaming:
 
     async def port_forward(self, call: Call) -> Upgrade:
         pod = await self._prepare_connection(call)
-        endpoint = self._kubelets.endpoint(streaming_target.find_host(pod), self._view)
+        endpoint = self._kubelets.endpoint(streaming_target.find_host(pod), call.objects)
         ports = [port for value in call.request.query.get("ports", []) for port in value.split(",")]
         target = streaming_target.build_port_forward_target(pod, ports)
         offered = call.request.headers.get("sec-websocket-protocol", "")
@@ -111,17 +100,14 @@ class Streaming:
             raise BadRequest("Upgrade request required")
         if call.info.verb != "create":
             # A WebSocket begins with GET, but running commands needs the right to create.
-            attributes = build_attributes(call.user, call.info)._replace(verb="create")
-            decision = self._authorizer.authorize(attributes, self._view) if self._authorizer is not None else None
-            if decision is not None and not decision.allowed:
-                raise build_forbidden(attributes, decision)
+            self._authorize_create(call)
         pod = await self._find_pod(call)
         await self._admit(call, _build_options(call))
         return pod
 
     async def _find_pod(self, call: Call) -> Object:
         await self._feed.caught_up()
-        pod = self._view.get(PODS, call.info.name, call.namespace)
+        pod = call.objects.get(PODS, call.info.name, call.namespace)
         if pod is None:
             raise not_found(PODS.plural, call.info.name)
         return pod
@@ -151,11 +137,11 @@ def _build_options(call: Call) -> Object:
     options: Object = {}
     for name, values in call.request.query.items():
         if name in ("stdin", "stdout", "stderr", "tty"):
-            options[name] = values[-1] in ("true", "1")
+            options[name] = streaming_target.is_true(call.request, name)
         elif name == "ports":
             options[name] = [port for port in map(read_int64, ",".join(values).split(",")) if port is not None]
-        else:
-            options[name] = values if name == "command" else values[-1]
+        elif name in ("command", "container"):
+            options[name] = values if name == "command" else call.request.arg(name)
     return options
 
 

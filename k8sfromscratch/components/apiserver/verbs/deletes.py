@@ -20,10 +20,9 @@ from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.requests.negotiation import decode_body
 from k8sfromscratch.components.apiserver.requests.selection import parse_selection
 from k8sfromscratch.components.apiserver.services.allocation import Allocations
-from k8sfromscratch.components.apiserver.store.catalog import Served
 from k8sfromscratch.components.apiserver.store.entries import Entry
 from k8sfromscratch.components.apiserver.store.feed import Feed
-from k8sfromscratch.components.apiserver.store.objects import Delete, Outcome, Store, Write
+from k8sfromscratch.components.apiserver.store.objects import Delete, Outcome, Write
 from k8sfromscratch.components.apiserver.verbs.reads import Reads, parse_integer
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
 from k8sfromscratch.core.apiserver.verbs import deletion
@@ -67,7 +66,6 @@ _ORPHANED_PODS = (
 class Deletes:
     def __init__(
         self,
-        store: Store,
         feed: Feed,
         admission: Admission,
         allocations: Allocations,
@@ -75,7 +73,6 @@ class Deletes:
         env: Env,
         workers: int = COLLECTION_WORKERS,
     ) -> None:
-        self._store = store
         self._feed = feed
         self._admission = admission
         self._allocations = allocations
@@ -145,35 +142,35 @@ class Deletes:
             old["status"] = {**status_of(old), "conditions": with_condition(conditions_of(old), condition)}
             return Write(old)
 
-        outcome = await self._store.update(served, key, admit, dry_run=call.dry_run)
+        outcome = await call.objects.update(key, admit, dry_run=call.dry_run)
         if condition is not None:
             written = outcome.entry.decode()["metadata"]
             version = options.resource_version and written["resourceVersion"]
             options = replace(options, uid=written["uid"], resource_version=version)
-            outcome = await self._store.update(served, key, mark)
+            outcome = await call.objects.update(key, mark)
         if outcome.deleted or not is_removable:
             return outcome
         if not call.dry_run:
-            await self._remove(served, key, (await call.run(outcome.entry.decode))["metadata"]["uid"])
+            await self._remove(call, key, (await call.run(outcome.entry.decode))["metadata"]["uid"])
         return Outcome(outcome.entry, deleted=True)
 
-    async def _remove(self, served: Served, key: str, uid: str) -> None:
+    async def _remove(self, call: Call, key: str, uid: str) -> None:
         """Removes a marked object, unless another request has done so."""
+        served = call.served
 
         async def remove(old: Object | None) -> Delete:
             old = _check_preconditions(served.resource, key.rpartition("/")[2], old, DeleteOptions(uid=uid))
             return self._allocations.for_delete(served.stored, old)
 
         with suppress(errors.NotFound, errors.Conflict):
-            await self._store.update(served, key, remove)
+            await call.objects.update(key, remove)
 
     async def delete_collection(self, call: Call) -> Response:
         options = await call.run(parse_options, call.request)
         _warn(call, options)
         chosen = await parse_selection(call)
         at = await self._feed.caught_up()
-        call.served.cache.check_current()
-        entries: Sequence[Entry] = call.served.cache.entries(chosen.namespace)
+        entries: Sequence[Entry] = call.objects.list_entries()[0]
         if not chosen.is_unfiltered:
             entries = await chosen.select(await call.served.convert_entries(entries))
         deleted: list[Entry] = []

@@ -20,18 +20,16 @@ from k8sfromscratch.api import errors
 from k8sfromscratch.api.encoding.protobuf_encode import encode_envelope
 from k8sfromscratch.api.quantity import read_int64
 from k8sfromscratch.component_base.http.messages import Response
-from k8sfromscratch.component_base.long_work import Pace, collect, map_sized, run_sized
+from k8sfromscratch.component_base.long_work import Pace, map_sized, run_sized
 from k8sfromscratch.components.apiserver.requests import responses
 from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.requests.negotiation import PROTOBUF
 from k8sfromscratch.components.apiserver.requests.selection import Selection, parse_selection
 from k8sfromscratch.components.apiserver.requests.transforms import Transformer, check_form
-from k8sfromscratch.components.apiserver.store.cache import ResourceCache
 from k8sfromscratch.components.apiserver.store.conversion import convert_json, encode_protobuf
 from k8sfromscratch.components.apiserver.store.entries import Entry
 from k8sfromscratch.components.apiserver.store.feed import Feed
-from k8sfromscratch.core.etcd.mvcc.types import RangeOp, prefix_end
-from k8sfromscratch.storage.interface import Compacted, FutureRevision, Storage, StorageError
+from k8sfromscratch.storage.interface import Compacted, FutureRevision, StorageError
 
 _PRESENT = -1
 """The revision in tokens that continue an expired list. The next page has the objects that exist at that time."""
@@ -47,8 +45,7 @@ _LIMIT_MAX = 100_000
 
 
 class Reads:
-    def __init__(self, storage: Storage, feed: Feed, transformer: Transformer) -> None:
-        self._storage = storage
+    def __init__(self, feed: Feed, transformer: Transformer) -> None:
         self._feed = feed
         self._transformer = transformer
 
@@ -58,11 +55,10 @@ class Reads:
             await self._feed.caught_up()
         elif revision:
             await self._feed.reach(revision)
-        _check_readable(call.served.cache, call.key)
-        entry = call.served.cache.get(call.key)
-        if entry is None:
-            raise errors.not_found(call.served.resource.plural, call.info.name, call.served.resource.group)
-        return await self.respond(call, (await call.served.convert_entries([entry]))[0])
+        entry = call.objects.get_entry()
+        if call.served.conversion is not None:
+            (entry,) = await call.served.convert_entries([entry])
+        return await self.respond(call, entry)
 
     async def respond(self, call: Call, entry: Entry, status: int = 200) -> Response:
         """Returns one object in the client's format."""
@@ -117,7 +113,7 @@ class Reads:
             else:
                 await self._feed.reach(revision)
                 at = self._feed.revision
-            _check_readable(call.served.cache, f"{chosen.namespace}/" if chosen.namespace else "")
+            call.objects.check_readable()
             entries, more, remaining = await _list_from_cache(call, chosen, limit)
         next_token = encode_continue(at, entries[-1].key) if more and entries else ""
         return await self._build_list(call, entries, at, next_token, remaining if chosen.is_unfiltered else None)
@@ -154,28 +150,12 @@ class Reads:
 
         The entries follow the key `after`.
         """
-        served = call.served
-        prefix = served.storage_key(f"{chosen.namespace}/" if chosen.namespace else "")
-        prefix_length = len(served.storage_key(""))
-        end = prefix_end(prefix)
-        if call.info.name and (call.namespace or not served.resource.namespaced):
-            prefix = served.storage_key(served.key(call.info.name, call.namespace))
-            end = prefix + b"\0"
-        key = max(prefix, served.storage_key(after) + b"\0")  # the client chooses `after`
-        if key >= end:
-            return [], False, 0
+        key, size = after, min(limit or _STORE_PAGE, _STORE_PAGE) + 1
         entries: list[Entry] = []
         pace = Pace()
         while True:
             try:
-                page = await self._storage.range(
-                    RangeOp(
-                        key=key,
-                        range_end=end,
-                        limit=min(limit or _STORE_PAGE, _STORE_PAGE) + 1,
-                        revision=revision,
-                    )
-                )
+                candidates, key, count = await call.objects.read_page(key, size, revision)
             except Compacted as error:
                 gone = errors.Gone(
                     _EXPIRED if after else f"The resourceVersion for the provided list is too old: {revision}"
@@ -192,37 +172,15 @@ class Reads:
                 ) from error
             except StorageError as error:
                 raise errors.ServiceUnavailable(f"the store cannot be read: {error}", retry_after_s=1) from error
-            candidates = await collect(
-                served.cache.find_entry(kv.key[prefix_length:].decode(), kv.value, kv.mod_revision) for kv in page.kvs
-            )
-            for index, entry in enumerate(await served.convert_entries(candidates)):
+            for index, entry in enumerate(await call.served.convert_entries(candidates)):
                 if chosen.matches(entry):
                     if limit and len(entries) == limit:
-                        return entries, True, page.count - index
+                        return entries, True, count - index
                     entries.append(entry)
                 if pace.is_due():
                     await pace.pause()
-            if not page.more:
+            if not key:
                 return entries, False, 0
-            key = page.kvs[-1].key + b"\0"
-
-
-def _check_readable(cache: ResourceCache, key: str) -> None:
-    """Raises InternalError if an object with this key cannot be read.
-
-    `key` can be a prefix: `namespace/`, or "" for all.
-
-    A client would treat an object as deleted if the list did not contain it.
-    """
-    cache.check_current()
-    unreadable = next(
-        (name for name in cache.unreadable if name == key or (key[-1:] in ("", "/") and name.startswith(key))), None
-    )
-    if unreadable is not None:
-        raise errors.InternalError(
-            f"the store has no readable object at {unreadable} ({cache.unreadable[unreadable]}): correct or delete the"
-            " key in etcd"
-        )
 
 
 async def _list_from_cache(call: Call, chosen: Selection, limit: int) -> tuple[list[Entry], bool, int]:
@@ -234,29 +192,17 @@ async def _list_from_cache(call: Call, chosen: Selection, limit: int) -> tuple[l
         entries, more, remaining = await _select_cached(call, chosen, limit)
         return list(await served.convert_entries(entries)), more, remaining
     # Selectors apply to the labels and fields of the requested version.
-    matching = await chosen.select(await served.convert_entries(served.cache.entries(chosen.namespace)))
+    matching = await chosen.select(await served.convert_entries(call.objects.list_entries()[0]))
     return (matching[:limit], len(matching) > limit, 0) if limit else (matching, False, 0)
 
 
 async def _select_cached(call: Call, chosen: Selection, limit: int) -> tuple[list[Entry], bool, int]:
-    cache = call.served.cache
-    if call.info.name and not chosen.is_unfiltered:
-        entry = (
-            cache.get(call.served.key(call.info.name, call.namespace))
-            if call.namespace or not call.served.resource.namespaced
-            else None
-        )
-        if entry is not None:
-            return ([entry] if chosen.matches(entry) else []), False, 0
-    if chosen.is_unfiltered and limit:
-        keys = cache.keys(chosen.namespace)
-        page = [entry for key in keys[:limit] if (entry := cache.get(key)) is not None]
-        return page, len(keys) > limit, len(keys) - len(page)
     # The cache can change during a pause, so take all entries before the first one.
-    entries = cache.entries(chosen.namespace)
+    entries, remaining = call.objects.list_entries(limit if chosen.is_unfiltered else 0)
     if chosen.is_unfiltered:
-        return entries, False, 0
-    page, pace = [], Pace()
+        return entries, remaining > 0, remaining
+    page: list[Entry] = []
+    pace = Pace()
     for index, candidate in enumerate(entries):
         if chosen.matches(candidate):
             if limit and len(page) == limit:

@@ -18,10 +18,10 @@ from k8sfromscratch.components.apiserver.admission.phases import Admission, buil
 from k8sfromscratch.components.apiserver.requests import negotiation, responses
 from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.requests.transforms import Transformer, check_form
-from k8sfromscratch.components.apiserver.store.catalog import CacheView, Catalog
 from k8sfromscratch.components.apiserver.store.entries import Entry
 from k8sfromscratch.components.apiserver.store.feed import Feed
-from k8sfromscratch.components.apiserver.store.objects import Delete, Store, Write
+from k8sfromscratch.components.apiserver.store.keys import object_key
+from k8sfromscratch.components.apiserver.store.objects import Delete, Write
 from k8sfromscratch.components.apiserver.verbs import patches
 from k8sfromscratch.components.apiserver.verbs.deletes import Deletes, parse_body_options
 from k8sfromscratch.components.apiserver.verbs.object_decoder import SCALE, ObjectDecoder
@@ -40,25 +40,19 @@ _EVICTION_ATTEMPTS = 5
 class Subresources:
     def __init__(
         self,
-        catalog: Catalog,
-        store: Store,
         feed: Feed,
         decoder: ObjectDecoder,
         writes: Writes,
         deletes: Deletes,
         admission: Admission,
-        view: CacheView,
         transformer: Transformer,
         env: Env,
     ) -> None:
-        self._catalog = catalog
-        self._store = store
         self._feed = feed
         self._decoder = decoder
         self._writes = writes
         self._deletes = deletes
         self._admission = admission
-        self._view = view
         self._transformer = transformer
         self._env = env
 
@@ -66,7 +60,7 @@ class Subresources:
 
     async def get_scale(self, call: Call) -> Response:
         await self._feed.caught_up()
-        return self._build_scale_response(call, (await call.served.convert_entries([self._find_entry(call)]))[0])
+        return self._build_scale_response(call, (await call.served.convert_entries([call.objects.get_entry()]))[0])
 
     async def update_scale(self, call: Call) -> Response:
         body = await call.run(lambda: self._decoder.read_scale(call, negotiation.decode_body(call.request)))
@@ -128,10 +122,10 @@ class Subresources:
         return await self._bind(call, name, body)
 
     async def _bind(self, call: Call, name: str, body: Object) -> Response:
-        pods = self._catalog.get(PODS)
+        pods = call.objects.open_related(PODS)
         _parse_binding(name, body)
         node, metadata = _parse_binding(
-            name, await self._admit(call, "binding", name, {"apiVersion": "v1", "kind": "Binding", **body})
+            name, await self._admit(call, "binding", name, {**body, "apiVersion": "v1", "kind": "Binding"})
         )
 
         async def step(pod: Object | None) -> Write | Delete:
@@ -169,7 +163,7 @@ class Subresources:
             ]
             return Write(pod)
 
-        await self._store.update(pods, pods.key(name, call.namespace), step, dry_run=call.dry_run)
+        await pods.update(object_key(name, call.namespace), step, dry_run=call.dry_run)
         return responses.from_object(
             {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "code": 201}, call.output, 201
         )
@@ -182,7 +176,7 @@ class Subresources:
             raise errors.BadRequest("name in URL does not match name in Eviction object")
         parse_body_options(body.get("deleteOptions") or {}, call.request)
         admitted = await self._admit(
-            call, "eviction", call.info.name, {"apiVersion": "policy/v1", "kind": "Eviction", **body}
+            call, "eviction", call.info.name, {**body, "apiVersion": "policy/v1", "kind": "Eviction"}
         )
         options = parse_body_options(admitted.get("deleteOptions") or {}, call.request)
         reason = {
@@ -194,8 +188,8 @@ class Subresources:
         }
         await self._feed.caught_up()
         for attempt in range(_EVICTION_ATTEMPTS):
-            pod = self._find_entry(call).shared()
-            verdict = judge_eviction(pod, self._view.list(POD_DISRUPTION_BUDGETS, call.namespace))
+            pod = call.objects.get_entry().shared()
+            verdict = judge_eviction(pod, call.objects.list(POD_DISRUPTION_BUDGETS, call.namespace))
             if verdict.budget is not None:
                 await self._count_disruption(call, verdict)
                 await self._deletes.delete_object(call, call.key, options, reason)
@@ -239,7 +233,7 @@ class Subresources:
         return request.obj
 
     async def _count_disruption(self, call: Call, verdict: Verdict) -> None:
-        served = self._catalog.get(POD_DISRUPTION_BUDGETS)
+        budgets = call.objects.open_related(POD_DISRUPTION_BUDGETS)
         assert verdict.budget is not None
         now = format_time(self._env.clock.now())
 
@@ -248,14 +242,7 @@ class Subresources:
                 raise errors.not_found("poddisruptionbudgets", verdict.budget_name, "policy")
             return Write(record_disruption(budget, call.info.name, now))
 
-        await self._store.update(served, served.key(verdict.budget_name, call.namespace), step, dry_run=call.dry_run)
-
-    def _find_entry(self, call: Call) -> Entry:
-        call.served.cache.check_current()
-        entry = call.served.cache.get(call.key)
-        if entry is None:
-            raise errors.not_found(call.served.resource.plural, call.info.name, call.served.resource.group)
-        return entry
+        await budgets.update(object_key(verdict.budget_name, call.namespace), step, dry_run=call.dry_run)
 
 
 def _find_scale_paths(call: Call) -> ScalePaths | None:

@@ -17,6 +17,7 @@ A stream ends at its timeout, at shutdown, or if the client is too slow and the 
 import asyncio
 import random
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
+from functools import partial
 
 import orjson
 
@@ -32,18 +33,18 @@ from k8sfromscratch.components.apiserver.requests.negotiation import JSON, PROTO
 from k8sfromscratch.components.apiserver.requests.responses import compress_stream
 from k8sfromscratch.components.apiserver.requests.selection import Selection, parse_selection
 from k8sfromscratch.components.apiserver.requests.transforms import Transformer
-from k8sfromscratch.components.apiserver.store.cache import ResourceCache
 from k8sfromscratch.components.apiserver.store.conversion import convert_json, encode_protobuf
 from k8sfromscratch.components.apiserver.store.entries import Entry
 from k8sfromscratch.components.apiserver.store.events import (
     CacheEvent,
-    Cursor,
     EventType,
     WindowPassed,
     copy_at_revision,
     encode_event_line,
 )
 from k8sfromscratch.components.apiserver.store.feed import Feed
+from k8sfromscratch.components.apiserver.store.listeners import Listeners
+from k8sfromscratch.components.apiserver.store.scope import Changes
 from k8sfromscratch.components.apiserver.verbs.reads import parse_revision, parse_seconds
 
 _TIMEOUT_S_MIN = 1800
@@ -85,25 +86,22 @@ class Watches:
             await self._feed.reach(revision)
         stream = _Stream(self, call, chosen, bookmarks)
         # There is no `await` between reading the cursor and the objects, so that no event is missing.
-        cache, now = call.served.cache, self._feed.revision
-        cache.check_current()
+        now = self._feed.revision
         try:
-            cursor = cache.cursor_after(now if initial else revision or now)
-        except WindowPassed:
-            gone = errors.Gone(f"too old resource version: {revision} ({cache.oldest_revision})")
+            changes = call.objects.follow(now if initial else revision or now)
+        except errors.Gone as gone:
             return Response(200, _yield_once(stream.encode_error(gone)), stream.content_type)
-        entries = cache.entries(chosen.namespace) if initial else []
-        end_s = asyncio.get_running_loop().time() + timeout_s
-        chunks = self._stream_events(stream, cursor, entries, 0 if initial else revision or 0, now, end_s)
+        entries = call.objects.list_entries()[0] if initial else []
+        chunks = self._stream_events(stream, changes, entries, asyncio.get_running_loop().time() + timeout_s)
         response = Response(200, chunks, stream.content_type)
         is_list = initial and bookmarks and request.arg("sendInitialEvents")
         return compress_stream(response, request) if is_list else response
 
-    def stop(self, caches: Iterable[ResourceCache]) -> None:
+    def stop(self, waiting: Iterable[Listeners]) -> None:
         """Ends all streams, with a last bookmark if the client accepts them."""
         self.stopping = True
-        for cache in caches:
-            cache.listeners.wake_all()
+        for listeners in waiting:
+            listeners.wake_all()
 
     def _has_initial_events(self, call: Call, revision: int | None) -> bool:
         send_initial = call.request.arg("sendInitialEvents")
@@ -118,54 +116,49 @@ class Watches:
         return send_initial in ("true", "1") if send_initial else not revision
 
     async def _stream_events(
-        self, stream: "_Stream", cursor: Cursor, entries: Sequence[Entry], after: int, now: int, end_s: float
+        self, stream: "_Stream", changes: Changes, entries: Sequence[Entry], end_s: float
     ) -> AsyncIterator[bytes]:
-        """Yields the encoded events: first `entries` of revision `now`, then those after the cursor.
-
-        Skips events up to the revision `after`.
-        """
-        cache, feed, loop = stream.cache, self._feed, asyncio.get_running_loop()
-        listener = cache.listen(cursor, stream.chosen.find_term(is_converted=stream.call.served.conversion is not None))
+        """Yields the encoded events: first `entries`, then the changes after them."""
+        feed, loop, after = self._feed, asyncio.get_running_loop(), changes.after
+        listener = changes.listen(stream.chosen.find_term(is_converted=stream.call.served.conversion is not None))
         self.open += 1
         self._streams.add(stream.call.user, stream.call.info)
         try:
             # Sends the headers of the response before the first event.
             yield b""
             for part in _divide(entries):
-                chunk = await stream.encode_initial(await stream.call.served.convert_entries(part))
+                chunk: bytes | None = await stream.encode_initial(await stream.call.served.convert_entries(part))
                 if chunk:
                     yield chunk
                 if part[-1] is not entries[-1]:
                     await Pace().pause()
             entries = part = ()  # the watch must not keep old states of the objects
             if stream.bookmarks and stream.call.request.arg("sendInitialEvents"):
-                yield stream.encode_bookmark(now, {INITIAL_EVENTS_END: "true"})
+                yield stream.encode_bookmark(after, {INITIAL_EVENTS_END: "true"})
             bookmark_s = loop.time() + _BOOKMARK_S
             while True:
                 try:
-                    events = cache.read(cursor, _CHUNK_BYTES)
+                    chunk = (
+                        changes.read_lines(_CHUNK_BYTES) if stream.is_unchanged else await stream.encode_next(changes)
+                    )
                 except WindowPassed:
                     return
-                if events:
-                    if stream.is_unchanged and events[0].entry.revision > after:
-                        chunk = cache.join_lines(cursor, len(events), stream.chosen.namespace)
-                    else:
-                        chunk = await stream.encode_events(await stream.convert(events), after)
-                    is_behind = cache.has_events(cursor)
+                if chunk is not None:
+                    is_behind = changes.is_behind
                     if chunk:
                         yield chunk
                     if is_behind:
                         await Pace().pause()
                     continue
                 now_s = loop.time()
-                if self.stopping or cache.is_ended or now_s >= end_s:
+                if self.stopping or changes.is_ended or now_s >= end_s:
                     break
                 if stream.bookmarks and now_s >= bookmark_s:
                     bookmark_s = now_s + _BOOKMARK_S
                     yield stream.encode_bookmark(max(feed.revision, after))
                     continue
                 await listener.wait(min(end_s, bookmark_s) if stream.bookmarks else end_s)
-            if stream.bookmarks and not cache.is_ended:
+            if stream.bookmarks and not changes.is_ended:
                 # The stream has just sent all events up to this revision. An ended cache lacks the latest ones.
                 yield stream.encode_bookmark(max(feed.revision, after))
         except errors.ApiError as error:
@@ -181,7 +174,6 @@ class _Stream:
     """Selects and encodes the events of one watch."""
 
     def __init__(self, watches: Watches, call: Call, chosen: Selection, bookmarks: bool) -> None:
-        self.cache: ResourceCache = call.served.cache
         self.call = call
         self.chosen = chosen
         self.bookmarks = bookmarks
@@ -212,15 +204,13 @@ class _Stream:
         selected = entries if self.chosen.is_unfiltered else await self.chosen.select(entries)
         return await self._encode_all([("ADDED", entry) for entry in selected], self._convert_event)
 
-    async def encode_events(self, events: Sequence[CacheEvent], after: int) -> bytes:
-        """Encodes the selected events after the revision `after`."""
-        chosen = self.chosen
-        selected = await collect(
-            _select_event(event, chosen)
-            for event in events
-            if event.entry.revision > after and chosen.is_in_namespace(event.entry.key)
-        )
-        return await self._encode_all(selected, self._convert_event_once) if selected else b""
+    async def encode_next(self, changes: Changes) -> bytes | None:
+        """Encodes the selected ones of the next events. Returns None at the end of the log. Raises WindowPassed."""
+        events = changes.read(_CHUNK_BYTES)
+        if events is None:
+            return None
+        selected = await collect(_select_event(event, self.chosen) for event in await self.convert(events))
+        return await self._encode_all(selected, partial(self._convert_event_once, changes)) if selected else b""
 
     async def _encode_all(self, events: Sequence[_Selected], convert: Callable[[_Selected], bytes]) -> bytes:
         if self._plain:
@@ -240,15 +230,12 @@ class _Stream:
     def encode_error(self, error: errors.ApiError) -> bytes:
         return self._encode_object("ERROR", error.status())
 
-    def _convert_event_once(self, event: _Selected) -> bytes:
+    def _convert_event_once(self, changes: Changes, event: _Selected) -> bytes:
         """Converts an event, or returns the result of another watch with the same format."""
-        (type, entry), call, shared = event, self.call, self.cache.encoded_events
+        (type, entry), call = event, self.call
         form = self._transformer.describe_form(call) if call.output.transform else call.output
-        key = (type, entry.key, entry.revision, call.served.resource.api_version, form, self._has_sent_columns)
-        line = shared.get(key)
-        if line is None:
-            line = self._convert_event(event)
-            shared.put(key, line, len(line))
+        key = (type, call.served.resource.api_version, form, self._has_sent_columns)
+        line = changes.encode_once(entry, key, partial(self._convert_event, event))
         self._has_sent_columns = True
         return line
 

@@ -24,11 +24,11 @@ from k8sfromscratch.components.apiserver.requests import negotiation
 from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.requests.names import generate_name
 from k8sfromscratch.components.apiserver.services.allocation import Allocations
-from k8sfromscratch.components.apiserver.store.catalog import CacheView
 from k8sfromscratch.components.apiserver.store.conversion import convert_applied_to_stored
 from k8sfromscratch.components.apiserver.store.entries import Entry
 from k8sfromscratch.components.apiserver.store.feed import Feed
-from k8sfromscratch.components.apiserver.store.objects import Delete, Outcome, Store, Write
+from k8sfromscratch.components.apiserver.store.objects import Delete, Outcome, Write
+from k8sfromscratch.components.apiserver.store.scope import Scope
 from k8sfromscratch.components.apiserver.verbs import strategies
 from k8sfromscratch.components.apiserver.verbs.generation import count_generation
 from k8sfromscratch.components.apiserver.verbs.object_decoder import ObjectDecoder
@@ -75,21 +75,17 @@ OwnersAfter = Callable[[], list[Ownership]]
 class Writes:
     def __init__(
         self,
-        store: Store,
         feed: Feed,
         decoder: ObjectDecoder,
         admission: Admission,
-        view: CacheView,
         allocations: Allocations,
         reads: Reads,
         env: Env,
         authorize_create: Callable[[Call], None],
     ) -> None:
-        self._store = store
         self._feed = feed
         self._decoder = decoder
         self._admission = admission
-        self._view = view
         self._allocations = allocations
         self._reads = reads
         self._owners = Owners(env.clock)
@@ -128,7 +124,7 @@ class Writes:
         )
         self._set_review_fields(request, call)
         if served.stored == PODS:
-            await self._await_service_account(call.namespace, obj)
+            await self._await_service_account(call.objects, call.namespace, obj)
         await self._admission.mutate(request)
         obj = _get_admitted_object(request)
         if obj["metadata"].get("name"):
@@ -167,8 +163,7 @@ class Writes:
         await self._admission.validate(request)
         if has_version:
             raise errors.BadRequest("resourceVersion should not be set on objects to be created")
-        return await self._store.create(
-            served,
+        return await call.objects.create(
             served.key(metadata["name"], call.namespace),
             lambda: self._allocations.for_create(served.stored, obj),
             dry_run=call.dry_run,
@@ -179,24 +174,26 @@ class Writes:
         self._owners.set_for_create(call, obj)
         self._decoder.validate_new(call, obj)
 
-    async def _await_service_account(self, namespace: str, pod: Object) -> None:
+    async def _await_service_account(self, scope: Scope, namespace: str, pod: Object) -> None:
         """Waits for the service account `default`, which a controller creates shortly after the namespace."""
         if (
             pod["spec"].get("serviceAccountName") or DEFAULT_ACCOUNT
         ) != DEFAULT_ACCOUNT or ServiceAccount.name not in self._admission.names:
             return
-        if self._view.get(NAMESPACES, namespace) is None:
+        if scope.get(SERVICE_ACCOUNTS, DEFAULT_ACCOUNT, namespace) is not None:
+            return
+        if scope.get(NAMESPACES, namespace) is None:
             await self._feed.caught_up()
         loop = asyncio.get_running_loop()
         for _ in range(_ACCOUNT_ATTEMPTS - 1):
             end_s = loop.time() + _ACCOUNT_ATTEMPT_S
             while (remaining_s := end_s - loop.time()) > 0:
                 if (
-                    self._view.get(SERVICE_ACCOUNTS, DEFAULT_ACCOUNT, namespace) is not None
-                    or self._view.get(NAMESPACES, namespace) is None
+                    scope.get(SERVICE_ACCOUNTS, DEFAULT_ACCOUNT, namespace) is not None
+                    or scope.get(NAMESPACES, namespace) is None
                 ):
                     return
-                await self._view.wait_for_change(SERVICE_ACCOUNTS, remaining_s)
+                await scope.open_related(SERVICE_ACCOUNTS).wait_for_change(remaining_s)
 
     def _set_review_fields(self, request: AdmissionRequest, call: Call) -> None:
         """Sets the other fields of the request, which few plugins, webhooks and policies need."""
@@ -324,12 +321,12 @@ class Writes:
                 except errors.AlreadyExists:
                     pass  # another client has created it: update it
             try:
-                return await self._store.update(served, key, step, dry_run=call.dry_run)
+                return await call.objects.update(key, step, dry_run=call.dry_run)
             except errors.NotFound:
                 if not is_gone:
                     raise
                 # Another client has deleted it, and the cache did not know yet: create it.
-        return await self._store.update(served, key, step, dry_run=call.dry_run)
+        return await call.objects.update(key, step, dry_run=call.dry_run)
 
     def _prepare_change(self, call: Call, mutate: Mutate, old: Object) -> Object:
         obj = self._decoder.convert_to_stored(call, mutate(self._decoder.convert_to_served(call, old)))
@@ -348,7 +345,7 @@ class Writes:
         self._decoder.validate_changed(call, obj, old)
 
     async def _is_missing(self, call: Call) -> bool:
-        return call.served.cache.get(call.key) is None and await self._store.read(call.served, call.key) is None
+        return call.objects.peek() is None and await call.objects.read(call.key) is None
 
 
 def _parse_version(text: str) -> int:

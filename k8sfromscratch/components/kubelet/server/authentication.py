@@ -2,13 +2,13 @@
 
 A client authenticates with a certificate of the cluster's CA or with a bearer token, which the apiserver checks
 (TokenReview). In the mode Webhook, the kubelet sends a SubjectAccessReview to the apiserver. It asks whether the client
-has a permission for `nodes/…` that matches the path (`SUBRESOURCES`).
+has a permission for `nodes/…` that the route of the request requires (`http_api`).
 
 The apiserver's own user, kube-apiserver-kubelet-client, and the group system:masters always have access. So `kubectl
 exec` does not need another request from the kubelet to the apiserver.
 """
 
-from collections.abc import Mapping
+from collections.abc import Sequence
 
 from k8sfromscratch.api.errors import Forbidden, Unauthorized
 from k8sfromscratch.client import Client
@@ -22,21 +22,6 @@ LIFETIMES = Lifetimes(token_s=120.0, allowed_s=300.0, denied_s=30.0)
 """The defaults of KubeletConfiguration."""
 
 _VERBS = {"GET": "get", "HEAD": "get", "POST": "create", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}
-SUBRESOURCES: Mapping[str, tuple[str, ...]] = {
-    "stats": ("stats",),
-    "metrics": ("metrics",),
-    "logs": ("log",),
-    "checkpoint": ("checkpoint",),
-    "statusz": ("statusz",),
-    "pods": ("pods", "proxy"),
-    "runningpods": ("pods", "proxy"),
-    "healthz": ("healthz", "proxy"),
-    "configz": ("configz", "proxy"),
-    "flagz": ("configz", "proxy"),
-}
-"""First part of the path → subresources of `nodes`. A permission for one of them is sufficient (KEP-2862). Other paths
-require `nodes/proxy`.
-"""
 
 
 class AccessControl:
@@ -47,15 +32,17 @@ class AccessControl:
         self._node_name = node_name
         self._webhook = webhook
 
-    async def check(self, request: Request) -> UserInfo:
-        """Returns the user. Raises Unauthorized or Forbidden, or InternalError if the apiserver does not respond."""
+    async def check(self, request: Request, subresources: Sequence[str]) -> UserInfo:
+        """Returns the user, who needs a permission for one of these subresources of `nodes` (KEP-2862).
+
+        Raises Unauthorized or Forbidden, or InternalError if the apiserver does not respond.
+        """
         user = await self._access.authenticate(request)
         if user is None:
             raise Unauthorized("a client certificate of the cluster's CA is required")
         if not self._webhook or MASTERS in user.groups or user.name == APISERVER_USER:
             return user
         verb = _VERBS.get(request.method, request.method.lower())
-        subresources = SUBRESOURCES.get(request.path.strip("/").split("/")[0], ("proxy",))
         problem = ""
         for subresource in subresources:
             attributes = {

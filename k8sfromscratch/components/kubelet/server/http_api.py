@@ -1,18 +1,21 @@
 """HTTPS API of the kubelet for the apiserver (logs, exec, attach, port-forward) and for monitoring (metrics, stats).
 
-`AccessControl` checks every request. Paths and parameters are upstream's. The apiserver's clients use the parameters
+One table contains the handler of each path, and the right that `AccessControl` requires for it.
+
+Paths and parameters are upstream's. The apiserver's clients use the parameters
 `stdin`, `stdout` and `stderr`, the kubelet's API `input`, `output` and `error`. Both forms work.
 """
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from prometheus_client import CollectorRegistry
 
 from k8sfromscratch.api.errors import ApiError, BadRequest, InternalError, MethodNotAllowed, NotFound
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Request, Response, Upgrade, json_response
+from k8sfromscratch.component_base.http.routing import find_route
 from k8sfromscratch.component_base.long_work import set_owner
 from k8sfromscratch.component_base.telemetry import health
 from k8sfromscratch.components.kubelet.log_files import open_log, read_log
@@ -30,10 +33,21 @@ from k8sfromscratch.core.kubelet.runtime_state import Container, ContainerState
 from k8sfromscratch.core.telemetry.metrics.exposition import CONTENT_TYPE
 from k8sfromscratch.node_interfaces.cri.interface import NotInRuntime, Runtime, RuntimeFailure
 
-Route = Callable[[Request, list[str]], Awaitable[Response | Upgrade]]
+Names = Mapping[str, str]
+"""The variable segments of a path."""
 
 RUN_TIMEOUT_S = 120.0
 TEXT = "text/plain; charset=utf-8"
+
+
+_GET, _STREAM, _PROXY = ("GET",), ("GET", "POST"), ("proxy",)
+
+
+class Route(NamedTuple):
+    methods: tuple[str, ...]
+    subresources: tuple[str, ...]
+    """A permission for one of these subresources of `nodes` is sufficient."""
+    answer: Callable[[Request, Names], Awaitable[Response | Upgrade]]
 
 
 class KubeletApi:
@@ -58,19 +72,22 @@ class KubeletApi:
         self._registry = registry
         self._configuration = configuration
         self._node_logs = node_logs
-        self._routes: dict[str, tuple[tuple[str, ...], Route]] = {
-            "healthz": (("GET", "HEAD"), self._healthz),
-            "configz": (("GET",), self._configz),
-            "pods": (("GET",), self._list_pods),
-            "metrics": (("GET",), self._metrics),
-            "stats": (("GET",), self._summary),
-            "logs": (("GET",), self._serve_node_logs),
-            "containerLogs": (("GET",), self._logs),
-            "exec": (("GET", "POST"), self._exec),
-            "attach": (("GET", "POST"), self._attach),
-            "portForward": (("GET", "POST"), self._port_forward),
-            "run": (("POST",), self._run),
+        self._routes = {
+            "/healthz/{check...}": Route(("GET", "HEAD"), ("healthz", "proxy"), self._healthz),
+            "/configz": Route(_GET, ("configz", "proxy"), self._configz),
+            "/pods": Route(_GET, ("pods", "proxy"), self._list_pods),
+            "/metrics/{source...}": Route(_GET, ("metrics",), self._metrics),
+            "/stats/summary": Route(_GET, ("stats",), self._summary),
+            "/logs/{path...}": Route(_GET, ("log",), self._serve_node_logs),
+            "/containerLogs/{namespace}/{pod}/{container}": Route(_GET, _PROXY, self._logs),
         }
+        for pod in ("{namespace}/{pod}", "{namespace}/{pod}/{uid}"):
+            self._routes |= {
+                f"/exec/{pod}/{{container}}": Route(_STREAM, _PROXY, self._exec),
+                f"/attach/{pod}/{{container}}": Route(_STREAM, _PROXY, self._attach),
+                f"/portForward/{pod}": Route(_STREAM, _PROXY, self._port_forward),
+                f"/run/{pod}/{{container}}": Route(("POST",), _PROXY, self._run),
+            }
 
     async def handle(self, request: Request) -> Response | Upgrade:
         """Handles a request. Sends errors as plain text, like upstream's kubelet."""
@@ -84,51 +101,46 @@ class KubeletApi:
             return Response(500, f"{error}\n".encode(), TEXT)
 
     async def _handle(self, request: Request) -> Response | Upgrade:
-        first, *rest = request.path.strip("/").split("/")
-        await self._access.check(request)
-        if first not in self._routes:
+        route, names = find_route(self._routes, request.path)
+        await self._access.check(request, _PROXY if route is None else route.subresources)
+        if route is None:
             raise NotFound("404 page not found")
-        methods, route = self._routes[first]
-        if request.method not in methods:
-            raise MethodNotAllowed(f"{request.method} is not allowed on /{first}")
-        return await route(request, rest)
+        if request.method not in route.methods:
+            raise MethodNotAllowed(f"{request.method} is not allowed on {request.path}")
+        return await route.answer(request, names)
 
-    async def _healthz(self, request: Request, rest: list[str]) -> Response:
+    async def _healthz(self, request: Request, names: Names) -> Response:
         return health.report(request, health.task_check(self._env))
 
-    async def _configz(self, request: Request, rest: list[str]) -> Response:
+    async def _configz(self, request: Request, names: Names) -> Response:
         return json_response({"kubeletconfig": dict(self._configuration)})
 
-    async def _list_pods(self, request: Request, rest: list[str]) -> Response:
+    async def _list_pods(self, request: Request, names: Names) -> Response:
         return json_response({"kind": "PodList", "apiVersion": "v1", "metadata": {}, "items": self._pods.objects()})
 
-    async def _metrics(self, request: Request, rest: list[str]) -> Response:
-        match rest:
-            case []:
+    async def _metrics(self, request: Request, names: Names) -> Response:
+        match names["source"]:
+            case "":
                 return health.metrics(self._registry)
-            case ["resource"]:
+            case "resource":
                 return Response(200, (await self._stats.resource_metrics()).encode(), CONTENT_TYPE)
-            case ["cadvisor"]:
+            case "cadvisor":
                 return Response(200, (await self._stats.cadvisor_metrics()).encode(), CONTENT_TYPE)
-            case ["probes"]:
+            case "probes":
                 return Response(200, render_probe_metrics(self._pods.probe_results()).encode(), CONTENT_TYPE)
         raise NotFound("404 page not found")
 
-    async def _summary(self, request: Request, rest: list[str]) -> Response:
-        if rest != ["summary"]:
-            raise NotFound("404 page not found")
-        is_short = request.query.get("only_cpu_and_memory", [""])[-1] == "true"
+    async def _summary(self, request: Request, names: Names) -> Response:
+        is_short = request.arg("only_cpu_and_memory") == "true"
         return json_response(await self._stats.summary(only_cpu_and_memory=is_short))
 
     # Logs
 
-    async def _serve_node_logs(self, request: Request, rest: list[str]) -> Response:
-        return await self._node_logs.answer(request, "/".join(rest))
+    async def _serve_node_logs(self, request: Request, names: Names) -> Response:
+        return await self._node_logs.answer(request, names["path"])
 
-    async def _logs(self, request: Request, rest: list[str]) -> Response:
-        if len(rest) != 3:
-            raise NotFound("404 page not found")
-        namespace, name, container_name = rest
+    async def _logs(self, request: Request, names: Names) -> Response:
+        namespace, name, container_name = names["namespace"], names["pod"], names["container"]
         worker = self._worker(namespace, name)
         container = await self._logged_container(worker, container_name, request.arg("previous") in ("true", "1"))
         options = log_options(request, self._env)
@@ -160,28 +172,26 @@ class KubeletApi:
 
     # Streams
 
-    async def _exec(self, request: Request, rest: list[str]) -> Upgrade:
-        container = self._running_container(rest)
+    async def _exec(self, request: Request, names: Names) -> Upgrade:
+        container = self._running_container(names)
         command = request.query.get("command") or []
         if not command:
             raise BadRequest("you must specify at least one command for the container")
         return tunnel(request, await self._runtime.exec_url(container.id, command, **streams(request)))
 
-    async def _attach(self, request: Request, rest: list[str]) -> Upgrade:
-        container = self._running_container(rest)
+    async def _attach(self, request: Request, names: Names) -> Upgrade:
+        container = self._running_container(names)
         return tunnel(request, await self._runtime.attach_url(container.id, **streams(request)))
 
-    async def _port_forward(self, request: Request, rest: list[str]) -> Upgrade:
-        if len(rest) not in (2, 3):
-            raise NotFound("404 page not found")
-        sandbox = self._worker(rest[0], rest[1]).runtime.sandbox
+    async def _port_forward(self, request: Request, names: Names) -> Upgrade:
+        sandbox = self._worker(names["namespace"], names["pod"]).runtime.sandbox
         if sandbox is None or not sandbox.ready:
-            raise BadRequest(f"pod {rest[0]}/{rest[1]} is not running")
+            raise BadRequest(f"pod {names['namespace']}/{names['pod']} is not running")
         ports = [number("port", text) for value in request.query.get("port", []) for text in value.split(",")]
         return tunnel(request, await self._runtime.port_forward_url(sandbox.id, ports))
 
-    async def _run(self, request: Request, rest: list[str]) -> Response:
-        container = self._running_container(rest)
+    async def _run(self, request: Request, names: Names) -> Response:
+        container = self._running_container(names)
         command = request.arg("cmd").split()
         if not command:
             raise BadRequest("cmd is required")
@@ -197,11 +207,9 @@ class KubeletApi:
             raise NotFound(f'pod "{namespace}/{name}" does not exist on this node')
         return worker
 
-    def _running_container(self, rest: list[str]) -> Container:
-        """Returns the container for the path NAMESPACE/POD[/UID]/CONTAINER. Raises NotFound if it does not run."""
-        if len(rest) not in (3, 4):
-            raise NotFound("404 page not found")
-        namespace, pod, name = rest[0], rest[1], rest[-1]
+    def _running_container(self, names: Names) -> Container:
+        """Returns the container that a path names. Raises NotFound if it does not run."""
+        namespace, pod, name = names["namespace"], names["pod"], names["container"]
         container = self._worker(namespace, pod).runtime.latest(name)
         if container is None or container.state is not ContainerState.RUNNING:
             raise NotFound(f'container "{name}" of pod "{namespace}/{pod}" is not running')

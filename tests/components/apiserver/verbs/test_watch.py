@@ -158,7 +158,7 @@ def test_a_stopping_server_ends_its_watches(with_api: RunWithApi) -> None:
         async with api.watch(CONFIG_MAPS) as events:
             ended = asyncio.ensure_future(events.rest())
             await asyncio.sleep(0)
-            api.server.verbs.watches.stop(api.server.catalog.caches.values())
+            api.server.verbs.watches.stop(cache.listeners for cache in api.server.catalog.caches.values())
             assert await ended == []
 
     with_api(main)
