@@ -21,6 +21,7 @@ from pyinfra.context import host, inventory, state
 
 from k8sfromscratch import KUBERNETES_VERSION
 from k8sfromscratch.components.dns.config import build_corefile
+from k8sfromscratch.provisioning.notices import notify
 from k8sfromscratch.roles.addons.apply import KUBECONFIG, REMOVED, build_node_patch, is_removed, read_manifests
 from k8sfromscratch.roles.addons.gateway_api import build_definitions
 from k8sfromscratch.roles.lib.artifacts import get_artifacts
@@ -30,7 +31,7 @@ from k8sfromscratch.roles.lib.component import PYTHON
 from k8sfromscratch.roles.lib.files import control_host_file, files, render
 from k8sfromscratch.roles.lib.plan import announce
 from k8sfromscratch.roles.lib.role import role, select_defaults
-from k8sfromscratch.roles.lib.settings import list_labels, list_taints, read_setting
+from k8sfromscratch.roles.lib.settings import find_program, list_labels, list_taints, read_setting
 from k8sfromscratch.roles.pki import administrators_kubeconfig, authority, kubeconfig
 
 ADMINISTRATOR = "/etc/kubernetes/admin.conf"
@@ -59,6 +60,7 @@ PROGRAM = Path(__file__).with_name("apply.py").read_text()
         "node_taints",
         "nodes",
         "pod_cidr",
+        "programs",
         "service_cidr",
         "swap",
     ),
@@ -91,7 +93,7 @@ def addons() -> None:
         "agent": render("manifests/agent.yaml.j2", image=image, python=PYTHON),
         "kubeadm": _build_kubeadm(),
     }
-    for switch, is_on in read_setting("addons"):
+    for switch, is_on in _read_switches().items():
         if not is_on:
             texts[switch.replace("_", "-")] = build_removal(texts[switch.replace("_", "-")])
     manifests = [File(f"{DIRECTORY}/{name}.yaml", text, has_secrets=False) for name, text in texts.items()]
@@ -108,6 +110,22 @@ def addons() -> None:
     if node_of(host) == masters()[0]:
         applied(name="Objects", manifests=manifests)
         control_host_file(name="The administrator's kubeconfig", wanted=administrators_kubeconfig())
+
+
+def _read_switches() -> dict[str, bool]:
+    """Returns whether each add-on is on. Upstream's apiserver would forward the requests for metrics to itself, and this
+    unavailable API would prevent the deletion of all namespaces.
+    """
+    switches = dict(read_setting("addons"))
+    if switches["metrics"] and any(
+        find_program("kube-apiserver", each) for each in inventory if "masters" in each.groups
+    ):
+        switches["metrics"] = False
+        notify(
+            "The add-on `metrics` is off, because it is a part of our apiserver. For `kubectl top` and autoscalers with"
+            " upstream's apiserver, install metrics-server. `addons: {metrics: false}` ends this notice."
+        )
+    return switches
 
 
 @cache

@@ -49,9 +49,9 @@ def add_user_flags(package: str, argv: Sequence[str]) -> list[str]:
     return list(argv)
 
 
-def find_program(service: str) -> Program | None:
-    """Returns upstream's program for a service of the current host, such as `kubelet`, or None if ours runs."""
-    program: Program | None = (read_setting("programs") | _read_own_settings(host).programs).get(service)
+def find_program(service: str, machine: Host = host) -> Program | None:
+    """Returns upstream's program for a service of a machine, such as `kubelet`, or None if ours runs."""
+    program: Program | None = (read_setting("programs", machine) | _read_own_settings(machine).programs).get(service)
     return program
 
 

@@ -6,6 +6,7 @@ KFS_UPSTREAM_BIN names the folder of the programs. Without it, the tests install
 import os
 import shlex
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 import yaml
@@ -39,6 +40,16 @@ chmod +x /usr/local/sbin/kubeadm
 sysctl -w net.ipv4.ip_forward=1 net.bridge.bridge-nf-call-iptables=1
 """
 """What upstream's packages and its guide to the installation do. kubeadm cannot read the configuration of this kernel."""
+FOR_ADDONS = """---
+{apiVersion: gateway.networking.k8s.io/v1, kind: Gateway, metadata: {name: web},
+ spec: {gatewayClassName: nginx, listeners: [{name: http, port: 80, protocol: HTTP}]}}
+---
+{apiVersion: gateway.networking.k8s.io/v1, kind: HTTPRoute, metadata: {name: web},
+ spec: {parentRefs: [{name: web}], rules: [{backendRefs: [{name: web, port: 80}]}]}}
+---
+{apiVersion: k8sfromscratch.io/v1alpha1, kind: ServiceSLA, metadata: {name: web},
+ spec: {selector: {matchLabels: {app: web}}, agreement: {success: "1"}, probe: {port: 80, intervalSeconds: 1}}}
+"""
 
 
 @dataclass
@@ -73,6 +84,23 @@ class Lab:
         for node in self.machines.addresses:
             assert cluster.kubectl("logs", "-n", namespace, f"job/{node}").splitlines()[-1] == namespace
 
+    def check_addons(self, namespace: str) -> None:
+        """The server of `check_workloads` answers through an Ingress and a Gateway, and all APIs are available."""
+        call = partial(self.cluster.kubectl, f"--namespace={namespace}")
+        call("create", "ingress", "web", "--rule=web.example/*=web:80")
+        call("apply", "--filename=-", stdin=FOR_ADDONS)
+        selector = "--selector=gateway.networking.k8s.io/gateway-name=web"
+
+        def fetch(*selection: str) -> str:
+            words = ("get", "services", "-n", "kube-system", "--output=jsonpath={..clusterIP}", *selection)
+            url = f"http://{self.cluster.kubectl(*words)}"
+            return call(
+                "exec", "web", "--", "wget", "-qO-", "-T5", "--header=Host:web.example", url, status=None
+            ).strip()
+
+        wait_until(lambda: fetch("ingress-nginx-controller") == fetch(selector) == namespace)
+        call("wait", "apiservices", "--all", "--for=condition=Available", "--timeout=120s")
+
 
 def build_workloads(text: str) -> list[dict[str, object]]:
     def build_pod(node: str, script: str, **container: object) -> dict[str, object]:
@@ -105,8 +133,7 @@ def prepare_lab(clusters: Clusters, **fields: object) -> Lab:
     machines = clusters.boot(workers=1)
     for machine in machines.addresses:
         machines.ssh(machine, "sh -e", stdin=PREPARE_CONTAINER)
-    addons = {"ingress": False, "gateway_api": False, "service_sla": False, "metrics": False}
-    return Lab(clusters.own(machines, addons=addons, **fields), machines, Path(programs))
+    return Lab(clusters.own(machines, **fields), machines, Path(programs))
 
 
 def test_a_worker_joins_with_kubeadm(clusters: Clusters) -> None:
@@ -129,6 +156,21 @@ def test_a_worker_joins_with_kubeadm(clusters: Clusters) -> None:
         lab.follow("certificate approve", REQUEST=request)
     lab.check_workloads("joined")
     assert cluster.get("node", "worker-1")["status"]["nodeInfo"]["kubeletVersion"].startswith("v1.34.3")
+    assert cluster.apply()["changes"] == []
+
+
+def test_our_components_and_addons_work_with_upstreams_apiserver(clusters: Clusters) -> None:
+    lab = prepare_lab(clusters)
+    cluster = lab.cluster
+    cluster.write(programs={"kube-apiserver": str(lab.programs / "kube-apiserver")})
+    assert any("install metrics-server" in notice for notice in cluster.apply()["notices"])
+    assert '"v1.34.3' in cluster.kubectl("get", "--raw=/version")
+    lab.check_workloads("mixed")
+    lab.check_addons("mixed")
+    cluster.kubectl("wait", "-n", "mixed", "--for=condition=AgreementMet", "servicesla/web", "--timeout=300s")
+    cluster.kubectl("delete", "namespace", "mixed", "--timeout=300s")
+    restarts = cluster.ssh("master-1", f"systemctl show --value --property=NRestarts {' '.join(FLAG_SETTINGS)}")
+    assert set(restarts.split()) == {"0"}
     assert cluster.apply()["changes"] == []
 
 
@@ -155,6 +197,7 @@ def test_upstreams_programs_replace_our_components_and_ours_return(clusters: Clu
     assert (list_programs("master-1"), list_programs("worker-1")) == (set(programs), set(on_worker))
     assert "--v=2" in cluster.ssh("master-1", "systemctl cat kube-scheduler")
     lab.check_workloads("theirs")
+    lab.check_addons("theirs")
     cluster.kubectl("create", "secret", "generic", "theirs", "--from-literal=key=value")
     assert cluster.apply()["changes"] == []
 
@@ -163,4 +206,6 @@ def test_upstreams_programs_replace_our_components_and_ours_return(clusters: Clu
     cluster.apply()
     assert list_programs("master-1") == list_programs("worker-1") == set()
     lab.check_workloads("ours")
+    lab.check_addons("ours")
+    wait_until(lambda: "web" in cluster.kubectl("top", "pod", "--namespace=ours", status=None))
     assert [cluster.get("secret", name)["data"] for name in ("ours", "theirs")] == [{"key": "dmFsdWU="}] * 2
