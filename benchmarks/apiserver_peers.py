@@ -1,4 +1,4 @@
-"""Starts an apiserver and its etcd, ours or upstream's, as processes with TLS, token authentication and RBAC.
+"""Starts an apiserver and its etcd, ours or upstream's, as processes with the flags of the roles and static tokens.
 
     with running(Peer.UPSTREAM, folder) as cluster:      etcd + kube-apiserver
         cluster.request(...), cluster.cpu_s(), cluster.rss_mb()
@@ -18,7 +18,6 @@ import urllib.error
 import urllib.request
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from datetime import UTC, datetime
 from enum import Enum
 from pathlib import Path
 from typing import Any
@@ -26,7 +25,7 @@ from typing import Any
 import yaml
 from measuring import cpu_s, free_port, process, rss_mb, server_python
 
-from k8sfromscratch.component_base.tls import pki
+from tests.support.programs.installed import Master, install_master
 
 ADMIN_TOKEN, CLIENT_TOKEN, CLIENT = "admin-token", "client-token", "load"
 NAMESPACE = "bench"
@@ -57,7 +56,7 @@ class Cluster:
 
     @property
     def ca_file(self) -> Path:
-        return self.folder / "ca.crt"
+        return Master(self.folder / "master").ca_file
 
     def request(self, path: str, body: Any = None, *, token: str = ADMIN_TOKEN) -> Any:
         """Sends a GET, or a POST if there is a body. Raises OSError (urllib's HTTPError for an error status)."""
@@ -90,7 +89,8 @@ def running(
     command line.
     """
     etcd_port, peer_port, port = free_port(), free_port(), free_port()
-    _write_files(folder)
+    master = install_master(folder / "master")
+    (folder / "tokens.csv").write_text(f'{ADMIN_TOKEN},admin,1,"system:masters"\n{CLIENT_TOKEN},{CLIENT},2\n')
     client_url, peer_url = f"http://127.0.0.1:{etcd_port}", f"http://127.0.0.1:{peer_port}"
     member = (
         ["etcd"]
@@ -117,21 +117,7 @@ def running(
         program = [*server_python(), "-m", "k8sfromscratch.embedded.control_plane", "kube-apiserver"]
     else:
         program = [*server_python(), "-m", "k8sfromscratch.components.apiserver"]
-    apiserver = [
-        *program,
-        f"--etcd-servers={client_url}",
-        "--bind-address=127.0.0.1",
-        f"--secure-port={port}",
-        f"--tls-cert-file={folder}/server.crt",
-        f"--tls-private-key-file={folder}/server.key",
-        f"--token-auth-file={folder}/tokens.csv",
-        "--authorization-mode=RBAC",
-        "--service-account-issuer=https://kubernetes.default.svc",
-        f"--service-account-signing-key-file={folder}/sa.key",
-        f"--service-account-key-file={folder}/sa.key",
-        "--service-cluster-ip-range=10.96.0.0/12",
-        *more,
-    ]
+    apiserver = [*program, *master.apiserver_argv(client_url, port, folder / "tokens.csv"), *more]
     with (folder / "log").open("wb") as log, contextlib.ExitStack() as stack:
         started_s = time.monotonic()
         storage, server = (stack.enter_context(process(argv, log)) for argv in (etcd, apiserver))
@@ -192,19 +178,3 @@ def _prepare(cluster: Cluster) -> None:
             return
         time.sleep(0.1)
     raise SystemExit("the client's permissions did not take effect")
-
-
-def _write_files(folder: Path) -> None:
-    key, ca_key, now = pki.make_key(), pki.make_key(), datetime.now(UTC)
-    ca = pki.issue(pki.Spec("bench-ca", usages=(), ca=True), ca_key, None, now)
-    certificate = pki.issue(
-        pki.Spec("kube-apiserver", ip_addresses=("127.0.0.1",), usages=("server",)), key, pki.Authority(ca, ca_key), now
-    )
-    for name, data in {
-        "ca.crt": pki.certificate_pem(ca),
-        "server.crt": pki.certificate_pem(certificate),
-        "server.key": pki.key_pem(key),
-        "sa.key": pki.key_pem(pki.make_key("rsa")),
-        "tokens.csv": f'{ADMIN_TOKEN},admin,1,"system:masters"\n{CLIENT_TOKEN},{CLIENT},2\n'.encode(),
-    }.items():
-        (folder / name).write_bytes(data)

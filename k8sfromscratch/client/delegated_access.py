@@ -115,6 +115,8 @@ def path_guard(access: DelegatedAccess) -> Callable[[Request], Awaitable[None]]:
             user, nonResourceAttributes={"path": request.path, "verb": verb}
         ):
             raise Forbidden(f'forbidden: User "{user.name}" cannot {verb} path "{request.path}"')
+        if request.account is not None and user is not ANONYMOUS:
+            request.account.identify(user.name)
 
     return check
 

@@ -20,6 +20,7 @@ from k8sfromscratch.api.objects import Object, metadata_of
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client.answers import decode_error, decode_event, decode_object, split_lines
+from k8sfromscratch.client.read_count import count_read
 from k8sfromscratch.client.transport import NotConnected, Query, Reply, Transport, TransportError
 from k8sfromscratch.core.backoff import backoff_s
 
@@ -287,6 +288,7 @@ class Client:
         self, path: str, shape: shapes.Shape = dict, *, query: Query = (), headers: Mapping[str, str] | None = None
     ) -> Object:
         """Reads a JSON object that is not a resource, such as a discovery document, without retries."""
+        count_read()
         reply = await self.raw("GET", path, query=query, headers=headers)
         if reply.status != 200:
             raise decode_error(reply.status, reply.body)
@@ -329,6 +331,8 @@ class Client:
         headers = headers or self._headers
         if body:
             headers = {**headers, "Content-Type": content_type}
+        if method == "GET":
+            count_read()
         attempt = first_contacts = 1
         while True:
             try:

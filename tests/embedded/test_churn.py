@@ -33,6 +33,7 @@ BOUNDED = {
     "RecentCache",
     "NetworkedLoop._scheduled",  # contains canceled timers
     "Request.answer_headers",  # open watches share them by chance
+    "RequestMetrics._counts",  # by status code, which can depend on a race. The series show all other labels.
     "TemplateCache._changes",
     "WorkQueue._delayed",  # at most twice as long as `_ready_at`
     "daemonset_controller.failures",
@@ -78,8 +79,8 @@ def test_only_a_planted_leak_grows_with_the_rounds(
         return measured
 
     (first_series, first), (last_series, last) = run_virtual(main, new_event_loop=partial(NetworkedLoop, 0))
+    assert not last_series ^ first_series, "\n".join(last_series ^ first_series)
     grown = last - first
     assert grown.pop("Runner.planted") >= ROUNDS
     assert not grown, str(dict(grown))
-    assert last_series == first_series
     assert not caplog.records

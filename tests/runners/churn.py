@@ -2,7 +2,8 @@
 
     python -m tests.runners.churn --minutes=120 --period-s=60
 
-The cluster has the settings of `kfs up`, also for the garbage collector. It grows in the first 70 minutes, because Events
+The apiserver has the audit log and the encryption of the roles, and the garbage collector has the settings of a service.
+The cluster grows in the first 70 minutes, because Events
 exist for an hour. In the last half hour, the resident memory must grow by less than 2 %, and the number of metric series
 must stay the same. The check compares the highest memory with that of the half hour before, because full caches drop all
 their entries at once. If it fails, `tests/embedded/test_churn.py` names the attribute that grows.

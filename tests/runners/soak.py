@@ -135,8 +135,15 @@ _SLOW_TESTS = (
             run_pytest(
                 "growth and outages", 7200, "tests/sim/test_growth.py", "tests/sim/test_outages.py", "--timeout=3600"
             ),
+            run_pytest("300 seeds of watches", 3600, "tests/components/apiserver/store/test_random_watches.py"),
         ),
-        {"KFS_SEEDS": "10000", "KFS_MUTANTS": "all", "KFS_APPLICATIONS": "15", "KFS_NODES": "1500"},
+        {
+            "KFS_WATCH_SEEDS": "300",
+            "KFS_SEEDS": "10000",
+            "KFS_MUTANTS": "all",
+            "KFS_APPLICATIONS": "15",
+            "KFS_NODES": "1500",
+        },
     ),
     Group(
         "differential",
@@ -195,6 +202,11 @@ _SLOW_TESTS = (
             Step("each image, answer, log and packet with 64 KiB", (*_NODE, "--bytes=65536"), 7200),
             Step("each image, answer, log and packet with 1 MiB", (*_NODE, "--bytes=1048576"), 14400),
         ),
+    ),
+    Group(
+        "slow-clients",
+        "Clients that are slow or abort",
+        (Step("500 of each kind", (sys.executable, "-m", "tests.runners.slow_clients"), 1800),),
     ),
     Group(
         "churn",

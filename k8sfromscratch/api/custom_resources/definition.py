@@ -9,7 +9,7 @@ import base64
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from cryptography.x509 import load_pem_x509_certificates
+from cryptography.x509 import InvalidVersion, load_pem_x509_certificates
 
 from k8sfromscratch.api import names
 from k8sfromscratch.api.annotations import API_APPROVAL
@@ -203,7 +203,7 @@ def _is_ca_bundle(text: str) -> bool:
     """Returns whether the text is base64 of PEM certificates."""
     try:
         return bool(load_pem_x509_certificates(base64.b64decode(text)))
-    except ValueError:
+    except (ValueError, InvalidVersion):
         return False
 
 

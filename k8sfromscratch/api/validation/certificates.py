@@ -66,7 +66,7 @@ def _validate_request(text: str, path: str) -> list[Cause]:
     try:
         if not x509.load_pem_x509_csr(pem).is_signature_valid:
             return [invalid(path, text, "x509: the request's signature is not its key's")]
-    except (ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm) as error:
+    except (ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm, x509.InvalidVersion) as error:
         return [invalid(path, text, f"x509: {error}")]
     return []
 

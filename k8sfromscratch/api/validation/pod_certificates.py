@@ -4,7 +4,6 @@ Source: pkg/apis/certificates/validation.
 """
 
 import base64
-import binascii
 import re
 
 from cryptography import x509
@@ -92,7 +91,7 @@ def _find_anchor_error(index: int, kind: str, body: str) -> str:
         return f"entry {index} has PEM block headers"
     try:
         certificate = x509.load_der_x509_certificate(base64.b64decode("".join(body.split()), validate=True))
-    except ValueError:
+    except (ValueError, x509.InvalidVersion):
         return f"entry {index} does not parse as X.509"
     return "" if _is_authority(certificate) else f"entry {index} does not have the CA bit set"
 
@@ -142,7 +141,7 @@ def _validate_stub_request(text: str, path: str) -> list[Cause]:
             return [too_long(path, REQUEST_BYTES_MAX)]
         request = x509.load_der_x509_csr(der)
         key = request.public_key()
-    except (ValueError, binascii.Error, UnsupportedAlgorithm):
+    except (ValueError, x509.InvalidVersion, UnsupportedAlgorithm):
         return [invalid(path, _OMITTED, "must be a valid PKCS#10 CSR")]
     match key:
         case ed25519.Ed25519PublicKey():

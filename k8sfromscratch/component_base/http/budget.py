@@ -11,17 +11,20 @@ own: strangers cannot displace users, and users cannot displace nodes.
 """
 
 import asyncio
+import logging
 from collections.abc import Callable
 from typing import Literal
 
 from k8sfromscratch.api.errors import TooManyRequests
+
+log = logging.getLogger(__name__)
 
 Party = Literal["strangers", "users", "cluster"]
 
 SMALL_BYTES = 32 * 1024
 """A body of this size needs less memory than its connection."""
 RESERVED_MAX_BYTES = 64 * 1024**2
-"""Lets one user send ten bodies of the largest size at the same time."""
+"""Lets one user send nine bodies of the largest size at the same time."""
 CHARGED_MAX_BYTES = 48 * 1024**2
 """Enough for the buffers of about 250 clients that do not read."""
 PARTS_MIN = 4
@@ -91,7 +94,7 @@ class Budget:
         before_s = asyncio.get_running_loop().time() - STALLED_S
         for account in self.reserved.list_largest():
             if account.charged and account.charged_at_s <= before_s:
-                account.evict()
+                account.evict("it makes no progress while other requests wait")
 
 
 class Account:
@@ -103,6 +106,8 @@ class Account:
         self.owner, self.is_stranger = address, True
         self.reserved = self.charged = 0
         self.charged_at_s = 0.0
+        self.is_answered = False
+        """Whether the last response is sent. Such a connection is the first that its owner loses."""
 
     def identify(self, owner: str, party: Party = "users") -> None:
         """Moves the account to an authenticated owner. Call it before the request reserves anything."""
@@ -115,12 +120,12 @@ class Account:
     def require(self, size_bytes: int) -> None:
         """Reserves bytes until the response is sent, or raises NoRoom at once.
 
-        An existing reservation always grows. Otherwise, requests could wait for each other's bytes.
+        A request reserves once. Otherwise, requests could wait for each other's bytes. What it sends beyond is charged.
         """
-        if size_bytes <= max(SMALL_BYTES, self.reserved):
+        if size_bytes <= SMALL_BYTES or self.reserved:
             return
         budget = self._budget
-        if not self.reserved and (self.owner in budget.waiting or not budget.reserved.has_room(self.owner, size_bytes)):
+        if self.owner in budget.waiting or not budget.reserved.has_room(self.owner, size_bytes):
             raise NoRoom(size_bytes)
         self.set_reserved(size_bytes)
 
@@ -166,13 +171,14 @@ class Account:
         self.charged, self.charged_at_s = size_bytes, asyncio.get_running_loop().time()
         ledger.enter(self, size_bytes)
         while size_bytes and ledger.free < 0:
-            ledger.list_largest()[0].evict()
+            max(ledger.list_largest(), key=lambda each: each.is_answered).evict("too many bytes wait for this client")
 
-    def evict(self) -> None:
+    def evict(self, reason: str) -> None:
         """Closes the connection. Its task ends the reservation."""
         abort = self._abort
         self.close()
         if abort is not None:
+            log.info("closing a connection of %s: %s", self.owner, reason)
             abort()
 
     def close(self) -> None:

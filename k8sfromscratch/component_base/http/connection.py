@@ -34,6 +34,7 @@ from k8sfromscratch.component_base.http.messages import Handler, Request, Upgrad
 from k8sfromscratch.component_base.http.reader import Exchange, RequestReader
 from k8sfromscratch.component_base.http.sockets import limit_buffers, watch_peer
 from k8sfromscratch.component_base.http.writer import ResponseWriter
+from k8sfromscratch.component_base.long_work import Pace
 
 log = logging.getLogger(__name__)
 
@@ -55,8 +56,8 @@ PIPELINED_MAX = 16
 """Number of pipelined requests that may wait for their response. The server then pauses reading."""
 STRANGER_BYTES = 24 * 1024
 """The charge for a connection without an authenticated request. A server keeps about 2,000 of them."""
-BUFFERS_BYTES = 192 * 1024
-"""The charge for the buffers of TLS and of the transport, if a client has filled them in one direction."""
+UNREAD_BYTES, UNSENT_BYTES = 384 * 1024, 192 * 1024
+"""The charges for the full buffers of TLS and of the transport, in each direction."""
 EXCHANGE_BYTES, PARSED_FACTOR = 1024, 4
 """Estimates of the memory of a parsed request: a fixed part, and a multiple of its size."""
 
@@ -99,7 +100,7 @@ class HttpConnection(asyncio.Protocol):
         self._served_bytes = 0
         """The size of the request that is being answered."""
         self._next: asyncio.Future[None] | None = None
-        """The task waits on this future between two requests."""
+        """The task waits on this future for more input."""
         self._upload: tuple[Request, asyncio.Future[None]] | None = None
         """The request whose handler waits for the body, and the future on which it waits."""
         self._refusal: dict[str, object] | None = None
@@ -133,6 +134,7 @@ class HttpConnection(asyncio.Protocol):
 
     def connection_lost(self, error: Exception | None) -> None:
         self._shared.forget(self)
+        self._account.close()
         self._drop_state()
         if self.task is not None:
             self.task.cancel()
@@ -143,7 +145,10 @@ class HttpConnection(asyncio.Protocol):
         if reader.is_closed:
             if self._upgrade_input is not None:
                 self._upgrade_input += data
-            self._has_dropped_input = True
+            elif not self.is_busy:
+                self._has_dropped_input = True
+                self._regulate()
+                self._wake()
             return
         try:
             self._upgrade_input = reader.feed(data)
@@ -176,7 +181,11 @@ class HttpConnection(asyncio.Protocol):
         self.is_busy = True
         if self.task is None:
             self.task = self._loop.create_task(self._serve())
-        elif self._next is not None and not self._next.done():
+        else:
+            self._wake()
+
+    def _wake(self) -> None:
+        if self._next is not None and not self._next.done():
             self._next.set_result(None)
 
     def _await_body(self, *, may_write: bool) -> None:
@@ -187,7 +196,8 @@ class HttpConnection(asyncio.Protocol):
 
     async def _receive_body(self, request: Request) -> None:
         """Returns when the request has its body. Raises ApiError."""
-        await self._account.reserve(self._reader.announced_bytes or self._shared.body_max_bytes)
+        size_bytes = self._reader.announced_bytes or self._shared.body_max_bytes
+        await self._account.reserve(size_bytes + min(size_bytes, UNREAD_BYTES))
         if request.receive_body is not None and not self._reader.is_closed:
             self._upload = request, (received := self._loop.create_future())
             self._await_body(may_write=True)
@@ -220,6 +230,7 @@ class HttpConnection(asyncio.Protocol):
         """Reads the socket only if its bytes are wanted."""
         must_pause = (
             self._upgrade_input is not None
+            or self._has_dropped_input
             or len(self._waiting) >= PIPELINED_MAX
             or (self._reader.early is not None and self._upload is None)
         )
@@ -232,16 +243,18 @@ class HttpConnection(asyncio.Protocol):
         """Reports the bytes to the budget that wait for the client and have no reservation."""
         reader, account = self._reader, self._account
         size_bytes = STRANGER_BYTES if account.is_stranger else 0
-        if reader.early is not None or reader.is_closed:
-            size_bytes += BUFFERS_BYTES
-        elif reader.in_head or reader.in_body:
+        if self._upload is not None:
+            size_bytes += EXCHANGE_BYTES  # its reservation covers the rest
+        elif reader.is_closed or (reader.early is not None and self._served_bytes):
+            size_bytes += UNREAD_BYTES
+        elif reader.in_head or (reader.in_body and reader.early is None):
             size_bytes += PARSED_FACTOR * reader.fed_bytes
         if self._served_bytes > SMALL_BYTES:
             size_bytes += self._served_bytes
         if self._waiting:
             size_bytes += sum(EXCHANGE_BYTES + PARSED_FACTOR * exchange.size_bytes for exchange in self._waiting)
         if self._writer.blocked_bytes:
-            size_bytes += BUFFERS_BYTES + max(self._writer.blocked_bytes - account.reserved, 0)
+            size_bytes += UNSENT_BYTES + max(self._writer.blocked_bytes - account.reserved, 0)
         account.charge(size_bytes)
 
     # -- serving requests in order
@@ -254,11 +267,17 @@ class HttpConnection(asyncio.Protocol):
                     self._account.release()
                 if len(self._waiting) < PIPELINED_MAX and (self._account.charged or self._is_read_paused):
                     self._regulate()
-                if not self._waiting:
+                if self._waiting:
+                    await Pace().pause()
+                else:
                     self.is_busy = False
                     self._start_idle_timer()
                     self._next = self._loop.create_future()
                     await self._next
+            if not self._lost:
+                if self._reader.is_closed:
+                    await self._linger()
+                self._transport.close()
         except ConnectionError as error:
             log.debug("%s: the client disconnected: %s", self._remote, error)
             self._transport.abort()
@@ -274,7 +293,7 @@ class HttpConnection(asyncio.Protocol):
         """Answers one request. Returns whether the connection serves further ones."""
         request, reader, shared = exchange.request, self._reader, self._shared
         self._served_bytes = exchange.size_bytes
-        if exchange.size_bytes > SMALL_BYTES:
+        if exchange.size_bytes > SMALL_BYTES or reader.early is not None:
             self._charge()
         response = await answer(shared.handler, request) if isinstance(request, Request) else request
         if reader.early is exchange:  # the handler does not want the body
@@ -296,10 +315,7 @@ class HttpConnection(asyncio.Protocol):
             head = http_head.response_head(response, date, length=None, keep_alive=keep_alive, http11=http11)
             self._charge()
             await self._writer.write_chunks(head, body, is_framed=http11, is_bodiless=exchange.bodiless)
-        if self._waiting or (keep_alive and not reader.is_closed and not shared.draining):
-            return True
-        self._close_after_response()
-        return False
+        return bool(self._waiting) or (keep_alive and not reader.is_closed and not shared.draining)
 
     async def _hand_over(self, request: Request, response: Upgrade) -> None:
         """Runs an upgrade. Another protocol then receives the events of the transport."""
@@ -309,6 +325,7 @@ class HttpConnection(asyncio.Protocol):
             await upgrade.hand_over(self._transport, unread, response, request.raw_path)
         finally:
             self._shared.forget(self)
+            self._account.close()
 
     # -- idle time and closing
 
@@ -327,27 +344,21 @@ class HttpConnection(asyncio.Protocol):
             return self._transport.close()
         self._idle_timer = self._loop.call_later(left_s, self._close_if_idle)
 
-    def _close_after_response(self) -> None:
-        """Closes the connection after the last response. If input was ignored, waits briefly so that the client can
-        read the response.
-        """
-        if not self._reader.is_closed or self._lost:
-            return self._transport.close()
+    async def _linger(self) -> None:
+        """Drops input while it arrives. Many clients read the response only after they have sent the whole body."""
         if self._transport.can_write_eof():
             with suppress(OSError):  # the client has already left
                 self._transport.write_eof()
-        if self._idle_timer is not None:
-            self._idle_timer.cancel()
-        self._upgrade_input, self._has_dropped_input = None, True
-        self._linger(self._loop.time() + BODY_READ_S)
-        self._regulate()
-
-    def _linger(self, end_s: float) -> None:
-        """Drops input while it arrives. Many clients read the response only after they have sent the whole body."""
-        if not self._has_dropped_input or self._loop.time() > end_s:
-            return self._transport.close()
-        self._has_dropped_input = False
-        self._idle_timer = self._loop.call_later(LINGER_S, self._linger, end_s)
+        self._upgrade_input, self.is_busy, end_s = None, False, self._loop.time() + BODY_READ_S
+        self._account.release()
+        self._account.is_answered = True
+        while self._loop.time() < end_s:
+            self._has_dropped_input, self._next = False, self._loop.create_future()
+            self._regulate()
+            await asyncio.wait([self._next], timeout=LINGER_S)
+            if not self._has_dropped_input:
+                return
+            await Pace().pause()  # hundreds of refused clients can send at full speed
 
     def close_idle(self) -> None:
         """Closes the connection if no request is being answered."""
@@ -358,7 +369,6 @@ class HttpConnection(asyncio.Protocol):
         self._transport.abort()
 
     def _evict(self) -> None:
-        log.info("closing a connection of %s from %s: too many bytes wait for it", self._account.owner, self._remote)
         self._drop_state()
         if self.task is not None:
             self.task.cancel()
@@ -377,7 +387,7 @@ class HttpConnection(asyncio.Protocol):
         self._lost, self._upgrade_input = True, None
         self._stop_input()
         self._writer.close()
-        self._account.close()
+        self._account.charge(0)
         self._waiting.clear()
         if self._idle_timer is not None:
             self._idle_timer.cancel()

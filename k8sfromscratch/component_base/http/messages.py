@@ -59,6 +59,11 @@ class Request:
             await self.receive_body(self)
         return self.body
 
+    def require_room(self, size_bytes: int) -> None:
+        """Reserves bytes for the response. Raises NoRoom, so call it only while the request has had no effect."""
+        if self.account is not None:
+            self.account.require(size_bytes)
+
     @property
     def is_websocket(self) -> bool:
         """Whether the client wants to continue with a WebSocket."""

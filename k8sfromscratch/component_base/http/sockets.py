@@ -28,11 +28,18 @@ def limit_buffers(sock: socket.socket, transport: asyncio.Transport) -> None:
     """Limits the bytes that the kernel and TLS hold for a client of a server."""
     if sock.family in (socket.AF_INET, socket.AF_INET6):
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, RECEIVE_BYTES)
-        if hasattr(socket, "TCP_NOTSENT_LOWAT"):
-            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, UNSENT_BYTES)
+    limit_unsent(transport)
     if hasattr(transport, "set_read_buffer_limits"):  # only TLS, which has these buffers on top of the socket's
         transport.set_read_buffer_limits(RECEIVE_BYTES)
         transport.set_write_buffer_limits(RECEIVE_BYTES)
+
+
+def limit_unsent(transport: asyncio.Transport, size_bytes: int = UNSENT_BYTES) -> None:
+    """Sets how many bytes the kernel accepts that it cannot send yet."""
+    sock = transport.get_extra_info("socket")
+    if sock is not None and sock.family in (socket.AF_INET, socket.AF_INET6) and hasattr(socket, "TCP_NOTSENT_LOWAT"):
+        with suppress(OSError):  # the client has left
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, size_bytes)
 
 
 def widen_receive_buffer(sock: socket.socket) -> None:

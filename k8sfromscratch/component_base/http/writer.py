@@ -3,12 +3,15 @@
 import asyncio
 from collections.abc import AsyncIterator, Callable
 
+from k8sfromscratch.component_base.http.sockets import UNSENT_BYTES, limit_unsent
 from k8sfromscratch.component_base.long_work import Pace
 
 SLICE_BYTES = 64 * 1024
 """A large body is encrypted in slices of this size. A slice fits into the processor's cache, and the client decrypts it
 while the server encrypts the next. TLS keeps a buffer of this size until the connection ends.
 """
+WIDE_BYTES = 1024**2
+"""A larger body gets larger buffers, which save 7 % of the time of a list. The budget allows only few such bodies."""
 
 
 class ResponseWriter:
@@ -37,15 +40,24 @@ class ResponseWriter:
             self._transport.write(head + body)
         else:
             self._transport.write(head)
-            view, pace = memoryview(body), Pace()
-            for start in range(0, len(body), SLICE_BYTES):
-                if pace.is_due():
-                    await pace.pause()
-                if self.is_paused or self._on_blocked is None:
-                    await self._wait_writable(len(body))
-                self._transport.write(view[start : start + SLICE_BYTES])
+            view = memoryview(body)
+            if len(body) > WIDE_BYTES:
+                limit_unsent(self._transport, WIDE_BYTES)
+                await self._write_slices(view[:-UNSENT_BYTES], 2 * SLICE_BYTES, len(body))
+                limit_unsent(self._transport)  # the rest waits until the client has read most of the body
+                view = view[-UNSENT_BYTES:]
+            await self._write_slices(view, SLICE_BYTES, len(body))
         if self.is_paused:
             await self._wait_writable(len(head) + len(body))
+
+    async def _write_slices(self, part: memoryview, slice_bytes: int, body_bytes: int) -> None:
+        pace = Pace()
+        for start in range(0, len(part), slice_bytes):
+            if pace.is_due():
+                await pace.pause()
+            if self.is_paused or self._on_blocked is None:
+                await self._wait_writable(body_bytes)
+            self._transport.write(part[start : start + slice_bytes])
 
     async def write_chunks(
         self, head: bytes, chunks: AsyncIterator[bytes], *, is_framed: bool, is_bodiless: bool

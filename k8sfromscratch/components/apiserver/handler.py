@@ -1,16 +1,18 @@
 """Handles requests from their method and path to the response.
 
 handle()       parses the path, converts errors to responses, writes metrics, the audit event and the log
-_process()     authenticates the client, and waits until the priority level has free seats
+_process()     authenticates the client, and waits for the body, for free seats, and for room in the budget of bytes
 _dispatch()    authorizes the request, and passes it to a verb, a document or an extension apiserver
 """
 
+import asyncio
 import logging
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from k8sfromscratch.api import errors, warnings
 from k8sfromscratch.component_base.clock import Clock
+from k8sfromscratch.component_base.http.budget import NoRoom
 from k8sfromscratch.component_base.http.messages import Request, Response, Upgrade
 from k8sfromscratch.component_base.telemetry.tracing import end_step, measure, recording
 from k8sfromscratch.components.apiserver.aggregation.proxy import Aggregation
@@ -28,10 +30,11 @@ from k8sfromscratch.components.apiserver.requests.negotiation import PROTOBUF, E
 from k8sfromscratch.components.apiserver.requests.owners import assign_owner
 from k8sfromscratch.components.apiserver.requests.renewals import Renewals, is_renewal
 from k8sfromscratch.components.apiserver.requests.request_metrics import build_kind, waited_s
+from k8sfromscratch.components.apiserver.requests.revoked_streams import RevokedStreams
 from k8sfromscratch.components.apiserver.requests.terminations import Overloaded, TimeLimitExceeded
 from k8sfromscratch.components.apiserver.requests.tracer import RequestTracer
 from k8sfromscratch.components.apiserver.requests.warning_header import format_warnings
-from k8sfromscratch.components.apiserver.requests.work_size import estimate_work
+from k8sfromscratch.components.apiserver.requests.work_size import estimate_work, is_heavy
 from k8sfromscratch.components.apiserver.store.cache import CacheReplaced
 from k8sfromscratch.components.apiserver.store.catalog import Catalog, Served
 from k8sfromscratch.components.apiserver.store.feed import Feed
@@ -66,6 +69,7 @@ class RequestHandler:
     metrics: Metrics
     auditor: "Auditor | None"
     tracer: RequestTracer
+    revoked_streams: RevokedStreams
     inflight: dict[str, int] = field(default_factory=lambda: {"readOnly": 0, "mutating": 0})
     """The number of requests that are being served, by kind."""
     deadlines: Deadlines = field(default_factory=lambda: Deadlines(_REQUEST_TIMEOUT_S))
@@ -100,7 +104,7 @@ class RequestHandler:
         try:
             response = await self._process(request, info)
         except errors.ApiError as error:
-            if isinstance(error, Overloaded | TimeLimitExceeded):
+            if isinstance(error, Overloaded | TimeLimitExceeded | NoRoom):
                 self.metrics.requests.terminate(kind, error.http_code)
             response = await responses.finish(responses.from_error(error, request), request)
         except Exception as error:
@@ -110,6 +114,10 @@ class RequestHandler:
                 request.record.failed(error)
             unknown = errors.InternalError("an error on the server has prevented the request from succeeding")
             response = await responses.finish(responses.from_error(unknown, request), request)
+        except asyncio.CancelledError:
+            if request.record is not None:
+                request.record.canceled()
+            raise
         finally:
             record, request.record = request.record, None  # the record refers to the request, which would be a cycle
         if isinstance(response, Response):
@@ -130,33 +138,43 @@ class RequestHandler:
         assign_owner(request, user)
         flow = self.flow_control.classify(info, user)
         request.answer_headers = flow.headers
-        if request.receive_body is not None:  # before the request has a seat, which a slow client would keep
+        if request.receive_body is not None and (request.method != "GET" or info.subresource == "proxy"):
+            # Before the request has a seat, which a slow client would keep.
+            self.revoked_streams.follow(request, user)
             self.access.authorize(request, info, user)
             await request.read_body()
         if is_long_running(info):
             self.streams.check(user)
+            self.revoked_streams.follow(request, user)
             response = await self._dispatch(request, info, user)
             if info.verb == "watch":
                 return _convert_to_websocket(request, response)
             return self.streams.count_upgrade(response, user, info) if isinstance(response, Upgrade) else response
-        ticket = self.flow_control.enter(flow, request, info)
-        if not ticket.is_running:
-            with measure("queue"):
-                await self.flow_control.wait_for_seats(flow, ticket)
-        kind = "mutating" if info.verb in _CHANGING else "readOnly"
-        self.inflight[kind] += 1
-        started_s = self.clock.monotonic()
-        try:
-            with self.deadlines.within():
-                return await self._dispatch(request, info, user)
-        finally:
-            self.inflight[kind] -= 1
-            self.flow_control.leave(flow, ticket, self.clock.monotonic() - started_s)
+        while True:
+            ticket = self.flow_control.enter(flow, request, info)
+            if not ticket.is_running:
+                with measure("queue"):
+                    await self.flow_control.wait_for_seats(flow, ticket)
+            kind = "mutating" if info.verb in _CHANGING else "readOnly"
+            self.inflight[kind] += 1
+            started_s = self.clock.monotonic()
+            try:
+                with self.deadlines.within():
+                    return await self._dispatch(request, info, user)
+            except NoRoom as error:
+                missing_bytes = error.size_bytes
+            finally:
+                self.inflight[kind] -= 1
+                self.flow_control.leave(flow, ticket, self.clock.monotonic() - started_s)
+            assert request.account is not None
+            await request.account.reserve(missing_bytes)  # without a seat. The second attempt has its room.
 
     async def _dispatch(self, request: Request, info: RequestInfo, user: UserInfo) -> Response | Upgrade:
         """Authorizes a request and returns the response of the function that serves its path. Raises ApiError."""
         self.access.authorize(request, info, user)
         end_step("authorization")
+        if request.body and request.record is not None and is_heavy(request):
+            await request.record.add_heavy_request()
         if not info.is_resource:
             remote = self.aggregation.of_path(info.path)
             if remote is not None:
@@ -195,13 +213,14 @@ class RequestHandler:
         call = Call(request, info, user, served, scope, negotiation.choose_output(request, endpoint))
         if info.verb in _CHANGING:
             call.work_bytes = estimate_work(call)
+            request.require_room(min(call.work_bytes, negotiation.BODY_BYTES_MAX))
         deprecation = warnings.find_deprecation(served.resource) if served.custom is None else served.custom.deprecation
         if deprecation:
             call.warnings.append(deprecation)
         try:
             response = await verb(call)
         except errors.ApiError as error:
-            if not call.warnings:
+            if not call.warnings or isinstance(error, NoRoom):
                 raise
             response = responses.from_error(error, request)
         if isinstance(response, Upgrade):

@@ -54,6 +54,7 @@ from k8sfromscratch.components.apiserver.requests.flow_control import FlowContro
 from k8sfromscratch.components.apiserver.requests.front_proxy import FrontProxy
 from k8sfromscratch.components.apiserver.requests.inflight import Streams
 from k8sfromscratch.components.apiserver.requests.metrics import Metrics
+from k8sfromscratch.components.apiserver.requests.revoked_streams import RevokedStreams
 from k8sfromscratch.components.apiserver.requests.tracer import RequestTracer
 from k8sfromscratch.components.apiserver.requests.transforms import Transformer
 from k8sfromscratch.components.apiserver.services.allocation import Allocations, Ranges
@@ -306,6 +307,7 @@ class ApiServer:
             metrics=self.metrics,
             auditor=self.auditor,
             tracer=self.tracer,
+            revoked_streams=RevokedStreams(self.options.authenticator, self.view),
         )
 
     def handle(self, request: Request) -> Awaitable[Response | Upgrade]:
@@ -321,6 +323,7 @@ class ApiServer:
         if self.tracer.exporter is not None:
             self.tasks.start("span exporter", self.tracer.exporter.run)
         await self.feed.start(self.env)
+        self.tasks.start("revoked streams", self.handler.revoked_streams.run)
         self.tasks.start("custom resource definitions", self._custom.run)
         for name, hook in self._hooks:
             await self._run_hook(name, hook)

@@ -24,13 +24,18 @@ from k8sfromscratch.core.controllers.autoscaling.types import MetricUnavailable
 
 CUSTOM_VERSIONS = ("v1beta2", "v1beta1")
 """Both have the same fields, except for the name of the metric, which the controller does not need."""
+PARALLEL_READS_MAX = 10
+"""Each read needs a connection, and an autoscaler can have thousands of metrics."""
 
 
 async def read_metrics(client: Client, metrics: Sequence[Object], namespace: str, pod_selector: str) -> list[Answer]:
     """Returns the answer for each entry of `spec.metrics`. One request reads the resources of all containers."""
     keys = [-1 if each.get("type") in ("Resource", "ContainerResource") else at for at, each in enumerate(metrics)]
     distinct = dict(zip(keys, metrics, strict=True))
-    answers = await asyncio.gather(*(read_metric(client, each, namespace, pod_selector) for each in distinct.values()))
+    wanted, answers = list(distinct.values()), list[Answer]()
+    for start in range(0, len(wanted), PARALLEL_READS_MAX):
+        batch = wanted[start : start + PARALLEL_READS_MAX]
+        answers += await asyncio.gather(*(read_metric(client, each, namespace, pod_selector) for each in batch))
     by_key = dict(zip(distinct, answers, strict=True))
     return [by_key[key] for key in keys]
 

@@ -30,6 +30,7 @@ from functools import partial
 from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.objects import Object, key_of
 from k8sfromscratch.client import Client, EventRecorder, Informer, TransportError, WorkQueue
+from k8sfromscratch.client.read_count import ReadCount
 from k8sfromscratch.component_base.clock import Env, Timer
 from k8sfromscratch.component_base.long_work import Pace, set_owner
 from k8sfromscratch.component_base.supervision import Supervisor
@@ -55,6 +56,9 @@ PAUSE_MAX_S = 1.0
 MANY_INPUTS = 100
 PAUSE_PER_INPUT_S = 100e-6
 """More than a plan needs for each input, so that a key of any size uses only a part of the processor."""
+
+READS_FREE, READS_PER_S = 500, 50
+"""One object can name thousands of owners or metrics. A key pauses after a plan with more reads, to keep to this rate."""
 
 STALL_S = 300.0
 """A controller is unhealthy if it cannot begin any work for this time. One request can take 60 s."""
@@ -147,6 +151,7 @@ class Runner:
             started = self._env.clock.monotonic()
             self._started_at[key], write_s, inputs = started, 0.0, 0
             self._figures.waits_s.observe(started - self._added_at.pop(key, started))
+            reads = ReadCount()
             try:
                 if await self._wait_for_writes(key):
                     set_owner(self.controller.namespace_of(key))
@@ -158,7 +163,8 @@ class Runner:
                 del self._started_at[key]
                 work_s = self._env.clock.monotonic() - started
                 self._figures.work_s.observe(work_s)
-                self.queue.done(key, pause_s=_find_pause_s(inputs, work_s, write_s))
+                pause_s = max(_find_pause_s(inputs, work_s, write_s), (reads.value - READS_FREE) / READS_PER_S)
+                self.queue.done(key, pause_s=pause_s)
 
     async def _wait_for_writes(self, key: str) -> bool:
         """Returns True when the caches contain the writes that the key's plan depends on.

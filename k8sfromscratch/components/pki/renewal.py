@@ -105,17 +105,29 @@ async def answer_requests(client: Client, signers: Sequence[pki.Authority], life
     for request in listed["items"]:
         if certificates.is_decided(request) and not certificates.is_ready_to_sign(request):
             continue
-        with suppress(Conflict, NotFound):  # another master was faster
-            try:
-                held, signer = _check(request, signers, now)
-            except (renewal.NotRenewable, certificates.BadRequest) as error:
-                await _decide(client, request, "Denied", str(error), now)
-                continue
-            request = await _decide(client, request, "Approved", "The node holds this certificate and its key.", now)
-            issued = base64.b64encode(pki.certificate_pem(pki.extend(held, signer, lifetime, now))).decode()
-            request["status"]["certificate"] = issued
-            await client.update(CERTIFICATE_SIGNING_REQUESTS, request, subresource="status")
-            log.info("renewed %s for %s", held.subject.rfc4514_string(), spec_of(request)["username"])
+        try:
+            with suppress(Conflict, NotFound):  # another master was faster
+                await _answer(client, request, signers, lifetime, now)
+        except TransportError:
+            raise
+        except Exception as error:  # a worker chooses the content, and must not block the requests of others
+            name, is_expected = request["metadata"]["name"], isinstance(error, ApiError)
+            log.warning("cannot answer the request %s: %s", name, error, exc_info=not is_expected)
+
+
+async def _answer(
+    client: Client, request: Object, signers: Sequence[pki.Authority], lifetime: timedelta, now: datetime
+) -> None:
+    try:
+        held, signer = _check(request, signers, now)
+    except (renewal.NotRenewable, certificates.BadRequest) as error:
+        await _decide(client, request, "Denied", str(error), now)
+        return
+    request = await _decide(client, request, "Approved", "The node holds this certificate and its key.", now)
+    issued = base64.b64encode(pki.certificate_pem(pki.extend(held, signer, lifetime, now))).decode()
+    request["status"]["certificate"] = issued
+    await client.update(CERTIFICATE_SIGNING_REQUESTS, request, subresource="status")
+    log.info("renewed %s for %s", held.subject.rfc4514_string(), spec_of(request)["username"])
 
 
 async def report_expiries(client: Client, node_name: str, directory: Path) -> None:

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from datetime import datetime, timedelta
 
 from cryptography import x509
-from cryptography.exceptions import InvalidSignature
+from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from k8sfromscratch.api.objects import Object, annotations_of, spec_of
@@ -40,7 +40,7 @@ def find_certificate(text: str) -> x509.Certificate | None:
     try:
         encoded = _IN_KUBECONFIG.search(text)
         return x509.load_pem_x509_certificate(base64.b64decode(encoded[0]) if encoded else text.encode())
-    except ValueError:
+    except (ValueError, x509.InvalidVersion):
         return None
 
 
@@ -70,7 +70,7 @@ def is_due(certificate: x509.Certificate, authority: x509.Certificate, lifetime:
 def is_issued_by(certificate: x509.Certificate, authority: x509.Certificate) -> bool:
     try:
         certificate.verify_directly_issued_by(authority)
-    except (ValueError, TypeError, InvalidSignature):
+    except (ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm):
         return False
     return True
 

@@ -124,7 +124,7 @@ def test_requests_get_their_responses(play: Play) -> None:
         )
         assert (reply.status, reply.body, reply.headers["x-method"]) == (200, b"\x00body", "PUT")
         request = site.seen[0]
-        assert request.query == {"a": ["1", "2"], "b": ["x=y&z"]} and request.arg("a") == "2"
+        assert request.query == {"a": ["1", "2"], "b": ["x=y&z"]} and request.arg("a") == "1"
         assert request.headers["x-thing"] == "v" and request.remote == "127.0.0.1" and request.peer_certificate is None
         await transport.close()
 

@@ -2,6 +2,7 @@
 
 import asyncio
 import stat
+import threading
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -15,6 +16,7 @@ from k8sfromscratch.client import Client, DirectTransport
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.component_base.http.server import serve
+from k8sfromscratch.components.apiserver.audit import record
 from k8sfromscratch.components.apiserver.audit.auditor import Auditor, auditor_from_flags
 from k8sfromscratch.components.apiserver.audit.log_file import MB, LogFile, surplus
 from k8sfromscratch.components.apiserver.config import ApiServerFlags
@@ -325,3 +327,35 @@ def test_violations_of_pod_security_standards_are_in_the_log(audited: Callable[.
         f"{prefix}/enforce-policy": "privileged:latest",
         f"{prefix}/audit-violations": 'would violate PodSecurity "baseline:latest": host namespaces (hostPID=true)',
     }
+
+
+def test_a_large_body_is_not_decoded_on_the_event_loop(api_server: ServeApi, tmp_path: Path, monkeypatch) -> None:
+    threads, decode = [], record._decode_body
+
+    async def main() -> None:
+        async with api_server(
+            Env(), auditor=auditor_from_flags(flags(tmp_path, {"level": "Request", "users": ["ann"]}), Env())
+        ) as api:
+            await api.json("POST", CONFIG_MAPS, api.config_map("a", b="c" * 100_000), status=201, user=ANN)
+        await api.server.auditor.close()
+
+    monkeypatch.setattr(record, "_decode_body", lambda sent: threads.append(threading.get_ident()) or decode(sent))
+    asyncio.run(main())
+    assert len(threads) == 1 and threading.get_ident() not in threads
+    assert len(events(tmp_path)[-1]["requestObject"]["data"]["b"]) == 100_000
+
+
+def test_a_write_is_logged_if_its_client_leaves(audited: Callable[..., None], tmp_path: Path, monkeypatch) -> None:
+    async def test(api: Api) -> None:
+        write = api.storage.txn
+
+        async def answer_late(*arguments: Any, **options: Any) -> Any:
+            return await asyncio.sleep(5, await write(*arguments, **options))
+
+        monkeypatch.setattr(api.storage, "txn", answer_late)
+        with pytest.raises(TimeoutError):
+            await asyncio.wait_for(api.request("POST", CONFIG_MAPS, api.config_map("a"), user=ANN), 1)
+        await api.json("GET", f"{CONFIG_MAPS}/a", status=200)
+
+    audited(test, {"level": "Metadata"})
+    assert [event["objectRef"]["name"] for event in events(tmp_path, stage="ResponseComplete")] == ["a"]

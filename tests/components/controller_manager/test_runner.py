@@ -202,3 +202,25 @@ def test_a_large_plan_runs_in_a_thread(size_bytes, inputs, is_on_loop):
 
 def test_a_key_whose_inputs_cannot_be_counted_is_planned_and_its_worker_continues():
     assert count_plans(lambda: Plan(requeue_after_s=10), 25, count_inputs=lambda key: 1 // 0) == 3
+
+
+def test_a_key_that_causes_many_reads_is_planned_less_often():
+    async def answer(request):
+        return Response(200, b"{}")
+
+    client, plans = Client(DirectTransport(answer, LOOPBACK)), []
+
+    async def plan(key, now):
+        plans.append(key)
+        await asyncio.gather(*(client.get_document("/") for _ in range(750 if key == "key" else 1)))
+        return Plan(requeue_after_s=1)
+
+    async def main(env):
+        runner = build_runner(env, plan)
+        runner.enqueue("modest")
+        task = asyncio.create_task(runner.run())
+        await asyncio.sleep(7.5)
+        task.cancel()
+
+    run_virtual(main, 0)
+    assert (plans.count("key"), plans.count("modest")) == (2, 8)

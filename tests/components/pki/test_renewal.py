@@ -3,18 +3,22 @@
 import asyncio
 import base64
 import json
+import ssl
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
 from cryptography import x509
+from cryptography.hazmat.primitives.serialization import Encoding
 
-from k8sfromscratch.api.registry import CERTIFICATE_SIGNING_REQUESTS, NODES
+from k8sfromscratch.api.registry import CERTIFICATE_SIGNING_REQUESTS, CONFIG_MAPS, NODES
+from k8sfromscratch.api.times import format_time
 from k8sfromscratch.client import Client, DirectTransport
 from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.messages import Request, Response, Upgrade
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.pki.renewal import answer_requests, renew_by_requests, renew_with_keys, report_expiries
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.core.apiserver.authz.types import LOOPBACK, UserInfo
 from k8sfromscratch.core.lifecycle import renewal
 from tests.components.apiserver.conftest import ServeApi
 from tests.support.faults.virtual import run_virtual
@@ -130,5 +134,55 @@ def test_a_master_renews_expired_certificates_but_none_of_another_ca(tmp_path: P
         assert describe(tmp_path) == (ends, rest)
         renew_with_keys(tmp_path, [CA], LIFE, env.clock)
         assert describe(tmp_path) == ([end + 2 * LIFE for end in ends], rest)
+
+    run_virtual(main)
+
+
+def test_a_malformed_request_blocks_no_others(api_server: ServeApi, tmp_path: Path) -> None:
+    unknown_version = CA.certificate.public_bytes(Encoding.DER).replace(
+        b"\xa0\x03\x02\x01\x02", b"\xa0\x03\x02\x01\x03", 1
+    )
+    proof = base64.b64encode(pki.request_pem(pki.Spec("renewal"), pki.make_key())).decode()
+    spec = {"request": proof, "signerName": renewal.SIGNER, "usages": ["digital signature"]}
+
+    async def main(env: Env) -> None:
+        async def refuse_one(request: Request) -> Response | Upgrade:
+            return Response(413) if "/a-too-large/" in request.path else await api.server.handle(request)
+
+        async with api_server(env) as api:
+            node = Client(DirectTransport(api.server.handle, NODE))
+            for name, held in (("a-too-large", ""), ("b-version", ssl.DER_cert_to_PEM_cert(unknown_version))):
+                metadata = {"name": name, "annotations": {renewal.HELD: held}}
+                await node.create(CERTIFICATE_SIGNING_REQUESTS, {"metadata": metadata, "spec": spec})
+            install(tmp_path, env.clock.now() - LIFE * 0.9)
+            renewing = asyncio.create_task(renew_by_requests(node, tmp_path, LIFE, env.clock, 60))
+            await asyncio.sleep(1)
+            await answer_requests(Client(DirectTransport(refuse_one, LOOPBACK)), [CA], LIFE, env.clock.now())
+            await renewing
+            denied = await api.client.get(CERTIFICATE_SIGNING_REQUESTS, "b-version")
+            assert denied["status"]["conditions"][0]["type"] == "Denied"
+
+    run_virtual(main)
+
+
+@pytest.mark.parametrize(
+    ("ago_s", "exception", "is_signed"),
+    [(0, "", False), (0, " other", False), (0, " own", True), (3600, "", True)],
+    ids=["revoked", "replaced", "the successor", "a later machine"],
+)
+def test_a_revocation_ends_pending_renewals(api_server: ServeApi, tmp_path: Path, ago_s, exception, is_signed) -> None:
+    user = UserInfo(NODE.name, NODE.groups, extra={"authentication.kubernetes.io/credential-id": ("X509SHA256=own",)})
+
+    async def main(env: Env) -> None:
+        async with api_server(env) as api:
+            install(tmp_path, env.clock.now() - LIFE * 0.9)
+            with pytest.raises(pki.PkiError, match="no master has answered"):
+                await renew_by_requests(Client(DirectTransport(api.server.handle, user)), tmp_path, LIFE, env.clock, 1)
+            entry = format_time(env.clock.now() - timedelta(seconds=ago_s)) + exception
+            revoked = {"metadata": {"name": "revoked-nodes", "namespace": "kube-system"}, "data": {"a": entry}}
+            await api.client.create(CONFIG_MAPS, revoked)
+            await answer_requests(api.client, [CA], LIFE, env.clock.now())
+            requests = (await api.client.list(CERTIFICATE_SIGNING_REQUESTS))["items"]
+            assert ["certificate" in each["status"] for each in requests] == [is_signed] * 2
 
     run_virtual(main)

@@ -8,6 +8,7 @@ kube-proxy, flanneld and the caches of DNS run too, with the kernel of `world`.
 """
 
 import asyncio
+import sys
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, aclosing, asynccontextmanager
 from dataclasses import dataclass, replace
@@ -22,11 +23,16 @@ from k8sfromscratch.api.registry import CONFIG_MAPS, DEPLOYMENTS, JOBS, PODS, SE
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.kubeconfig import load_kubeconfig, transport_for
 from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.components.apiserver.audit.auditor import auditor_from_flags
+from k8sfromscratch.components.apiserver.config import ApiServerFlags
+from k8sfromscratch.components.apiserver.embedded import embedded
+from k8sfromscratch.components.apiserver.server import ApiServer
 from k8sfromscratch.components.proxy.load_balancers import LoadBalancers
 from k8sfromscratch.embedded.cluster import Settings, cluster
 from k8sfromscratch.embedded.running import Running
 from tests.support.growth.applications import Application
 from tests.support.growth.world import replace_kernel, run_network
+from tests.support.programs.installed import install_master
 
 NODES = 2
 START_S = 10
@@ -62,10 +68,12 @@ class Churn:
             await request()
 
     async def list_series(self) -> set[str]:
-        """Returns the metric series of all components. The count of a histogram stands for its buckets."""
+        """Returns the metric series of all components. The count of a histogram stands for its buckets, and one
+        status code for all, because two controllers can delete the same object in any round.
+        """
         assert (await self.running.client.raw("GET", "/metrics")).status == 200  # updates those of the apiserver
         return {
-            f"{index}: {sample.name}{sample.labels}"
+            f"{index}: {sample.name}{sample.labels | {'code': ''}}"
             for index, registry in enumerate(self.registries)
             for metric in registry.collect()
             for sample in metric.samples
@@ -111,7 +119,7 @@ class Churn:
 
 @asynccontextmanager
 async def run_churn(env: Env, monkeypatch: pytest.MonkeyPatch, folder: Path) -> AsyncIterator[Churn]:
-    """Yields a cluster without tenants. It needs a NetworkedLoop."""
+    """Yields a cluster without tenants, with the roles' admission, audit log and encryption. It needs a NetworkedLoop."""
     registries: list[CollectorRegistry] = []
     initialize = CollectorRegistry.__init__
 
@@ -121,9 +129,30 @@ async def run_churn(env: Env, monkeypatch: pytest.MonkeyPatch, folder: Path) -> 
 
     monkeypatch.setattr(CollectorRegistry, "__init__", record_registry)
     replace_kernel(monkeypatch)
+    flags = ApiServerFlags.parse(install_master(folder / "master").argv("kube-apiserver"))
+    stack = AsyncExitStack()
+
+    def create_apiserver(*arguments: Any, **options: Any) -> ApiServer:
+        server = embedded(
+            *arguments,
+            **options,
+            modes=tuple(flags.authorization_mode),
+            admission_plugins=flags.enable_admission_plugins,
+            encryption_provider_config=flags.encryption_provider_config,
+            auditor=auditor_from_flags(flags, env),
+        )
+        assert server.auditor is not None and server.encryption is not None
+        stack.push_async_callback(server.auditor.close)
+        return server
+
+    monkeypatch.setattr(sys.modules[cluster.__module__], "embedded", create_apiserver)
     monkeypatch.setattr(LoadBalancers, "_speak", lambda self: asyncio.Event().wait())  # it needs a network interface
     (folder / "results").mkdir()
-    async with cluster(Settings(folder, "administrator", nodes=NODES), env) as running, asyncio.TaskGroup() as tasks:
+    async with (
+        stack,
+        cluster(Settings(folder, "administrator", nodes=NODES), env) as running,
+        asyncio.TaskGroup() as tasks,
+    ):
         await asyncio.sleep(1)
         network = tasks.create_task(run_network(running.client, env, folder, "node-1", []))
         yield Churn(running, registries)

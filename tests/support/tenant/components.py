@@ -1,7 +1,7 @@
 """Runs one component of the hostile tenant's cluster with a `meter`.
 
-The apiserver has the security and the admission of `kfs up`, and its store is in memory. The controller manager and the
-scheduler have their own users and leases. The nodes are simulated. kube-proxy, flanneld's NetworkPolicies, DNS and the
+The control plane has the flags of the roles, including the audit log and encryption, but no TLS, and a store in memory.
+The nodes are simulated. kube-proxy, flanneld's NetworkPolicies, DNS and the
 Ingress controller make all decisions, but change no kernel and start no nginx.
 """
 
@@ -32,8 +32,11 @@ from k8sfromscratch.component_base.long_work import has_long_work
 from k8sfromscratch.component_base.supervision import run_until_first
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.component_base.tls.contexts import TlsFiles, client_context
-from k8sfromscratch.components.apiserver.embedded import embedded
+from k8sfromscratch.components.apiserver.app import build_options
+from k8sfromscratch.components.apiserver.config import ApiServerFlags
+from k8sfromscratch.components.apiserver.identity import security_flags
 from k8sfromscratch.components.apiserver.nodes.kubelet import Kubelets
+from k8sfromscratch.components.apiserver.server import ApiServer
 from k8sfromscratch.components.apiserver.store import compaction
 from k8sfromscratch.components.controller_manager import app as controller_manager
 from k8sfromscratch.components.controller_manager.config import ControllerManagerFlags
@@ -63,6 +66,7 @@ from k8sfromscratch.embedded.ports import KubeletPort
 from k8sfromscratch.linux import conntrack
 from k8sfromscratch.linux.command import Result
 from k8sfromscratch.storage.local import LocalStorage
+from tests.support.programs.installed import Master
 from tests.support.tenant.meter import Command, Meter
 from tests.support.tenant.namespace import NEIGHBOR, NODE, TENANT
 from tests.support.tenant.neighbor import Neighbor
@@ -99,6 +103,10 @@ class Process:
     commands: dict[str, Command] = field(default_factory=dict)
     """Further commands of the meter. A component must add them before its first `await`."""
 
+    @property
+    def master(self) -> Master:
+        return Master(self.folder / "master")
+
     def connect(self, user: str = "admin") -> Client:
         return client_from_kubeconfig(self.folder / user)
 
@@ -115,15 +123,14 @@ class Process:
 async def _run_apiserver(process: Process) -> None:
     env, storage, usage = process.env, LocalStorage.memory(process.env), KubeletPort(process.env, b"")
     ca, own = process.find_certificate("ca"), process.find_certificate("apiserver-kubelet-client")
-    server = embedded(
-        storage,
-        env,
-        signing_key=pki.make_key(),
-        tokens=USERS,
-        kubelets=Kubelets(client_context(ca_file=ca.cert_file, files=own), through=(HOST, process.kubelet_port)),
-        simulated_pods=find_pod_network(1),
-        extensions={f"{version}.{GROUP}": usage.answer_metrics for version in VERSIONS},
-    )
+    flags = ApiServerFlags.parse(process.master.argv("kube-apiserver"))
+    guard = security_flags.from_flags(flags, env, address=f"{HOST}:{process.api_port}")
+    guard.authenticator.static_tokens = USERS
+    kubelets = Kubelets(client_context(ca_file=ca.cert_file, files=own), through=(HOST, process.kubelet_port))
+    options = build_options(flags, env, guard, kubelets)
+    options.simulated_pods, options.advertise = find_pod_network(1), (HOST, process.api_port)
+    options.extensions = lambda _: {f"{version}.{GROUP}": usage.answer_metrics for version in VERSIONS}
+    server = ApiServer(storage, env, options)
     usage.handler, caches, started, requests = server.handle, server.catalog.caches, asyncio.Event(), 0
     activity = Activity(lambda: has_long_work() or any(cache.listeners.is_waking for cache in caches.values()))
 
@@ -148,18 +155,18 @@ async def _run_apiserver(process: Process) -> None:
 
 
 async def _run_controller_manager(process: Process) -> None:
-    flags = ControllerManagerFlags(
-        kubeconfig=str(process.folder / "controller-manager"),
-        secure_port=0,
-        use_service_account_credentials=True,
-        root_ca_file=process.find_certificate("ca").cert_file,
+    kubeconfig = process.folder / "controller-manager"
+    flags = ControllerManagerFlags.parse(
+        process.master.argv("kube-controller-manager", kubeconfig=kubeconfig, secure_port=0)
     )
     with patch.object(rate_limit, "BACKOFF_FIRST_S", RETRY_FIRST_S):
         await controller_manager.run(process.relax(flags, "node_monitor_grace_period"), process.env)
 
 
 async def _run_scheduler(process: Process) -> None:
-    flags = SchedulerFlags(kubeconfig=str(process.folder / "scheduler"), secure_port=0)
+    flags = SchedulerFlags.parse(
+        process.master.argv("kube-scheduler", kubeconfig=process.folder / "scheduler", secure_port=0)
+    )
     await scheduler.run(process.relax(flags), process.env)
 
 

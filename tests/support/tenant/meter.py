@@ -1,7 +1,8 @@
 """Measures the process in which it runs, and answers the commands of the parent.
 
 settle     waits until the process has no work, and returns a Reading
-heap       returns the bytes that malloc has given out, which include all large strings
+weigh      returns the bytes that malloc has given out, and stops the garbage collector, so that reference cycles count
+heap       returns these bytes too, and starts the garbage collector again
 blocks     returns the number of Python's objects after a garbage collection
 """
 
@@ -16,6 +17,7 @@ import time
 import traceback
 from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping
+from functools import partial
 from pathlib import Path
 from types import FrameType
 from typing import NamedTuple
@@ -68,10 +70,11 @@ class _MallocInfo(ctypes.Structure):
     )
 
 
-async def _read_heap_bytes() -> int:
+async def _read_heap_bytes(switch_collector: Callable[[], None]) -> int:
     read = ctypes.CDLL(None).mallinfo2
     read.restype = _MallocInfo
     info = read()
+    switch_collector()
     return int(info.uordblks + info.hblkhd)
 
 
@@ -98,7 +101,13 @@ class Meter(logging.Handler):
     async def run(self, parent: socket.socket, more: Mapping[str, Command]) -> None:
         """Answers commands, also those in `more`, until the parent closes the connection."""
         logging.getLogger().addHandler(self)
-        commands = {"settle": self._settle, "heap": _read_heap_bytes, "blocks": self._count_blocks, **more}
+        commands: dict[str, Command] = {
+            "settle": self._settle,
+            "weigh": partial(_read_heap_bytes, gc.disable),
+            "heap": partial(_read_heap_bytes, gc.enable),
+            "blocks": self._count_blocks,
+            **more,
+        }
         lines, answers = await asyncio.open_unix_connection(sock=parent)
         asyncio.get_running_loop().add_signal_handler(signal.SIGPROF, self._note_turn)
         wake_loop = signal.getsignal(signal.SIGPROF)

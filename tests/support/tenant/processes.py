@@ -22,6 +22,7 @@ import orjson
 from k8sfromscratch.api.conditions import condition_of
 from k8sfromscratch.api.registry import LEASES, NODES
 from k8sfromscratch.embedded.keys import Keys, kubeconfig_text
+from tests.support.programs.installed import install_master
 from tests.support.programs.ports import free_port
 from tests.support.tenant.cases import Answer
 from tests.support.tenant.components import HOST, USERS, Process, run_component
@@ -63,6 +64,7 @@ class Cluster:
         """The names of the measured processes. The apiserver is the first."""
         self.work: list[dict[str, Work]] = []
         """The work by component, for each request of the tenant. The caller clears it."""
+        install_master(folder / "master")
         keys = Keys.ensure(folder, HOST, durable=False)
         for token in USERS:
             (folder / token).write_text(kubeconfig_text(f"http://{HOST}:{self._ports[0]}", keys.ca, token, token))
@@ -125,7 +127,7 @@ class Cluster:
         if is_admin:
             return self._request(method, target, {**headers, "authorization": "Bearer admin"}, body)
         weighed = self.components if len(body) >= WEIGHED_BYTES_MIN else ()
-        heaps, before = self.ask("heap", weighed), self.settle()
+        heaps, before = self.ask("weigh", weighed), self.settle()
         answer = self._request(method, target, {**headers, "authorization": "Bearer tenant"}, body)
         readings = self.settle()
         kept = {name: heap - heaps[name] for name, heap in self.ask("heap", weighed).items()}

@@ -7,6 +7,7 @@ request ─► authenticated(user) ─► RequestReceived
 
 import gzip
 from collections.abc import AsyncIterator
+from contextlib import suppress
 from typing import Any, Protocol
 
 import orjson
@@ -15,6 +16,7 @@ from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.times import format_micro_time
 from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.component_base.http.messages import Connection, Request, Response, Upgrade
+from k8sfromscratch.component_base.long_work import offload
 from k8sfromscratch.components.apiserver.requests.authorization import build_attributes
 from k8sfromscratch.components.apiserver.requests.inflight import is_long_running
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
@@ -24,6 +26,7 @@ from k8sfromscratch.components.apiserver.requests.negotiation import (
     decode_yaml,
     read_media_type,
 )
+from k8sfromscratch.components.apiserver.requests.work_size import is_heavy
 from k8sfromscratch.core.apiserver.audit import event as parts
 from k8sfromscratch.core.apiserver.audit.policy import Outcome, Policy, Stage
 from k8sfromscratch.core.apiserver.authz.types import Decision, UserInfo
@@ -52,6 +55,7 @@ class RequestAudit:
         self._received = auditor.clock.now()
         self._outcome: Outcome | None = None
         self._event: dict[str, Any] = {}
+        self._has_request = False
         self.annotations: dict[str, str] = {}
         """The annotations of the next events. Admission policies add some."""
         self.id = request.headers.get("audit-id") or auditor.new_id()
@@ -78,6 +82,17 @@ class RequestAudit:
     def authorized(self, decision: Decision) -> None:
         self.annotations["authorization.k8s.io/decision"] = "allow" if decision.allowed else "forbid"
         self.annotations["authorization.k8s.io/reason"] = decision.reason
+
+    async def add_heavy_request(self) -> None:
+        """Decodes a heavy body in a thread. The event of a request that is refused earlier lacks such a body."""
+        if not self._has_request and self._outcome is not None and self._outcome.level != "None":
+            self._has_request = True
+            await offload(self._add_request)
+
+    def canceled(self) -> None:
+        """Logs a request whose client has left. Its write can still take effect."""
+        if self._outcome is not None:
+            self.answered(Response(504))
 
     def failed(self, error: Exception) -> None:
         """Logs the event Panic after an unexpected exception in the apiserver."""
@@ -147,7 +162,8 @@ class RequestAudit:
         self._auditor.emit({**self._event, **more, "stage": stage, **times, **annotations})
 
     def _followed(self, response: Response | Upgrade) -> Response | Upgrade:
-        self._add_request()
+        if self._request.body and not is_heavy(self._request):
+            self._add_request()
         if isinstance(response, Upgrade):
             self._event["responseStatus"] = parts.build_response_status(101, None)
             self._emit("ResponseStarted")
@@ -190,7 +206,9 @@ class RequestAudit:
         sent = _decode_body(request)
         self._event["objectRef"] = parts.complete_reference(self._event["objectRef"], sent)
         if outcome.logs_request and sent is not None:
-            self._event["requestObject"] = parts.remove_managed_fields(sent) if outcome.omit_managed_fields else sent
+            logged = parts.remove_managed_fields(sent) if outcome.omit_managed_fields else sent
+            with suppress(orjson.JSONEncodeError):  # nested too deeply, which the verb rejects too
+                self._event["requestObject"] = orjson.Fragment(orjson.dumps(logged))
 
     def _add_answer(self, response: Response) -> None:
         outcome, body = self._outcome, response.body

@@ -17,6 +17,7 @@ import orjson
 from k8sfromscratch.api.encoding.protobuf_encode import encode, encode_list
 from k8sfromscratch.api.errors import ApiError, NotAcceptable
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.component_base.http.budget import SMALL_BYTES
 from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.component_base.long_work import map_sized, run_sized
 from k8sfromscratch.components.apiserver.requests import negotiation
@@ -54,12 +55,20 @@ def from_object(obj: Object, output: Output = Output(), status: int = 200) -> Re
     return from_json(orjson.dumps(obj), output, status)
 
 
+def require_for_read(request: Request, size_bytes: int) -> None:
+    """Reserves the bytes of a read's response. Raises NoRoom; the handler then waits and repeats the read."""
+    if request.method in ("GET", "HEAD"):
+        request.require_room(size_bytes)
+
+
 async def from_items(head: Object, member: str, items: list[bytes], output: Output, request: Request) -> Response:
     """Creates a response from `head` with an additional member: the list of `items`. Changes `items`.
 
     The items are protobuf messages if `output` requires that, and JSON otherwise. They are converted one by one, so that
     other requests run between them.
     """
+    size_bytes = sum(map(len, items))
+    require_for_read(request, size_bytes)
     join: Callable[[list[bytes]], bytes]
     if output.media_type == PROTOBUF:
         join = partial(encode_list, head["apiVersion"], head["kind"], head["metadata"])
@@ -73,7 +82,7 @@ async def from_items(head: Object, member: str, items: list[bytes], output: Outp
         join = partial(_join_indented, head, member)
     else:
         join = partial(_join_list, orjson.dumps(head), member)
-    return Response(200, await run_sized(sum(map(len, items)) // _COPY_SPEEDUP, join, items), output.media_type)
+    return Response(200, await run_sized(size_bytes // _COPY_SPEEDUP, join, items), output.media_type)
 
 
 def _indent_json(encoded: bytes) -> bytes:
@@ -152,6 +161,8 @@ async def finish(response: Response, request: Request) -> Response:
     body = response.body
     if not isinstance(body, bytes) or "Content-Encoding" in response.headers:
         return response
+    if len(body) > SMALL_BYTES and response.status == 200:
+        require_for_read(request, len(body))
     if response.content_type == JSON and body and not body.startswith(_INDENTED):
         if is_pretty(request):
             response.body = body = await run_sized(len(body), _indent_json, body)
@@ -191,6 +202,7 @@ async def _compress_chunks(chunks: AsyncIterator[bytes]) -> AsyncGenerator[bytes
         async for chunk in chunks:
             packed = await run_sized(len(chunk) // _GZIP_SPEEDUP, packer.compress, chunk) if chunk else b""
             yield packed + packer.flush(zlib.Z_SYNC_FLUSH) if chunk else chunk
+            del chunk, packed  # the next one may take hours
         yield packer.flush()
 
 

@@ -1,5 +1,7 @@
 """Estimates the work of a write before it begins, so that `Call.run` can move the steps of a large one to a thread."""
 
+from k8sfromscratch.component_base.http.messages import Request
+from k8sfromscratch.component_base.long_work import INLINE_BYTES_MAX
 from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.requests.negotiation import BODY_BYTES_MAX
 
@@ -20,6 +22,12 @@ def estimate_work(call: Call) -> int:
     present = call.objects.peek() if call.info.name else None
     size_bytes = _weigh_body(body, content_type) + (0 if present is None else len(present.raw))
     return size_bytes * _RULES_FACTOR if served.custom is not None and served.custom.rules else size_bytes
+
+
+def is_heavy(request: Request) -> bool:
+    """Returns whether decoding the body takes too long for the event loop."""
+    body, content_type = request.body, request.headers.get("content-type", "").lower()
+    return _weigh_body(body, content_type) > INLINE_BYTES_MAX or _can_repeat_values(body, content_type)
 
 
 def _weigh_body(body: bytes, content_type: str) -> int:

@@ -275,6 +275,14 @@ class ResourceCache:
         cursor.position += len(events)
         return events
 
+    def measure_next(self, cursor: Cursor, bytes_max: int) -> int:
+        """Returns about how many bytes `read` would return."""
+        index = cursor.position - self._log_base
+        if not 0 <= index < len(self._log):
+            return 0
+        first = self._log[index]
+        return len(first.entry.raw) + min(self._logged_bytes - first.end_bytes, bytes_max)
+
     def has_events(self, cursor: Cursor) -> bool:
         """Returns whether events follow the cursor."""
         return cursor.position < self._log_base + len(self._log)

@@ -11,6 +11,7 @@ fails. A mistake in a verb, or a key from a token or a body, therefore cannot re
 they decide with the whole cluster.
 """
 
+from bisect import bisect_right
 from collections.abc import Awaitable, Callable, Hashable, Mapping, Sequence
 
 from k8sfromscratch.api import errors
@@ -116,6 +117,14 @@ class Scope:
         entries = [entry for key in keys[: limit or None] if (entry := cache.get(key)) is not None]
         return entries, len(keys) - len(entries)
 
+    def measure_page(self, after: str, limit: int) -> int:
+        """Returns the bytes of up to `limit` cached objects after a key. 0 means no limit."""
+        cache = self._served.cache
+        keys = cache.keys(self._namespace or None)
+        start = bisect_right(keys, after)
+        page = keys[start : start + limit] if limit else keys[start:]
+        return sum(len(entry.raw) for entry in map(cache.get, page) if entry is not None)
+
     def check_readable(self) -> None:
         """Raises InternalError if a stored value is invalid. A client would treat a missing object as deleted."""
         cache = self._served.cache
@@ -211,6 +220,10 @@ class Changes:
 
     def listen(self, term: Term | None) -> Listener:
         return self._cache.listen(self._cursor, term)
+
+    def measure_next(self, bytes_max: int) -> int:
+        """Returns about how many bytes the next read handles."""
+        return self._cache.measure_next(self._cursor, bytes_max)
 
     def read(self, bytes_max: int) -> list[CacheEvent] | None:
         events = self._cache.read(self._cursor, bytes_max)

@@ -23,7 +23,7 @@ from k8sfromscratch.component_base.http.messages import Response
 from k8sfromscratch.component_base.long_work import Pace, map_sized, run_sized
 from k8sfromscratch.components.apiserver.requests import responses
 from k8sfromscratch.components.apiserver.requests.call import Call
-from k8sfromscratch.components.apiserver.requests.negotiation import PROTOBUF
+from k8sfromscratch.components.apiserver.requests.negotiation import BODY_BYTES_MAX, PROTOBUF
 from k8sfromscratch.components.apiserver.requests.selection import Selection, parse_selection
 from k8sfromscratch.components.apiserver.requests.transforms import Transformer, check_form
 from k8sfromscratch.components.apiserver.store.conversion import convert_json, encode_protobuf
@@ -130,6 +130,8 @@ class Reads:
             metadata["continue"] = token
             if remaining:
                 metadata["remainingItemCount"] = remaining
+        if not call.is_stored_form:  # the conversion copies the objects
+            responses.require_for_read(call.request, sum(map(Entry.measure, entries)))
         if call.output.transform:
             check_form(call, is_list=True)
             return await self._transformer.convert_list(call, entries, metadata)
@@ -150,6 +152,8 @@ class Reads:
 
         The entries follow the key `after`.
         """
+        # The old revision can contain a large object that is gone.
+        responses.require_for_read(call.request, call.objects.measure_page(after, limit) + BODY_BYTES_MAX)
         key, size = after, min(limit or _STORE_PAGE, _STORE_PAGE) + 1
         entries: list[Entry] = []
         pace = Pace()

@@ -25,6 +25,7 @@ from k8sfromscratch.api import errors
 from k8sfromscratch.api.encoding.protobuf_encode import encode, encode_envelope, encode_event
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.validation.field import not_supported
+from k8sfromscratch.component_base.http.budget import SMALL_BYTES
 from k8sfromscratch.component_base.http.messages import Response
 from k8sfromscratch.component_base.long_work import Pace, collect, map_sized
 from k8sfromscratch.components.apiserver.requests.call import Call
@@ -54,7 +55,7 @@ Upstream has the same limits.
 """
 _BOOKMARK_S = 60.0
 _CHUNK_BYTES = 512 * 1024
-"""The size of the objects whose events are sent together. A client that does not read keeps one chunk in memory."""
+"""The size of the objects whose events are sent together. A watch reserves them in the budget of bytes."""
 
 INITIAL_EVENTS_END = "k8s.io/initial-events-end"
 
@@ -121,15 +122,21 @@ class Watches:
         """Yields the encoded events: first `entries`, then the changes after them."""
         feed, loop, after = self._feed, asyncio.get_running_loop(), changes.after
         listener = changes.listen(stream.chosen.find_term(is_converted=stream.call.served.conversion is not None))
+        account = stream.call.request.account
         self.open += 1
         self._streams.add(stream.call.user, stream.call.info)
         try:
             # Sends the headers of the response before the first event.
             yield b""
             for part in _divide(entries):
+                if account is not None:
+                    await account.reserve(sum(map(Entry.measure, part)))
                 chunk: bytes | None = await stream.encode_initial(await stream.call.served.convert_entries(part))
                 if chunk:
                     yield chunk
+                del chunk
+                if account is not None:
+                    account.release()
                 if part[-1] is not entries[-1]:
                     await Pace().pause()
             entries = part = ()  # the watch must not keep old states of the objects
@@ -137,6 +144,8 @@ class Watches:
                 yield stream.encode_bookmark(after, {INITIAL_EVENTS_END: "true"})
             bookmark_s = loop.time() + _BOOKMARK_S
             while True:
+                if account is not None and (size_bytes := changes.measure_next(_CHUNK_BYTES)) > SMALL_BYTES:
+                    await account.reserve(max(size_bytes, _CHUNK_BYTES))  # more events can arrive meanwhile
                 try:
                     chunk = (
                         changes.read_lines(_CHUNK_BYTES) if stream.is_unchanged else await stream.encode_next(changes)
@@ -147,6 +156,9 @@ class Watches:
                     is_behind = changes.is_behind
                     if chunk:
                         yield chunk
+                    del chunk
+                    if account is not None and account.reserved:
+                        account.release()
                     if is_behind:
                         await Pace().pause()
                     continue
@@ -162,7 +174,7 @@ class Watches:
                 # The stream has just sent all events up to this revision. An ended cache lacks the latest ones.
                 yield stream.encode_bookmark(max(feed.revision, after))
         except errors.ApiError as error:
-            # An object cannot be converted. The client lists the objects again, which fails until the conversion works.
+            # An object cannot be converted, or the budget of bytes has no room. The client tries again.
             yield stream.encode_error(error)
         finally:
             self.open -= 1

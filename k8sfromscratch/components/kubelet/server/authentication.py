@@ -33,13 +33,15 @@ class AccessControl:
         self._webhook = webhook
 
     async def check(self, request: Request, subresources: Sequence[str]) -> UserInfo:
-        """Returns the user, who needs a permission for one of these subresources of `nodes` (KEP-2862).
+        """Returns the user if it has a permission for one of these subresources of `nodes` (KEP-2862).
 
         Raises Unauthorized or Forbidden, or InternalError if the apiserver does not respond.
         """
         user = await self._access.authenticate(request)
         if user is None:
             raise Unauthorized("a client certificate of the cluster's CA is required")
+        if request.account is not None:
+            request.account.identify(user.name, "cluster" if user.name == APISERVER_USER else "users")
         if not self._webhook or MASTERS in user.groups or user.name == APISERVER_USER:
             return user
         verb = _VERBS.get(request.method, request.method.lower())

@@ -12,6 +12,7 @@ certificate exists before the old machine is locked out.
 
 from datetime import datetime, timedelta
 
+from k8sfromscratch.api.objects import Object, spec_of
 from k8sfromscratch.api.registry import CONFIG_MAPS
 from k8sfromscratch.api.times import parse_time
 from k8sfromscratch.core.apiserver.authz.node import NODE_USER_PREFIX
@@ -20,15 +21,37 @@ from k8sfromscratch.core.view import View
 NAMESPACE, NAME = "kube-system", "revoked-nodes"
 BACKDATED = timedelta(minutes=5)
 """Our CAs and upstream's signer make a certificate valid from this time before they issue it."""
+WRITE_DELAY = timedelta(seconds=10)
+"""A node can still send requests between the time in its entry and the arrival of the entry at all apiservers."""
 
 
 def is_revoked(user: str, not_before: datetime, fingerprint: str, view: View) -> bool:
     """`fingerprint` is the hexadecimal SHA-256 hash of the user's DER certificate."""
-    if not user.startswith(NODE_USER_PREFIX):
-        return False
-    entries = (view.get(CONFIG_MAPS, NAME, NAMESPACE) or {}).get("data") or {}
-    entry = entries.get(user.removeprefix(NODE_USER_PREFIX))
+    entry = find_entry(user, view)
     return entry is not None and is_covered(entry, not_before, fingerprint)
+
+
+def is_requester_revoked(request: Object, view: View) -> bool:
+    """Returns whether a node has sent a CertificateSigningRequest before its revocation.
+
+    The requested certificate would be later than the revocation, and thus valid.
+    """
+    spec = spec_of(request)
+    entry = find_entry(spec.get("username", ""), view)
+    if entry is None:
+        return False
+    credentials = (spec.get("extra") or {}).get("authentication.kubernetes.io/credential-id") or [""]
+    sent = parse_time(request["metadata"]["creationTimestamp"])
+    return is_covered(entry, sent - WRITE_DELAY - BACKDATED, credentials[0].removeprefix("X509SHA256=") or "unknown")
+
+
+def read_entries(view: View) -> dict[str, str]:
+    return (view.get(CONFIG_MAPS, NAME, NAMESPACE) or {}).get("data") or {}
+
+
+def find_entry(user: str, view: View) -> str | None:
+    """Returns the entry of a node's user, or None."""
+    return read_entries(view).get(user.removeprefix(NODE_USER_PREFIX)) if user.startswith(NODE_USER_PREFIX) else None
 
 
 def is_covered(entry: str, not_before: datetime, fingerprint: str) -> bool:

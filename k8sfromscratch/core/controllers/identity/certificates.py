@@ -12,11 +12,11 @@ creates the certificate. Source: pkg/controller/certificates, pkg/apis/certifica
 """
 
 import base64
-import binascii
 from collections.abc import Callable, Mapping
 from datetime import datetime, timedelta
 
 from cryptography import x509
+from cryptography.exceptions import UnsupportedAlgorithm
 
 from k8sfromscratch.api.conditions import condition_of
 from k8sfromscratch.api.objects import Object, is_deleting, spec_of, status_of
@@ -151,7 +151,7 @@ def parse_request(request: Object) -> x509.CertificateSigningRequest:
     try:
         parsed = x509.load_pem_x509_csr(base64.b64decode(spec_of(request).get("request") or ""))
         valid = parsed.is_signature_valid
-    except (ValueError, binascii.Error) as error:
+    except (ValueError, x509.InvalidVersion, UnsupportedAlgorithm) as error:
         raise BadRequest(f"unable to parse csr: {error}") from error
     if not valid:
         raise BadRequest("the request is not signed by its own key")
@@ -277,7 +277,7 @@ def _is_expired(certificate: str | None, now: datetime) -> bool:
         return False
     try:
         return x509.load_pem_x509_certificate(base64.b64decode(certificate)).not_valid_after_utc < now
-    except (ValueError, binascii.Error):
+    except (ValueError, x509.InvalidVersion):
         return False
 
 

@@ -7,7 +7,6 @@ Source: plugin/pkg/admission/certificates. CertificateRequester does what upstre
 """
 
 import base64
-import binascii
 from collections.abc import Callable
 from typing import cast
 
@@ -18,6 +17,7 @@ from k8sfromscratch.api.errors import Cause
 from k8sfromscratch.api.objects import Object, spec_of, status_of
 from k8sfromscratch.api.registry import CERTIFICATE_SIGNING_REQUESTS, CLUSTER_TRUST_BUNDLES, POD_CERTIFICATE_REQUESTS
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest, Plugin
+from k8sfromscratch.core.apiserver.authn.revocation import is_requester_revoked
 from k8sfromscratch.core.apiserver.authz.chain import MASTERS_GROUP
 from k8sfromscratch.core.apiserver.authz.types import Attributes, Decision, UserInfo
 from k8sfromscratch.core.apiserver.authz.view import CachedView
@@ -99,7 +99,7 @@ class CertificateSubjectRestriction(Plugin):
             return
         try:
             parsed = x509.load_pem_x509_csr(base64.b64decode(spec_of(request.obj).get("request") or ""))
-        except (ValueError, binascii.Error) as error:
+        except (ValueError, x509.InvalidVersion) as error:
             raise request.forbidden(f"failed to parse CSR: {error}") from error
         if any(
             name.value == MASTERS_GROUP
@@ -113,7 +113,7 @@ class CertificateRequester:
 
     It sets the fields of `spec` that identify the requester, and ignores later changes to `spec`. It rejects changes to
     the conditions Approved and Denied, except their addition through the subresource `approval`. The right to sign
-    therefore does not include the right to approve.
+    therefore does not include the right to approve. No signer can answer the pending request of a revoked node.
     """
 
     name = "CertificateRequester"
@@ -145,6 +145,9 @@ class CertificateRequester:
         )
         if causes:
             raise errors.invalid(CERTIFICATE_SIGNING_REQUESTS.kind, request.name, _GROUP, causes)
+        is_issued = status_of(request.obj).get("certificate") and not status_of(request.old).get("certificate")
+        if is_issued and is_requester_revoked(request.old, view):
+            raise request.forbidden("the node was revoked after it had sent this request")
 
 
 def _find_decision_faults(new: Object, old: Object, *, is_approval: bool) -> list[Cause]:

@@ -324,7 +324,7 @@ def _check_pod_certificate_request(request: AdmissionRequest, node: str, view: V
 def _read_common_name(request: AdmissionRequest, encoded: str) -> str:
     try:
         parsed = x509.load_pem_x509_csr(base64.b64decode(encoded))
-    except ValueError as error:
+    except (ValueError, x509.InvalidVersion) as error:
         raise request.forbidden(f"unable to parse csr: {error}") from error
     names = parsed.subject.get_attributes_for_oid(x509.NameOID.COMMON_NAME)
     # If there are several names, the last one is the user name of the certificate.

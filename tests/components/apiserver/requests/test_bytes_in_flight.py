@@ -1,0 +1,127 @@
+"""Clients that do not send or read get only their share of the budget of bytes, which these tests reduce to 1 MB.
+
+`tests.runners.slow_clients` measures the memory of a real process.
+"""
+
+import asyncio
+from collections.abc import Awaitable, Callable
+
+import pytest
+
+from k8sfromscratch.component_base.http import budget
+from k8sfromscratch.component_base.http.connection import HttpConnection, Shared
+from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from tests.component_base.http.test_http_connection import Wire
+from tests.components.apiserver.conftest import ServeApi
+from tests.support.faults.virtual import run_virtual
+from tests.support.growth.cycles import find_cycles
+
+MAPS = "/api/v1/namespaces/default/configmaps"
+USERS = {name: UserInfo(name, ("system:masters",)) for name in (*"abcdefghijkl", "system:node:a")}
+UPLOAD = "Content-Length: 50000\r\nExpect: 100-continue\r\n\r\n"
+LARGE = {
+    "object": (f"GET {MAPS}/large", "\r\n"),
+    "list": (f"GET {MAPS}", "\r\n"),
+    "old list": (f"GET {MAPS}?resourceVersionMatch=Exact&resourceVersion=NOW", "\r\n"),
+    "initial events": (f"GET {MAPS}?watch=1", "\r\n"),
+    "later events": (f"GET {MAPS}?watch=1&resourceVersion=BEFORE", "\r\n"),
+    "patch": (f"PATCH {MAPS}/large", "Content-Type: application/merge-patch+json\r\nContent-Length: 2\r\n\r\n{}"),
+}
+
+
+class Peer(Wire):
+    """A client. If it does not read, the server's buffer is full after the first kilobytes."""
+
+    def __init__(self, shared: Shared, sent: str, *, reads: bool) -> None:
+        super().__init__()
+        self.connection, self.reads = HttpConnection(shared), reads
+        self.connection.connection_made(self)
+        self.connection.data_received(sent.encode())
+
+    def write(self, data: bytes | bytearray | memoryview) -> None:
+        super().write(data)
+        if not self.reads and len(self.sent) > 2000:
+            self.connection.pause_writing()
+
+
+@pytest.fixture
+def play(api_server: ServeApi, monkeypatch: pytest.MonkeyPatch) -> Callable[..., None]:
+    """Runs `story(connect)`. Afterwards, all clients leave, and nothing may remain of them."""
+    monkeypatch.setattr(budget, "RESERVED_MAX_BYTES", 1_000_000)
+
+    async def main(env, story: Callable[..., Awaitable[None]]) -> None:
+        def connect(user: str, line: str, rest: str, *, reads: bool = True) -> Peer:
+            line = line.replace("NOW", str(revision)).replace("BEFORE", str(revision - 1))
+            peers.append(Peer(shared, f"{line} HTTP/1.1\r\nAuthorization: Bearer {user}\r\n{rest}", reads=reads))
+            return peers[-1]
+
+        async with api_server(env, tokens=USERS) as api:
+            shared, peers = Shared(api.server.handle, 1_000_000), list[Peer]()
+            revision = int(
+                (await api.json("POST", MAPS, api.config_map("large", a="x" * 100_000)))["metadata"]["resourceVersion"]
+            )
+            await api.json("POST", MAPS, api.config_map("small"))
+            with find_cycles() as cycles:
+                await story(connect)
+                while peers:
+                    vars(peers.pop()).pop("connection").connection_lost(None)
+                await asyncio.sleep(1)
+            assert not cycles.keys() & {"Request", "Response", "HttpConnection"}
+            assert not any(each.reserved.sums or each.charged.sums or each.waiting for each in shared.budgets.values())
+
+    return lambda story: run_virtual(lambda env: main(env, story))
+
+
+@pytest.mark.parametrize("kind", LARGE)
+def test_a_user_that_does_not_read_waits_alone_and_loses_nothing(play, kind):
+    async def story(connect):
+        slow = [connect("a", *LARGE[kind], reads=False) for _ in range(10)]
+        await asyncio.sleep(1)
+        other, small = connect("b", *LARGE[kind]), connect("a", f"GET {MAPS}/small", "\r\n")
+        await asyncio.sleep(1)
+        assert 1 <= sum(len(peer.sent) > 2000 for peer in slow) <= 4
+        assert len(other.sent) > 100_000 and small.sent.startswith(b"HTTP/1.1 200")
+        for peer in slow:
+            peer.reads = True
+            peer.connection.resume_writing()
+        await asyncio.sleep(1)
+        assert all(peer.sent.count(b"x" * 100_000) == 1 and not peer.aborted for peer in slow)
+
+    play(story)
+
+
+def test_stalled_uploads_make_room_or_get_429_and_a_node_keeps_its_share(play):
+    async def story(connect):
+        uploads = [connect(user, f"POST {MAPS}", UPLOAD) for user in "abcdefghijkl" * 5]
+        node = connect("system:node:a", f"POST {MAPS}", UPLOAD)
+        await asyncio.sleep(1)
+        first = [peer for peer in uploads if not peer.paused]
+        assert len(first) == 8 and b"100 Continue" in node.sent
+        await asyncio.sleep(budget.WAIT_S)
+        assert any(peer.aborted for peer in first) and not node.aborted
+        assert all(peer.sent for peer in uploads)
+        assert any(peer.sent.startswith(b"HTTP/1.1 429") and b"Retry-After: 1" in peer.sent for peer in uploads)
+
+    play(story)
+
+
+def test_hundreds_of_uploads_at_once_wait_or_get_429(play):
+    async def story(connect):
+        uploads = [connect("a", f"POST {MAPS}", UPLOAD) for _ in range(300)]
+        await asyncio.sleep(0.5)
+        assert all(peer.sent.startswith(b"HTTP/1.1 429") for peer in uploads if peer.aborted)
+        assert 50 < sum(not peer.sent for peer in uploads) < 100
+
+    play(story)
+
+
+def test_strangers_with_unfinished_heads_displace_only_each_other(play, monkeypatch):
+    monkeypatch.setattr(budget, "CHARGED_MAX_BYTES", 1_000_000)
+
+    async def story(connect):
+        user = connect("a", *LARGE["initial events"], reads=False)
+        await asyncio.sleep(1)
+        strangers = [connect("", "GET /", "Long: " + "x" * 50_000) for _ in range(10)]
+        assert [peer.aborted for peer in strangers] == [True] * 6 + [False] * 4 and not user.aborted
+
+    play(story)
