@@ -36,3 +36,8 @@ def test_each_test_of_a_vulnerability_is_listed() -> None:
             for name in re.findall(r"^def (test_cve_\w+)\(", path.read_text(), re.MULTILINE):
                 for year, number in re.findall(r"(?<!\d)(20[12]\d)_(\d{4,})(?!\d)", name):
                     assert listed.get(f"CVE-{year}-{number}") == name, f"docs/security.md does not list {name}"
+
+
+def test_each_promise_names_a_test() -> None:
+    table = PAGE.read_text().partition("| promise | tests |\n|---|---|\n")[2].partition("\n\n")[0]
+    assert table and all(LINK.search(row) for row in table.splitlines())

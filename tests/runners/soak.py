@@ -162,6 +162,11 @@ _SLOW_TESTS = (
         (Step("2,000 generated scenarios", (sys.executable, "-m", "tests.runners.oracle", "generate"), 14400),),
     ),
     Group(
+        "rights",
+        "Rights beside upstream's",
+        (Step("100,000 generated requests", (sys.executable, "-m", "tests.runners.rights"), 7200),),
+    ),
+    Group(
         "checker",
         "etcd's members under faults",
         (run_pytest("3 rounds of 5 seeds", 7200, "tests/checker", "--timeout=7000"),),

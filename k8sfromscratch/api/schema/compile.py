@@ -160,8 +160,10 @@ class _Compiler:
 
     def _build_field(self, node: SchemaNode, *, is_added: bool) -> CoreSchema:
         schema = self.build_schema(node)
-        if not is_added or (default := build_zero_value(node)) is None:
+        if not is_added:
             return schema
+        if (default := build_zero_value(node)) is None:
+            return core_schema.nullable_schema(schema)  # clients send these nulls back, and the omitter removes them
         if not isinstance(default, dict | list):
             return core_schema.with_default_schema(schema, default=default)
         # Without a factory, pydantic-core calls copy.deepcopy.

@@ -112,5 +112,7 @@ class _Compiler:
             is_omitted = name not in kept.always | kept.pointers and not child.is_struct and not child.is_free_form
             if is_omitted and child.type in _ZEROS:
                 schema = core_schema.with_default_schema(schema, default=_ZEROS[child.type])
+            elif name in kept.always and build_zero_value(child) is None:
+                schema = core_schema.with_default_schema(schema, default=None)
             fields[name] = core_schema.typed_dict_field(schema, required=False)
         return core_schema.typed_dict_schema(fields, extra_behavior="allow")

@@ -9,23 +9,27 @@ form. The apiserver therefore adds the nulls when it encodes an object, and remo
 `json_fields` defines the fields. Both functions ignore values of a wrong type, and objects of other kinds.
 """
 
+from collections.abc import Mapping
 from functools import cache
-from typing import Any, NamedTuple
+from itertools import repeat
+from typing import Any
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.records import record
 from k8sfromscratch.api.schema.decode import find_definition, find_definition_name
 from k8sfromscratch.api.schema.json_fields import build_zero_value, find_kept_fields
 from k8sfromscratch.api.schema.node import SchemaNode
 
 
-class _Places(NamedTuple):
+@record
+class _Places:
     """The fields of a struct that can be null, and the fields with such structs below them."""
 
     values: tuple[str, ...]
     lists: tuple[str, ...]
-    children: "tuple[tuple[str, _Places], ...]"
-    is_map: bool = False
-    """Whether the structs are the values of a map."""
+    children: "Mapping[str, _Places]"
+    of_map: "_Places | None" = None
+    """For a map: the places in each of its values."""
 
 
 def with_nulls(obj: Object) -> Object:
@@ -44,39 +48,37 @@ def drop_nulls(obj: Object) -> Object:
 
 def _add(value: Any, places: _Places) -> Any:
     if type(value) is not dict:
-        return [_add(item, places) for item in value] if type(value) is list else value
-    values, lists, children, is_map = places
-    if is_map:
-        return {key: _add(item, _Places(values, lists, children)) for key, item in value.items()}
+        return [*map(_add, value, repeat(places))] if type(value) is list else value
+    if places.of_map is not None:
+        return dict(zip(value, _add([*value.values()], places.of_map), strict=True))
     value = value.copy()
-    for name in values:
+    for name in places.values:
         value.setdefault(name)
-    for name in lists:
+    for name in places.lists:
         if not value.get(name):
             value[name] = None
-    for name, below in children:
+    for name in places.children:
         if name in value:
-            value[name] = _add(value[name], below)
+            value[name] = _add(value[name], places.children[name])
     return value
 
 
 def _drop(value: Any, places: _Places) -> None:
-    values, lists, children, is_map = places
     if type(value) is not dict:
         for item in value if type(value) is list else ():
             _drop(item, places)
-    elif is_map:
-        _drop([*value.values()], _Places(values, lists, children))
+    elif places.of_map is not None:
+        _drop([*value.values()], places.of_map)
     else:
-        for name in values:
+        for name in places.values:
             if value.get(name, "") is None:
                 del value[name]
-        for name in lists:
+        for name in places.lists:
             if value.get(name, "") is None:
                 value[name] = []
-        for name, below in children:
+        for name in places.children:
             if name in value:
-                _drop(value[name], below)
+                _drop(value[name], places.children[name])
 
 
 def _find_places(obj: Object) -> _Places | None:
@@ -94,12 +96,12 @@ def _list_places(definition: str) -> _Places | None:
     places = _Places(
         tuple(name for name in fields if name in kept.nullable or zeros.get(name, "") is None),
         tuple(name for name, zero in zeros.items() if zero == []),
-        tuple((name, below) for name, node in fields.items() if (below := _list_places_below(node))),
+        {name: below for name, node in fields.items() if (below := _list_places_below(node))},
     )
-    return places if any(places) else None
+    return places if places.values or places.lists or places.children else None
 
 
 def _list_places_below(node: SchemaNode) -> _Places | None:
     element = node.items or node.additional or node
     places = _list_places(element.ref) if element.is_struct else None
-    return places and places._replace(is_map=node.additional is not None)
+    return _Places((), (), {}, places) if places and node.additional else places

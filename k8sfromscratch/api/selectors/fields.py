@@ -49,12 +49,13 @@ def parse(text: str) -> FieldSelector:
 
 
 def find_required(text: str, field: str) -> str:
-    """Returns the value that a selector requires of a field, or "". Of several values, it returns the smallest.
+    """Returns the value that a selector requires of a field, or "". The first term in sorted order counts.
 
     Authorization needs only this, and must not spend the time to parse a long selector. A match is a complete term of
     each selector that `parse` accepts, because values cannot contain a plain `=`.
     """
-    return _unescape(min(re.findall(rf"(?:^|,){re.escape(field)}==?{_VALUE}(?=,|\Z)", text), default=""))
+    terms = re.findall(rf"(?:^|,){re.escape(field)}(==?{_VALUE})(?=,|\Z)", text)
+    return _unescape(min(terms)[1]) if terms else ""
 
 
 def _unescape(value: str) -> str:

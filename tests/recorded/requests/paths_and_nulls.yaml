@@ -15,6 +15,14 @@ scenarios:
     slash: {GET: ./a/}
     named proxy: {GET: ./proxy/}
 
+  other-objects:
+    a: {POST: , body: map}
+    uid in the query: {DELETE: "./a?uid=other"}
+    repeated parameter: {GET: ".?fieldSelector=metadata.name=a&fieldSelector=metadata.name=b", keep: [items/0/metadata/name]}
+    namespace of nodes: {GET: "/api/v1/nodes?fieldSelector=metadata.namespace=a"}
+    eviction: {POST: "/api/v1/namespaces/${ns}/pods/a/eviction", body: {apiVersion: policy/v1, kind: Eviction, metadata: {name: a, namespace: other}}}
+    binding: {POST: "/api/v1/namespaces/${ns}/bindings", body: {metadata: {name: a, namespace: other}, target: {name: a}}}
+
   watch-paths:
     a: {POST: , body: map}
     b: {POST: , body: map, set: {metadata/name: b}}

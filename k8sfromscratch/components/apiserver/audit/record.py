@@ -204,7 +204,8 @@ class RequestAudit:
         if not self._info.is_resource or not request.body or not (outcome.logs_request or self._info.verb == "create"):
             return
         sent = _decode_body(request)
-        self._event["objectRef"] = parts.complete_reference(self._event["objectRef"], sent)
+        if self._info.verb in ("create", "update", "patch"):  # other verbs ignore the metadata of a body
+            self._event["objectRef"] = parts.complete_reference(self._event["objectRef"], sent)
         if outcome.logs_request and sent is not None:
             logged = parts.remove_managed_fields(sent) if outcome.omit_managed_fields else sent
             with suppress(orjson.JSONEncodeError):  # nested too deeply, which the verb rejects too

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 
 from k8sfromscratch.api.errors import BadRequest
 from k8sfromscratch.api.records import record
+from k8sfromscratch.api.registry import NAMESPACES, NODES
 from k8sfromscratch.api.selectors import fields, labels
 from k8sfromscratch.api.selectors.field_reader import FieldReader
 from k8sfromscratch.component_base.long_work import collect, run_sized
@@ -58,6 +59,8 @@ async def parse_selection(call: Call) -> Selection:
     field_selector = await run_sized(len(field_text), fields.parse, field_text) if field_text else None
     if field_selector is not None:
         unknown = [term.field for term in field_selector.terms if term.field not in served.cache.read_fields.names]
+        if served.stored in (NAMESPACES, NODES):  # other cluster-scoped kinds accept this field
+            unknown += [term.field for term in field_selector.terms if term.field == "metadata.namespace"]
         if unknown:
             if set(served.cache.read_fields.names) == {"metadata.name", "metadata.namespace"}:
                 raise BadRequest(

@@ -158,7 +158,8 @@ class Catalog:
 
     def get(self, resource: Resource) -> Served:
         """Returns the served version of a resource. Raises NotFound."""
-        return self.find(resource.group, resource.version, resource.plural)
+        key = resource.group, resource.version, resource.plural
+        return self._served.get(key) or self.find(*key)  # admission calls this twenty times for each pod
 
     def __iter__(self) -> Iterator[Served]:
         return iter(self._served.values())
@@ -181,7 +182,7 @@ class CacheView:
 
     def list(self, resource: Resource, namespace: str | None = None) -> list[Object]:
         cache = self._catalog.get(resource).cache
-        return [self._decode(resource, entry) for entry in call_on_loop(cache.entries, namespace)] if len(cache) else []
+        return [*map(partial(self._decode, resource), call_on_loop(cache.entries, namespace))] if cache.keys() else []
 
     def list_pods_on(self, node: str) -> Sequence[Object]:
         """Decodes only the pods of this node. The entries keep its name, because kubelets select their pods by it."""

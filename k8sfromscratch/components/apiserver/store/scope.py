@@ -152,7 +152,7 @@ class Scope:
 
     def get(self, resource: Resource, name: str, namespace: str | None = None) -> Object | None:
         scope = self.open_related(resource)
-        scope._check(scope._served.key(name, namespace or ""))
+        scope._check(f"{namespace or ''}/{name}" if resource.namespaced else name)
         return self._whole.view.get(resource, name, namespace)
 
     def list(self, resource: Resource, namespace: str | None = None) -> list[Object]:

@@ -221,7 +221,10 @@ def _build_review_options(call: Call, options: DeleteOptions) -> Object:
 
 def parse_options(request: Request) -> DeleteOptions:
     """Parses the options from the body (metav1.DeleteOptions), or from the query, which old clients use."""
-    return parse_body_options(decode_body(request) if request.body else {}, request)
+    if request.body:
+        return parse_body_options(decode_body(request), request)
+    preconditions = {name: request.arg(name) or None for name in ("uid", "resourceVersion")}
+    return parse_body_options({"preconditions": preconditions}, request)
 
 
 def parse_body_options(body: Any, request: Request) -> DeleteOptions:

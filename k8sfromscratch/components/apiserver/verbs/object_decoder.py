@@ -16,6 +16,7 @@ from k8sfromscratch.components.apiserver.requests import negotiation
 from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.store.conversion import convert_to_served, convert_to_stored
 from k8sfromscratch.components.apiserver.verbs.ownership import get_schema
+from k8sfromscratch.components.apiserver.verbs.preconditions import check_namespace
 from k8sfromscratch.core.patch.applied_faults import check_applied_fields
 
 SCALE = ("autoscaling/v1", "Scale")
@@ -119,11 +120,14 @@ class ObjectDecoder:
     def read_scale(self, call: Call, value: Any) -> Object:
         """Returns a client's Scale. Raises BadRequest."""
         obj, warnings_ = schema.check(SCALE, value, field_validation=call.field_validation)
+        check_namespace(call, obj)
         self._warn(call, warnings_)
         return obj
 
     def read_patched_scale(self, call: Call, value: Any) -> Object:
         """Returns a patched Scale. Raises Invalid if the patch has made it invalid."""
+        if isinstance(value, dict):
+            check_namespace(call, value)
         with _convert_patch_errors():
             return self.read_scale(call, value)
 

@@ -49,3 +49,10 @@ def check_uid(resource: Resource, name: str, uid: str | None, present: str) -> N
             resource.group,
             f"Precondition failed: UID in precondition: {uid}, UID in object meta: {present}",
         )
+
+
+def check_namespace(call: Call, body: Object) -> None:
+    """Raises BadRequest if a Scale, Binding or Eviction names another namespace than the path. Webhooks may read it."""
+    metadata = body.get("metadata")
+    if call.namespace and isinstance(metadata, dict) and metadata.get("namespace") not in (None, "", call.namespace):
+        raise errors.BadRequest("the namespace of the provided object does not match the namespace sent on the request")

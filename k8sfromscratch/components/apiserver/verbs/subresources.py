@@ -26,6 +26,7 @@ from k8sfromscratch.components.apiserver.verbs import patches
 from k8sfromscratch.components.apiserver.verbs.deletes import Deletes, parse_body_options
 from k8sfromscratch.components.apiserver.verbs.object_decoder import SCALE, ObjectDecoder
 from k8sfromscratch.components.apiserver.verbs.ownership import check_options
+from k8sfromscratch.components.apiserver.verbs.preconditions import check_namespace
 from k8sfromscratch.components.apiserver.verbs.writes import Writes
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
 from k8sfromscratch.core.apiserver.custom.scale_paths import ScalePaths
@@ -94,6 +95,7 @@ class Subresources:
         paths, resource = _find_scale_paths(call), call.served.resource
         if not isinstance(scale, dict) or (scale.get("apiVersion"), scale.get("kind")) != SCALE:
             raise errors.BadRequest("failed to create typed patch object: the patch must be an autoscaling/v1 Scale")
+        check_namespace(call, scale)
         target: Object = {"metadata": {"name": call.info.name}}
         applied = {**apply_scale(target, scale, paths), "apiVersion": resource.api_version, "kind": resource.kind}
         merged, owners = self._writes.build_merge(call, applied)
@@ -277,4 +279,5 @@ async def _read_body(call: Call, kind: str) -> Object:
         raise errors.BadRequest(f"the body must be a {kind} object")
     if body.get("kind") not in (None, "", kind):
         raise errors.BadRequest(f"{body['kind']} cannot be handled as a {kind}")
+    check_namespace(call, body)
     return body

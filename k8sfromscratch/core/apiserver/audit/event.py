@@ -38,11 +38,14 @@ def build_reference(a: Attributes) -> Object:
 
 
 def complete_reference(reference: Object, sent: object) -> Object:
-    """Adds the fields that are missing in the path: the name of a new object, its uid and resourceVersion."""
+    """Adds the fields that are missing in the path: the name of a new object, its uid and resourceVersion.
+
+    The namespace is always that of the path, because the apiserver ignores the one in a cluster-scoped object.
+    """
     metadata = sent.get("metadata") if isinstance(sent, dict) else None
     if not isinstance(metadata, dict):
         return reference
-    names = ("namespace", "name", "uid", "resourceVersion")
+    names = ("name", "uid", "resourceVersion")
     return {
         **{name: metadata[name] for name in names if isinstance(metadata.get(name), str) and metadata[name]},
         **reference,

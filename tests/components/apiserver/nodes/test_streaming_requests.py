@@ -10,7 +10,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from typing import Any
-from urllib.parse import parse_qs
+from urllib.parse import parse_qs, unquote
 
 import orjson
 import pytest
@@ -98,7 +98,7 @@ async def world() -> AsyncIterator[World]:
     ) -> tuple[int, Any]:
         route, _, query = path.partition("?")
         named = {name.replace("_", "-"): value for name, value in headers.items()}
-        request = Request(method, route, parse_qs(query), named, body, "192.0.2.9", path, None, user)
+        request = Request(method, unquote(route), parse_qs(query), named, body, "192.0.2.9", path, None, user)
         response = await server.handle(request)
         if isinstance(response, Upgrade):
             return 101, None
@@ -344,6 +344,9 @@ def test_the_node_proxy_forwards_requests_to_the_kubelet(monkeypatch: pytest.Mon
         )
         assert not {"authorization", "impersonate-user"} & set(asked.headers)
         assert (await w.send("GET", "/api/v1/nodes/n1/proxy/metrics", user=ANN))[0] == 403
+        assert (await w.send("GET", "/api/v1/nodes/n1/proxy%2Fa/b"))[0] == 400, (
+            "admission would see /a/b, the kubelet /b"
+        )
         assert (await w.send("GET", "/api/v1/nodes/none/proxy/metrics"))[0] == 404
         assert (await w.send("GET", "/api/v1/nodes/n1/proxy/x", connection="Upgrade", upgrade="websocket"))[0] == 400
 
