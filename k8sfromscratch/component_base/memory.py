@@ -18,7 +18,8 @@ YOUNG_MAX = 50_000
 OLDER_EVERY = 20
 KEPT_BYTES = 32 * 1024**2
 """Freed memory that the process keeps. This is the largest value that glibc accepts for M_MMAP_THRESHOLD."""
-_M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD = -1, -3
+_M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD, _M_ARENA_MAX = -1, -3, -8
+_trim = getattr(ctypes.CDLL(None), "malloc_trim", None)
 
 
 def tune(*, collects: bool = True) -> None:
@@ -34,6 +35,13 @@ def tune(*, collects: bool = True) -> None:
     if mallopt is not None:  # glibc only
         mallopt(_M_TRIM_THRESHOLD, KEPT_BYTES)
         mallopt(_M_MMAP_THRESHOLD, KEPT_BYTES)
+        mallopt(_M_ARENA_MAX, 1)  # otherwise, each thread keeps its own freed memory, although one runs at a time
+
+
+def release_free_pages() -> None:
+    """Returns the free pages within the heap to the kernel. By itself, glibc returns only those at the heap's end."""
+    if _trim is not None:
+        _trim(KEPT_BYTES)
 
 
 def limit_numpy_threads() -> None:

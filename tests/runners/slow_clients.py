@@ -2,8 +2,8 @@
 
     python -m tests.runners.slow_clients --clients=500 --match=upload
 
-Each case gets a new apiserver whose garbage collector is off. It fails if the peak of the resident memory grows by more
-than 200 MB, if the apiserver logs a traceback, or if a second user's GET or a node's write fails or takes more than 1 s.
+All cases use one apiserver, whose garbage collector is off. A case fails if the peak of the resident memory is more than
+200 MB above the start, if the apiserver logs a traceback, or if a second user's GET or a node's write fails or takes more than 1 s.
 """
 
 import argparse
@@ -184,11 +184,12 @@ def run_clients(server: Apiserver, clients: Sequence[Client], duration_s: float)
             _pause(0.01)
 
 
-def run_case(server: Apiserver, kinds: Sequence[Client], options: argparse.Namespace) -> tuple[str, bool]:
+def run_case(
+    server: Apiserver, kinds: Sequence[Client], revision: bytes, before_mb: float, options: argparse.Namespace
+) -> tuple[str, bool]:
     """Returns the figures, and whether they are too high."""
-    revision, ended = prepare(server), threading.Event()
+    ended = threading.Event()
     turns = itertools.cycle(Client(kind.sent.replace(b"REVISION", revision), kind.aborts) for kind in kinds)
-    before_mb = server.read_mb("VmRSS")
     with ThreadPoolExecutor(1) as threads:
         others = threads.submit(measure_others, server, ended)
         try:
@@ -211,13 +212,12 @@ def main(argv: Sequence[str]) -> int:
     parser.add_argument("--patience", type=float, default=1, help="factor for the allowed wait on a busy machine")
     options, has_failed = parser.parse_args(argv), False
     cases = {name: kinds for name, kinds in list_cases().items() if re.search(options.match, name)}
-    with temporary_folder() as root:
-        master = install_master(root)
+    with temporary_folder() as folder, run_apiserver(install_master(folder / "master"), folder) as server:
+        revision, before_mb = prepare(server), server.read_mb("VmRSS")
         for name, kinds in cases.items():
-            with temporary_folder() as folder, run_apiserver(master, folder) as server:
-                figures, is_failure = run_case(server, kinds, options)
-                if traceback := "".join((folder / "log").read_text().partition("Traceback")[1:]):
-                    figures, is_failure = f"{figures}\n{traceback[:3000]}", True
+            figures, is_failure = run_case(server, kinds, revision, before_mb, options)
+            if traceback := "".join((folder / "log").read_text().partition("Traceback")[1:]):
+                figures, is_failure = f"{figures}\n{traceback[:3000]}", True
             print(f"{'FAILED ' if is_failure else ''}{name}: {figures}", flush=True)
             has_failed |= is_failure
     return int(has_failed or not cases)

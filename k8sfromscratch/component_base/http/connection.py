@@ -3,8 +3,7 @@
     bytes ─► reader ─► Request ─► queue ─► one task: handler ─┬─► Response ─► writer (whole body, or chunk by chunk)
                                                               └─► Upgrade ─► `upgrade.hand_over`
 
-It supports what the Kubernetes API needs: keep-alive, pipelining, bodies with a length or in chunks, Expect, HEAD, and
-HTTP/1.0. A general server library needed 70 µs for a GET whose handler takes 45 µs.
+It supports keep-alive, pipelining, bodies with a length or in chunks, Expect, HEAD, and HTTP/1.0.
 
 The size of a request's head and body, the number of pipelined requests, and the time to send a request and to read a
 response are limited. An invalid request is answered with a Status object. The connection is then closed if the start of
@@ -35,6 +34,7 @@ from k8sfromscratch.component_base.http.reader import Exchange, RequestReader
 from k8sfromscratch.component_base.http.sockets import limit_buffers, watch_peer
 from k8sfromscratch.component_base.http.writer import ResponseWriter
 from k8sfromscratch.component_base.long_work import Pace
+from k8sfromscratch.component_base.memory import release_free_pages
 
 log = logging.getLogger(__name__)
 
@@ -54,6 +54,8 @@ input would reset it, and the client would lose the response.
 """
 PIPELINED_MAX = 16
 """Number of pipelined requests that may wait for their response. The server then pauses reading."""
+RELEASE_EVERY = 100
+"""So many closed connections leave up to 40 MB of free pages between the buffers of others."""
 STRANGER_BYTES = 24 * 1024
 """The charge for a connection without an authenticated request. A server keeps about 2,000 of them."""
 UNREAD_BYTES, UNSENT_BYTES = 384 * 1024, 192 * 1024
@@ -73,10 +75,14 @@ class Shared:
     draining: bool = False
     empty: asyncio.Event = field(default_factory=asyncio.Event)
     """Set when the last connection of a draining server is closed."""
+    _closed: int = 0
     _date: tuple[int, bytes] = (-1, b"")
 
     def forget(self, connection: "HttpConnection") -> None:
         self.open.discard(connection)
+        self._closed += 1
+        if self._closed % RELEASE_EVERY == 0:
+            release_free_pages()
         if self.draining and not self.open:
             self.empty.set()
 
