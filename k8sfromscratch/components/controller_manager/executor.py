@@ -71,6 +71,12 @@ class Executor:
         """Executes the plan. Raises PlanFailed after the last steps from `plan.conclude` were executed, too."""
         causes: list[Exception] = []
         try:
+            await self._run(plan, causes)
+        finally:
+            causes.clear()  # their tracebacks refer to this list, and the cycle would keep the written objects
+
+    async def _run(self, plan: Plan, causes: list[Exception]) -> None:
+        try:
             for step in plan.steps:
                 await self._step(step, causes)
                 if causes:
@@ -84,7 +90,7 @@ class Executor:
                 if len(causes) > before:
                     break
         if causes:
-            raise PlanFailed(causes)
+            raise PlanFailed(causes.copy())
 
     async def _step(self, step: Step, causes: list[Exception]) -> None:
         """Executes one step. Adds failures to `causes`. Raises _Stop to end the plan's steps."""

@@ -3,6 +3,7 @@
 import asyncio
 import math
 import threading
+from contextlib import suppress
 
 import pytest
 from prometheus_client import CollectorRegistry
@@ -11,11 +12,13 @@ from k8sfromscratch.api.registry import ENDPOINTS
 from k8sfromscratch.client import Client, DirectTransport, EventRecorder
 from k8sfromscratch.component_base.http.messages import Response
 from k8sfromscratch.components.controller_manager.controller import Controller, decide
+from k8sfromscratch.components.controller_manager.executor import Executor, PlanFailed
 from k8sfromscratch.components.controller_manager.metrics import WorkQueueMetrics
 from k8sfromscratch.components.controller_manager.runner import Runner
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
-from k8sfromscratch.core.controllers.plan import Emit, Plan, Update
+from k8sfromscratch.core.controllers.plan import Emit, Plan, Together, Update
 from tests.support.faults.virtual import run_virtual
+from tests.support.growth.cycles import find_cycles
 
 PLANS_MAX = 1000
 """The planners stop after so many plans, so that a spinning runner fails the test and does not hang it."""
@@ -224,3 +227,20 @@ def test_a_key_that_causes_many_reads_is_planned_less_often():
 
     run_virtual(main, 0)
     assert (plans.count("key"), plans.count("modest")) == (2, 8)
+
+
+def test_a_failed_plan_needs_no_garbage_collection():
+    async def refuse(request):
+        return Response(422)
+
+    async def main(env):
+        update = Update(ENDPOINTS, {"metadata": {"name": "web", "namespace": "default"}})
+        client = Client(DirectTransport(refuse, LOOPBACK))
+        executor = Executor(client, EventRecorder(client, "test", env), print)
+        with find_cycles() as cycles:
+            for step in (update, Together((update, update))):
+                with suppress(PlanFailed):
+                    await executor.run(Plan((step,)))
+        assert not cycles
+
+    run_virtual(main, 0)
