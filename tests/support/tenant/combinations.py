@@ -153,8 +153,11 @@ def _scale(names: list[str]) -> Objects:
 
 
 def _run_job(names: list[str]) -> Objects:
-    """The pod ends at once. The work of a later end would count for another step."""
-    pod = _pod(restartPolicy="OnFailure", containers=_containers(names))
+    """The pod ends at once. The work of a later end would count for another step.
+
+    A status is much larger than its container. With all names, it would exceed the limit of a request, and be retried.
+    """
+    pod = _pod(restartPolicy="OnFailure", containers=_containers(names[::7]))
     pod["metadata"]["annotations"] = {"k8sfromscratch.io/simulated-run-s": "0"}
     return {"Job": {"spec": {"template": pod}}}
 

@@ -5,15 +5,17 @@ memory dump of Go instead, so the values differ. No component depends on the val
 templates have the same hash, `status.collisionCount` becomes part of the input.
 """
 
+import hashlib
 import json
 from typing import Any
 
-from k8sfromscratch.api.bounded_cache import cached
+from k8sfromscratch.api.bounded_cache import BoundedCache
 
 ALPHABET = "bcdfghjklmnpqrstvwxz2456789"
+_hashes = BoundedCache[bytes, str]()
+"""By the SHA-256 digest of their input, which can be larger than a cache. Each plan of a Deployment needs its hash."""
 
 
-@cached(2 * 1024**2)  # each plan of a Deployment needs the hash of its template
 def fnv1a_32(data: bytes) -> int:
     value = 0x811C9DC5
     for byte in data:
@@ -29,4 +31,7 @@ def compute_hash(value: Any, collision_count: int | None = None) -> str:
     data = json.dumps(value, sort_keys=True, separators=(",", ":")).encode()
     if collision_count:
         data += collision_count.to_bytes(8, "little")
-    return safe_encode(str(fnv1a_32(data)))
+    digest = hashlib.sha256(data).digest()
+    if (found := _hashes.get(digest)) is None:
+        _hashes.put(digest, found := safe_encode(str(fnv1a_32(data))))
+    return found
