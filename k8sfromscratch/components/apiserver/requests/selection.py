@@ -59,7 +59,8 @@ async def parse_selection(call: Call) -> Selection:
     field_selector = await run_sized(len(field_text), fields.parse, field_text) if field_text else None
     if field_selector is not None:
         unknown = [term.field for term in field_selector.terms if term.field not in served.cache.read_fields.names]
-        if served.stored in (NAMESPACES, NODES):  # other cluster-scoped kinds accept this field
+        # Most built-in kinds accept the namespace, even if they are cluster-scoped.
+        if not served.resource.namespaced and (served.custom is not None or served.stored in (NAMESPACES, NODES)):
             unknown += [term.field for term in field_selector.terms if term.field == "metadata.namespace"]
         if unknown:
             if set(served.cache.read_fields.names) == {"metadata.name", "metadata.namespace"}:
