@@ -45,7 +45,7 @@ async def define(api: Api, plural: str, *, namespaced: bool) -> None:
     async with api.watch(path, fieldSelector=f"metadata.name={plural}.example.com") as events:
         conditions: list[Any] = []
         while not any(each["type"] == "Established" and each["status"] == "True" for each in conditions):
-            conditions = (await events.next())["object"].get("status", {}).get("conditions", [])
+            conditions = (await events.next())["object"].get("status", {}).get("conditions") or []
 
 
 def named(kind: str, name: str) -> dict[str, Any]:
