@@ -13,9 +13,9 @@ from k8sfromscratch.component_base.interrupts import raise_on_signals
 from k8sfromscratch.lab import fixed_fields, lifecycle
 from k8sfromscratch.lab.deployment.run import Pyinfra
 from k8sfromscratch.lab.providers.table import provider_for
-from k8sfromscratch.lab.record import LAB_DIR
 from k8sfromscratch.lab.spec import ClusterSpec, load_spec
 from k8sfromscratch.provisioning import kubectl
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import LabError, SpecError, describe_os_error
 from k8sfromscratch.provisioning.paths import IS_CHECKOUT, ROOT
 
@@ -31,7 +31,7 @@ Creates and removes a Kubernetes cluster on machines of this host.
   down          remove the cluster, its machines and everything else that the lab created
   status        list the machines with their state and address
   stop NAME     power a machine off at once
-  start NAME    start a stopped machine
+  start NAME    start a machine; a new one has no cluster, for example to try the provider ssh
   kubectl       print the path of kubectl; download it if it is not installed
   kubectl 1.34  the same for a certain release
   helm          print the path of helm; download it if it is not installed
@@ -40,12 +40,12 @@ inventories/lab.yaml and the variables LAB_* configure the lab, for example LAB_
 """
 
 
-def up(spec: ClusterSpec, *, discards_volumes: bool = False) -> int:
+def up(spec: ClusterSpec, home: ClusterHome, *, discards_volumes: bool = False) -> int:
     if not IS_CHECKOUT:
         raise LabError("this command needs the project's checkout: use `kfs cluster init` and `kfs cluster apply`")
     console = Console(highlight=False, soft_wrap=True)
-    provider = provider_for(spec)
-    pyinfra = Pyinfra(ROOT / provider.inventory, ROOT, LAB_DIR / "logs", console)
+    provider = provider_for(spec, home)
+    pyinfra = Pyinfra(ROOT / provider.inventory, ROOT, home.logs, console)
     outcome = lifecycle.up(provider, pyinfra, ["deploy.py"], {"prune": True, "discard_volumes": discards_volumes})
     if outcome.status == 0:
         console.print(
@@ -55,16 +55,16 @@ def up(spec: ClusterSpec, *, discards_volumes: bool = False) -> int:
     return outcome.status
 
 
-def down(spec: ClusterSpec) -> int:
-    if lifecycle.down(provider_for(spec)):
+def down(spec: ClusterSpec, home: ClusterHome) -> int:
+    if lifecycle.down(provider_for(spec, home)):
         _print_now("The lab is removed: machines, bridge, firewall rules, cgroups, keys and certificates.")
     else:
         _print_now("No lab exists.")
     return 0
 
 
-def status(spec: ClusterSpec) -> int:
-    for name, running in provider_for(spec).names().items():
+def status(spec: ClusterSpec, home: ClusterHome) -> int:
+    for name, running in provider_for(spec, home).names().items():
         address = next(
             (str(machine.address) for machine in spec.machines if machine.name == name), "not in the cluster spec"
         )
@@ -83,14 +83,15 @@ def _print_now(text: str) -> None:
 
 
 def main(argv: Sequence[str]) -> int:
+    home = ClusterHome.of_lab()
     try:
         match list(argv):
             case ["up"]:
-                return up(_reject_external_machines(load_spec()))
+                return up(_reject_external_machines(load_spec()), home)
             case ["up", "--discard-volumes"]:
-                return up(_reject_external_machines(load_spec()), discards_volumes=True)
+                return up(_reject_external_machines(load_spec()), home, discards_volumes=True)
             case ["down"]:
-                return down(_reject_external_machines(fixed_fields.load_existing_spec()))
+                return down(_reject_external_machines(fixed_fields.load_existing_spec(home)), home)
             case [("kubectl" | "helm") as program]:
                 print(kubectl.ensure(program))
                 return 0
@@ -98,14 +99,14 @@ def main(argv: Sequence[str]) -> int:
                 print(kubectl.ensure_release(release))
                 return 0
             case ["status"]:
-                return status(fixed_fields.load_existing_spec())
+                return status(fixed_fields.load_existing_spec(home), home)
             case ["stop", name]:
-                spec = fixed_fields.load_existing_spec()
-                provider_for(spec).stop(spec.machine(name), power_off=True)
+                spec = fixed_fields.load_existing_spec(home)
+                provider_for(spec, home).stop(spec.machine(name), power_off=True)
                 return 0
             case ["start", name]:
-                spec = fixed_fields.load_existing_spec()
-                provider_for(spec).ensure(spec.machine(name))
+                spec = fixed_fields.load_existing_spec(home)
+                provider_for(spec, home).ensure(spec.machine(name))
                 return 0
             case ["-h" | "--help" | "help"]:
                 print(USAGE, end="")
@@ -117,7 +118,7 @@ def main(argv: Sequence[str]) -> int:
         print(f"lab: {error}", file=sys.stderr)
         return 1
     except OSError as error:
-        print(f"lab: {describe_os_error(error, LAB_DIR)}", file=sys.stderr)
+        print(f"lab: {describe_os_error(error, home.path)}", file=sys.stderr)
         return 1
     except KeyboardInterrupt:
         print("lab: interrupted. Run the command again to continue", file=sys.stderr)

@@ -9,6 +9,7 @@ in parallel. A dry run starts no machine. It marks the host as absent, and all i
 
 import shlex
 from collections.abc import Iterator
+from functools import cache, cached_property
 from pathlib import Path
 from typing import Any
 
@@ -18,18 +19,17 @@ from pyinfra.api.exceptions import ConnectError, InventoryError
 from pyinfra.connectors.ssh import SSHConnector
 from pyinfra.connectors.util import CommandOutput
 
-from k8sfromscratch.lab import keys
 from k8sfromscratch.lab.providers.base import Provider
 from k8sfromscratch.lab.providers.table import provider_for
 from k8sfromscratch.lab.spec import ClusterSpec, load_spec
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.dry_run import ABSENCE, is_dry_run
 from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.provisioning.keepalive import keep_alive
+from k8sfromscratch.provisioning.notices import notify
 
 UNANSWERED_S = 20
-
-_providers: dict[ClusterSpec, Provider] = {}
-"""One provider for all hosts of a run, so that it prepares this host only once."""
 
 
 class LabConnector(SSHConnector):
@@ -45,13 +45,13 @@ class LabConnector(SSHConnector):
         except LabError as error:
             raise InventoryError(str(error)) from error
         for machine in machines:
-            access = provider_for(spec).access(machine)
+            access = provider_for(spec, ClusterHome.of_lab()).access(machine)
             data = {
                 "ssh_hostname": access.address,
                 "ssh_port": access.port,
                 "ssh_user": "root",
-                "ssh_key": str(keys.KEY_FILE),
-                "ssh_known_hosts_file": str(keys.KNOWN_HOSTS),
+                "ssh_key": str(access.key),
+                "ssh_known_hosts_file": str(access.known_hosts),
                 "ssh_strict_host_key_checking": "yes",
                 "ssh_look_for_keys": False,
                 "node_name": machine.name,
@@ -60,15 +60,29 @@ class LabConnector(SSHConnector):
             }
             yield f"@lab/{machine.name}", data, [machine.name]  # a group, for `--limit worker-1`
 
+    @cached_property
+    def _provider(self) -> Provider:
+        return _get_provider(load_spec(overrides=self.host.inventory.override_data))
+
+    def record_cluster(self) -> None:
+        """Stores the settings of this deployment in the lab's home, so that `kfs cluster` can manage the lab."""
+        spec, home = self._provider.spec, self._provider.home
+        if self.host.data.get("cluster_file") or home.is_in_state_directory:
+            return  # `kfs cluster` keeps the user's file
+        try:
+            ClusterFile(home.applied_file).save(home.applied_file, spec.model_dump(mode="json", exclude_unset=True))
+            home.register(spec.name)
+        except (LabError, OSError) as error:
+            notify(f"`kfs cluster` cannot manage this lab: {error}")
+
     def connect(self) -> None:
         try:
-            spec = load_spec()
             if is_dry_run():
-                is_running = _get_provider(spec).names().get(self.host.data.node_name)
+                is_running = self._provider.names().get(self.host.data.node_name)
                 if not is_running:
                     setattr(self.host.data, ABSENCE, "create" if is_running is None else "start")
                     return
-            elif _get_provider(spec).ensure(spec.machine(self.host.data.node_name)):
+            elif self._provider.ensure(self._provider.spec.machine(self.host.data.node_name)):
                 logger.info(f"{self.host.print_prefix}machine started")
         except (LabError, OSError) as error:
             # An OSError comes from this host, for example because its disk is full.
@@ -82,15 +96,11 @@ class LabConnector(SSHConnector):
         return super().run_shell_command(*words, **arguments)
 
     def is_running(self) -> bool:
-        return _get_provider(load_spec()).names().get(self.host.data.node_name, False)
+        return self._provider.names().get(self.host.data.node_name, False)
 
     def put_file(self, filename_or_io: Any, remote_filename: str, *more: Any, **arguments: Any) -> bool:
         """Uploads a file by SFTP. If the machine can already read the file, creates a symbolic link to it instead."""
-        visible_path = (
-            _get_provider(load_spec()).path_on_machine(Path(filename_or_io))
-            if isinstance(filename_or_io, str)
-            else None
-        )
+        visible_path = self._provider.path_on_machine(Path(filename_or_io)) if isinstance(filename_or_io, str) else None
         if visible_path is not None:
             # A machine that another installation of this package has started sees the cache of that one.
             source, target = shlex.quote(visible_path), shlex.quote(remote_filename)
@@ -101,5 +111,7 @@ class LabConnector(SSHConnector):
         return super().put_file(filename_or_io, remote_filename, *more, **arguments)
 
 
+@cache
 def _get_provider(spec: ClusterSpec) -> Provider:
-    return _providers.setdefault(spec, provider_for(spec))
+    """Returns one provider for all hosts of a run, so that it prepares this host only once."""
+    return provider_for(spec, ClusterHome.of_lab())

@@ -11,8 +11,9 @@ wrong value, `make lab-down` would search for other machines, find none, and los
 
 from collections.abc import Mapping
 
-from k8sfromscratch.lab.record import LAB_DIR, LabRecord
+from k8sfromscratch.lab.record import LabRecord
 from k8sfromscratch.lab.spec import ClusterSpec, load_spec
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import LabError, SpecError
 
 FIELDS = ("provider", "name", "machine_cidr", "masters", "runtime", "backend", "cni")
@@ -21,8 +22,8 @@ CLUSTER_FIELDS = ("pod_cidr", "service_cidr", "cluster_domain", "ip_families", "
 machines.
 """
 
-RESTORING = LAB_DIR / "restoring"
-"""Exists while `lab.snapshots` replaces the machines and keys."""
+RESTORING = "restoring"
+"""This file exists in the home while `lab.snapshots` replaces the machines and keys."""
 
 
 def load(record: LabRecord) -> Mapping[str, str]:
@@ -30,27 +31,28 @@ def load(record: LabRecord) -> Mapping[str, str]:
     return record.made_with or ({"provider": record.provider} if record.provider else {})
 
 
-def load_existing_spec() -> ClusterSpec:
+def load_existing_spec(home: ClusterHome) -> ClusterSpec:
     """Returns the configuration that the existing lab was created with, regardless of the current LAB_* variables.
 
     Machines that another program creates are not a part of it.
     """
     spec = load_spec()
-    return spec if spec.provider_class.own_commands else load_spec(fixed_fields=load(LabRecord.load()))
+    return spec if spec.provider_class.own_commands else load_spec(fixed_fields=load(LabRecord.load(home)))
 
 
-def check(spec: ClusterSpec) -> None:
+def check(spec: ClusterSpec, home: ClusterHome) -> None:
     """Raises SpecError if the lab was created with other values, and LabError if it is partly restored."""
-    if RESTORING.exists():
-        raise LabError("a restore was interrupted: run `kfs cluster snapshot restore` again, or `make lab-down`")
-    for field, saved in load(LabRecord.load()).items():
+    if (home.path / RESTORING).exists():
+        raise LabError(
+            f"a restore was interrupted: run `kfs cluster snapshot restore` again, or `{home.destroy_command}`"
+        )
+    for field, saved in load(LabRecord.load(home)).items():
         wanted = str(getattr(spec, field, saved))
         if wanted != saved and field != "masters":  # it is saved only for `load`
-            variable = f"LAB_{field.upper()}"
+            second = "another name" if home.is_in_state_directory else "its own directory in KFS_LAB_DIR"
             raise SpecError(
-                f"cluster spec: {field}: the existing lab was created with {saved!r}, which cannot be"
-                f" changed (got {wanted!r}): restore {variable} or run `make lab-down`; a second lab needs its own"
-                " directory in KFS_LAB_DIR"
+                f"{field}: the existing lab was created with {saved!r}, which cannot be"
+                f" changed (got {wanted!r}): restore it or run `{home.destroy_command}`; a second lab needs {second}"
             )
 
 

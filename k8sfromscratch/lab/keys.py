@@ -5,39 +5,30 @@ the first connection. A rebuilt machine keeps its address and its key. The user'
 keys exist before the first connection, because pyinfra reads known_hosts only once.
 """
 
+from collections.abc import Mapping
 from pathlib import Path
 
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
 
-from k8sfromscratch.lab.record import LAB_DIR
-from k8sfromscratch.lab.spec import ClusterSpec
-
-KEY_FILE = LAB_DIR / "ssh" / "id_ed25519"
-KNOWN_HOSTS = LAB_DIR / "ssh" / "known_hosts"
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 
 
-def ensure(spec: ClusterSpec) -> None:
-    _ensure_key(KEY_FILE, "lab")
-    lines, provider = [], spec.provider_class(spec)
-    for machine in spec.machines:
-        host_key = host_key_file(machine.name)
-        _ensure_key(host_key, machine.name)
+def ensure(home: ClusterHome, hosts: Mapping[str, str]) -> None:
+    """`hosts` has the name in known_hosts of each machine."""
+    _ensure_key(home.ssh_key, "lab")
+    lines = []
+    for machine, host in hosts.items():
+        host_key = home.locate_host_key(machine)
+        _ensure_key(host_key, machine)
         kind, value, *_ = host_key.with_suffix(".pub").read_text().split()
-        access = provider.access(machine)
-        host = access.address if access.port == 22 else f"[{access.address}]:{access.port}"
         lines.append(f"{host} {kind} {value}\n")
     # A machine that has left the configuration must be reached once more.
-    earlier = KNOWN_HOSTS.read_text().splitlines(keepends=True) if KNOWN_HOSTS.exists() else []
+    earlier = home.known_hosts.read_text().splitlines(keepends=True) if home.known_hosts.exists() else []
     listed = {line.partition(" ")[0] for line in lines}
     text = "".join((*lines, *(line for line in earlier if line.partition(" ")[0] not in listed)))
-    if not KNOWN_HOSTS.exists() or KNOWN_HOSTS.read_text() != text:
-        KNOWN_HOSTS.write_text(text)
-
-
-def host_key_file(machine: str) -> Path:
-    """Returns the path of the machine's private host key. The public key has the additional suffix `.pub`."""
-    return LAB_DIR / "ssh" / f"host_{machine}"
+    if not home.known_hosts.exists() or home.known_hosts.read_text() != text:
+        home.known_hosts.write_text(text)
 
 
 def _ensure_key(file: Path, comment: str) -> None:

@@ -1,20 +1,16 @@
 """Creates, updates and removes a lab. `make lab` and `kfs cluster` share these steps."""
 
-import fcntl
-import shutil
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
 from functools import partial
 from typing import Any
 
 from k8sfromscratch.lab import fixed_fields, node_image
 from k8sfromscratch.lab.deployment.run import Outcome, Pyinfra
 from k8sfromscratch.lab.providers.base import Provider
-from k8sfromscratch.lab.record import LAB_DIR, LabRecord
+from k8sfromscratch.lab.record import LabRecord
 from k8sfromscratch.provisioning import kubectl
 from k8sfromscratch.provisioning.artifacts import build as artifacts
-from k8sfromscratch.provisioning.errors import LabError
 
 
 def up(provider: Provider, pyinfra: Pyinfra, words: Sequence[str], data: Mapping[str, Any]) -> Outcome:
@@ -22,8 +18,8 @@ def up(provider: Provider, pyinfra: Pyinfra, words: Sequence[str], data: Mapping
     the cluster, and this function then deletes them.
     """
     spec, console = provider.spec, pyinfra.console
-    fixed_fields.check(spec)
-    with lock_lab():
+    fixed_fields.check(spec, provider.home)
+    with provider.home.lock():
         console.print(
             f"Lab {spec.name!r}: {spec.masters} masters, {spec.workers} workers, {spec.provider} machines,"
             f" {spec.runtime}"
@@ -55,25 +51,9 @@ def _prepare(provider: Provider) -> None:
 
 def down(provider: Provider) -> bool:
     """Removes what the record lists, and the lab's directory. Returns False if the record is empty."""
-    with lock_lab():
-        exists = LabRecord.load() != LabRecord()
+    with provider.home.lock():
+        exists = LabRecord.load(provider.home) != LabRecord()
         if exists:
             provider.tear_down()
-        shutil.rmtree(LAB_DIR)
+        provider.home.remove()
     return exists
-
-
-@contextmanager
-def lock_lab() -> Iterator[None]:
-    """Ensures that only one process creates or removes the lab. The kernel releases the lock if the process ends for
-    any reason.
-    """
-    LAB_DIR.mkdir(parents=True, exist_ok=True)
-    with (LAB_DIR / "up.lock").open("w") as handle:
-        try:
-            fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            raise LabError(
-                "another `make lab` or `make lab-down` is running for this lab: wait until it has ended"
-            ) from None
-        yield

@@ -14,13 +14,14 @@ that forwards them ignores router advertisements, and could lose its own connect
 """
 
 import json
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from ipaddress import ip_network
 from pathlib import Path
 from typing import Any
 
 from k8sfromscratch.lab.record import LabRecord, NetworkRecord
 from k8sfromscratch.lab.spec import ClusterSpec
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import LabError, SpecError
 from k8sfromscratch.provisioning.shell import attempt, is_installed, run
 
@@ -33,23 +34,22 @@ INOTIFY_MINIMA = {
 }
 
 
-def check_ranges(spec: ClusterSpec) -> None:
+def check_ranges(spec: ClusterSpec, leads_to_machines: Callable[[str | None], bool]) -> None:
     """Raises SpecError if this host already routes one of the lab's address ranges elsewhere, because packets would be
     sent there, or if the lab needs IPv6 and this host has disabled it.
     """
     disabled = Path("/proc/sys/net/ipv6/conf/default/disable_ipv6")
     if spec.has_ipv6 and not (disabled.exists() and disabled.read_text().strip() == "0"):
         raise SpecError(
-            f"cluster spec: ip_families: {spec.ip_families} needs IPv6, which this host has disabled: set the sysctl"
+            f"ip_families: {spec.ip_families} needs IPv6, which this host has disabled: set the sysctl"
             " net.ipv6.conf.default.disable_ipv6 to 0"
         )
     bridge = bridge_name(spec)
-    provider = spec.provider_class(spec)
     for route in _list_routes(spec):
         if route["dst"] == "default" or route.get("dev") == bridge:
             continue
         taken = ip_network(route["dst"])
-        reaches_machines = provider.leads_to_machines(route.get("dev"))
+        reaches_machines = leads_to_machines(route.get("dev"))
         fields = ("pod_cidr", "service_cidr") if reaches_machines else ("machine_cidr", "pod_cidr", "service_cidr")
         for field in fields:
             wanted = getattr(spec, field if taken.version == 4 else f"{field}_ipv6")
@@ -57,8 +57,8 @@ def check_ranges(spec: ClusterSpec) -> None:
                 # The machines' IPv6 addresses depend on the IPv4 ones.
                 setting = field if taken.version == 4 or field == "machine_cidr" else f"{field}_ipv6"
                 raise SpecError(
-                    f"cluster spec: {setting}: {wanted} overlaps {taken}, which this host routes to {route.get('dev')};"
-                    f" set LAB_{setting.upper()}"
+                    f"{setting}: {wanted} overlaps {taken}, which this host routes to {route.get('dev')};"
+                    " choose another range"
                 )
 
 
@@ -67,16 +67,16 @@ def _list_routes(spec: ClusterSpec) -> Iterator[dict[str, Any]]:
         yield from json.loads(run(["ip", "-json", f"-{version}", "route", "show", "table", "main"]) or "[]")
 
 
-def check_bridge(spec: ClusterSpec) -> None:
+def check_bridge(spec: ClusterSpec, home: ClusterHome) -> None:
     """Raises LabError if the lab's bridge already exists with machines of another lab. This lab would disturb them, and
     removing it would remove their bridge.
     """
     bridge = bridge_name(spec)
-    plugged = _list_bridge_ports(bridge) if LabRecord.load().network is None else []
+    plugged = _list_bridge_ports(bridge) if LabRecord.load(home).network is None else []
     if plugged:
         raise LabError(
             f"the bridge {bridge} already exists with {', '.join(plugged)}, and this lab did not create it: remove that"
-            " lab from the directory that created it (`virsh` for libvirt), or set LAB_NAME and LAB_MACHINE_CIDR"
+            " lab from the directory that created it (`virsh` for libvirt), or set another `name` and `machine_cidr`"
         )
 
 
@@ -89,10 +89,10 @@ def bridge_name(spec: ClusterSpec) -> str:
     return f"{spec.name}-br0"
 
 
-def ensure(spec: ClusterSpec) -> None:
+def ensure(spec: ClusterSpec, home: ClusterHome) -> None:
     """Creates the bridge, enables forwarding, and adds the firewall rules, if they are missing."""
     chain = f"{spec.name.upper()}-LAB-FORWARD"
-    with LabRecord.locked() as record:
+    with LabRecord.locked(home) as record:
         if record.network is None:
             record.network = NetworkRecord(bridge=bridge_name(spec), nft_table=f"{spec.name}-lab")
         network = record.network
@@ -120,9 +120,9 @@ def find(spec: ClusterSpec) -> NetworkRecord | None:
     return NetworkRecord(bridge=bridge_name(spec), nft_table=f"{spec.name}-lab", iptables_chain=chain)
 
 
-def remove() -> None:
+def remove(home: ClusterHome) -> None:
     """Removes what the record lists."""
-    with LabRecord.locked() as record:
+    with LabRecord.locked(home) as record:
         network = record.network
     if network is None:
         return
@@ -138,7 +138,7 @@ def remove() -> None:
     attempt(["ip", "link", "delete", network.bridge])
     for key, value in network.sysctls.items():
         _set_sysctl(key, value)
-    with LabRecord.locked() as record:
+    with LabRecord.locked(home) as record:
         record.network = None
 
 

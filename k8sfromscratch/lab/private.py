@@ -5,19 +5,17 @@ Each run also repairs files that an earlier release or a copy has left readable.
 are not here: libvirt creates them with mode 600, and lends them to QEMU's user while the machine runs.
 """
 
-from pathlib import Path
-
-from k8sfromscratch.lab.record import LAB_DIR
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.permissions import ensure_private_directory, make_private
 
 PUBLIC = ("record.json", "shared")
 """Entries of the lab's directory that keep their mode. `status` reads the record, and users share files with pods."""
 
 
-def protect_lab(lab_dir: Path = LAB_DIR) -> None:
+def protect_lab(home: ClusterHome) -> None:
     """Makes the lab's files private. Call it before the first machine or log is created."""
     for name in ("machines", "logs"):
-        ensure_private_directory(lab_dir / name)
-    make_private(path for path in lab_dir.iterdir() if not path.name.startswith(PUBLIC))
+        ensure_private_directory(home.path / name)
+    make_private(path for path in home.path.iterdir() if not path.name.startswith(PUBLIC))
     for pattern in ("machines/*.console", "machines/*/disk.img", "logs/*"):
-        make_private(lab_dir.glob(pattern))
+        make_private(home.path.glob(pattern))

@@ -1,26 +1,20 @@
 """Record of everything that the lab has created on this host. `down` removes exactly that.
 
 Each entry is written *before* the object is created. An interrupted run can therefore leave an entry without an object,
-but never an object without an entry. The record is a JSON file, `.lab/record.json`, that is replaced atomically. Only
+but never an object without an entry. The record is a JSON file, `record.json` in the lab's home, that is replaced atomically. Only
 one process, thread or greenlet can change it at a time (`LabRecord.locked`).
 """
 
 import fcntl
 import json
-import os
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
-from pathlib import Path
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import LabError
-from k8sfromscratch.provisioning.paths import ROOT
-
-LAB_DIR = Path(os.environ.get("KFS_LAB_DIR", ROOT / ".lab"))
-"""Directory of the running lab: record, keys, certificates, kubeconfig, and machines."""
-
 
 _THREADS = threading.RLock()
 
@@ -74,38 +68,38 @@ class LabRecord(BaseModel):
     """Unused. The records of earlier releases contain it."""
 
     @classmethod
-    def load(cls, lab_dir: Path = LAB_DIR) -> "LabRecord":
+    def load(cls, home: ClusterHome) -> "LabRecord":
         """Reads the record. Raises LabError if it is damaged or was written by another version, because the objects in
         it must not be lost.
         """
-        file = lab_dir / "record.json"
+        file = home.path / "record.json"
         try:
             return cls.model_validate_json(file.read_bytes()) if file.exists() else cls()
         except ValidationError as error:
             first = error.errors()[0]
             where = ".".join(map(str, first["loc"])) or "the file"
             raise LabError(
-                f"{file} cannot be read ({where}: {first['msg']}): run `make lab-down` with the version that made the"
+                f"{file} cannot be read ({where}: {first['msg']}): run `{home.destroy_command}` with the version that made the"
                 " lab; if the file is damaged, remove the objects in it by hand and then delete it"
             ) from None
 
-    def save(self, lab_dir: Path = LAB_DIR) -> None:
-        lab_dir.mkdir(parents=True, exist_ok=True)
-        fresh = lab_dir / "record.json.new"
+    def save(self, home: ClusterHome) -> None:
+        home.path.mkdir(parents=True, exist_ok=True)
+        fresh = home.path / "record.json.new"
         fresh.write_text(json.dumps(self.model_dump(), indent=2) + "\n")
-        fresh.replace(lab_dir / "record.json")
+        fresh.replace(home.path / "record.json")
 
     @classmethod
     @contextmanager
-    def locked(cls, lab_dir: Path = LAB_DIR) -> Iterator["LabRecord"]:
+    def locked(cls, home: ClusterHome) -> Iterator["LabRecord"]:
         """Yields the record for reading and changing, and saves it when the block ends, also after an exception. Do no
         slow work in the block, because other processes wait for the lock.
         """
-        lab_dir.mkdir(parents=True, exist_ok=True)
-        with _THREADS, open(lab_dir / "lock", "w") as handle:
+        home.path.mkdir(parents=True, exist_ok=True)
+        with _THREADS, open(home.path / "lock", "w") as handle:
             fcntl.flock(handle, fcntl.LOCK_EX)
-            record = cls.load(lab_dir)
+            record = cls.load(home)
             try:
                 yield record
             finally:
-                record.save(lab_dir)
+                record.save(home)

@@ -13,8 +13,8 @@ import tarfile
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from k8sfromscratch.lab import keys
 from k8sfromscratch.lab.spec import ClusterSpec, Machine
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 
 SERVICE = """[Unit]
 Description=Make this copy of the image the machine that its seed describes
@@ -37,14 +37,14 @@ _SECTOR_BYTES = 512
 
 
 def files(
-    spec: ClusterSpec, machine: Machine, interface: Mapping[str, str], *, name_servers: str
+    spec: ClusterSpec, home: ClusterHome, machine: Machine, interface: Mapping[str, str], *, name_servers: str
 ) -> dict[str, tuple[int, str]]:
     """Returns the files: path without its leading slash → (mode, text). `interface` is the systemd-networkd match for
     the network interface, for example `{"Name": "host0"}`.
     """
     match = "".join(f"{key}={value}\n" for key, value in interface.items())
     return {
-        **identity_files(spec, machine, name_servers=name_servers),
+        **identity_files(spec, home, machine, name_servers=name_servers),
         "etc/systemd/network/10-lab.network": (
             0o644,
             (
@@ -56,9 +56,11 @@ def files(
     }
 
 
-def identity_files(spec: ClusterSpec, machine: Machine, *, name_servers: str) -> dict[str, tuple[int, str]]:
+def identity_files(
+    spec: ClusterSpec, home: ClusterHome, machine: Machine, *, name_servers: str
+) -> dict[str, tuple[int, str]]:
     """Returns the part of `files` for a machine whose network interface is already configured when it boots."""
-    host_key = keys.host_key_file(machine.name)
+    host_key = home.locate_host_key(machine.name)
     hosts = "".join(f"{other.address} {other.name}\n" for other in spec.machines)
     return {
         "etc/hostname": (0o644, f"{machine.name}\n"),
@@ -66,7 +68,7 @@ def identity_files(spec: ClusterSpec, machine: Machine, *, name_servers: str) ->
         "etc/resolv.conf": (0o644, name_servers),
         "etc/ssh/ssh_host_ed25519_key": (0o600, host_key.read_text()),
         "etc/ssh/ssh_host_ed25519_key.pub": (0o644, host_key.with_suffix(".pub").read_text()),
-        "root/.ssh/authorized_keys": (0o600, keys.KEY_FILE.with_suffix(".pub").read_text()),
+        "root/.ssh/authorized_keys": (0o600, home.ssh_key.with_suffix(".pub").read_text()),
     }
 
 
@@ -95,18 +97,20 @@ def archive(contents: Mapping[str, tuple[int, str]]) -> bytes:
     return data + bytes(-len(data) % _SECTOR_BYTES)
 
 
-def cloud_init(spec: ClusterSpec, machine: Machine, mac_address: str, *, name_servers: str) -> dict[str, str]:
+def cloud_init(
+    spec: ClusterSpec, home: ClusterHome, machine: Machine, mac_address: str, *, name_servers: str
+) -> dict[str, str]:
     """Returns the files of cloud-init's NoCloud disk: name → text. They are JSON, which is valid YAML and needs no
     additional quoting.
     """
-    host_key = keys.host_key_file(machine.name)
+    host_key = home.locate_host_key(machine.name)
     hosts = "".join(f"{other.address} {other.name}\n" for other in spec.machines)
     user_data = {
         "hostname": machine.name,
         "preserve_hostname": False,
         "disable_root": False,
         "ssh_pwauth": False,
-        "users": [{"name": "root", "ssh_authorized_keys": [keys.KEY_FILE.with_suffix(".pub").read_text().strip()]}],
+        "users": [{"name": "root", "ssh_authorized_keys": [home.ssh_key.with_suffix(".pub").read_text().strip()]}],
         "ssh_keys": {
             "ed25519_private": host_key.read_text(),
             "ed25519_public": host_key.with_suffix(".pub").read_text().strip(),

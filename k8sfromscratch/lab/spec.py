@@ -320,15 +320,18 @@ def load_spec(
     environ: Mapping[str, str] = os.environ,
     fixed_fields: Mapping[str, str] | None = None,
     explain: Callable[[Any, Mapping[str, str]], str] | None = None,
+    overrides: Mapping[str, Any] | None = None,
 ) -> ClusterSpec:
-    """Reads the configuration file. `LAB_*` variables override its values, and `fixed_fields` overrides both.
+    """Reads the configuration file. `LAB_*` variables override its values, then pyinfra's `--data` in `overrides`,
+    and then `fixed_fields`.
+
     Has no side effects. Raises SpecError with a message for each invalid value. `explain` replaces these messages.
     """
     if file is None and environ.get(FILE_VARIABLE):
-        return parse_spec(ClusterFile.read(Path(environ[FILE_VARIABLE])), environ, fixed_fields, explain)
+        return parse_spec(ClusterFile.read(Path(environ[FILE_VARIABLE])), environ, fixed_fields, explain, (), overrides)
     file = file or SPEC_FILE
     source = ClusterFile.read(file) if file.exists() else ClusterFile(file)
-    return parse_spec(source, environ, fixed_fields, explain, (Path(), file.parent))
+    return parse_spec(source, environ, fixed_fields, explain, (Path(), file.parent), overrides)
 
 
 def parse_spec(
@@ -337,6 +340,7 @@ def parse_spec(
     fixed_fields: Mapping[str, str] | None = None,
     explain: Callable[[Any, Mapping[str, str]], str] | None = None,
     directories: Sequence[Path] = (),
+    overrides: Mapping[str, Any] | None = None,
 ) -> ClusterSpec:
     """Does the work of `load_spec`. Paths are relative to `directories`, by default to the file."""
     _check_names(environ)
@@ -347,6 +351,11 @@ def parse_spec(
         if variable in environ:
             values[field] = environ[variable]
             origin[field] = variable
+        if overrides and field in overrides:
+            if field not in ClusterSettings.model_fields or field == "ip_families":
+                raise SpecError(f"--data {field}: the inventory needs it to list the machines: set {variable} instead")
+            values[field] = overrides[field]
+            origin[field] = "--data"
         if fixed_fields and field in fixed_fields:
             values[field] = fixed_fields[field]
             origin[field] = "the existing lab"

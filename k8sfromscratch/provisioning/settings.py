@@ -101,9 +101,7 @@ def _check_file(path: str, model: type[ConfigurationModel]) -> str:
 class ClusterSettings(ComponentFlags):
     """Settings of a cluster that are the same for all kinds of machines. Files are those of the control host."""
 
-    runtime: Literal["containerd", "docker"] = Field(
-        "containerd", serialization_alias="container_runtime", description="container runtime of the kubelets"
-    )
+    runtime: Literal["containerd", "docker"] = Field("containerd", description="container runtime of the kubelets")
     cgroup_driver: Literal["cgroupfs", "systemd"] = Field(
         "cgroupfs",
         description="cgroupfs, or systemd for slices as cgroups of pods; drain the nodes before you change it",
@@ -304,17 +302,22 @@ class ClusterSettings(ComponentFlags):
         return str(self.service_ranges[0].network_address + 1)
 
     @property
+    def dns_address(self) -> str:
+        """Cluster IP of the Service `kube-dns`, the tenth address of the range."""
+        return str(self.service_ranges[0].network_address + 10)
+
+    @property
     def load_balancer_ranges(self) -> str:
         """Addresses of Services of type LoadBalancer, in the format of `check_ranges`."""
         return self.load_balancer_addresses
 
     def dump_settings(self) -> dict[str, Any]:
-        """Returns the fields of `ClusterSettings` as JSON values, by the names that the roles read.
+        """Returns the fields of `ClusterSettings` as JSON values.
 
         `pod_cidr` and `service_cidr` contain the range of each IP family, separated by commas.
         """
         fields = ClusterSettings.model_fields.keys() - {"ip_families", "pod_cidr_ipv6", "service_cidr_ipv6"}
-        return self.model_dump(mode="json", include=fields, by_alias=True) | {
+        return self.model_dump(mode="json", include=fields) | {
             "pod_cidr": ",".join(select_versions(self.ip_families, str(self.pod_cidr), str(self.pod_cidr_ipv6))),
             "service_cidr": ",".join(map(str, self.service_ranges)),
             "load_balancer_addresses": self.load_balancer_ranges,
@@ -341,7 +344,7 @@ class ClusterSettings(ComponentFlags):
             "cluster_name": name,
             "api_address": str(self.api_address or self.api_virtual_address or first_master),
             "api_service_address": self.api_service_address,
-            "dns_address": str(self.service_ranges[0].network_address + 10),
+            "dns_address": self.dns_address,
             "pki_directory": str(directory / "pki"),
             "admin_kubeconfig": str(directory / "admin.kubeconfig"),
             "patience": patience,

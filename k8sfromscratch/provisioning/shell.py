@@ -115,7 +115,7 @@ def _start(argv: Sequence[str | Path], *, stdin: int, stdout: int) -> Iterator[s
 
 
 def _build_missing_tool_error(program: str) -> MissingTool:
-    return MissingTool(f"the program {program!r} is not installed; `make lab` as root installs all required programs")
+    return MissingTool(f"the program {program!r} is not installed; install it with the package manager of this host")
 
 
 def require_programs(packages: Mapping[str, str]) -> None:

@@ -1,4 +1,4 @@
-"""Completes the data of a plain inventory, which may contain only the groups `masters` and `workers`.
+"""Checks the data of every inventory, and completes those of a plain one, which may only list masters and workers.
 
     the inventory's data ─► ClusterSettings (checks, defaults) ─► build_host_data ─┐
     each machine ─► `identity` (node name, addresses, sudo) ───────────────────────┴─► host.data
@@ -18,12 +18,12 @@ from pathlib import Path
 from typing import Any
 
 import gevent
-from pydantic import ValidationError
 from pyinfra.api import DeployError, Host
 from pyinfra.api.exceptions import ConnectError
 from pyinfra.context import ctx_host, inventory, state
 from pyinfra.facts.server import Hostname
 
+from k8sfromscratch.provisioning.cluster.load import load_settings
 from k8sfromscratch.provisioning.dry_run import is_dry_run
 from k8sfromscratch.provisioning.ip_families import select_versions
 from k8sfromscratch.provisioning.paths import CLUSTERS_DIR
@@ -32,7 +32,6 @@ from k8sfromscratch.provisioning.sections.addresses import check_host, is_ip, re
 from k8sfromscratch.provisioning.settings import (
     NODE_MONITOR_GRACE_PERIOD_S,
     ClusterSettings,
-    describe_problem,
 )
 from k8sfromscratch.roles.lib.cluster import is_unreachable
 from k8sfromscratch.roles.lib.identity import Identity, Login, ReadLogin, select_identities
@@ -82,14 +81,17 @@ def complete_host_data() -> None:
 def _complete() -> str:
     plain = [each for each in inventory if each.data.get("api_service_address") is None]
     unknown = [each for each in inventory if each in plain or not each.data.get("node_address")]
-    if not unknown:
-        return ""
     try:
         _check_groups()
-        settings = {each: _read_settings(each) for each in plain}
+        settings = {each: _read_settings(each) for each in inventory}
+        for each in inventory:
+            if each not in plain:
+                _follow_overrides(each, settings[each])
+        if not unknown:
+            return ""
         identities = _identify(unknown)
         for each, identity in identities.items():
-            _set_identity(each, identity, settings.get(each))
+            _set_identity(each, identity, settings[each] if each in plain else None)
         _check_nodes()
         for each in plain:
             settings[each].check_machines({other.data.node_name: other.data.node_address for other in inventory})
@@ -110,16 +112,28 @@ def _list_masters() -> list[Host]:
 
 
 def _read_settings(machine: Host) -> ClusterSettings:
-    values = {}
-    for name, field in ClusterSettings.model_fields.items():
-        for key in filter(None, (field.serialization_alias, name)):
-            if machine.data.get(key) not in (None, DEFAULTS.get(key)):
-                values[name] = machine.data.get(key)
     try:
-        settings = ClusterSettings.model_validate(values)
-    except ValidationError as error:
-        raise ValueError(f"data of {machine.name}: {'; '.join(map(describe_problem, error.errors()))}") from None
-    return settings
+        return load_settings(machine.data.dict())  # type: ignore[no-untyped-call]
+    except ValueError as error:
+        raise ValueError(f"data of {machine.name}: {error}") from None
+
+
+def _follow_overrides(machine: Host, settings: ClusterSettings) -> None:
+    """A complete inventory has derived its data before pyinfra has added `--data` and the user's group data."""
+    data, overrides = machine.data, inventory.override_data
+    if data.get("node_ips") and [":" in ip for ip in data.node_ips] != select_versions(
+        settings.ip_families, False, True
+    ):
+        raise ValueError("ip_families decides the addresses of the nodes: set it in the cluster's file")
+    if overrides.keys() & ClusterSettings.model_fields.keys():
+        settings.check_machines({each.data.node_name: each.data.node_address for each in inventory})
+    derived = {"dns_address": settings.dns_address, "api_service_address": settings.api_service_address}
+    if overrides.get("api_virtual_address") and data.api_address == _list_masters()[0].data.node_address:
+        derived["api_address"] = str(settings.api_virtual_address)
+    for name, value in (
+        settings.dump_settings() | {name: overrides.get(name, each) for name, each in derived.items()}
+    ).items():
+        setattr(data, name, value)
 
 
 def _get_cluster_name() -> str:

@@ -111,6 +111,8 @@ def _read_nodes(survey: Survey) -> Survey:
 def _make_way() -> None:
     survey = get_survey()
     remember_machines(survey.known)
+    if record_cluster := getattr(host.connector, "record_cluster", None):  # only the lab's connector has it
+        record_cluster()
     is_new = any(step.action is Action.FOUND for step in survey.plan.joins)
     if any(step.action is not Action.FORGET for step in survey.plan.replacements) or list_locked_out(survey):
         survey = _read_nodes(survey)

@@ -73,7 +73,7 @@ def _check_keys(machines: Sequence[Machine], control_host: ControlHost) -> Itera
         yield (
             f"{control_host.pki_directory} {lacks}, but a cluster is installed on"
             f" {', '.join(machine.node.name for machine, _ in used)}. New keys would lock out its users or make its"
-            f" Secrets unreadable: {restore}. To create a new cluster, reinstall the machines (lab: `make lab-down`)"
+            f" Secrets unreadable: {restore}. To create a new cluster, reinstall the machines, or destroy the lab"
         )
     for machine, found in used:
         keys = [pair for pair in found.keys.items() if pair not in control_host.rotated_keys]
@@ -110,7 +110,7 @@ def _check_new_cluster(machines: Sequence[Machine], control_host: ControlHost) -
     if joined := [machine.node.name for machine, found in list_installations(machines) if found.has_joined]:
         yield (
             f"{problem}, but a cluster has run on {', '.join(joined)}. An empty cluster would replace it: {restore}."
-            " To create a new cluster, reinstall all machines (lab: `make lab-down`)"
+            " To create a new cluster, reinstall all machines, or destroy the lab"
         )
         return
     is_same = control_host.masters == {machine.node.name for machine in masters} and all(
@@ -120,7 +120,7 @@ def _check_new_cluster(machines: Sequence[Machine], control_host: ControlHost) -
     if control_host.has_kubeconfig and control_host.masters and not is_reinstalled:
         yield (
             f"{problem}, but {control_host.pki_directory} belongs to a cluster that may still run on other machines: {restore}."
-            " To create a new cluster, choose another `cluster` or `directory` (lab: `make lab-down`)"
+            " To create a new cluster, choose another `cluster` or `directory`, or destroy the lab"
         )
 
 

@@ -72,7 +72,7 @@ def _find_cgroup_driver() -> str:
 
 
 def uses_docker() -> bool:
-    return get_setting("container_runtime") == "docker"
+    return get_setting("runtime") == "docker"
 
 
 def runtime_packages(release: str = "") -> tuple[str, ...]:
@@ -86,7 +86,7 @@ def runtime_packages(release: str = "") -> tuple[str, ...]:
 @role(
     "Runtime",
     data_defaults=select_defaults(
-        "cgroup_driver", "cni", "container_runtime", "cri_dockerd_flags", "patience", "registries", *http_proxy.SETTINGS
+        "cgroup_driver", "cni", "runtime", "cri_dockerd_flags", "patience", "registries", *http_proxy.SETTINGS
     ),
 )
 def runtime() -> None:

@@ -12,21 +12,20 @@ from k8sfromscratch.lab.providers.table import provider_for
 from k8sfromscratch.lab.record import LabRecord
 from k8sfromscratch.lab.spec import ClusterSpec
 from k8sfromscratch.linux.cgroups import list_hierarchies
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import LabError
 
 
-def test_a_running_machine_of_the_same_name_is_an_error(
-    needs: Callable[..., None], monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_a_running_machine_of_the_same_name_is_an_error(home: ClusterHome, needs: Callable[..., None]) -> None:
     needs("ip", root=True)
-    monkeypatch.setattr(LabRecord, "load", classmethod(lambda cls: LabRecord()))
+    LabRecord().save(home)
     spec = ClusterSpec(name="foreign")
     joins: list[Path] = cgroups.create("foreign-master-1")
     other = subprocess.Popen([sys.executable, "-c", "import sys; sys.stdin.read()"], stdin=subprocess.PIPE)
     try:
         joins[0].write_text(str(other.pid))
         with pytest.raises(LabError, match="another lab named 'foreign' runs on this host"):
-            provider_for(spec).prepare()
+            provider_for(spec, home).prepare()
         assert other.poll() is None, "it was left alone"
     finally:
         other.communicate()

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 from pyinfra.api.exceptions import InventoryError
 
-from k8sfromscratch.lab import keys, record
 from k8sfromscratch.lab.connector import LabConnector
 from k8sfromscratch.lab.spec import load_spec
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 
 
 def test_hosts_have_their_ssh_data() -> None:
@@ -18,7 +18,7 @@ def test_hosts_have_their_ssh_data() -> None:
     assert data["ssh_hostname"] == str(load_spec().machine("worker-1").address)
     assert data["node_name"] == "worker-1"
     assert data["ssh_strict_host_key_checking"] == "yes"
-    assert data["ssh_known_hosts_file"] == str(keys.KNOWN_HOSTS), "never the user's own"
+    assert data["ssh_known_hosts_file"] == str(ClusterHome.of_lab().known_hosts), "never the user's own"
 
 
 def test_without_a_name_all_machines_are_listed() -> None:
@@ -35,6 +35,6 @@ def test_an_unknown_machine_is_an_error() -> None:
 
 
 def test_listing_creates_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(record, "LAB_DIR", tmp_path / "lab")
+    monkeypatch.setenv("KFS_LAB_DIR", str(tmp_path / "lab"))
     list(LabConnector.make_names_data(None))
     assert not (tmp_path / "lab").exists()

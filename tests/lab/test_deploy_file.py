@@ -8,9 +8,9 @@ from pyinfra.api.exceptions import ConnectError, PyinfraError
 from pyinfra.connectors.ssh import SSHConnector
 from pyinfra.context import ctx_host
 
-from k8sfromscratch.lab import connector
 from k8sfromscratch.lab.connector import LabConnector
 from k8sfromscratch.lab.deployment.events import CONNECT_REMEDY, find_remedy
+from k8sfromscratch.lab.spec import ClusterSpec
 from k8sfromscratch.provisioning.artifacts import build as artifacts
 from k8sfromscratch.provisioning.errors import CommandFailed, MissingTool
 from k8sfromscratch.roles.lib.artifacts import get_artifacts
@@ -41,10 +41,12 @@ def test_a_machine_that_does_not_fit_on_this_host_counts_as_unreachable(
     """Any other exception would end the deployment of all machines."""
 
     class Full:
+        spec = ClusterSpec()
+
         def ensure(self, _machine: Any) -> bool:
             raise FULL
 
-    monkeypatch.setattr(connector, "_get_provider", lambda _spec: Full())
+    monkeypatch.setattr(LabConnector, "_provider", Full())
     monkeypatch.setattr(SSHConnector, "connect", lambda _self: pytest.fail("it is not there"))
     machine = LabConnector.__new__(LabConnector)
     machine.host = SimpleNamespace(data=SimpleNamespace(node_name="worker-1"))
@@ -57,4 +59,4 @@ def test_a_machine_that_does_not_fit_on_this_host_counts_as_unreachable(
     "said", ["Authentication error (username=root)", "SSH host key error (Host key for 10.89.0.11 does not match.)"]
 )
 def test_a_machine_with_other_keys_is_reported_with_a_remedy(said: str) -> None:
-    assert ".lab/ssh" in find_remedy([said], CONNECT_REMEDY) and "make lab-down" in find_remedy([said], CONNECT_REMEDY)
+    assert "restore them, or destroy the lab" in find_remedy([said], CONNECT_REMEDY)

@@ -1,6 +1,5 @@
 """A lab with fewer machines than before. They are deleted only after a deployment has removed them from the cluster."""
 
-from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -9,6 +8,7 @@ from k8sfromscratch.lab import lifecycle
 from k8sfromscratch.lab.deployment.run import Outcome
 from k8sfromscratch.lab.record import LabRecord
 from k8sfromscratch.lab.spec import ClusterSpec
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 
 SURPLUS = ["master-2", "master-3", "worker-2"]
 
@@ -24,21 +24,15 @@ SURPLUS = ["master-2", "master-3", "worker-2"]
     ids=["confirmed", "not confirmed", "the deployment fails", "with --limit"],
 )
 def test_surplus_machines(
-    monkeypatch: pytest.MonkeyPatch,
-    tmp_path: Path,
-    prune: bool,
-    status: int,
-    has_limit: bool,
-    deleted: list[str],
-    pending: list[str],
+    home: ClusterHome, prune: bool, status: int, has_limit: bool, deleted: list[str], pending: list[str]
 ) -> None:
-    monkeypatch.setattr(LabRecord, "load", classmethod(lambda cls: LabRecord(made_with={"masters": "3"})))
-    monkeypatch.setattr(lifecycle, "LAB_DIR", tmp_path)
+    LabRecord(made_with={"masters": "3"}).save(home)
     removed: list[str] = []
     provider = SimpleNamespace(
         spec=ClusterSpec(workers=1),
         needs_image_build=lambda: False,
         names=lambda: dict.fromkeys(("master-1", "worker-1", *SURPLUS), True),
+        home=home,
         remove=removed.append,
     )
     pyinfra = SimpleNamespace(run=lambda *_: Outcome(status), has_limit=has_limit, console=SimpleNamespace(print=print))

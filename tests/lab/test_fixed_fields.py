@@ -14,6 +14,7 @@ import pytest
 from k8sfromscratch.lab import fixed_fields
 from k8sfromscratch.lab.record import LabRecord
 from k8sfromscratch.lab.spec import ClusterSpec, load_spec
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.paths import ROOT
 
@@ -58,75 +59,72 @@ def lab(directory: Path, *words: str, **environment: str) -> subprocess.Complete
     [
         (
             {"provider": "libvirt"},
-            ("provider: the existing lab was created with 'nspawn', .* restore LAB_PROVIDER or run `make lab-down`"),
+            ("provider: the existing lab was created with 'nspawn', .* restore it or run `make lab-down`"),
         ),
         ({"name": "other"}, "name: the existing lab was created with 'kfs'"),
         ({"machine_cidr": "10.99.0.0/24"}, "machine_cidr: the existing lab was created with '10.89.0.0/24'"),
         (
             {"pod_cidr": "10.200.0.0/16"},
-            r"pod_cidr: the existing lab was created with '10.244.0.0/16', .*: restore LAB_POD_CIDR",
+            r"pod_cidr: the existing lab was created with '10.244.0.0/16', .*: restore it",
         ),
         ({"service_cidr": "10.97.0.0/16"}, r"service_cidr: the existing lab was created with '10.96.0.0/16'"),
-        ({"ip_families": "ipv4,ipv6"}, r"ip_families: the existing lab was created with 'ipv4', .*LAB_IP_FAMILIES"),
-        ({"backend": "host-gw"}, r"backend: the existing lab was created with 'vxlan', .*restore LAB_BACKEND"),
+        ({"ip_families": "ipv4,ipv6"}, r"ip_families: the existing lab was created with 'ipv4', .*restore it"),
+        ({"backend": "host-gw"}, r"backend: the existing lab was created with 'vxlan', .*restore it"),
         ({"shared_directory": "/srv"}, r"shared_directory: the existing lab was created with ''"),
         ({"cluster_domain": "k8s.lan"}, r"cluster_domain: the existing lab was created with 'cluster.local'"),
     ],
 )
-def test_fixed_fields_cannot_change_while_the_lab_exists(
-    monkeypatch: pytest.MonkeyPatch, changed: dict[str, Any], said: str
-) -> None:
+def test_fixed_fields_cannot_change_while_the_lab_exists(home: ClusterHome, changed: dict[str, Any], said: str) -> None:
     record = record_of(ClusterSpec())
-    monkeypatch.setattr(LabRecord, "load", classmethod(lambda cls: record))
+    record.save(home)
     with pytest.raises(SpecError, match=said):
-        fixed_fields.check(ClusterSpec(**changed))
+        fixed_fields.check(ClusterSpec(**changed), home)
 
 
-def test_a_lab_of_release_c1b8014_has_no_recorded_ranges(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_lab_of_release_c1b8014_has_no_recorded_ranges(home: ClusterHome) -> None:
     """Its record does not contain them. After `save`, only the preflight can reject other ranges."""
     record = record_of(ClusterSpec())
     for field in fixed_fields.CLUSTER_FIELDS:
         del record.made_with[field]
-    monkeypatch.setattr(LabRecord, "load", classmethod(lambda cls: record))
+    record.save(home)
     changed = ClusterSpec.model_validate({"pod_cidr": "10.200.0.0/16"})
-    fixed_fields.check(changed)
+    fixed_fields.check(changed, home)
     fixed_fields.save(changed, record)
-    fixed_fields.check(ClusterSpec())
+    record.save(home)
+    fixed_fields.check(ClusterSpec(), home)
 
 
-def test_other_fields_can_change(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_other_fields_can_change(home: ClusterHome) -> None:
     record = record_of(ClusterSpec())
-    monkeypatch.setattr(LabRecord, "load", classmethod(lambda cls: record))
-    fixed_fields.check(ClusterSpec(workers=5, libvirt_uri="qemu:///session", node_port_range="30000-30999"))
-    record = LabRecord()
-    fixed_fields.check(ClusterSpec(name="other", masters=3))
+    record.save(home)
+    fixed_fields.check(ClusterSpec(workers=5, libvirt_uri="qemu:///session", node_port_range="30000-30999"), home)
+    LabRecord().save(home)
+    fixed_fields.check(ClusterSpec(name="other", masters=3), home)
 
 
 @pytest.mark.parametrize(("field", "value"), [("memory_mb", 4096), ("cpus", 4)])
-def test_fields_without_effect_on_existing_machines_cannot_change(
-    monkeypatch: pytest.MonkeyPatch, field: str, value: int
-) -> None:
+def test_fields_without_effect_on_existing_machines_cannot_change(home: ClusterHome, field: str, value: int) -> None:
     record = record_of(ClusterSpec(provider="libvirt"))
-    monkeypatch.setattr(LabRecord, "load", classmethod(lambda cls: record))
-    with pytest.raises(SpecError, match=rf"{field}: .* cannot be changed .got '{value}'.: restore LAB_{field.upper()}"):
-        fixed_fields.check(ClusterSpec.model_validate({"provider": "libvirt", field: value}))
+    record.save(home)
+    with pytest.raises(SpecError, match=rf"{field}: .* cannot be changed .got '{value}'.: restore it"):
+        fixed_fields.check(ClusterSpec.model_validate({"provider": "libvirt", field: value}), home)
 
 
-def test_the_libvirt_daemon_cannot_change(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_libvirt_daemon_cannot_change(home: ClusterHome) -> None:
     record = record_of(ClusterSpec(provider="libvirt"))
-    monkeypatch.setattr(LabRecord, "load", classmethod(lambda cls: record))
+    record.save(home)
     with pytest.raises(SpecError, match="libvirt_uri: the existing lab was created with 'qemu:///system'"):
-        fixed_fields.check(ClusterSpec(provider="libvirt", libvirt_uri="qemu:///session", libvirt_bridge="br0"))
+        fixed_fields.check(ClusterSpec(provider="libvirt", libvirt_uri="qemu:///session", libvirt_bridge="br0"), home)
 
 
-def test_the_machines_image_cannot_change(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_machines_image_cannot_change(home: ClusterHome) -> None:
     record = record_of(ClusterSpec(provider="libvirt", image="/srv/debian.qcow2"))
-    monkeypatch.setattr(LabRecord, "load", classmethod(lambda cls: record))
+    record.save(home)
     with pytest.raises(
         SpecError,
-        match=r"image: the existing lab was created with '/srv/debian\.qcow2', .*got ''.: restore LAB_IMAGE",
+        match=r"image: the existing lab was created with '/srv/debian\.qcow2', .*got ''.: restore it",
     ):
-        fixed_fields.check(ClusterSpec(provider="libvirt"))
+        fixed_fields.check(ClusterSpec(provider="libvirt"), home)
 
 
 def test_a_lab_of_an_earlier_version_has_only_a_provider(tmp_path: Path) -> None:
@@ -149,22 +147,24 @@ def test_status_describes_the_existing_lab(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("left_out", [(), ("made_with",)], ids=["now", "of an earlier version"])
-def test_a_lab_is_found_if_the_environment_names_another_provider(tmp_path: Path, left_out: tuple[str, ...]) -> None:
+def test_a_lab_is_found_if_the_environment_names_another_provider(
+    home: ClusterHome, tmp_path: Path, left_out: tuple[str, ...]
+) -> None:
     record = {key: value for key, value in LIBVIRT_LAB.items() if key not in left_out}
     (tmp_path / "record.json").write_text(json.dumps(record))
     done = lab(tmp_path, "down")
     assert done.returncode == 1 and "libvirt" in done.stderr and "Traceback" not in done.stderr
-    assert LabRecord.load(tmp_path).machines.keys() == {"master-1"}, (
+    assert LabRecord.load(home).machines.keys() == {"master-1"}, (
         "its machines can still be running, so they remain in the record"
     )
 
 
-def test_vagrants_machines_are_not_part_of_the_lab(tmp_path: Path) -> None:
+def test_vagrants_machines_are_not_part_of_the_lab(home: ClusterHome, tmp_path: Path) -> None:
     (tmp_path / "record.json").write_text(json.dumps(LIBVIRT_LAB))
     for word in ("up", "down"):
         done = lab(tmp_path, word, LAB_PROVIDER="vagrant")
         assert done.returncode == 1 and "`vagrant destroy -f` to remove it" in done.stderr
-    assert LabRecord.load(tmp_path).machines.keys() == {"master-1"}
+    assert LabRecord.load(home).machines.keys() == {"master-1"}
 
 
 def test_a_lab_cannot_be_removed_while_it_is_created(tmp_path: Path) -> None:
@@ -181,4 +181,4 @@ def test_a_lab_cannot_be_removed_while_it_is_created(tmp_path: Path) -> None:
         assert other.stdout is not None and other.stdout.readline() == "held\n"
         done = lab(tmp_path, "down")
         other.communicate()
-    assert done.returncode == 1 and "another `make lab` or `make lab-down` is running" in done.stderr
+    assert done.returncode == 1 and "another command is running" in done.stderr

@@ -9,10 +9,11 @@ from pydantic import ValidationError
 from k8sfromscratch.lab.host_ports import BLOCK_SIZE, HostPort, choose_first_port
 from k8sfromscratch.lab.providers.table import provider_for
 from k8sfromscratch.lab.spec import ClusterSpec
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 
 
-def test_the_largest_lab_has_different_ports_within_its_block() -> None:
-    provider = provider_for(ClusterSpec(provider="docker", masters=9, workers=90, first_host_port=5000))
+def test_the_largest_lab_has_different_ports_within_its_block(home: ClusterHome) -> None:
+    provider = provider_for(ClusterSpec(provider="docker", masters=9, workers=90, first_host_port=5000), home)
     ports = [*(provider.access(machine).port for machine in provider.spec.machines), *provider.get_api_ports().values()]
     assert len(set(ports)) == 9 + 90 + 9
     assert set(ports) <= set(range(5000, 5000 + BLOCK_SIZE))

@@ -13,7 +13,9 @@ import pytest
 
 from k8sfromscratch.lab import network
 from k8sfromscratch.lab.network import _nft_rules
+from k8sfromscratch.lab.providers.table import provider_for
 from k8sfromscratch.lab.spec import ClusterSpec
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import SpecError
 
 # Runs in `unshare --net`. Prints the state before, during and after the lab.
@@ -34,15 +36,15 @@ def seen():
         "ip_forward": Path("/proc/sys/net/ipv4/ip_forward").read_text().strip(),
     }
 
-spec = ClusterSpec(name="nettest")
+spec, home = ClusterSpec(name="nettest"), network.ClusterHome.of_lab()
 run("iptables", "-A", "FORWARD", "-s", "192.0.2.0/24", "-j", "ACCEPT")
 if "drop" in sys.argv:
     run("iptables", "-P", "FORWARD", "DROP")
 Path("/proc/sys/net/ipv4/ip_forward").write_text("0")
 states = [seen()]
-network.ensure(spec)
+network.ensure(spec, home)
 states.append(seen())
-network.ensure(spec)
+network.ensure(spec, home)
 states.append(seen())
 # A machine that has ended, whose namespace the kernel has not taken away yet.
 run("ip", "link", "add", "vb-machine", "address", "00:00:5e:00:53:01", "type", "veth", "peer", "name", "host0")
@@ -50,19 +52,19 @@ before = json.loads(run("ip", "-json", "link", "show", "nettest-br0"))[0]["addre
 run("ip", "link", "set", "vb-machine", "master", "nettest-br0")
 assert json.loads(run("ip", "-json", "link", "show", "nettest-br0"))[0]["address"] == before, "a machine has changed the bridge's address"
 # Its own machine is no reason to refuse the bridge; without a record it is another's.
-network.check_bridge(spec)
-record = network.LabRecord.load()
-network.LabRecord().save()
+network.check_bridge(spec, home)
+record = network.LabRecord.load(home)
+network.LabRecord().save(home)
 try:
-    network.check_bridge(spec)
+    network.check_bridge(spec, home)
     raise SystemExit("another's bridge was taken")
 except network.LabError as error:
     assert "the bridge nettest-br0 already exists with vb-machine, and this lab did not create it" in str(error), error
-record.save()
-network.remove()
+record.save(home)
+network.remove(home)
 states.append(seen())
-network.check_bridge(spec)
-network.remove()
+network.check_bridge(spec, home)
+network.remove(home)
 states.append(seen())
 print(json.dumps(states))
 """
@@ -129,15 +131,15 @@ ROUTES = [
     ],
 )
 def test_ranges_that_this_host_routes_elsewhere_are_rejected(
-    monkeypatch: pytest.MonkeyPatch, changes: dict[str, str], refused: str
+    home: ClusterHome, monkeypatch: pytest.MonkeyPatch, changes: dict[str, str], refused: str
 ) -> None:
     monkeypatch.setattr(network, "run", lambda _argv: json.dumps(ROUTES))
     spec = ClusterSpec.model_validate(changes)
     if not refused:
-        network.check_ranges(spec)
+        network.check_ranges(spec, provider_for(spec, home).leads_to_machines)
         return
-    with pytest.raises(SpecError, match=f"^cluster spec: {refused}"):
-        network.check_ranges(spec)
+    with pytest.raises(SpecError, match=f"^{refused}"):
+        network.check_ranges(spec, provider_for(spec, home).leads_to_machines)
 
 
 def test_only_packets_that_leave_the_lab_are_masqueraded() -> None:

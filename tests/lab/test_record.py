@@ -7,33 +7,34 @@ import pytest
 
 from k8sfromscratch.lab.providers.nspawn.provider import _read_start_time
 from k8sfromscratch.lab.record import LabRecord, MachineRecord
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import LabError
 
 
-def test_changes_are_saved(tmp_path: Path) -> None:
-    with LabRecord.locked(tmp_path) as record:
+def test_changes_are_saved(home: ClusterHome) -> None:
+    with LabRecord.locked(home) as record:
         record.machines["worker-1"] = MachineRecord(root="/somewhere", pid=1, start_time=2)
-    assert LabRecord.load(tmp_path).machines["worker-1"].pid == 1
+    assert LabRecord.load(home).machines["worker-1"].pid == 1
 
 
-def test_a_failing_block_saves_its_changes(tmp_path: Path) -> None:
-    with pytest.raises(RuntimeError), LabRecord.locked(tmp_path) as record:
+def test_a_failing_block_saves_its_changes(home: ClusterHome) -> None:
+    with pytest.raises(RuntimeError), LabRecord.locked(home) as record:
         record.machines["worker-1"] = MachineRecord(root="/somewhere")
         raise RuntimeError("the creation failed half way")
-    assert "worker-1" in LabRecord.load(tmp_path).machines
+    assert "worker-1" in LabRecord.load(home).machines
 
 
-def test_a_missing_file_is_an_empty_record(tmp_path: Path) -> None:
-    assert LabRecord.load(tmp_path) == LabRecord()
+def test_a_missing_file_is_an_empty_record(home: ClusterHome) -> None:
+    assert LabRecord.load(home) == LabRecord()
 
 
 @pytest.mark.parametrize(
     ("text", "said"), [('{"machines": {"m": {"root": "/r", "later": 1}}}', "machines.m.later"), ('{"mach', "the file")]
 )
-def test_an_unreadable_record_is_kept_and_named(tmp_path: Path, text: str, said: str) -> None:
+def test_an_unreadable_record_is_kept_and_named(home: ClusterHome, tmp_path: Path, text: str, said: str) -> None:
     file = tmp_path / "record.json"
     file.write_text(text)
-    with pytest.raises(LabError, match=f"{file} cannot be read .{said}"), LabRecord.locked(tmp_path):
+    with pytest.raises(LabError, match=f"{file} cannot be read .{said}"), LabRecord.locked(home):
         pass
     assert file.read_text() == text
 

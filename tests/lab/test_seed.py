@@ -11,22 +11,20 @@ import pytest
 
 from k8sfromscratch.lab import keys, seed
 from k8sfromscratch.lab.spec import ClusterSpec
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 
 
 @pytest.fixture
-def spec(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, needs: Callable[..., None]) -> ClusterSpec:
+def spec(home: ClusterHome, needs: Callable[..., None]) -> ClusterSpec:
     needs("ssh-keygen")
-    monkeypatch.setattr(keys, "KEY_FILE", tmp_path / "ssh" / "id_ed25519")
-    monkeypatch.setattr(keys, "KNOWN_HOSTS", tmp_path / "ssh" / "known_hosts")
-    monkeypatch.setattr(keys, "host_key_file", lambda machine: tmp_path / "ssh" / f"host_{machine}")
     made = ClusterSpec(workers=1)
-    keys.ensure(made)
+    keys.ensure(home, {each.name: str(each.address) for each in made.machines})
     return made
 
 
-def test_a_machine_gets_its_name_address_and_keys(spec: ClusterSpec) -> None:
+def test_a_machine_gets_its_name_address_and_keys(home: ClusterHome, spec: ClusterSpec) -> None:
     own = seed.files(
-        spec, spec.machine("worker-1"), {"MACAddress": "52:54:00:00:00:01"}, name_servers="nameserver 192.0.2.1\n"
+        spec, home, spec.machine("worker-1"), {"MACAddress": "52:54:00:00:00:01"}, name_servers="nameserver 192.0.2.1\n"
     )
     assert own["etc/hostname"] == (0o644, "worker-1\n")
     _, network = own["etc/systemd/network/10-lab.network"]
@@ -36,7 +34,7 @@ def test_a_machine_gets_its_name_address_and_keys(spec: ClusterSpec) -> None:
     )
     assert "10.89.0.11 master-1\n10.89.0.101 worker-1\n" in own["etc/hosts"][1]
     assert own["etc/ssh/ssh_host_ed25519_key"][0] == 0o600 and "PRIVATE KEY" in own["etc/ssh/ssh_host_ed25519_key"][1]
-    assert own["root/.ssh/authorized_keys"][1] == keys.KEY_FILE.with_suffix(".pub").read_text()
+    assert own["root/.ssh/authorized_keys"][1] == home.ssh_key.with_suffix(".pub").read_text()
 
 
 def test_the_archive_is_reproducible_and_consists_of_complete_sectors() -> None:

@@ -8,6 +8,7 @@ import pytest
 from k8sfromscratch.lab.providers.base import Provider
 from k8sfromscratch.lab.providers.table import PROVIDERS, provider_for
 from k8sfromscratch.lab.spec import ClusterSpec, load_spec
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.own_machines import OwnMachines
 from k8sfromscratch.provisioning.settings import ClusterSettings
 
@@ -22,17 +23,17 @@ def test_settings_are_defined_once() -> None:
 @pytest.mark.parametrize(
     ("settings", "expected"),
     [
-        ({"runtime": "docker"}, {"container_runtime": "docker"}),
+        ({"runtime": "docker"}, {"runtime": "docker"}),
         ({"history_minutes": 9, "metrics_address": "0.0.0.0"}, {"history_minutes": 9, "metrics_address": "0.0.0.0"}),
         ({"ip_families": "ipv6,ipv4"}, {"pod_cidr": "fd00:10:244::/56,10.244.0.0/16", "dns_address": "fd00:10:96::a"}),
     ],
 )
 def test_both_kinds_of_cluster_give_the_roles_the_same_data(
-    tmp_path: Path, settings: dict[str, Any], expected: dict[str, Any]
+    home: ClusterHome, tmp_path: Path, settings: dict[str, Any], expected: dict[str, Any]
 ) -> None:
     settings = settings | {"load_balancer_addresses": "192.0.2.0/28"}
     variables = {f"LAB_{name.upper()}": str(value) for name, value in settings.items()}
-    provider = provider_for(load_spec(tmp_path / "absent", variables))
+    provider = provider_for(load_spec(tmp_path / "absent", variables), home)
     own = OwnMachines.model_validate(
         settings | {"cluster": "kfs", "masters": MASTERS, "directory": str(provider.directory)}
     )
@@ -43,8 +44,8 @@ def test_both_kinds_of_cluster_give_the_roles_the_same_data(
 
 
 @pytest.mark.parametrize("name", PROVIDERS)
-def test_each_provider_of_the_table_can_be_configured(name: str) -> None:
-    provider = provider_for(ClusterSpec(provider=name))
+def test_each_provider_of_the_table_can_be_configured(home: ClusterHome, name: str) -> None:
+    provider = provider_for(ClusterSpec(provider=name), home)
     assert isinstance(provider, Provider)
     assert set(provider.fixed_fields) <= ClusterSpec.model_fields.keys()
     assert provider.build_host_data()["admin_kubeconfig"] == str(provider.kubeconfig)

@@ -18,7 +18,7 @@ from k8sfromscratch.roles.lib.files import files
 from k8sfromscratch.roles.lib.role import role, select_defaults
 from k8sfromscratch.roles.pki import authority
 
-@role("Test", data_defaults=select_defaults("container_runtime", "pod_cidr", "dns_address"))
+@role("Test", data_defaults=select_defaults("runtime", "pod_cidr", "dns_address"))
 def mine():
     print(json.dumps(host.data.dict()))
     ids = {"owner": getpass.getuser(), "group": grp.getgrgid(os.getgid()).gr_name}
@@ -54,7 +54,7 @@ def test_a_dry_run_changes_nothing_and_lists_what_the_real_one_changes(run: Run,
     (tmp_path / "ca").write_text("a secret")
     planned = run(inventory, "--dry", "--diff", "--data=service_cidr=10.100.0.0/16", "--data=runtime=docker")
     data, pki = json.loads(planned.stdout), tmp_path / "state/clusters/kubernetes/pki"
-    assert (data["dns_address"], data["api_address"], data["container_runtime"]) == (
+    assert (data["dns_address"], data["api_address"], data["runtime"]) == (
         "10.100.0.10",
         "192.0.2.1",
         "docker",

@@ -1,8 +1,8 @@
 """`kfs cluster`: creates, changes and removes clusters on machines. A cluster file describes each cluster.
 
 To add a subcommand, add a line to `SUBCOMMANDS`, and a module with `add_arguments(parser)` and `run(arguments)`. At its
-top, the module imports only the standard library and `selection`. It imports the rest after `select`, which points the
-lab's modules to the cluster's directory. `--help` then also works without the packages of the provisioner.
+top, the module imports only the standard library and `selection`. It imports the rest in `run`, so
+that `--help` also works without the packages of the provisioner.
 """
 
 import argparse
@@ -17,7 +17,6 @@ from k8sfromscratch.cli.cluster.selection import (
     INVALID,
     refuse_process,
     require_provisioner,
-    reword,
 )
 from k8sfromscratch.component_base.interrupts import raise_on_signals
 from k8sfromscratch.lab.providers.table import PROVIDERS
@@ -68,7 +67,7 @@ def run(arguments: argparse.Namespace) -> int:
         status: int = arguments.run_subcommand(arguments)
         return status
     except LabError as error:
-        status, message = INVALID if isinstance(error, SpecError) else FAILED, reword(str(error))
+        status, message = INVALID if isinstance(error, SpecError) else FAILED, str(error)
     except ModuleNotFoundError as error:
         if not error.name or error.name.startswith("k8sfromscratch"):
             raise

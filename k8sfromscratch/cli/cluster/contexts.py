@@ -44,7 +44,7 @@ def _list_named_files() -> list[Path]:
 
 
 def list_merged_files(cluster: AnyCluster) -> list[Path]:
-    record = cluster.home / "merged"
+    record = cluster.home.path / "merged"
     return [Path(line) for line in record.read_text().splitlines()] if record.exists() else []
 
 
@@ -63,8 +63,8 @@ def merge_context(cluster: AnyCluster) -> Path:
             )
     file = files[0]
     config = _replace_entries(_read(file), name, _build_entries(cluster)) | {"current-context": name}
-    ensure_private_directory(cluster.home)
-    write_private(cluster.home / "merged", "".join(f"{each}\n" for each in {*list_merged_files(cluster), file}))
+    ensure_private_directory(cluster.home.path)
+    write_private(cluster.home.path / "merged", "".join(f"{each}\n" for each in {*list_merged_files(cluster), file}))
     file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     _write(file, config)
     return file

@@ -1,7 +1,6 @@
 """A cluster of `kfs cluster` whose machines a provider creates on this host."""
 
 import os
-import shutil
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -10,10 +9,10 @@ from k8sfromscratch.cli.cluster.selection import DEPLOY, ManagedCluster
 from k8sfromscratch.lab import fixed_fields, lifecycle
 from k8sfromscratch.lab.deployment.run import FILES, Outcome, Pyinfra
 from k8sfromscratch.lab.providers.base import Provider
-from k8sfromscratch.lab.providers.table import provider_for
-from k8sfromscratch.lab.record import LAB_DIR, LabRecord
+from k8sfromscratch.lab.record import LabRecord
 from k8sfromscratch.lab.spec import FILE_VARIABLE, ClusterSpec, Machine, parse_spec
 from k8sfromscratch.provisioning import kubectl
+from k8sfromscratch.provisioning.cluster.home import LAB_VARIABLE
 from k8sfromscratch.provisioning.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.errors import LabError, MissingTool, SpecError
 from k8sfromscratch.provisioning.plan import AFTER_CONFIRMATION, Change, describe_absent
@@ -26,10 +25,14 @@ class LabCluster(ManagedCluster):
 
     def __init__(self, source: ClusterFile, name: str, *, as_applied: bool = False) -> None:
         super().__init__(source, name)
-        assert self.home == LAB_DIR, "a module has imported `lab.record` before `select`, or this is a second cluster"
-        self.spec = parse_spec(source, {}, fixed_fields.load(LabRecord.load()) if as_applied else None)
-        os.environ.update({FILE_VARIABLE: str(self.file), **self.spec.provider_class.build_variables(self.home)})
-        self.provider = provider_for(self.spec)
+        self.spec = parse_spec(source, {}, fixed_fields.load(LabRecord.load(self.home)) if as_applied else None)
+        self.provider = self.spec.provider_class(self.spec, self.home, self.build_variables())
+
+    def build_variables(self) -> dict[str, str]:
+        """Leaves out LAB_*, which configure the checkout's lab."""
+        kept = {name: value for name, value in os.environ.items() if not name.startswith("LAB_")}
+        own = {FILE_VARIABLE: str(self.file), LAB_VARIABLE: str(self.home.path)}
+        return kept | own | self.spec.provider_class.build_variables(self.home.path)
 
     @property
     def directory(self) -> Path:
@@ -60,8 +63,8 @@ class LabCluster(ManagedCluster):
 
     def plan_machines(self, *, prunes: bool) -> tuple[list[Change], bool]:
         self.check_host()
-        fixed_fields.check(self.spec)
-        existing = self.provider.names() if self.home.exists() else {}
+        fixed_fields.check(self.spec, self.home)
+        existing = self.provider.names() if self.home.path.exists() else {}
         absent = [each for each in self.spec.machines if not existing.get(each.name)]
         changes = [describe_absent(each.name, each.role, exists=each.name in existing) for each in absent]
         detail = "with its disk, after a drain" + ("" if prunes else f"; {AFTER_CONFIRMATION}")
@@ -70,7 +73,7 @@ class LabCluster(ManagedCluster):
 
     def check_deployment(self) -> None:
         self.check_host()
-        fixed_fields.check(self.spec)
+        fixed_fields.check(self.spec, self.home)
         kubectl.ensure()
 
     def require_machines(self) -> None:
@@ -82,23 +85,25 @@ class LabCluster(ManagedCluster):
             return lifecycle.up(self.provider, pyinfra, [DEPLOY], data)
         finally:
             if not self._exists():
-                self.applied_file.unlink(missing_ok=True)  # the user may still choose another provider
+                self.home.applied_file.unlink(missing_ok=True)  # the user may still choose another provider
 
     def _exists(self) -> bool:
         """Returns whether the state directory contains something that the provider has created."""
-        return LabRecord.load() != LabRecord() or (self.directory != self.home and self.directory.parent.exists())
+        return LabRecord.load(self.home) != LabRecord() or (
+            self.directory != self.home.path and self.directory.parent.exists()
+        )
 
     def destroy(self, *, skips_unreachable: bool = False) -> int:
-        with lifecycle.lock_lab():
+        with self.home.lock():
             try:
                 if not self._exists():
                     self.provider.recover()
                 self.provider.tear_down()
             except BaseException:
-                if not self._exists() and [file.name for file in self.home.iterdir()] == ["up.lock"]:
-                    shutil.rmtree(self.home)
+                if not self._exists() and [file.name for file in self.home.path.iterdir()] == ["up.lock"]:
+                    self.home.remove()
                 raise
-            shutil.rmtree(self.home)
+            self.home.remove()
         return 0
 
 
@@ -109,7 +114,7 @@ def find_machines(cluster: ManagedCluster, names: Sequence[str]) -> tuple[Provid
             f"the cluster {cluster.name} runs on your own machines, which kfs cannot start or stop. Shut them down and"
             " start them as usual: the cluster starts with them"
         )
-    existing = cluster.provider.names() if cluster.home.exists() else {}
+    existing = cluster.provider.names() if cluster.home.path.exists() else {}
     if not existing:
         raise LabError(f"the cluster {cluster.name} has no machines: `kfs cluster apply` creates them")
     if unknown := [name for name in names if name not in existing]:

@@ -8,8 +8,8 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from k8sfromscratch.cli.cluster import processes, selection
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import LabError
-from k8sfromscratch.provisioning.paths import CLUSTERS_DIR
 
 CONNECT_TIMEOUT_S = 2
 COLUMNS = ("name", "provider", "masters", "workers", "status", "file")
@@ -42,7 +42,7 @@ def _describe(name: str) -> dict[str, Any]:
     from k8sfromscratch.lab.spec import ClusterSpec
     from k8sfromscratch.provisioning.own_machines import parse_machines
 
-    home = CLUSTERS_DIR / name
+    home = ClusterHome.find(name).path
     try:
         file = sources.build_applied(sources.read(home / selection.FILE_NAME), name)
         if file.lists_own_machines:

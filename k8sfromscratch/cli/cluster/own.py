@@ -26,7 +26,9 @@ class OwnCluster(ManagedCluster):
     def __init__(self, source: ClusterFile, name: str) -> None:
         super().__init__(source, name)
         self.spec = parse_machines(source)
-        os.environ[VARIABLE] = str(self.file)
+
+    def build_variables(self) -> dict[str, str]:
+        return {**os.environ, VARIABLE: str(self.file)}
 
     @property
     def directory(self) -> Path:
@@ -71,7 +73,7 @@ class OwnCluster(ManagedCluster):
         if self.outcome.status != 0 and not (skips_unreachable and unreachable >= set(self.machine_names)):
             return self.outcome.status
         # The directory can be one of the user's, with other files.
-        for folder in (directory / "pki", self.home):
+        for folder in (directory / "pki", self.home.path):
             with suppress(FileNotFoundError):
                 shutil.rmtree(folder)
         for name in ("admin.kubeconfig", "pki.machines.json"):

@@ -22,8 +22,9 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import IO, Any
 
+from k8sfromscratch.provisioning import paths
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import LabError, SpecError
-from k8sfromscratch.provisioning.paths import CLUSTERS_DIR
 from k8sfromscratch.provisioning.permissions import ensure_private_directory, write_private
 
 LOCK = "process.lock"
@@ -38,7 +39,7 @@ STOP_TIMEOUT_S = 120
 
 
 def list_names() -> list[str]:
-    return sorted(file.parent.name for file in CLUSTERS_DIR.glob(f"*/{LOCK}"))
+    return sorted(file.parent.name for file in paths.CLUSTERS_DIR.glob(f"*/{LOCK}"))
 
 
 def find_process(name: str | None) -> "ProcessCluster | None":
@@ -51,9 +52,9 @@ class ProcessCluster:
     def __init__(self, name: str) -> None:
         if not NAME.fullmatch(name):
             raise SpecError(f"--name: {name!r} must have 1 to 32 lowercase letters, digits and hyphens")
-        self.name, self.home = name, CLUSTERS_DIR / name
-        self.kubeconfig, self.log = self.home / "admin.kubeconfig", self.home / "up.log"
-        self._lock, self._record = self.home / LOCK, self.home / "up.json"
+        self.name, self.home = name, ClusterHome.find(name)
+        self.kubeconfig, self.log = self.home.path / "admin.kubeconfig", self.home.path / "up.log"
+        self._lock, self._record = self.home.path / LOCK, self.home.path / "up.json"
 
     @property
     def context(self) -> str:
@@ -82,13 +83,13 @@ class ProcessCluster:
         must call `write_pid`. Deletes a new home if the cluster never becomes ready.
         """
         is_new = not self._lock.exists()
-        if is_new and self.home.exists() and any(self.home.iterdir()):
-            raise SpecError(f"--name: {self.home} belongs to a cluster on machines: choose another name")
+        if is_new and self.home.path.exists() and any(self.home.path.iterdir()):
+            raise SpecError(f"--name: {self.home.path} belongs to a cluster on machines: choose another name")
         if (previous := self.read_record().get("runtime", runtime)) != runtime:
             raise SpecError(
                 f"the cluster {self.name} has another runtime: add --runtime={previous}, or use another name"
             )
-        ensure_private_directory(self.home)
+        ensure_private_directory(self.home.path)
         with self._lock.open("a") as lock:
             for _ in range(LOCK_ATTEMPTS_MAX):
                 if _try_lock(lock, fcntl.LOCK_EX):
@@ -104,7 +105,7 @@ class ProcessCluster:
                 yield
             finally:
                 if is_new and not self._record.exists():
-                    shutil.rmtree(self.home)
+                    shutil.rmtree(self.home.path)
 
     def write_pid(self) -> None:
         self._lock.write_text(f"{os.getpid()}\n")
@@ -142,12 +143,12 @@ class ProcessCluster:
         from k8sfromscratch.component_base.temporary_folder import has_mounts
 
         self.stop()
-        if has_mounts(self.home):
+        if has_mounts(self.home.path):
             raise LabError(
                 f"the cluster {self.name} was killed, and the volumes of its pods are still mounted: run `kfs cluster"
                 f" start --name {self.name}`, then this command again"
             )
-        shutil.rmtree(self.home)
+        shutil.rmtree(self.home.path)
 
 
 def _try_lock(file: IO[str], kind: int) -> bool:

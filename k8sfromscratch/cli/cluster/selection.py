@@ -5,16 +5,13 @@
     --name NAME ─► its copy ────┘
                 └► `processes.ProcessCluster`, for some subcommands
 
-Each cluster has a folder in the state directory, its *home*. It contains a copy of the last applied file, the logs, and
-usually the keys. A process selects only one cluster, because `select` sets environment variables for the lab's modules
-and for pyinfra.
+Each cluster has a home (`provisioning.cluster.home`). pyinfra gets the file and the home in environment variables.
 """
 
 import argparse
 import atexit
 import json
 import os
-import re
 import signal
 import sys
 from abc import ABC, abstractmethod
@@ -25,8 +22,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from k8sfromscratch.cli.cluster.processes import ProcessCluster, find_process
+from k8sfromscratch.provisioning.cluster.home import FILE_NAME as FILE_NAME
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import LabError, SpecError
-from k8sfromscratch.provisioning.paths import CLUSTERS_DIR
 
 if TYPE_CHECKING:
     from k8sfromscratch.lab.deployment.run import Outcome, Pyinfra
@@ -35,26 +33,7 @@ if TYPE_CHECKING:
 
 FAILED, INVALID, NOT_CONFIRMED, INTERRUPTED = 1, 2, 3, 130
 """Exit codes. argparse also uses 2, and shells use 130 for Ctrl-C."""
-FILE_NAME = "cluster.yaml"
 DEPLOY = "k8sfromscratch.roles.cluster.cluster"
-
-_WORDINGS = (
-    (r"another `make lab` or `make lab-down`", "another command"),
-    (r"; a second lab needs its own directory in KFS_LAB_DIR", "; a second lab needs another name"),
-    (r"make lab-down", "kfs cluster destroy"),
-    (r"`make lab` as root installs all required programs", "install it with the package manager of this host"),
-    (r"make lab|vagrant up(?=`)", "kfs cluster apply"),
-    (r"python -m k8sfromscratch\.lab status", "kfs cluster list"),
-    (r"\bLAB_([A-Z0-9_]+)", lambda found: f"the file's {found[1].lower()}"),
-    (r"^cluster spec: ", ""),
-)
-
-
-def reword(message: str) -> str:
-    """Replaces the commands and variables of the checkout's lab in a message with those of `kfs cluster`."""
-    for pattern, replacement in _WORDINGS:
-        message = re.sub(pattern, replacement, message)
-    return message
 
 
 class ManagedCluster(ABC):
@@ -68,7 +47,7 @@ class ManagedCluster(ABC):
 
     def __init__(self, source: "ClusterFile", name: str) -> None:
         self.source, self.name = source, name
-        self.home = CLUSTERS_DIR / name
+        self.home = ClusterHome.find(name)
 
     @property
     def context(self) -> str:
@@ -79,10 +58,9 @@ class ManagedCluster(ABC):
     def file(self) -> Path:
         return self.source.path.absolute()
 
-    @property
-    def applied_file(self) -> Path:
-        """The copy of the file. It exists from the first `apply` until `destroy`."""
-        return self.home / FILE_NAME
+    @abstractmethod
+    def build_variables(self) -> dict[str, str]:
+        """Returns the environment in which pyinfra's inventory finds this cluster."""
 
     @property
     @abstractmethod
@@ -142,7 +120,7 @@ class ManagedCluster(ABC):
         cwd = next(directory for directory in self.source.original.parents if directory.is_dir())
         console = Console(stderr=True, highlight=False, soft_wrap=True)
         options = [*options, f"--data=cluster_file={self.file}"]
-        pyinfra = Pyinfra(self.inventory, cwd, self.home / "logs", console, options, reword)
+        pyinfra = Pyinfra(self.inventory, cwd, self.home.logs, console, options, self.build_variables())
         return replace(pyinfra, options=[*options, *(f"--limit={each}" for each in self._match_hosts(limit))])
 
     def _match_hosts(self, patterns: Sequence[str]) -> list[str]:
@@ -164,12 +142,12 @@ class ManagedCluster(ABC):
         """Deploys the file with more host data, such as `prune=True`. Returns the exit code."""
         pyinfra = self.build_pyinfra(limit=limit)
         self.check_host()
-        if not (self.applied_file.exists() and self.kubeconfig.exists()):
-            self.source.save(self.applied_file)
+        if not (self.home.applied_file.exists() and self.kubeconfig.exists()):
+            self.source.save(self.home.applied_file)
         self.outcome = self._deploy(pyinfra, data)
         # The copy keeps the machines that still wait for their removal, so that `destroy` finds them.
         if self.outcome.status == 0 and not limit and not self.outcome.removals:
-            self.source.save(self.applied_file)
+            self.source.save(self.home.applied_file)
         return self._finish()
 
     def plan_machines(self, *, prunes: bool) -> "tuple[list[Change], bool]":
@@ -344,7 +322,7 @@ def select(arguments: argparse.Namespace, *, as_applied: bool = False) -> Manage
 
     source = sources.read(arguments.file) if arguments.name is None else sources.find_by_name(arguments.name)
     name = sources.read_name(source)
-    point_to(name)
+    refuse_process(name)
     require_provisioner()
     if as_applied:
         source = sources.build_applied(source, name)
@@ -357,14 +335,6 @@ def select(arguments: argparse.Namespace, *, as_applied: bool = False) -> Manage
     from k8sfromscratch.cli.cluster.labs import LabCluster
 
     return LabCluster(source, name, as_applied=as_applied)
-
-
-def point_to(name: str) -> None:
-    """Makes the lab's modules use the home of this cluster. Call it before `lab.record` is imported."""
-    refuse_process(name)
-    for variable in [variable for variable in os.environ if variable.startswith("LAB_")]:
-        del os.environ[variable]
-    os.environ["KFS_LAB_DIR"] = str(CLUSTERS_DIR / name)
 
 
 def refuse_process(name: str | None) -> None:

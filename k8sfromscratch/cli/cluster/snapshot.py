@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from k8sfromscratch.cli.cluster import selection
 from k8sfromscratch.provisioning.errors import LabError
-from k8sfromscratch.provisioning.paths import CLUSTERS_DIR, SNAPSHOTS_DIR
+from k8sfromscratch.provisioning.paths import SNAPSHOTS_DIR
 
 if TYPE_CHECKING:
     from k8sfromscratch.lab.snapshots.catalog import Catalog, Snapshot
@@ -44,7 +44,6 @@ def run(arguments: argparse.Namespace) -> int:
 def _save(arguments: argparse.Namespace) -> int:
     cluster = selection.select(arguments, as_applied=True)
     from k8sfromscratch.cli.cluster.labs import LabCluster, find_machines
-    from k8sfromscratch.lab.lifecycle import lock_lab
     from k8sfromscratch.lab.snapshots import operations
     from k8sfromscratch.lab.snapshots.catalog import Catalog, check_name
 
@@ -59,7 +58,7 @@ def _save(arguments: argparse.Namespace) -> int:
     catalog = Catalog(SNAPSHOTS_DIR / cluster.name)
     if name in catalog.list_snapshots() and not selection.confirm(f"Replace the snapshot {name}?", arguments):
         return _report_refusal(arguments)
-    with lock_lab():
+    with provider.home.lock():
         print("Stopping the machines, copying them, and starting them again.", file=sys.stderr)
         operations.save(provider, catalog, name)
     return selection.report(arguments, f"The snapshot {name} is saved.", name=cluster.name, snapshot=name)
@@ -79,7 +78,6 @@ def _restore(arguments: argparse.Namespace) -> int:
     cluster = catalog.directory.name
     from k8sfromscratch.cli.cluster import sources
     from k8sfromscratch.cli.cluster.contexts import refresh_contexts
-    from k8sfromscratch.lab.lifecycle import lock_lab
     from k8sfromscratch.lab.snapshots import operations
 
     # Another file can have the name of an existing cluster, whose keys the restore would replace.
@@ -87,13 +85,12 @@ def _restore(arguments: argparse.Namespace) -> int:
         raise LabError(f"the cluster {cluster} runs on your own machines: choose another name with --name")
     saved = description or catalog.get(name).description
     provider = operations.build_target(saved, cluster, None if source is None else source.values)
-    assert provider.directory == CLUSTERS_DIR / cluster, "a module has imported `lab.record` before `point_to`"
     question = f"Replace the cluster {cluster}, with its keys, objects and volumes, by the snapshot {saved.name}?"
     if provider.names() and not selection.confirm(question, arguments):
         return _report_refusal(arguments)
     if file is not None and description is not None:
         name = operations.import_file(provider, catalog, file, description)
-    with lock_lab(), operations.locked(catalog):
+    with provider.home.lock(), operations.locked(catalog):
         snapshot = catalog.get(name)
         provider.get_store().check(snapshot.directory)
         _write_applied_file(snapshot, provider.spec, source, provider.directory)
@@ -195,7 +192,7 @@ def _find_catalog(arguments: argparse.Namespace, default: str = "") -> "tuple[Ca
     from k8sfromscratch.lab.snapshots.catalog import Catalog
 
     name, source = _find_cluster(arguments, default)
-    selection.point_to(name)
+    selection.refuse_process(name)
     return Catalog(SNAPSHOTS_DIR / name), source
 
 

@@ -14,16 +14,13 @@ from k8sfromscratch.cli.cluster import processes
 from k8sfromscratch.cli.cluster.selection import FILE_NAME
 from k8sfromscratch.lab.providers.table import DEFAULT_PROVIDER, PROVIDERS
 from k8sfromscratch.lab.spec import ClusterSpec
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.home import list_names as list_names
 from k8sfromscratch.provisioning.cluster_file import OWN_PROVIDER, ClusterFile
 from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.own_machines import OwnMachines
 from k8sfromscratch.provisioning.paths import CLUSTERS_DIR, paths_relative_to
 from k8sfromscratch.provisioning.settings import ClusterSettings
-
-
-def list_names() -> list[str]:
-    """Returns the clusters on machines in the state directory."""
-    return sorted(file.parent.name for file in CLUSTERS_DIR.glob(f"*/{FILE_NAME}"))
 
 
 def read(file: Path | None) -> ClusterFile:
@@ -37,7 +34,7 @@ def read(file: Path | None) -> ClusterFile:
 
 
 def read_copy(name: str) -> ClusterFile | None:
-    copy = CLUSTERS_DIR / name / FILE_NAME
+    copy = ClusterHome.find(name).applied_file
     return ClusterFile.read(copy) if copy.exists() else None
 
 
@@ -63,8 +60,9 @@ def find_other_file(file: ClusterFile) -> Path | None:
     """
     if (name := read_name(file)) not in list_names():
         return None
-    other = find_by_name(name).path.resolve()
-    return None if other in ((CLUSTERS_DIR / name / FILE_NAME).resolve(), file.original.resolve()) else other
+    other, home = find_by_name(name).path.resolve(), ClusterHome.find(name)
+    is_gone = home.is_in_state_directory and other == home.applied_file.resolve()  # a checkout's lab has only the copy
+    return None if is_gone or other == file.original.resolve() else other
 
 
 def refuse_namesake(file: ClusterFile) -> None:
@@ -79,7 +77,7 @@ def refuse_namesake(file: ClusterFile) -> None:
 
 def is_applied(file: Path) -> bool:
     """Returns whether a cluster was applied from this file. It does not read the file."""
-    copies = (ClusterFile(CLUSTERS_DIR / name / FILE_NAME) for name in list_names())
+    copies = (ClusterFile(ClusterHome.find(name).applied_file) for name in list_names())
     return file.exists() and any(copy.original.resolve() == file.resolve() for copy in copies)
 
 

@@ -23,11 +23,10 @@ def run(arguments: argparse.Namespace) -> int:
     cluster = selection.select(arguments, as_applied=True)
     from k8sfromscratch.cli.cluster.labs import find_machines
     from k8sfromscratch.lab.deployment.run import build_call
-    from k8sfromscratch.lab.lifecycle import lock_lab
 
     provider, machines = find_machines(cluster, arguments.nodes)
     names, status = [machine.name for machine in machines], 0
-    with lock_lab():
+    with provider.home.lock():
         with ThreadPoolExecutor() as pool:
             list(pool.map(provider.ensure, machines))
         running = provider.names()

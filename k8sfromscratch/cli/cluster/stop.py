@@ -17,10 +17,9 @@ def run(arguments: argparse.Namespace) -> int:
         return selection.report(arguments, message, name=process.name)
     cluster = selection.select(arguments, as_applied=True)
     from k8sfromscratch.cli.cluster.labs import find_machines
-    from k8sfromscratch.lab.lifecycle import lock_lab
 
     provider, machines = find_machines(cluster, arguments.nodes)
-    with lock_lab(), ThreadPoolExecutor() as pool:
+    with provider.home.lock(), ThreadPoolExecutor() as pool:
         # The kubelets of the workers report to the masters until their end.
         for role in ("worker", "master"):
             list(pool.map(provider.stop, [machine for machine in machines if machine.role == role]))

@@ -18,4 +18,4 @@ def run(arguments: argparse.Namespace) -> int:
     cluster = selection.select(arguments)
     cluster.require_machines()
     file = arguments.archive or Path(f"{cluster.name}-support-{datetime.now(UTC):%Y%m%dT%H%M%SZ}.tar.gz")
-    return cluster.run_task(SUPPORT, file=file, logs=cluster.home / "logs")
+    return cluster.run_task(SUPPORT, file=file, logs=cluster.home.logs)

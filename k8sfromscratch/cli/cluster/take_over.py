@@ -21,6 +21,6 @@ def run(arguments: argparse.Namespace) -> int:
     if arguments.backup:
         ask_passphrase(arguments.backup)
     status = cluster.run_task(TAKE_OVER, backup=arguments.backup or "", identity=arguments.identity)
-    if status == 0 and not cluster.applied_file.exists():
-        cluster.source.save(cluster.applied_file)
+    if status == 0 and not cluster.home.applied_file.exists():
+        cluster.source.save(cluster.home.applied_file)
     return status

@@ -36,7 +36,7 @@ def run(arguments: argparse.Namespace) -> int:
         is_selected = arguments.file or arguments.name or sources.is_applied(Path(selection.FILE_NAME))
         cluster = selection.select(arguments, as_applied=True) if is_selected else None
 
-        from k8sfromscratch.cli.image import commands, targets  # after `select`, which sets the lab's directory
+        from k8sfromscratch.cli.image import commands, targets
 
         nodes = targets.list_machines(cluster) if cluster else targets.find_targets(arguments.root)
         if arguments.action == "list":

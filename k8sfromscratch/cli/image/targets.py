@@ -26,6 +26,7 @@ from k8sfromscratch.lab.providers.table import provider_for
 from k8sfromscratch.native_runtime.cluster_lock import has_cluster
 from k8sfromscratch.native_runtime.image_archive import ArchivedImage
 from k8sfromscratch.native_runtime.images import ARCHITECTURE, ImageError, ImageStore
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import LabError
 
 NATIVE = "kfs up"
@@ -110,7 +111,8 @@ def find_targets(root: Path) -> Targets:
         native = {NATIVE: NativeRuntime(root)} if has_cluster(root) else {}
     except PermissionError:
         native = {}  # only root can use it
-    provider = provider_for(load_existing_spec())
+    home = ClusterHome.of_lab()
+    provider = provider_for(load_existing_spec(home), home)
     running = provider.names()
     if not running and not native:
         raise LabError(

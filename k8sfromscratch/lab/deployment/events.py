@@ -133,8 +133,10 @@ def _round_span(span: Span) -> dict[str, object]:
     return {"host": span.host, "phase": span.phase, "from_s": round(span.from_s, 3), "took_s": round(span.took_s, 3)}
 
 
-CONNECT_REMEDY = "check the machine's console; `python -m k8sfromscratch.lab status` lists the running machines"
-OTHER_KEYS = "the machine has other keys than .lab/ssh: restore them, or run `make lab-down` and `make lab`"
+CONNECT_REMEDY = "correct the problem, or check the machine's console; then run the command again"
+OTHER_KEYS = (
+    "the machine has other keys than the lab's folder ssh: restore them, or destroy the lab and create it again"
+)
 
 REMEDIES = (
     ("No space left on device", "free some space on its disk (`df -h` shows where), then run the command again"),

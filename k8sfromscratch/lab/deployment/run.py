@@ -12,7 +12,7 @@ import sys
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -56,14 +56,14 @@ class Outcome:
 
 @dataclass(frozen=True)
 class Pyinfra:
-    """The program pyinfra with an inventory. `reword` adapts the texts of failures to the user's command."""
+    """The program pyinfra with an inventory. `variables` is its environment."""
 
     inventory: Path
     cwd: Path
     logs: Path
     console: Console
     options: Sequence[str] = ()
-    reword: Callable[[str], str] = str
+    variables: Mapping[str, str] = field(default_factory=lambda: os.environ)
     tolerates_unreachable: bool = False
     """Whether a run succeeds if all hosts that it reaches finish."""
 
@@ -78,8 +78,8 @@ class Pyinfra:
 
     def build_environment(self) -> dict[str, str]:
         """Returns pyinfra's variables. It must import this copy of the package, also if another one is installed."""
-        path = os.pathsep.join(filter(None, (str(ROOT), os.environ.get("PYTHONPATH"))))
-        kept = {name: value for name, value in os.environ.items() if name != "VIRTUAL_ENV"}
+        path = os.pathsep.join(filter(None, (str(ROOT), self.variables.get("PYTHONPATH"))))
+        kept = {name: value for name, value in self.variables.items() if name != "VIRTUAL_ENV"}
         return {**kept, "PYINFRA_PROGRESS": "off", **({"PYTHONPATH": path} if IS_CHECKOUT else {})}
 
     def run(
@@ -94,7 +94,7 @@ class Pyinfra:
             if status != 0 or not progress.is_complete:
                 status, fatal = 1, build_fatal_event(_read_tail(progress.log))
                 if not (progress.failures and any(text in fatal.cause for text in _CONSEQUENCES)):
-                    progress.handle(self._reword_event(fatal))
+                    progress.handle(fatal)
             took_s = time.monotonic() - progress.began_s
         progress.timings.save(self.logs / "phases.json", took_s)
         progress.summary()
@@ -136,17 +136,12 @@ class Pyinfra:
                     child.stdin.write(b"go\n")
                 child.stdin.close()
                 for line in events:
-                    progress.handle(self._reword_event(Event.from_line(line)))
+                    progress.handle(Event.from_line(line))
                 return child.wait()
             except BaseException:
                 child.terminate()
                 child.wait()
                 raise
-
-    def _reword_event(self, event: Event) -> Event:
-        if not event.remedy:
-            return event
-        return replace(event, cause=self.reword(event.cause), remedy=self.reword(event.remedy))
 
     def _create_log_path(self) -> Path:
         """Returns the file for this run's log. Deletes all but the last few logs."""

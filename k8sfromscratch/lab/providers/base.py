@@ -4,6 +4,7 @@ Call `prepare` once, then `ensure` for each machine, in parallel. All calls can 
 A machine is *ready* when it responds to SSH at its address with the host key from `keys`.
 """
 
+import os
 import shlex
 import socket
 import threading
@@ -14,8 +15,9 @@ from pathlib import Path
 from typing import Any, ClassVar
 
 from k8sfromscratch.lab import keys
-from k8sfromscratch.lab.record import LAB_DIR
+from k8sfromscratch.lab.private import protect_lab
 from k8sfromscratch.lab.spec import ClusterSpec, Machine, Role
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import CommandFailed, LabError, SpecError
 from k8sfromscratch.provisioning.settings import NODE_MONITOR_GRACE_PERIOD_S
 
@@ -38,6 +40,11 @@ class Access:
     known_hosts: Path
     user: str = "root"
     port: int = 22
+
+    @property
+    def known_name(self) -> str:
+        """The machine's name in known_hosts."""
+        return self.address if self.port == 22 else f"[{self.address}]:{self.port}"
 
     def argv(self, command: str) -> list[str]:
         """Returns the ssh command line that runs this shell command as root."""
@@ -133,15 +140,16 @@ class Provider(ABC):
     patience: ClassVar[int] = 6
     node_monitor_grace_period_s: ClassVar[float] = 2 * NODE_MONITOR_GRACE_PERIOD_S
 
-    def __init__(self, spec: ClusterSpec) -> None:
-        self.spec = spec
+    def __init__(self, spec: ClusterSpec, home: ClusterHome, variables: Mapping[str, str] = os.environ) -> None:
+        """`variables` is the environment of the programs that read the lab's configuration."""
+        self.spec, self.home, self.variables = spec, home, variables
         self._preparing = threading.RLock()
         self._is_prepared = False
 
     @property
     def directory(self) -> Path:
         """The directory to which the deployment writes the certificates and the administrator's kubeconfig."""
-        return LAB_DIR
+        return self.home.path
 
     @property
     def kubeconfig(self) -> Path:
@@ -181,7 +189,7 @@ class Provider(ABC):
         lost. Raises LabError if the objects belong to another lab of the same name.
         """
         raise LabError(
-            f"the state of the lab {self.spec.name!r} is not in {LAB_DIR}, and {self.spec.provider} machines cannot be"
+            f"the state of the lab {self.spec.name!r} is not in {self.home.path}, and {self.spec.provider} machines cannot be"
             f" found without it: if there are any, remove those whose names begin with {self.spec.name}- by hand"
         )
 
@@ -202,7 +210,11 @@ class Provider(ABC):
         return False
 
     def access(self, machine: Machine) -> Access:
-        return Access(str(machine.address), keys.KEY_FILE, keys.KNOWN_HOSTS)
+        return Access(str(machine.address), self.home.ssh_key, self.home.known_hosts)
+
+    def _ensure_keys(self) -> None:
+        protect_lab(self.home)
+        keys.ensure(self.home, {machine.name: self.access(machine).known_name for machine in self.spec.machines})
 
     def get_store(self) -> MachineStore:
         """Returns the store of snapshots. Raises SpecError if this provider has none."""

@@ -9,6 +9,8 @@ import shutil
 from pkgutil import resolve_name
 from typing import TYPE_CHECKING
 
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
+
 if TYPE_CHECKING:
     from k8sfromscratch.lab.providers.base import Provider
     from k8sfromscratch.lab.spec import ClusterSpec
@@ -27,8 +29,8 @@ def load_provider_class(name: str) -> "type[Provider]":
     return provider_class
 
 
-def provider_for(spec: "ClusterSpec") -> "Provider":
-    return spec.provider_class(spec)
+def provider_for(spec: "ClusterSpec", home: ClusterHome) -> "Provider":
+    return spec.provider_class(spec, home)
 
 
 def select_provider() -> str:

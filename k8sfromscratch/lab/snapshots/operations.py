@@ -23,9 +23,9 @@ from k8sfromscratch import __version__
 from k8sfromscratch.api.encoding import yaml_limits
 from k8sfromscratch.lab import fixed_fields
 from k8sfromscratch.lab.private import protect_lab
-from k8sfromscratch.lab.providers.base import Provider
+from k8sfromscratch.lab.providers.base import MachineStore, Provider
 from k8sfromscratch.lab.providers.table import provider_for
-from k8sfromscratch.lab.record import LAB_DIR, LabRecord
+from k8sfromscratch.lab.record import LabRecord
 from k8sfromscratch.lab.snapshots import quiet
 from k8sfromscratch.lab.snapshots.catalog import (
     DESCRIPTION,
@@ -38,6 +38,7 @@ from k8sfromscratch.lab.snapshots.catalog import (
 )
 from k8sfromscratch.lab.spec import ClusterSpec
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import LabError, SpecError
 from k8sfromscratch.provisioning.permissions import ensure_private_directory, write_private
 from k8sfromscratch.provisioning.settings import describe_problem
@@ -46,7 +47,7 @@ KUBECONFIG, CLUSTER_FILE = "admin.kubeconfig", "cluster.yaml"
 KEY_DIRECTORIES = ("pki", "ssh")
 KEY_NOTES = "pki.*.json"
 """The roles keep what they know about the machines in such files next to the keys."""
-SAVING = LAB_DIR / "saving"
+SAVING = "saving"
 HOST_FIELDS = ("name", "ports", "first_host_port", "memory_mb", "shared_directory")
 """The machines do not contain these settings, so a restored cluster can have other values."""
 CHANGEABLE_FIELDS = ("masters", "workers", "debian", "shutdown_grace_s")
@@ -56,19 +57,19 @@ CHANGEABLE_FIELDS = ("masters", "workers", "debian", "shutdown_grace_s")
 def save(provider: Provider, catalog: Catalog, name: str) -> Snapshot:
     """Stops the machines, copies them, and starts those again that ran."""
     provider.get_store()  # the provider may have none
-    fixed_fields.check(provider.spec)
-    existing = provider.names()
+    fixed_fields.check(provider.spec, provider.home)
+    existing, saving = provider.names(), provider.home.path / SAVING
     if not existing or not provider.kubeconfig.exists():
         raise LabError(f"the cluster {provider.spec.name} is not deployed: `kfs cluster apply` creates it")
-    provider = provider_for(build_spec(_describe_machines(provider.spec, existing)))
+    provider = provider_for(build_spec(_describe_machines(provider.spec, existing)), provider.home)
     if missing := [machine.name for machine in provider.spec.machines if machine.name not in existing]:
         raise LabError(f"the machine {missing[0]} does not exist: run `kfs cluster apply` first")
     store, machines = provider.get_store(), provider.spec.machines
     running = [machine for machine in machines if existing[machine.name]]
-    if not SAVING.exists():
+    if not saving.exists():
         has_dns = len(running) == len(machines) and quiet.has_dns(provider, running[0])
-        write_private(SAVING, json.dumps({"has_dns": has_dns, "running": [machine.name for machine in running]}))
-    before = json.loads(SAVING.read_text())
+        write_private(saving, json.dumps({"has_dns": has_dns, "running": [machine.name for machine in running]}))
+    before = json.loads(saving.read_text())
     description = Description(
         uid=create_uid(),
         name=name,
@@ -83,19 +84,19 @@ def save(provider: Provider, catalog: Catalog, name: str) -> Snapshot:
         with _changing(catalog):
             quiet.stop_cluster(provider, running)
             snapshot = catalog.begin(description)
-            _copy_keys(LAB_DIR, snapshot.directory / STATE)
+            _copy_keys(provider.home.path, snapshot.directory / STATE)
             for file in (KUBECONFIG, CLUSTER_FILE):
-                shutil.copy(LAB_DIR / file, snapshot.directory / STATE)
+                shutil.copy(provider.home.path / file, snapshot.directory / STATE)
             quiet.on_each(machines, lambda machine: store.save(machine.name, snapshot.directory))
             catalog.finish(snapshot, name)
     except (LabError, OSError):
         # For example, the disk is full. Machines that still run have no kubelet.
         quiet.on_each(machines, provider.stop)
         quiet.start_cluster(provider, to_start, waits_for_dns=False)
-        SAVING.unlink()
+        saving.unlink()
         raise
     quiet.start_cluster(provider, to_start, waits_for_dns=description.has_dns)
-    SAVING.unlink()
+    saving.unlink()
     return snapshot
 
 
@@ -131,10 +132,10 @@ def build_target(description: Description, name: str, file_values: Mapping[str, 
                 f"the snapshot's machines contain other settings than the cluster file, and cannot change them. Set"
                 f" these in the file: {values}"
             )
-    provider = provider_for(build_spec(settings))
-    if LabRecord.load().provider not in ("", provider.spec.provider):
+    provider = provider_for(build_spec(settings), ClusterHome.find(name))
+    if LabRecord.load(provider.home).provider not in ("", provider.spec.provider):
         raise LabError(
-            f"the cluster {name} exists with {LabRecord.load().provider} machines, but the snapshot has"
+            f"the cluster {name} exists with {LabRecord.load(provider.home).provider} machines, but the snapshot has"
             f" {provider.spec.provider} machines: choose another name with --name, or run `kfs cluster destroy`"
         )
     if (architecture := provider.get_store().get_architecture()) != description.architecture:
@@ -146,20 +147,21 @@ def build_target(description: Description, name: str, file_values: Mapping[str, 
 def restore(provider: Provider, snapshot: Snapshot) -> None:
     """Replaces the lab's machines and keys with those of the snapshot, and waits until the cluster works."""
     store, machines = provider.get_store(), provider.spec.machines
-    fixed_fields.RESTORING.touch()
-    SAVING.unlink(missing_ok=True)
+    restoring = provider.home.path / fixed_fields.RESTORING
+    restoring.touch()
+    (provider.home.path / SAVING).unlink(missing_ok=True)
     provider.tear_down()
-    with LabRecord.locked() as record:
+    with LabRecord.locked(provider.home) as record:
         record.made_with = {}
         fixed_fields.save(provider.spec, record)
-    _copy_keys(snapshot.directory / STATE, LAB_DIR)
-    saved = provider_for(build_spec(snapshot.description.settings))
+    _copy_keys(snapshot.directory / STATE, provider.home.path)
+    saved = provider_for(build_spec(snapshot.description.settings), provider.home)
     write_private(
         provider.kubeconfig, move_kubeconfig((snapshot.directory / STATE / KUBECONFIG).read_text(), saved, provider)
     )
-    protect_lab()
+    protect_lab(provider.home)
     quiet.on_each(machines, lambda machine: store.restore(machine.name, snapshot.directory))
-    fixed_fields.RESTORING.unlink()
+    restoring.unlink()
     quiet.start_cluster(provider, machines, waits_for_dns=snapshot.description.has_dns)
 
 
@@ -195,12 +197,16 @@ def _copy_keys(source: Path, target: Path) -> None:
         shutil.copy(file, target)
 
 
+def _find_store(catalog: Catalog, settings: Mapping[str, Any]) -> MachineStore:
+    return provider_for(build_spec(settings), ClusterHome.find(catalog.directory.name)).get_store()
+
+
 def export(catalog: Catalog, name: str, file: Path) -> None:
     from k8sfromscratch.lab.snapshots import archive
 
     with locked(catalog):
         snapshot = catalog.get(name)
-        store = provider_for(build_spec(snapshot.description.settings)).get_store()
+        store = _find_store(catalog, snapshot.description.settings)
         store.check(snapshot.directory)
         archive.write(file, snapshot, store.export_parts(snapshot.directory))
 
@@ -254,5 +260,5 @@ def _changing(catalog: Catalog) -> Iterator[None]:
             for directory in catalog.list_leftovers():
                 if (file := directory / DESCRIPTION).exists():
                     settings = parse_description(file.read_bytes(), file).settings
-                    provider_for(build_spec(settings)).get_store().delete(directory)
+                    _find_store(catalog, settings).delete(directory)
                 shutil.rmtree(directory, ignore_errors=True)

@@ -7,8 +7,9 @@ from typing import Any
 import pytest
 import yaml
 
-from k8sfromscratch.cli.cluster import contexts, own, processes, selection
+from k8sfromscratch.cli.cluster import contexts, own
 from k8sfromscratch.cli.cluster.processes import ProcessCluster
+from k8sfromscratch.provisioning import paths
 from k8sfromscratch.provisioning.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.errors import LabError
 
@@ -26,15 +27,14 @@ def build_config(server: str = SERVER, ca: str = "ours", name: str = "kfs-mine")
 @pytest.fixture
 def file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.setattr("os.environ", {"KUBECONFIG": str(tmp_path / "config")})
-    for module in (processes, selection):
-        monkeypatch.setattr(module, "CLUSTERS_DIR", tmp_path)
+    monkeypatch.setattr(paths, "CLUSTERS_DIR", tmp_path)
     return tmp_path.resolve() / "config"
 
 
 @pytest.fixture
 def cluster(file: Path) -> ProcessCluster:
     cluster = ProcessCluster("mine")
-    cluster.home.mkdir()
+    cluster.home.path.mkdir()
     cluster.kubeconfig.write_text(yaml.safe_dump(build_config()))
     return cluster
 

@@ -5,12 +5,11 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.cli.cluster import processes
-from k8sfromscratch.lab import lifecycle
+from k8sfromscratch.provisioning import paths
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 
 
 def test_a_lab_does_not_count_as_a_cluster_of_kfs_up(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(processes, "CLUSTERS_DIR", tmp_path)
-    monkeypatch.setattr(lifecycle, "LAB_DIR", tmp_path / "lab")
-    (tmp_path / "lab").mkdir()
-    with lifecycle.lock_lab():
+    monkeypatch.setattr(paths, "CLUSTERS_DIR", tmp_path)
+    with ClusterHome.find("lab").lock():
         assert processes.find_process("lab") is None

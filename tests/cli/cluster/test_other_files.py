@@ -8,11 +8,11 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.cli.cluster import processes, selection, snapshot, sources
 from k8sfromscratch.cli.cluster.own import OwnCluster
 from k8sfromscratch.cli.main import build_parser
 from k8sfromscratch.lab.snapshots import archive
 from k8sfromscratch.lab.snapshots.catalog import Description
+from k8sfromscratch.provisioning import paths
 from k8sfromscratch.provisioning.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.errors import LabError, SpecError
 
@@ -23,8 +23,7 @@ FILE = "name: mine\nmasters: [{name: m, address: 192.0.2.1}]\n"
 def _applied_cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("os.environ", {"KUBECONFIG": str(tmp_path / "config")})
-    for module in (processes, selection, snapshot, sources):
-        monkeypatch.setattr(module, "CLUSTERS_DIR", tmp_path / "clusters")
+    monkeypatch.setattr(paths, "CLUSTERS_DIR", tmp_path / "clusters")
     monkeypatch.setattr(OwnCluster, "check_host", lambda _cluster: None)
     monkeypatch.setattr(OwnCluster, "destroy", lambda _cluster, **_: 0)
     Path("cluster.yaml").write_text(FILE)

@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.cli.cluster import selection, sources
 from k8sfromscratch.cli.cluster.own import OwnCluster
 from k8sfromscratch.cli.main import build_parser
 from k8sfromscratch.lab.deployment.run import Outcome
+from k8sfromscratch.provisioning import paths
 
 FILE = "name: mine\nmasters: [{name: m, address: 192.0.2.1}]\n"
 EARLIER = FILE + "workers: [{name: w, address: 192.0.2.2}]\n"
@@ -56,8 +56,7 @@ def test_removals_need_a_confirmation(
     (tmp_path / "cluster.yaml").write_text(FILE + f"directory: {home}\n")
     monkeypatch.setattr("os.environ", {})
     monkeypatch.setattr("sys.stdin", stdin)
-    for module in (selection, sources):
-        monkeypatch.setattr(module, "CLUSTERS_DIR", home.parent)
+    monkeypatch.setattr(paths, "CLUSTERS_DIR", home.parent)
     monkeypatch.setattr(OwnCluster, "check_host", lambda _cluster: None)
     monkeypatch.setattr(OwnCluster, "_deploy", deploy)
 

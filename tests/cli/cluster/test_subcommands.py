@@ -9,7 +9,8 @@ import sys
 import pytest
 import yaml
 
-from k8sfromscratch.cli.cluster.selection import reword
+from k8sfromscratch.cli.cluster.selection import drop_separator
+from k8sfromscratch.cli.main import build_parser
 from k8sfromscratch.provisioning.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.errors import MissingTool
 from k8sfromscratch.provisioning.paths import ROOT
@@ -174,9 +175,11 @@ def test_missing_programs_are_reported_with_their_packages() -> None:
         require_programs({"no-a": "one", "sh": "dash", "no-b": "one"})
 
 
-def test_remedies_name_the_file_and_the_commands_of_kfs() -> None:
-    message = "cluster spec: name: restore LAB_NAME or run `make lab-down`, then `make lab`"
-    assert reword(message) == "name: restore the file's name or run `kfs cluster destroy`, then `kfs cluster apply`"
+@pytest.mark.parametrize("own", [[], ["--name", "mine"], ["-fcluster.yaml"], ["--name=mine", "--"]])
+@pytest.mark.parametrize("words", ["-n kube-system get pods", "--namespace=a apply -f b", "exec p -- ls -h"])
+def test_kubectl_gets_all_words_after_our_options(own: list[str], words: str) -> None:
+    arguments = build_parser(["cluster"]).parse_args(["cluster", "kubectl", *own, *words.split()])
+    assert drop_separator(arguments.words) == words.split() and bool(arguments.name or arguments.file) == bool(own)
 
 
 def test_bash_completes_subcommands_and_options(needs) -> None:

@@ -29,7 +29,10 @@ import pytest
 import yaml
 
 from k8sfromscratch.lab.providers.base import Access
+from k8sfromscratch.lab.providers.table import provider_for
+from k8sfromscratch.lab.spec import load_spec
 from k8sfromscratch.provisioning import kubectl
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.paths import ROOT
 
 NAME = os.environ.get("LAB_NAME", "kfsc")[:6]
@@ -137,6 +140,12 @@ class Cluster:
     def apply(self, *words: str, **options: Any) -> dict[str, Any]:
         """Returns the result of `apply --json`: `changes`, `failures`, `notices`, `pending_removals` and `log`."""
         return json.loads(self.kfs("apply", "--json", *words, **options).stdout)
+
+    def lose_machines(self, *names: str) -> None:
+        """Deletes machines of a lab with their disks."""
+        provider = provider_for(load_spec(self.file, {}), ClusterHome(self.directory))
+        for name in names:
+            provider.remove(name)
 
     def kubectl(self, *words: str, **options: Any) -> str:
         return run([str(kubectl.ensure()), f"--kubeconfig={self.kubeconfig}", *words], **options).stdout

@@ -16,6 +16,7 @@ from k8sfromscratch.lab.providers.docker.provider import DockerProvider
 from k8sfromscratch.lab.spec import ClusterSpec
 from k8sfromscratch.linux.network_namespaces import entered
 from k8sfromscratch.provisioning.artifacts import mirror
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.paths import CACHE_DIR
 from tests.e2e.clusters import prepared
 from tests.e2e.clusters.conftest import NETWORK, Cluster, Clusters, run
@@ -120,7 +121,7 @@ def test_a_host_without_apt_takes_the_mirror_from_debians_image(monkeypatch: pyt
     monkeypatch.setattr(mirror, "SOURCES", ())
     monkeypatch.setattr(mirror, "_offered", [])
     try:
-        DockerProvider(ClusterSpec(provider="docker"))
+        DockerProvider(ClusterSpec(provider="docker"), ClusterHome.of_lab())
         assert mirror.find_mirror() == expected
     finally:
         client.api.remove_image(image.OFFICIAL)

@@ -1,30 +1,17 @@
 """One life of a cluster under load, from its creation by an earlier release to its restore on new masters."""
 
-import sys
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.e2e.clusters.conftest import Cluster, Clusters, run
+from tests.e2e.clusters.conftest import Clusters
 from tests.e2e.clusters.load import Load, under_load
 from tests.e2e.clusters.versions import BROKEN_KUBELET, NEXT, create_with_earlier_release, using_version
 from tests.e2e.clusters.waiting import wait_until
 
 PLANNED_GAP_S = 2
 """With three masters, the API is never away for longer during a planned step. This needs an idle host."""
-REMOVE = """
-import sys
-from k8sfromscratch.lab.providers.table import provider_for
-from k8sfromscratch.lab.spec import load_spec
-for name in sys.argv[1:]:
-    provider_for(load_spec()).remove(name)
-"""
-
-
-def destroy_machines(cluster: Cluster, *names: str) -> None:
-    variables = {"KFS_LAB_DIR": str(cluster.directory), "KFS_LAB_FILE": str(cluster.file)}
-    run([sys.executable, "-c", REMOVE, *names], env=cluster.environment | variables)
 
 
 class Life:
@@ -63,7 +50,7 @@ def test_one_life(clusters: Clusters, tmp_path: Path) -> None:
         with life.step("rotate all keys", keeps_api=True):
             cluster.kfs("rotate", "--yes", timeout_s=3000)
         with life.step("lose a master"):
-            destroy_machines(cluster, "master-1")
+            cluster.lose_machines("master-1")
             written = len(load.acknowledged)
             wait_until(lambda: len(load.acknowledged) > written + 10)
         with life.step("replace it", keeps_api=True):
@@ -84,7 +71,7 @@ def test_one_life(clusters: Clusters, tmp_path: Path) -> None:
             before = list(load.acknowledged)
             cluster.kfs("backup", "create", str(tmp_path / "life.age"), f"--recipient={recipient}")
         with life.step("lose all masters, and restore"):
-            destroy_machines(cluster, "master-1", "master-2", "master-3")
+            cluster.lose_machines("master-1", "master-2", "master-3")
             cluster.kfs("restore", str(tmp_path / "life.age"), f"--identity={tmp_path / 'key'}", "--yes")
         assert before and load.list_lost_writes(before) == []
     assert cluster.get("secret", "kept")["data"] == {"a": "Yg=="}

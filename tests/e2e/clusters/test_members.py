@@ -3,12 +3,11 @@ because a deployment takes many seconds. `tests/roles/members` kills the steps, 
 """
 
 import json
-import sys
 from ipaddress import IPv4Address
 from typing import Any
 
 from k8sfromscratch.roles.lib.etcd_members import build_member_command, parse_status
-from tests.e2e.clusters.conftest import Cluster, Clusters, run
+from tests.e2e.clusters.conftest import Cluster, Clusters
 
 MASTER = "node-role.kubernetes.io/control-plane"
 NEEDS_CONFIRMATION = 3
@@ -75,14 +74,7 @@ def grow(cluster: Cluster) -> None:
 
 def replace_a_master(cluster: Cluster) -> None:
     before = read_members(cluster, "master-1")
-    destroy = (
-        "from k8sfromscratch.lab.providers.table import provider_for; from k8sfromscratch.lab.spec import load_spec"
-    )
-    variables = {"KFS_LAB_DIR": str(cluster.directory), "KFS_LAB_FILE": str(cluster.file)}
-    run(
-        [sys.executable, "-c", f"{destroy}; provider_for(load_spec()).remove('master-2')"],
-        env=cluster.environment | variables,
-    )
+    cluster.lose_machines("master-2")
     cluster.apply()
     after = read_members(cluster, "master-2")
     assert [name for name in sorted(before) if before[name].id != after[name].id] == ["master-2"]

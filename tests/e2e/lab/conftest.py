@@ -27,6 +27,7 @@ from k8sfromscratch.lab.providers.base import Provider
 from k8sfromscratch.lab.providers.table import provider_for
 from k8sfromscratch.lab.spec import load_spec
 from k8sfromscratch.provisioning import kubectl
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from tests.conftest import skip_or_fail
 
 collect_ignore = [] if load_spec().masters > 1 else ["test_lab_masters.py"]
@@ -219,7 +220,7 @@ class Namespace:
 def lab() -> Lab:
     if os.geteuid() != 0:
         skip_or_fail("root, for the lab's machines")
-    provider = provider_for(load_spec())
+    provider = provider_for(load_spec(), ClusterHome.of_lab())
     if not provider.kubeconfig.exists() or not provider.names():
         skip_or_fail("a running lab: `make lab` first")
     return Lab(provider, kubectl.ensure())

@@ -13,10 +13,9 @@ from typing import Any
 
 import yaml
 
-from k8sfromscratch.lab import keys
 from k8sfromscratch.lab.providers.base import Access
-from k8sfromscratch.lab.record import LAB_DIR
 from k8sfromscratch.lab.spec import ClusterSpec
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.paths import ROOT
 from tests.e2e.lab.conftest import Lab
 
@@ -105,9 +104,9 @@ class Checkout:
     def __init__(self, lab: Lab, directory: Path) -> None:
         self._file, self.directory = directory / "machines.yaml", directory / "cluster"
         self.pki = self.directory / "pki"
-        shutil.copytree(LAB_DIR / "pki", self.pki)
+        shutil.copytree(ClusterHome.of_lab().path / "pki", self.pki)
         for name in ("admin.kubeconfig", "pki.machines.json"):
-            shutil.copy(LAB_DIR / name, self.directory)
+            shutil.copy(ClusterHome.of_lab().path / name, self.directory)
         self.masters: list[Entry]
         self.workers: list[Entry]
         self.masters, self.workers = (
@@ -118,7 +117,7 @@ class Checkout:
         self.settings = {name: str(getattr(lab.spec, name)) for name in same}
 
     def deploy(self, *options: str) -> tuple[int, str]:
-        ssh = {"key": str(keys.KEY_FILE), "known_hosts": str(keys.KNOWN_HOSTS)}
+        ssh = {"key": str(ClusterHome.of_lab().ssh_key), "known_hosts": str(ClusterHome.of_lab().known_hosts)}
         listed = {"masters": self.masters, "workers": self.workers, "ssh": ssh, "directory": str(self.directory)}
         self._file.write_text(yaml.safe_dump(listed | self.settings))
         words = ("inventories/example_ssh.py", "deploy.py", "-y", *options)

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.component_base.tls import pki
-from k8sfromscratch.lab.record import LAB_DIR
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.roles.pki.identity import IDENTITY
 from tests.e2e.lab.conftest import Lab
 from tests.e2e.lab.guarded import UNREACHABLE, Checkout, Spare, hash_files, run_python, start_spares
@@ -79,13 +79,13 @@ def test_make_lab_without_the_keys_changes_nothing(lab: Lab) -> None:
         return lab.invocations(), [lab.ssh(machine.name, script) for machine in lab.spec.machines]
 
     before = describe_machines()
-    kept = (LAB_DIR / "pki").rename(LAB_DIR / "pki.kept")
+    kept = (ClusterHome.of_lab().path / "pki").rename(ClusterHome.of_lab().path / "pki.kept")
     try:
         status, said = run_python("k8sfromscratch.lab", "up", environment={})
-        created = hash_files(LAB_DIR / "pki")
+        created = hash_files(ClusterHome.of_lab().path / "pki")
     finally:
-        shutil.rmtree(LAB_DIR / "pki", ignore_errors=True)
-        kept.rename(LAB_DIR / "pki")
+        shutil.rmtree(ClusterHome.of_lab().path / "pki", ignore_errors=True)
+        kept.rename(ClusterHome.of_lab().path / "pki")
     assert status != 0 and "pki contains no keys" in said and RESTORE_KEYS in said, said
     assert created == {}
     assert describe_machines() == before

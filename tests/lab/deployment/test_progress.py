@@ -13,11 +13,11 @@ import pytest
 from rich.console import Console
 
 import k8sfromscratch.lab.__main__ as lab_main
-from k8sfromscratch.lab import lifecycle
 from k8sfromscratch.lab.deployment.events import Event, EventWriter, Timings, find_remedy
 from k8sfromscratch.lab.deployment.progress import Progress
 from k8sfromscratch.lab.providers.libvirt import box
 from k8sfromscratch.lab.providers.vagrant import hooks as vagrant_hooks
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import LabError, describe_os_error
 
 RUN = [
@@ -129,7 +129,7 @@ def test_errors_of_this_host_are_reported_with_a_remedy(
 def test_an_interrupted_run_explains_how_to_continue(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    def interrupted(_spec: object) -> int:
+    def interrupted(*_lab: object) -> int:
         raise KeyboardInterrupt
 
     monkeypatch.setattr(lab_main, "up", interrupted)
@@ -142,13 +142,12 @@ def test_a_bug_is_not_reported_as_an_error_of_this_host() -> None:
         describe_os_error(IsADirectoryError(errno.EISDIR, "no"), Path("/var/tmp"))
 
 
-def test_a_second_run_at_the_same_time_is_rejected(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    monkeypatch.setattr(lifecycle, "LAB_DIR", tmp_path)
+def test_a_second_run_at_the_same_time_is_rejected(home: ClusterHome, tmp_path: Path) -> None:
     with (
-        lifecycle.lock_lab(),
-        pytest.raises(LabError, match="another `make lab` or `make lab-down` is running"),
-        lifecycle.lock_lab(),
+        home.lock(),
+        pytest.raises(LabError, match="another command is running"),
+        home.lock(),
     ):
         pytest.fail("two at a time")
-    with lifecycle.lock_lab():
+    with home.lock():
         assert (tmp_path / "up.lock").exists()

@@ -14,6 +14,7 @@ from k8sfromscratch.lab.snapshots import archive
 from k8sfromscratch.lab.snapshots.catalog import Catalog, Description, Snapshot, check_name, create_uid
 from k8sfromscratch.lab.snapshots.operations import build_target, move_kubeconfig
 from k8sfromscratch.lab.spec import ClusterSpec
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.roles.lib.files import render
 
@@ -102,12 +103,12 @@ def test_a_cluster_file_with_other_addresses_is_rejected_with_the_right_values()
         build_target(saved, "other", {"provider": "docker", "memory_mb": 1024, "workers": 5})
 
 
-def test_the_kubeconfig_gets_the_new_name_and_ports() -> None:
+def test_the_kubeconfig_gets_the_new_name_and_ports(home: ClusterHome) -> None:
     def build(name: str, first_port: int) -> str:
         clusters = {name: first_port + 1, **{f"{name}-master-{n}": first_port + n for n in (1, 2, 3)}}
         urls = {cluster: f"https://127.0.0.1:{port}" for cluster, port in clusters.items()}
         return render("kubeconfig.j2", clusters=urls, ca="ca", user="admin", certificate="crt", key="key")
 
-    old = provider_for(ClusterSpec(provider="docker", masters=3, name="old", first_host_port=5000))
-    new = provider_for(ClusterSpec(provider="docker", masters=3, name="new", first_host_port=5001))
+    old = provider_for(ClusterSpec(provider="docker", masters=3, name="old", first_host_port=5000), home)
+    new = provider_for(ClusterSpec(provider="docker", masters=3, name="new", first_host_port=5001), home)
     assert yaml.safe_load(move_kubeconfig(build("old", 5000), old, new)) == yaml.safe_load(build("new", 5001))

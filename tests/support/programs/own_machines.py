@@ -17,10 +17,10 @@ from pathlib import Path
 
 import yaml
 
-from k8sfromscratch.lab import keys, node_image
+from k8sfromscratch.lab import node_image
 from k8sfromscratch.lab.providers.nspawn.provider import NspawnProvider
-from k8sfromscratch.lab.record import LAB_DIR
 from k8sfromscratch.lab.spec import ClusterSpec, Machine, load_spec
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.provisioning.paths import CACHE_DIR
 
@@ -60,7 +60,7 @@ rm -rf "$1"/usr/share/doc/* "$1"/usr/share/man/* "$1"/usr/share/locale/*
 
 class OwnMachines(NspawnProvider):
     def __init__(self, spec: ClusterSpec, release: str) -> None:
-        super().__init__(spec)
+        super().__init__(spec, ClusterHome.of_lab())
         self._release = release
 
     def image(self) -> Path:
@@ -98,7 +98,11 @@ def listed(spec: ClusterSpec, directory: Path) -> Mapping[str, object]:
         "cluster": spec.name,
         "masters": of("master"),
         "workers": of("worker"),
-        "ssh": {"user": USER, "key": str(keys.KEY_FILE), "known_hosts": str(keys.KNOWN_HOSTS)},
+        "ssh": {
+            "user": USER,
+            "key": str(ClusterHome.of_lab().ssh_key),
+            "known_hosts": str(ClusterHome.of_lab().known_hosts),
+        },
         "directory": str(directory / "cluster"),
     }
 
@@ -121,7 +125,7 @@ def main(argv: list[str]) -> int:
                 up(release, Path(directory))
             case ["down"]:
                 OwnMachines(load_spec(), "").tear_down()
-                shutil.rmtree(LAB_DIR, ignore_errors=True)
+                shutil.rmtree(ClusterHome.of_lab().path, ignore_errors=True)
             case _:
                 print(__doc__, file=sys.stderr)
                 return 2

@@ -13,6 +13,7 @@ import os
 import socket
 import time
 import uuid
+from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import cached_property
@@ -23,16 +24,16 @@ from typing import Any
 from docker import DockerClient
 from docker.types import IPAMConfig, IPAMPool, Mount
 
-from k8sfromscratch.lab import fixed_fields, host_ports, keys, seed
+from k8sfromscratch.lab import fixed_fields, host_ports, seed
 from k8sfromscratch.lab.host_ports import LOOPBACK, HostPort
-from k8sfromscratch.lab.private import protect_lab
 from k8sfromscratch.lab.providers.base import CONTROL_PLANE_WEIGHT, Access, MachineStore, Provider, answers_ssh
 from k8sfromscratch.lab.providers.docker import boot, daemon, image
 from k8sfromscratch.lab.providers.docker.daemon import CLUSTER_LABEL, IMAGE_LABEL, explained
 from k8sfromscratch.lab.providers.docker.store import DockerStore
-from k8sfromscratch.lab.record import LAB_DIR, LabRecord
+from k8sfromscratch.lab.record import LabRecord
 from k8sfromscratch.lab.spec import ClusterSpec, Machine
 from k8sfromscratch.provisioning.artifacts import mirror
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import LabError, NotReady, SpecError
 from k8sfromscratch.provisioning.settings import NODE_MONITOR_GRACE_PERIOD_S
 
@@ -73,8 +74,8 @@ class DockerProvider(Provider):
     patience = 1
     node_monitor_grace_period_s = NODE_MONITOR_GRACE_PERIOD_S
 
-    def __init__(self, spec: ClusterSpec) -> None:
-        super().__init__(spec)
+    def __init__(self, spec: ClusterSpec, home: ClusterHome, variables: Mapping[str, str] = os.environ) -> None:
+        super().__init__(spec, home, variables)
         self._filter = {"label": f"{CLUSTER_LABEL}={spec.name}"}
         mirror.offer_sources(lambda: image.read_sources(self.client))
 
@@ -87,7 +88,7 @@ class DockerProvider(Provider):
 
     def access(self, machine: Machine) -> Access:
         port = host_ports.get_ssh_port(self.spec.own_ports_from, machine.name)
-        return Access(LOOPBACK, keys.KEY_FILE, keys.KNOWN_HOSTS, port=port)
+        return Access(LOOPBACK, self.home.ssh_key, self.home.known_hosts, port=port)
 
     def get_api_ports(self) -> dict[str, int]:
         masters = (machine.name for machine in self.spec.machines if machine.role == "master")
@@ -106,10 +107,10 @@ class DockerProvider(Provider):
         with explained("list its networks"):
             networks = self.client.api.networks()
         machines = self._list_machines()
-        if any(container["Labels"].get(OWNER_LABEL) != _read_owner() for container in machines):
+        if any(container["Labels"].get(OWNER_LABEL) != _read_owner(self.home) for container in machines):
             raise LabError(
                 f"Docker has machines of a lab named {self.spec.name!r}, but the directory with their keys is lost:"
-                " remove them with `make lab-down`, or set LAB_NAME and LAB_MACHINE_CIDR"
+                f" remove them with `{self.home.destroy_command}`, or set another `name` and `machine_cidr`"
             )
         for network in networks:
             if (network.get("Labels") or {}).get(CLUSTER_LABEL) != self.spec.name:
@@ -128,10 +129,14 @@ class DockerProvider(Provider):
         """Raises LabError if the machines with this lab's name belong to another directory that still exists."""
         for labels in (container["Labels"] for container in self._list_machines()):
             directory = Path(labels[DIRECTORY_LABEL])
-            if labels[OWNER_LABEL] != _read_owner() and directory != LAB_DIR.absolute() and os.path.exists(directory):
+            if (
+                labels[OWNER_LABEL] != _read_owner(self.home)
+                and directory != self.home.path
+                and os.path.exists(directory)
+            ):
                 raise LabError(
-                    f"the lab {self.spec.name!r} in Docker belongs to {directory}: remove it there, or set LAB_NAME and"
-                    " LAB_MACHINE_CIDR"
+                    f"the lab {self.spec.name!r} in Docker belongs to {directory}: remove it there, or set another `name` and"
+                    " `machine_cidr`"
                 )
 
     def _list_machines(self) -> list[dict[str, Any]]:
@@ -155,11 +160,10 @@ class DockerProvider(Provider):
                 )
 
     def _prepare(self) -> None:
-        fixed_fields.check(self.spec)
+        fixed_fields.check(self.spec, self.home)
         self.check_host()
-        protect_lab()
-        keys.ensure(self.spec)
-        with LabRecord.locked() as record:
+        self._ensure_keys()
+        with LabRecord.locked(self.home) as record:
             fixed_fields.save(self.spec, record)
         self._ensure_network()
         if self.needs_image_build():
@@ -191,8 +195,8 @@ class DockerProvider(Provider):
         labels = {
             CLUSTER_LABEL: self.spec.name,
             MACHINE_LABEL: machine.name,
-            OWNER_LABEL: _read_owner(),
-            DIRECTORY_LABEL: str(LAB_DIR.absolute()),
+            OWNER_LABEL: _read_owner(self.home),
+            DIRECTORY_LABEL: str(self.home.path),
         }
         ports: dict[str, list[tuple[str, int]]] = {}
         for port in self._list_ports(machine):
@@ -215,7 +219,7 @@ class DockerProvider(Provider):
         )
         added = {boot.PATH: (0o755, boot.SCRIPT.encode()), boot.KEEP_PATH: (0o755, boot.KEEP_SCRIPT.encode())}
         if is_new:
-            files = seed.identity_files(self.spec, machine, name_servers=f"nameserver {boot.NAME_SERVER}\n")
+            files = seed.identity_files(self.spec, self.home, machine, name_servers=f"nameserver {boot.NAME_SERVER}\n")
             files["etc/machine-id"] = (0o444, f"{uuid.uuid4().hex}\n")
             added[boot.SEED] = (0o600, seed.archive(files))
         container.put_archive("/", daemon.pack(added))
@@ -310,10 +314,10 @@ class DockerProvider(Provider):
             time.sleep(POLL_S)
 
 
-def _read_owner() -> str:
+def _read_owner(home: ClusterHome) -> str:
     """Returns the value of OWNER_LABEL, or "" if the lab has no key yet."""
     with suppress(FileNotFoundError):
-        return hashlib.sha256(keys.KEY_FILE.with_suffix(".pub").read_bytes()).hexdigest()[:16]
+        return hashlib.sha256(home.ssh_key.with_suffix(".pub").read_bytes()).hexdigest()[:16]
     return ""
 
 

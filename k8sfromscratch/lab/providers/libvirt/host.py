@@ -55,7 +55,7 @@ class Host:
         except libvirt.libvirtError as error:
             raise MissingTool(
                 f"libvirt does not respond at {self.uri}: {error}. Start libvirtd (`systemctl start libvirtd`)"
-                " and check that you may use it (group libvirt), or set LAB_LIBVIRT_URI"
+                " and check that you may use it (group libvirt), or set `libvirt_uri`"
             ) from error
 
     def capabilities(self) -> str:
@@ -71,7 +71,9 @@ class Host:
         if network is None:
             network = self._call(f"network {name}", lambda: self._connection.networkDefineXML(xml))
         elif not _is_from_lab(self._call(f"network {name}", network.XMLDesc), lab):
-            raise LabError(f"libvirt has a network {name!r} that this lab did not create: remove it, or set LAB_NAME")
+            raise LabError(
+                f"libvirt has a network {name!r} that this lab did not create: remove it, or set another `name`"
+            )
         if not self._call(f"network {name}", network.isActive):
             try:
                 self._call(f"network {name}", network.create)
@@ -80,7 +82,7 @@ class Host:
                     raise
                 raise CommandFailed(
                     f"{error}: the bridge was left by a libvirtd that was killed, or belongs to another network: "
-                    "delete it with `ip link delete` if nothing uses it, or set LAB_NAME"
+                    "delete it with `ip link delete` if nothing uses it, or set another `name`"
                 ) from error
 
     def remove_network(self, name: str, lab: str) -> None:
@@ -108,8 +110,8 @@ class Host:
         )
         if existing is not None and normpath(existing) != normpath(path):
             raise LabError(
-                f"libvirt has a storage pool {name!r} in {existing}, not in {path}: run `make lab-down` if it is ours,"
-                " otherwise remove it or set LAB_NAME"
+                f"libvirt has a storage pool {name!r} in {existing}, not in {path}: destroy the lab if it is ours,"
+                " otherwise remove it or set another `name`"
             )
 
     def ensure_pool(self, name: str, xml: str) -> None:
@@ -193,7 +195,9 @@ class Host:
         """
         domain = self._find("domain", lambda: self._connection.lookupByName(name))
         if domain is not None and not _is_from_lab(self._call(f"domain {name}", domain.XMLDesc), lab):
-            raise LabError(f"libvirt has a domain {name!r} that this lab did not create: remove it, or set LAB_NAME")
+            raise LabError(
+                f"libvirt has a domain {name!r} that this lab did not create: remove it, or set another `name`"
+            )
         if domain is None:
             domain = self._call(f"domain {name}", lambda: self._connection.defineXML(xml))
         if self._call(f"domain {name}", domain.isActive):

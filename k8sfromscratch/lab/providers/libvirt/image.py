@@ -44,7 +44,7 @@ def _convert_cloud_image(file: Path) -> VmImage:
         status = file.stat()
     except OSError as error:
         raise SpecError(
-            f"image {file}: {error.strerror}: set LAB_IMAGE to the file of a downloaded cloud image"
+            f"image {file}: {error.strerror}: set `image` to the file of a downloaded cloud image"
         ) from error
     tag = hashlib.sha256(f"{file.resolve()} {status.st_size} {status.st_mtime_ns}".encode()).hexdigest()[:12]
     disk = CACHE_DIR / "cloud-image" / f"{tag}.qcow2"

@@ -12,15 +12,15 @@ did not create are never changed: the provider reports an error.
 """
 
 import hashlib
+import os
 import subprocess
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from k8sfromscratch.lab import fixed_fields, keys, network, seed
-from k8sfromscratch.lab.private import protect_lab
+from k8sfromscratch.lab import fixed_fields, network, seed
 from k8sfromscratch.lab.providers.base import VM_MASTER_WEIGHT, Provider, answers_ssh
 from k8sfromscratch.lab.providers.libvirt import box
 from k8sfromscratch.lab.providers.libvirt import image as vm_image
@@ -28,6 +28,7 @@ from k8sfromscratch.lab.providers.libvirt.host import Host, read_in_chunks, rend
 from k8sfromscratch.lab.providers.libvirt.image import VmImage
 from k8sfromscratch.lab.record import LabRecord, LibvirtRecord, MachineRecord
 from k8sfromscratch.lab.spec import ClusterSpec, Machine
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import MissingTool, NotReady, SpecError
 from k8sfromscratch.provisioning.paths import CACHE_DIR
 from k8sfromscratch.provisioning.shell import attempt, is_installed
@@ -59,23 +60,22 @@ class LibvirtProvider(Provider):
     _image_and_driver: tuple[VmImage, str]
     """The machines' image and the domain type. `prepare` sets them."""
 
-    def __init__(self, spec: ClusterSpec) -> None:
-        super().__init__(spec)
+    def __init__(self, spec: ClusterSpec, home: ClusterHome, variables: Mapping[str, str] = os.environ) -> None:
+        super().__init__(spec, home, variables)
         self._host = Host(spec.libvirt_uri)
 
     def _prepare(self) -> None:
-        fixed_fields.check(self.spec)
+        fixed_fields.check(self.spec, self.home)
         session = urlsplit(self.spec.libvirt_uri).path == "/session"
         if session and not self.spec.libvirt_bridge:
             raise SpecError(
-                f"libvirt_uri {self.spec.libvirt_uri} cannot create networks: set LAB_LIBVIRT_BRIDGE"
+                f"libvirt_uri {self.spec.libvirt_uri} cannot create networks: set `libvirt_bridge`"
                 " to an existing bridge"
             )
         self._host.capabilities()
-        network.check_ranges(self.spec)
+        network.check_ranges(self.spec, self.leads_to_machines)
         image = vm_image.ensure(self.spec.image, self.spec.debian)
-        protect_lab()
-        keys.ensure(self.spec)
+        self._ensure_keys()
         driver = self._select_driver(image)
         self._ensure_shared(image)
         self._image_and_driver = image, driver
@@ -87,7 +87,7 @@ class LibvirtProvider(Provider):
     def ensure(self, machine: Machine) -> bool:
         self.prepare()
         image, driver = self._image_and_driver
-        with LabRecord.locked() as record:
+        with LabRecord.locked(self.home) as record:
             record.machines.setdefault(machine.name, MachineRecord(root=self._domain_name(machine.name)))
         xml = render(
             "domain",
@@ -127,19 +127,19 @@ class LibvirtProvider(Provider):
         self._host.start_pool(self._pool)
         for volume in (f"{name}.qcow2", f"{name}.seed"):
             self._host.remove_volume(self._pool, volume)
-        with LabRecord.locked() as record:
+        with LabRecord.locked(self.home) as record:
             record.machines.pop(name, None)
 
     def names(self) -> dict[str, bool]:
-        return {name: self._host.domain_runs(self._domain_name(name)) for name in LabRecord.load().machines}
+        return {name: self._host.domain_runs(self._domain_name(name)) for name in LabRecord.load(self.home).machines}
 
     def tear_down(self) -> None:
-        with LabRecord.locked() as record:
+        with LabRecord.locked(self.home) as record:
             recorded = record.libvirt
         if recorded is not None:
             self._host = Host(recorded.uri)
             self._host.start_pool(recorded.pool)
-        for name in LabRecord.load().machines:
+        for name in LabRecord.load(self.home).machines:
             self.remove(name)
         if recorded is None:
             return
@@ -148,7 +148,7 @@ class LibvirtProvider(Provider):
         self._host.remove_pool(recorded.pool)
         if recorded.network:
             self._host.remove_network(recorded.network, self.spec.name)
-        with LabRecord.locked() as record:
+        with LabRecord.locked(self.home) as record:
             record.libvirt = None
 
     def recover(self) -> None:
@@ -161,7 +161,7 @@ class LibvirtProvider(Provider):
                 f"the state of the lab {self.spec.name!r} is lost, and its machines may belong to another lab of this"
                 f" name. If they do not, power them off and run the command again: {commands}"
             )
-        with LabRecord.locked() as record:
+        with LabRecord.locked(self.home) as record:
             record.machines = {name: MachineRecord(root=self._domain_name(name)) for name in names}
             record.libvirt = LibvirtRecord(
                 uri=self.spec.libvirt_uri, network="" if self.spec.libvirt_bridge else self._network, pool=self._pool
@@ -185,7 +185,7 @@ class LibvirtProvider(Provider):
     def _ensure_shared(self, image: VmImage) -> None:
         place = f"{self.spec.libvirt_images}/{self._pool}"
         self._host.check_pool(self._pool, place)
-        with LabRecord.locked() as record:
+        with LabRecord.locked(self.home) as record:
             fixed_fields.save(self.spec, record)
             record.libvirt = LibvirtRecord(
                 uri=self.spec.libvirt_uri, network="" if self.spec.libvirt_bridge else self._network, pool=self._pool
@@ -243,7 +243,7 @@ class LibvirtProvider(Provider):
             raise NotReady(
                 f"libvirt at {self.spec.libvirt_uri}: the storage pool {self._pool} in {self.spec.libvirt_images} has"
                 f" {free_bytes >> 20} MB free, and {needed_bytes >> 20} MB are needed for the image and {len(new_machines)}"
-                " new machines: free some space, or set LAB_LIBVIRT_IMAGES to another directory"
+                " new machines: free some space, or set `libvirt_images` to another directory"
             )
 
     def _select_driver(self, image: VmImage) -> str:
@@ -292,10 +292,10 @@ class LibvirtProvider(Provider):
             return path
         mac_address, name_servers = self.mac_address(machine), seed.host_name_servers()
         if self.spec.image:
-            content = seed.iso(seed.cloud_init(self.spec, machine, mac_address, name_servers=name_servers))
+            content = seed.iso(seed.cloud_init(self.spec, self.home, machine, mac_address, name_servers=name_servers))
         else:
             content = seed.archive(
-                seed.files(self.spec, machine, {"MACAddress": mac_address}, name_servers=name_servers)
+                seed.files(self.spec, self.home, machine, {"MACAddress": mac_address}, name_servers=name_servers)
             )
         self._host.remove_volume(self._pool, volume)
         path = self._host.create_volume(self._pool, volume, format="raw", capacity_bytes=len(content))
@@ -353,15 +353,15 @@ class LibvirtProvider(Provider):
         if result.returncode != 0:
             raise NotReady(
                 f"machine {machine.name} is running at {machine.address}, but with other keys than this lab's"
-                f" ({keys.KEY_FILE.parent}): {result.stderr.strip()[-300:]}: virsh destroy {self._domain_name(machine.name)},"
-                " and run the command again to start it with these keys; or run `make lab-down`"
+                f" ({self.home.ssh_key.parent}): {result.stderr.strip()[-300:]}: virsh destroy {self._domain_name(machine.name)},"
+                f" and run the command again to start it with these keys; or run `{self.home.destroy_command}`"
             )
 
 
 def kvm_works(image: VmImage) -> bool:
     """Returns whether a guest with KVM prints its kernel's first line. The result is cached until this host reboots."""
     if not is_installed("qemu-system-x86_64"):
-        raise MissingTool("qemu-system-x86_64 is not installed: install qemu-system-x86, or set LAB_DRIVER=kvm or qemu")
+        raise MissingTool("qemu-system-x86_64 is not installed: install qemu-system-x86, or set `driver: kvm` or qemu")
     with open("/proc/sys/kernel/random/boot_id") as boot:
         cache_file = CACHE_DIR / "kvm" / boot.read().strip()
     if cache_file.exists():

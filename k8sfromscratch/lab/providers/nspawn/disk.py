@@ -14,8 +14,8 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
-from k8sfromscratch.lab.record import LAB_DIR
 from k8sfromscratch.lab.spec import ClusterSpec
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import CommandFailed, MissingTool, NotReady
 from k8sfromscratch.provisioning.shell import run
 
@@ -56,7 +56,7 @@ def create(machine: Path, size_gb: int, containerd: Path) -> None:
         if "ended with 3:" not in str(error):
             raise
         raise MissingTool(
-            "this host cannot mount a file as a loop device, which the disks of the machines need. Set LAB_DISK_GB=0, so"
+            "this host cannot mount a file as a loop device, which the disks of the machines need. Set `disk_gb: 0`, so"
             f" that the machines share the host's disk: {error}"
         ) from error
 
@@ -77,10 +77,10 @@ def wait_released(machine: Path) -> None:
                 time.sleep(0.05)
 
 
-def is_shared(spec: ClusterSpec, lab_dir: Path = LAB_DIR) -> bool:
+def is_shared(spec: ClusterSpec, home: ClusterHome) -> bool:
     """Returns whether the lab's machines share the disk of this host."""
     # Unlike Path.is_dir, os.path.isdir accepts that the machines belong to another user.
-    machines = [lab_dir / "machines" / machine.name for machine in spec.machines]
+    machines = [home.machines / machine.name for machine in spec.machines]
     return spec.disk_gb == 0 or any(os.path.isdir(machine) and not has_disk(machine) for machine in machines)
 
 

@@ -26,12 +26,11 @@ import time
 import uuid
 from pathlib import Path
 
-from k8sfromscratch.lab import fixed_fields, keys, network, node_image, seed
-from k8sfromscratch.lab.private import protect_lab
+from k8sfromscratch.lab import fixed_fields, network, node_image, seed
 from k8sfromscratch.lab.providers.base import CONTROL_PLANE_WEIGHT, MachineStore, Provider, answers_ssh
 from k8sfromscratch.lab.providers.nspawn import cgroups, disk, image_store
 from k8sfromscratch.lab.providers.nspawn.store import NEW_NAME_SERVERS, NspawnStore
-from k8sfromscratch.lab.record import LAB_DIR, LabRecord, MachineRecord
+from k8sfromscratch.lab.record import LabRecord, MachineRecord
 from k8sfromscratch.lab.spec import Machine
 from k8sfromscratch.provisioning.artifacts import build as artifacts
 from k8sfromscratch.provisioning.artifacts import layers
@@ -78,35 +77,34 @@ class NspawnProvider(Provider):
     node_monitor_grace_period_s = NODE_MONITOR_GRACE_PERIOD_S
 
     def shares_disk(self) -> bool:
-        return disk.is_shared(self.spec)
+        return disk.is_shared(self.spec, self.home)
 
     def needs_image_build(self) -> bool:
-        is_complete = all(os.path.isdir(LAB_DIR / "machines" / machine.name) for machine in self.spec.machines)
+        is_complete = all(os.path.isdir(self.home.machines / machine.name) for machine in self.spec.machines)
         return not is_complete and not node_image.path(self.spec.debian, self.spec.runtime).exists()
 
     def is_new(self) -> bool:
-        return not any((LAB_DIR / "machines").glob("*"))
+        return not any((self.home.machines).glob("*"))
 
     def get_store(self) -> MachineStore:
-        return NspawnStore(self.spec)
+        return NspawnStore(self.spec, self.home)
 
     def check_host(self) -> None:
         if os.geteuid() != 0:
             raise MissingTool("nspawn machines need root: run the command as root or with sudo")
         self._refuse_another_lab()
-        network.check_ranges(self.spec)
-        network.check_bridge(self.spec)
+        network.check_ranges(self.spec, self.leads_to_machines)
+        network.check_bridge(self.spec, self.home)
 
     def _prepare(self) -> None:
-        fixed_fields.check(self.spec)
+        fixed_fields.check(self.spec, self.home)
         self.check_host()
-        protect_lab()
         if self.needs_image_build():
             self.image()
-        keys.ensure(self.spec)
-        with LabRecord.locked() as record:
+        self._ensure_keys()
+        with LabRecord.locked(self.home) as record:
             fixed_fields.save(self.spec, record)
-        network.ensure(self.spec)
+        network.ensure(self.spec, self.home)
 
     def image(self) -> Path:
         """Returns the root file system of the machines. Builds it if it does not exist."""
@@ -127,24 +125,24 @@ class NspawnProvider(Provider):
 
     def remove(self, name: str) -> None:
         self._stop_machine(name, power_off=True)
-        with LabRecord.locked() as record:
+        with LabRecord.locked(self.home) as record:
             known = record.machines.get(name)
         if known is not None:
             shutil.rmtree(known.root, ignore_errors=True)
-        with LabRecord.locked() as record:
+        with LabRecord.locked(self.home) as record:
             record.machines.pop(name, None)
 
     def path_on_machine(self, file: Path) -> str | None:
         return f"{SHIPPED_INSIDE}/{file.name}" if file.parent == SHIPPED else None
 
     def names(self) -> dict[str, bool]:
-        return {name: self._is_running(name) for name in LabRecord.load().machines}
+        return {name: self._is_running(name) for name in LabRecord.load(self.home).machines}
 
     def tear_down(self) -> None:
-        for name in LabRecord.load().machines:
+        for name in LabRecord.load(self.home).machines:
             self.remove(name)
-        network.remove()
-        shutil.rmtree(LAB_DIR / "shared", ignore_errors=True)
+        network.remove(self.home)
+        shutil.rmtree(self.home.path / "shared", ignore_errors=True)
         self._is_prepared = False
 
     def recover(self) -> None:
@@ -154,15 +152,15 @@ class NspawnProvider(Provider):
         for root in (root for group in groups for pid in cgroups.processes(group) if (root := _read_root(pid))):
             if (root.parents[2] / "record.json").exists():
                 raise LabError(f"the running lab {self.spec.name!r} belongs to {root.parents[2]}: remove it there")
-        with LabRecord.locked() as record:
+        with LabRecord.locked(self.home) as record:
             for group in groups:
                 name = group.removeprefix(f"{self.spec.name}-")
-                record.machines[name] = MachineRecord(root=str(LAB_DIR / "machines" / name), cgroup=group)
+                record.machines[name] = MachineRecord(root=str(self.home.machines / name), cgroup=group)
             record.network = network.find(self.spec)
 
     def _shared_directory(self) -> Path:
         """Returns the directory that all machines share. Creates it if it does not exist."""
-        path = Path(self.spec.shared_directory or LAB_DIR.absolute() / "shared")
+        path = Path(self.spec.shared_directory or self.home.path / "shared")
         path.mkdir(parents=True, exist_ok=True)
         return path
 
@@ -170,14 +168,14 @@ class NspawnProvider(Provider):
         """Raises LabError if a lab with the same name from another checkout is running. Both would use the same cgroups
         and bridge, so starting this lab would kill its machines.
         """
-        machines = LabRecord.load().machines
+        machines = LabRecord.load(self.home).machines
         for machine in self.spec.machines:
             name = self._full_name(machine)
             is_ours = machine.name in machines and machines[machine.name].cgroup == name
             if not is_ours and cgroups.processes(name):
                 raise LabError(
                     f"another lab named {self.spec.name!r} runs on this host: remove it where it was created, or set"
-                    " LAB_NAME and LAB_MACHINE_CIDR"
+                    " `name` and `machine_cidr`"
                 )
 
     def _full_name(self, machine: Machine) -> str:
@@ -185,14 +183,10 @@ class NspawnProvider(Provider):
 
     def _define(self, machine: Machine) -> None:
         """Creates the machine's own files. The directory has a temporary name until it is complete."""
-        machine_directory = LAB_DIR / "machines" / machine.name
-        with LabRecord.locked() as record:
-            known = record.machines.setdefault(machine.name, MachineRecord(root=str(machine_directory)))
+        machine_directory = self.home.machines / machine.name
+        with LabRecord.locked(self.home) as record:
+            record.machines.setdefault(machine.name, MachineRecord(root=str(machine_directory)))
         if machine_directory.exists():
-            if not known.layers:
-                raise LabError(
-                    f"machine {machine.name} was created by an earlier version of the lab: run `make lab-down` first"
-                )
             return
         image = self.image()
         built_artifacts = artifacts.ensure(node_image.PYTHONS[self.spec.debian], monitoring=self.spec.monitoring)
@@ -218,19 +212,19 @@ class NspawnProvider(Provider):
             disk.create(fresh, self.spec.disk_gb, store)
             for part in ("upper", "work", "containerd", "docker"):
                 shutil.rmtree(fresh / part)
-        with LabRecord.locked() as record:
+        with LabRecord.locked(self.home) as record:
             record.machines[machine.name].layers = [str(tree) for tree in trees]
         fresh.rename(machine_directory)
         for tree in trees:
             layers.mark_used(tree, machine_directory)
 
     def _own_files(self, machine: Machine) -> dict[str, tuple[int, str]]:
-        seed_files = seed.files(self.spec, machine, {"Name": "host0"}, name_servers=seed.host_name_servers())
+        seed_files = seed.files(self.spec, self.home, machine, {"Name": "host0"}, name_servers=seed.host_name_servers())
         return {**seed_files, "etc/machine-id": (0o444, f"{uuid.uuid4().hex}\n")}
 
     def _start(self, machine: Machine) -> None:
         full_name = self._full_name(machine)
-        with LabRecord.locked() as record:
+        with LabRecord.locked(self.home) as record:
             known = record.machines[machine.name]
             known.cgroup = full_name
         cgroups.remove(full_name)
@@ -240,7 +234,7 @@ class NspawnProvider(Provider):
         joins = cgroups.create(full_name)
         cgroups.set_memory_limit(full_name, self.spec.memory_mb << 20)
         command = self._build_boot_command(machine, known)
-        console = LAB_DIR / "machines" / f"{machine.name}.console"
+        console = self.home.machines / f"{machine.name}.console"
         console.touch(mode=0o600)
         launcher: list[str | Path] = [
             "setsid",
@@ -257,7 +251,7 @@ class NspawnProvider(Provider):
             *joins,
         ]
         pid = int(run([*launcher, *command], env={"PATH": os.environ["PATH"], "LANG": "C.UTF-8"}))
-        with LabRecord.locked() as record:
+        with LabRecord.locked(self.home) as record:
             record.machines[machine.name].pid = pid
             record.machines[machine.name].start_time = _read_start_time(pid)
 
@@ -268,7 +262,7 @@ class NspawnProvider(Provider):
         for tree in known.layers:
             if not Path(tree).is_dir():
                 raise LabError(
-                    f"machine {machine.name} needs {tree}, which no longer exists: run `make lab-down`, then `make lab`"
+                    f"machine {machine.name} needs {tree}, which no longer exists: run `{self.home.destroy_command}`, and create the lab again"
                 )
         SHIPPED.mkdir(parents=True, exist_ok=True)
         (machine_directory / "root").mkdir(exist_ok=True)
@@ -319,7 +313,7 @@ class NspawnProvider(Provider):
         deadline = time.monotonic() + BOOT_TIMEOUT_S
         while not answers_ssh(str(machine.address)):
             if not self._is_running(machine.name):
-                console = LAB_DIR / "machines" / f"{machine.name}.console"
+                console = self.home.machines / f"{machine.name}.console"
                 raise NotReady(
                     f"machine {machine.name} ended while it was booting; the end of its console output:"
                     f" {console.read_text(errors='replace')[-1500:]}"
@@ -331,7 +325,7 @@ class NspawnProvider(Provider):
             time.sleep(POLL_S)
 
     def _is_running(self, name: str) -> bool:
-        known = LabRecord.load().machines.get(name)
+        known = LabRecord.load(self.home).machines.get(name)
         return (
             known is not None
             and known.pid is not None
@@ -340,7 +334,7 @@ class NspawnProvider(Provider):
         )
 
     def _stop_machine(self, name: str, *, power_off: bool) -> None:
-        with LabRecord.locked() as record:
+        with LabRecord.locked(self.home) as record:
             known = record.machines.get(name)
         if known is None:
             return
@@ -355,7 +349,7 @@ class NspawnProvider(Provider):
                 time.sleep(POLL_S)
         if known.cgroup:
             cgroups.remove(known.cgroup)
-        with LabRecord.locked() as record:
+        with LabRecord.locked(self.home) as record:
             record.machines[name].pid = record.machines[name].start_time = None
 
 

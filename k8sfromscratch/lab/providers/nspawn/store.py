@@ -19,10 +19,11 @@ from pathlib import Path
 from k8sfromscratch.lab import seed
 from k8sfromscratch.lab.providers.base import MachineStore, Part
 from k8sfromscratch.lab.providers.nspawn import disk
-from k8sfromscratch.lab.record import LAB_DIR, LabRecord, MachineRecord
+from k8sfromscratch.lab.record import LabRecord, MachineRecord
 from k8sfromscratch.lab.spec import ClusterSpec
 from k8sfromscratch.provisioning.artifacts import layers
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.provisioning.paths import CACHE_DIR
 from k8sfromscratch.provisioning.shell import feed, require_root, run, stream
@@ -36,7 +37,8 @@ _PART = re.compile(r"layer-(?P<layer>[0-9a-f]{16})\.tar|machines\.tar")
 
 
 class NspawnStore(MachineStore):
-    def __init__(self, spec: ClusterSpec) -> None:
+    def __init__(self, spec: ClusterSpec, home: ClusterHome) -> None:
+        self._home = home
         require_root("a snapshot of nspawn machines")
         self._spec = spec
 
@@ -44,7 +46,7 @@ class NspawnStore(MachineStore):
         return platform.machine()
 
     def save(self, machine: str, directory: Path) -> None:
-        known = LabRecord.load().machines[machine]
+        known = LabRecord.load(self._home).machines[machine]
         (directory / "machines").mkdir(exist_ok=True)
         disk.wait_released(Path(known.root))
         _copy(Path(known.root), directory / "machines" / machine)
@@ -52,16 +54,16 @@ class NspawnStore(MachineStore):
         (directory / "machines" / f"{machine}.layers").write_text(json.dumps(trees))
         for tree in known.layers:
             layers.mark_used(Path(tree), directory)
-        if self._has_shared(machine) and (LAB_DIR / "shared").exists():
-            _copy(LAB_DIR / "shared", directory / "shared")
+        if self._has_shared(machine) and (self._home.path / "shared").exists():
+            _copy(self._home.path / "shared", directory / "shared")
 
     def check(self, directory: Path) -> None:
         for machine in self._spec.machines:
             _find_layers(directory, machine.name)
 
     def restore(self, machine: str, directory: Path) -> None:
-        trees, root = _find_layers(directory, machine).values(), LAB_DIR / "machines" / machine
-        with LabRecord.locked() as record:
+        trees, root = _find_layers(directory, machine).values(), self._home.machines / machine
+        with LabRecord.locked(self._home) as record:
             record.machines[machine] = MachineRecord(root=str(root), layers=[str(tree) for tree in trees])
         shutil.rmtree(root, ignore_errors=True)
         _copy(directory / "machines" / machine, root)
@@ -69,8 +71,8 @@ class NspawnStore(MachineStore):
         for tree in trees:
             layers.mark_used(tree, root)
         if self._has_shared(machine) and (directory / "shared").exists():
-            shutil.rmtree(LAB_DIR / "shared", ignore_errors=True)
-            _copy(directory / "shared", LAB_DIR / "shared")
+            shutil.rmtree(self._home.path / "shared", ignore_errors=True)
+            _copy(directory / "shared", self._home.path / "shared")
 
     def _has_shared(self, machine: str) -> bool:
         """Returns whether the shared directory is copied together with this machine. The user's own one is not."""

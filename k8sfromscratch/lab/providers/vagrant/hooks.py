@@ -40,7 +40,7 @@ def deploy_if_all_run(
 ) -> int:
     """Returns the exit code of the deployment, or 0 if no deployment was necessary."""
     with _lock_directory() as directory:
-        (directory / "up" / name).write_text(vagrant.machine_id(name))
+        (directory / "up" / name).write_text(vagrant.machine_id(os.environ, name))
         missing = [machine.name for machine in spec.machines if not _is_up(directory, machine, responds)]
         if missing:
             _print_now(f"{name} is running. Waiting for {', '.join(missing)} before the cluster is deployed")
@@ -69,7 +69,7 @@ def remove_machine_files(name: str) -> None:
         (directory / "up" / name).unlink(missing_ok=True)
         for file in directory.glob(f"known_hosts-{name}-*"):
             file.unlink()
-        if not any((vagrant.dotfile() / "machines").glob("*/*/id")):
+        if not any((vagrant.dotfile(os.environ) / "machines").glob("*/*/id")):
             shutil.rmtree(directory)
 
 
@@ -77,7 +77,9 @@ def _is_up(directory: Path, machine: Machine, responds: Callable[[str], bool]) -
     stamp = directory / "up" / machine.name
     try:
         return (
-            stamp.exists() and stamp.read_text() == vagrant.machine_id(machine.name) and responds(str(machine.address))
+            stamp.exists()
+            and stamp.read_text() == vagrant.machine_id(os.environ, machine.name)
+            and responds(str(machine.address))
         )
     except NotReady:
         return False  # removed without the hooks
@@ -86,7 +88,7 @@ def _is_up(directory: Path, machine: Machine, responds: Callable[[str], bool]) -
 @contextmanager
 def _lock_directory() -> Iterator[Path]:
     """Yields the directory of the cluster. Only one process can use it at a time."""
-    directory = vagrant.directory()
+    directory = vagrant.directory(os.environ)
     directory.parent.mkdir(parents=True, exist_ok=True)
     with (directory.parent / "cluster.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
@@ -117,7 +119,7 @@ def main(argv: Sequence[str]) -> int:
         print(f"lab: {error}", file=sys.stderr)
         return 1
     except OSError as error:
-        print(f"lab: {describe_os_error(error, vagrant.directory())}", file=sys.stderr)
+        print(f"lab: {describe_os_error(error, vagrant.directory(os.environ))}", file=sys.stderr)
         return 1
 
 

@@ -4,12 +4,12 @@ Vagrant chooses address, user and key. The name of a machine determines its role
 to respond, so each process asks only once. The SSH host keys are stored next to Vagrant's files under the machine's ID.
 A rebuilt machine has a new ID, and its key is accepted at the first connection.
 
-`directory()` contains the certificates and the kubeconfig, separate from those of `make lab`.
+`directory` contains the certificates and the kubeconfig, separate from those of `make lab`.
 """
 
-import os
 import shlex
 import time
+from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
@@ -23,6 +23,8 @@ LOCKED_MAX_S = 60.0
 LOCKED_POLL_S = 0.5
 _LOCKED = "another Vagrant process is currently reading or modifying"
 
+Variables = Mapping[str, str]
+"""Vagrant's environment, which selects its Vagrantfile and the directory of its state."""
 ASK_TIMEOUT_S = 300
 """Vagrant needs seconds to load, and much longer while machines without KVM use the processors of this host."""
 
@@ -37,29 +39,33 @@ class VagrantMachine:
     known_hosts: Path
 
 
-def dotfile() -> Path:
+def dotfile(variables: Variables) -> Path:
     """Returns the directory with Vagrant's state."""
-    return Path(os.environ.get("VAGRANT_DOTFILE_PATH", ROOT / ".vagrant"))
+    return Path(variables.get("VAGRANT_DOTFILE_PATH", ROOT / ".vagrant"))
 
 
-def directory() -> Path:
+def directory(variables: Variables) -> Path:
     """Returns the directory of the cluster on Vagrant's machines: `pki/`, `admin.kubeconfig`, and the state of the
     machines.
     """
-    return dotfile() / "cluster"
+    return dotfile(variables) / "cluster"
+
+
+def list_running_machines(variables: Variables) -> tuple[VagrantMachine, ...]:
+    return _list_running_machines(tuple(variables.items()))
 
 
 @cache
-def list_running_machines() -> tuple[VagrantMachine, ...]:
-    """Returns the running machines."""
-    running = [name for name, state in read_states().items() if state == "running"]
+def _list_running_machines(pairs: tuple[tuple[str, str], ...]) -> tuple[VagrantMachine, ...]:
+    variables = dict(pairs)
+    running = [name for name, state in read_states(variables).items() if state == "running"]
     if not running:
         return ()
     # The known_hosts files need the directory. It does not exist if the machines were started without the hooks.
-    ensure_private_directory(directory())
+    ensure_private_directory(directory(variables))
     found = []
-    for name, options in parse_ssh_config(query_vagrant("ssh-config", *running)).items():
-        known_hosts = directory() / f"known_hosts-{name}-{machine_id(name)}"
+    for name, options in parse_ssh_config(query_vagrant(variables, "ssh-config", *running)).items():
+        known_hosts = directory(variables) / f"known_hosts-{name}-{machine_id(variables, name)}"
         found.append(
             VagrantMachine(
                 name,
@@ -73,11 +79,11 @@ def list_running_machines() -> tuple[VagrantMachine, ...]:
     return tuple(found)
 
 
-def read_states() -> dict[str, str]:
-    return parse_states(query_vagrant("status", "--machine-readable"))
+def read_states(variables: Variables) -> dict[str, str]:
+    return parse_states(query_vagrant(variables, "status", "--machine-readable"))
 
 
-def query_vagrant(*words: str) -> str:
+def query_vagrant(variables: Variables, *words: str) -> str:
     """Returns the output of a command of Vagrant that changes nothing.
 
     Even such a command locks the machines, and fails if another one has locked them. So this function tries again for
@@ -86,24 +92,24 @@ def query_vagrant(*words: str) -> str:
     ends_s = time.monotonic() + LOCKED_MAX_S
     while True:
         try:
-            return run(["vagrant", *words], cwd=ROOT, timeout_s=ASK_TIMEOUT_S)
+            return run(["vagrant", *words], cwd=ROOT, timeout_s=ASK_TIMEOUT_S, env=variables)
         except CommandFailed as error:
             if _LOCKED not in str(error) or time.monotonic() > ends_s:
                 raise
             time.sleep(LOCKED_POLL_S)
 
 
-def machine_id(name: str) -> str:
+def machine_id(variables: Variables, name: str) -> str:
     """Returns the ID of the machine that currently has this name. Raises NotReady if it does not exist."""
-    for file in sorted((dotfile() / "machines" / name).glob("*/id")):
+    for file in sorted((dotfile(variables) / "machines" / name).glob("*/id")):
         if text := file.read_text().strip():
             return text
     raise NotReady(f"Vagrant has no machine {name}: run `vagrant up` to create it")
 
 
-def is_libvirt_machine(name: str) -> bool:
+def is_libvirt_machine(variables: Variables, name: str) -> bool:
     """Returns whether vagrant-libvirt created the machine."""
-    return (dotfile() / "machines" / name / "libvirt" / "id").exists()
+    return (dotfile(variables) / "machines" / name / "libvirt" / "id").exists()
 
 
 def parse_states(machine_readable: str) -> dict[str, str]:

@@ -4,7 +4,6 @@ The Vagrantfile creates the machines and deploys the cluster (`lab.providers.vag
 lab's machines, such as the end-to-end tests, also works with Vagrant's machines.
 """
 
-import os
 import sys
 import time
 from pathlib import Path
@@ -30,7 +29,7 @@ class VagrantProvider(Provider):
 
     @property
     def directory(self) -> Path:
-        return vagrant.directory()
+        return vagrant.directory(self.variables)
 
     @classmethod
     def build_variables(cls, directory: Path) -> dict[str, str]:
@@ -43,8 +42,8 @@ class VagrantProvider(Provider):
 
     def list_hosts(self, role: Role) -> list[Any]:
         """Returns the running machines. Raises NotReady if no machine runs."""
-        if not (running := vagrant.list_running_machines()):
-            raise NotReady("Vagrant has no running machine: run `vagrant up` first")
+        if not (running := vagrant.list_running_machines(self.variables)):
+            raise NotReady("Vagrant has no running machine: run `vagrant up` or `kfs cluster apply` first")
         return [self._build_host(machine) for machine in running if self.spec.machine(machine.name).role == role]
 
     def _build_host(self, machine: vagrant.VagrantMachine) -> tuple[str, dict[str, Any]]:
@@ -65,11 +64,11 @@ class VagrantProvider(Provider):
 
     def prepare_deployment(self) -> None:
         """Creates and starts the machines. Vagrant reports their addresses only afterwards."""
-        variables = {**os.environ, "KFS_VAGRANT_HOOKS": "off"}
+        variables = {**self.variables, "KFS_VAGRANT_HOOKS": "off"}
         run(["vagrant", "up"], cwd=ROOT, timeout_s=COMMAND_TIMEOUT_S * len(self.spec.machines), env=variables)
 
     def access(self, machine: Machine) -> Access:
-        for found in vagrant.list_running_machines():
+        for found in vagrant.list_running_machines(self.variables):
             if found.name == machine.name:
                 return Access(found.address, found.key, found.known_hosts, found.user, found.port)
         raise NotReady(f"machine {machine.name} does not run: `vagrant up {machine.name}`")
@@ -88,7 +87,7 @@ class VagrantProvider(Provider):
             ["vagrant", "up", machine.name],
             cwd=ROOT,
             timeout_s=COMMAND_TIMEOUT_S,
-            env={**os.environ, "KFS_VAGRANT_HOOKS": "off"},
+            env={**self.variables, "KFS_VAGRANT_HOOKS": "off"},
         )
         deadline = time.monotonic() + BOOT_TIMEOUT_S
         while not answers_ssh(str(machine.address)):
@@ -101,21 +100,28 @@ class VagrantProvider(Provider):
         return True
 
     def stop(self, machine: Machine, *, power_off: bool = False) -> None:
-        if power_off and vagrant.is_libvirt_machine(machine.name):
+        if power_off and vagrant.is_libvirt_machine(self.variables, machine.name):
             # vagrant-libvirt's `halt --force` does the same as `halt`, and fails if the shutdown takes a minute.
-            Host(os.environ.get("LIBVIRT_DEFAULT_URI", "qemu:///system")).power_off(f"{self.spec.name}-{machine.name}")
+            Host(self.variables.get("LIBVIRT_DEFAULT_URI", "qemu:///system")).power_off(
+                f"{self.spec.name}-{machine.name}"
+            )
         else:
             run(
                 ["vagrant", "halt", *(["--force"] if power_off else []), machine.name],
                 cwd=ROOT,
                 timeout_s=COMMAND_TIMEOUT_S,
+                env=self.variables,
             )
 
     def remove(self, name: str) -> None:
-        run(["vagrant", "destroy", "--force", name], cwd=ROOT, timeout_s=COMMAND_TIMEOUT_S)
+        run(["vagrant", "destroy", "--force", name], cwd=ROOT, timeout_s=COMMAND_TIMEOUT_S, env=self.variables)
 
     def names(self) -> dict[str, bool]:
-        return {name: state == "running" for name, state in vagrant.read_states().items() if state != "not_created"}
+        return {
+            name: state == "running"
+            for name, state in vagrant.read_states(self.variables).items()
+            if state != "not_created"
+        }
 
     def tear_down(self) -> None:
-        run(["vagrant", "destroy", "--force"], cwd=ROOT, timeout_s=COMMAND_TIMEOUT_S)
+        run(["vagrant", "destroy", "--force"], cwd=ROOT, timeout_s=COMMAND_TIMEOUT_S, env=self.variables)

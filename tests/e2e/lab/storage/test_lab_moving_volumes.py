@@ -18,6 +18,7 @@ import pytest
 
 from k8sfromscratch.lab.record import LabRecord
 from k8sfromscratch.linux import kernel_tables
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from tests.e2e.lab.conftest import Lab, Namespace
 from tests.e2e.lab.csi_example import installed_driver
 from tests.e2e.lab.storage.test_lab_volumes import database
@@ -56,7 +57,7 @@ def checked_mounts() -> Iterator[MountChecker]:
 
     def run() -> None:
         while not is_over.wait(0.05):
-            for name, machine in LabRecord.load().machines.items():
+            for name, machine in LabRecord.load(ClusterHome.of_lab()).machines.items():
                 try:
                     if machine.pid is not None:
                         checker.add(name, read_mounts(machine.pid))

@@ -13,19 +13,17 @@ import yaml
 from k8sfromscratch.lab import keys, seed
 from k8sfromscratch.lab.providers.libvirt import image as vm_image
 from k8sfromscratch.lab.spec import ClusterSpec
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import SpecError
 
 MAC = "52:54:00:aa:bb:cc"
 
 
 @pytest.fixture
-def spec(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, needs: Callable[..., None]) -> ClusterSpec:
+def spec(home: ClusterHome, needs: Callable[..., None]) -> ClusterSpec:
     needs("ssh-keygen")
-    monkeypatch.setattr(keys, "KEY_FILE", tmp_path / "ssh" / "id_ed25519")
-    monkeypatch.setattr(keys, "KNOWN_HOSTS", tmp_path / "ssh" / "known_hosts")
-    monkeypatch.setattr(keys, "host_key_file", lambda machine: tmp_path / "ssh" / f"host_{machine}")
     made = ClusterSpec(workers=1)
-    keys.ensure(made)
+    keys.ensure(home, {each.name: str(each.address) for each in made.machines})
     return made
 
 
@@ -41,9 +39,9 @@ def qemu_img(*words: object) -> None:
     subprocess.run(["qemu-img", *map(str, words)], check=True, capture_output=True)
 
 
-def test_cloud_init_finds_its_files_on_the_labeled_disk(spec: ClusterSpec) -> None:
+def test_cloud_init_finds_its_files_on_the_labeled_disk(home: ClusterHome, spec: ClusterSpec) -> None:
     said = seed.cloud_init(
-        spec, spec.machine("worker-1"), MAC, name_servers="nameserver 192.0.2.1\nnameserver 192.0.2.2\n"
+        spec, home, spec.machine("worker-1"), MAC, name_servers="nameserver 192.0.2.1\nnameserver 192.0.2.2\n"
     )
     disk = pycdlib.PyCdlib()
     disk.open_fp(io.BytesIO(seed.iso(said)))
@@ -56,14 +54,14 @@ def test_cloud_init_finds_its_files_on_the_labeled_disk(spec: ClusterSpec) -> No
     disk.close()
 
 
-def test_cloud_init_gets_name_address_and_keys(spec: ClusterSpec) -> None:
-    said = seed.cloud_init(spec, spec.machine("worker-1"), MAC, name_servers="nameserver 192.0.2.1\n")
+def test_cloud_init_gets_name_address_and_keys(home: ClusterHome, spec: ClusterSpec) -> None:
+    said = seed.cloud_init(spec, home, spec.machine("worker-1"), MAC, name_servers="nameserver 192.0.2.1\n")
     user_data = yaml.safe_load(said["user-data"])
     assert said["user-data"].startswith("#cloud-config\n") and user_data["hostname"] == "worker-1"
     assert user_data["users"] == [
-        {"name": "root", "ssh_authorized_keys": [keys.KEY_FILE.with_suffix(".pub").read_text().strip()]}
+        {"name": "root", "ssh_authorized_keys": [home.ssh_key.with_suffix(".pub").read_text().strip()]}
     ]
-    assert user_data["ssh_keys"]["ed25519_private"] == keys.host_key_file("worker-1").read_text()
+    assert user_data["ssh_keys"]["ed25519_private"] == home.locate_host_key("worker-1").read_text()
     assert "10.89.0.11 master-1\n10.89.0.101 worker-1\n" in user_data["write_files"][0]["content"]
     (interface,) = yaml.safe_load(said["network-config"])["ethernets"].values()
     assert interface["match"] == {"macaddress": MAC} and interface["addresses"] == ["10.89.0.101/24"]
@@ -72,14 +70,16 @@ def test_cloud_init_gets_name_address_and_keys(spec: ClusterSpec) -> None:
     }
 
 
-def test_the_instance_id_changes_only_with_the_data(spec: ClusterSpec) -> None:
+def test_the_instance_id_changes_only_with_the_data(home: ClusterHome, spec: ClusterSpec) -> None:
     def instance(of: ClusterSpec) -> str:
         return str(
-            json.loads(seed.cloud_init(of, of.machine("worker-1"), MAC, name_servers="")["meta-data"])["instance-id"]
+            json.loads(seed.cloud_init(of, home, of.machine("worker-1"), MAC, name_servers="")["meta-data"])[
+                "instance-id"
+            ]
         )
 
     wider = spec.model_copy(update={"workers": 2})
-    keys.ensure(wider)
+    keys.ensure(home, {each.name: str(each.address) for each in wider.machines})
     assert instance(spec) == instance(spec) != instance(ClusterSpec.model_validate({**spec.model_dump(), "workers": 2}))
 
 

@@ -19,6 +19,7 @@ from k8sfromscratch.lab.providers.libvirt.image import VmImage
 from k8sfromscratch.lab.providers.libvirt.provider import LibvirtProvider
 from k8sfromscratch.lab.record import LabRecord, LibvirtRecord, MachineRecord
 from k8sfromscratch.lab.spec import ClusterSpec
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import CommandFailed, LabError
 
 ABSENT, INACTIVE = 1, 2
@@ -147,7 +148,7 @@ def record(monkeypatch: pytest.MonkeyPatch) -> LabRecord:
     def locked(_class: type[LabRecord]) -> Iterator[LabRecord]:
         yield kept
 
-    monkeypatch.setattr(LabRecord, "load", classmethod(lambda cls: kept.model_copy(deep=True)))
+    kept.model_copy(deep=True).save(home)
     monkeypatch.setattr(LabRecord, "locked", classmethod(locked))
     return kept
 
@@ -163,7 +164,7 @@ def network(name: str, lab: str) -> str:
 
 def deployed(there: Libvirt, record: LabRecord) -> LibvirtProvider:
     """A lab `kfs` with one machine."""
-    provider = LibvirtProvider(ClusterSpec(provider="libvirt", workers=0))
+    provider = LibvirtProvider(ClusterSpec(provider="libvirt", workers=0), home)
     record.libvirt = LibvirtRecord(uri="qemu:///system", network="kfs-machines", pool="kfs-machines")
     record.machines["master-1"] = MachineRecord(root="kfs-master-1")
     host = Host("qemu:///system")
@@ -204,7 +205,7 @@ def test_objects_of_others_are_rejected_and_remain(there: Libvirt, record: LabRe
     there.domains["kfs-master-1"].xml = domain("kfs-master-1")
     there.networks["kfs-machines"].xml = network("kfs-machines", "another")
     with pytest.raises(
-        LabError, match="a domain 'kfs-master-1' that this lab did not create: remove it, or set LAB_NAME"
+        LabError, match="a domain 'kfs-master-1' that this lab did not create: remove it, or set another `name`"
     ):
         Host("qemu:///system").ensure_domain("kfs-master-1", "kfs", domain("kfs-master-1", "kfs"))
     with pytest.raises(LabError, match="a network 'kfs-machines' that this lab did not create"):
@@ -215,10 +216,10 @@ def test_objects_of_others_are_rejected_and_remain(there: Libvirt, record: LabRe
 
 
 def test_a_pool_in_another_directory_is_rejected_before_it_is_recorded(
-    there: Libvirt, record: LabRecord, tmp_path: Path
+    home: ClusterHome, there: Libvirt, record: LabRecord, tmp_path: Path
 ) -> None:
     Thing(there.pools, "<pool type='dir'><name>kfs-machines</name><target><path>/srv/theirs</path></target></pool>")
-    provider = LibvirtProvider(ClusterSpec(provider="libvirt"))
+    provider = LibvirtProvider(ClusterSpec(provider="libvirt"), home)
     with pytest.raises(
         LabError,
         match=(
@@ -236,9 +237,9 @@ def test_the_labs_own_pool_is_recognized(there: Libvirt, record: LabRecord) -> N
 
 
 @pytest.mark.parametrize("uri", ["qemu:///session", "qemu+unix:///session?socket=/run/user/1000/libvirt/sock"])
-def test_a_users_libvirt_needs_a_bridge(record: LabRecord, uri: str) -> None:
-    with pytest.raises(LabError, match="cannot create networks: set LAB_LIBVIRT_BRIDGE to an existing bridge"):
-        LibvirtProvider(ClusterSpec(provider="libvirt", libvirt_uri=uri)).prepare()
+def test_a_users_libvirt_needs_a_bridge(home: ClusterHome, record: LabRecord, uri: str) -> None:
+    with pytest.raises(LabError, match="cannot create networks: set `libvirt_bridge` to an existing bridge"):
+        LibvirtProvider(ClusterSpec(provider="libvirt", libvirt_uri=uri), home).prepare()
 
 
 def test_a_master_gets_more_processor_time_if_libvirt_supports_it(there: Libvirt, record: LabRecord) -> None:

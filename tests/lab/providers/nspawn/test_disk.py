@@ -9,6 +9,7 @@ import pytest
 from k8sfromscratch.lab.providers.nspawn import disk
 from k8sfromscratch.lab.providers.table import provider_for
 from k8sfromscratch.lab.spec import ClusterSpec
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import MissingTool
 
 
@@ -44,15 +45,15 @@ def test_a_host_without_loop_devices_is_reported_with_the_setting(
     needs("mkfs.ext4", root=True)
     machine = make_machine(tmp_path)
     monkeypatch.setattr(disk, "FILL", disk.FILL.replace("-o loop", "-o nonsense,loop"))
-    with pytest.raises(MissingTool, match="Set LAB_DISK_GB=0"):
+    with pytest.raises(MissingTool, match="Set `disk_gb: 0`"):
         disk.create(machine, 1, machine / "containerd")
 
 
-def test_machines_of_an_earlier_version_share_the_hosts_disk(tmp_path: Path) -> None:
-    assert not disk.is_shared(ClusterSpec(), tmp_path)
-    assert disk.is_shared(ClusterSpec(disk_gb=0), tmp_path)
-    assert not provider_for(ClusterSpec(disk_gb=0, provider="libvirt")).shares_disk()
+def test_machines_of_an_earlier_version_share_the_hosts_disk(home: ClusterHome, tmp_path: Path) -> None:
+    assert not disk.is_shared(ClusterSpec(), home)
+    assert disk.is_shared(ClusterSpec(disk_gb=0), home)
+    assert not provider_for(ClusterSpec(disk_gb=0, provider="libvirt"), home).shares_disk()
     machine = make_machine(tmp_path)
-    assert disk.is_shared(ClusterSpec(), tmp_path)
+    assert disk.is_shared(ClusterSpec(), home)
     (machine / disk.FILE).touch()
-    assert not disk.is_shared(ClusterSpec(), tmp_path)
+    assert not disk.is_shared(ClusterSpec(), home)

@@ -11,6 +11,7 @@ from k8sfromscratch.lab.providers.nspawn import store
 from k8sfromscratch.lab.record import LabRecord, MachineRecord
 from k8sfromscratch.lab.spec import ClusterSpec
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import LabError
 
 OPAQUE = "trusted.overlay.opaque"
@@ -33,13 +34,10 @@ def test_a_machine_is_restored_from_its_parts(
         disk.seek(10 << 30)
         disk.write(b"end")
     record = LabRecord(machines={"master-1": MachineRecord(root=str(machine), layers=[str(layer)])})
-    monkeypatch.setattr(store, "LAB_DIR", lab)
+    record.save(home := ClusterHome(lab))
     monkeypatch.setattr(store, "IMPORTED", tmp_path / "layers")
     monkeypatch.setattr(store, "cache_lock", lambda part: cache_lock(part, tmp_path))
-    monkeypatch.setattr(LabRecord, "load", lambda *_: record)
-    locked = LabRecord.locked
-    monkeypatch.setattr(LabRecord, "locked", lambda: locked(lab))
-    machines = store.NspawnStore(ClusterSpec(workers=0))
+    machines = store.NspawnStore(ClusterSpec(workers=0), home)
 
     machines.save("master-1", saved)
     parts = [(name, b"".join(chunks)) for name, chunks in machines.export_parts(saved)]
@@ -52,7 +50,7 @@ def test_a_machine_is_restored_from_its_parts(
     (lab / "shared" / "volume").write_text("changed")
     machines.restore("master-1", imported)
 
-    (lower,) = map(Path, record.machines["master-1"].layers)
+    (lower,) = map(Path, LabRecord.load(home).machines["master-1"].layers)
     assert (lower.parent, (lower / "program").read_text()) == (tmp_path / "layers", "lower")
     assert (lab / "shared" / "volume").read_text() == "shared"
     assert os.getxattr(machine / "upper", OPAQUE) == b"y"

@@ -1,5 +1,6 @@
 """Parses Vagrant's output for the inventory, and tests commands of the provider."""
 
+import os
 from pathlib import Path
 
 import pytest
@@ -9,6 +10,7 @@ from k8sfromscratch.lab.providers.vagrant import machines as answers
 from k8sfromscratch.lab.providers.vagrant import provider as vagrant
 from k8sfromscratch.lab.providers.vagrant.machines import parse_ssh_config, parse_states
 from k8sfromscratch.lab.spec import ClusterSpec
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import CommandFailed
 
 STATUS = """\
@@ -61,11 +63,11 @@ def test_a_locked_machine_is_asked_again(tmp_path: Path, monkeypatch: pytest.Mon
     )
     program.chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
-    assert answers.query_vagrant("status", "--machine-readable") == "status --machine-readable\n"
+    assert answers.query_vagrant(os.environ, "status", "--machine-readable") == "status --machine-readable\n"
     program.write_text(f"#!/bin/sh\necho '{locked}' >&2; exit 1\n")
     monkeypatch.setattr(answers, "LOCKED_MAX_S", 0)
     with pytest.raises(CommandFailed, match="another Vagrant process"):
-        answers.query_vagrant("status")
+        answers.query_vagrant(os.environ, "status")
 
 
 @pytest.mark.parametrize(
@@ -77,7 +79,7 @@ def test_a_locked_machine_is_asked_again(tmp_path: Path, monkeypatch: pytest.Mon
     ],
 )
 def test_a_machine_is_powered_off_without_a_shutdown(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, kind: str, power_off: bool, done: str
+    home: ClusterHome, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, kind: str, power_off: bool, done: str
 ) -> None:
     """vagrant-libvirt's `halt --force` requests a shutdown, which would not simulate a power failure."""
     file = tmp_path / "machines" / "worker-1" / kind / "id"
@@ -88,7 +90,7 @@ def test_a_machine_is_powered_off_without_a_shutdown(
     monkeypatch.setattr(vagrant, "run", lambda command, **_more: said.append(" ".join(command)))
     monkeypatch.setattr(Host, "power_off", lambda _host, name: said.append(f"{name} has no power"))
     spec = ClusterSpec()
-    vagrant.VagrantProvider(spec).stop(spec.machine("worker-1"), power_off=power_off)
+    vagrant.VagrantProvider(spec, home).stop(spec.machine("worker-1"), power_off=power_off)
     assert said == [done]
 
 
@@ -102,5 +104,5 @@ def test_the_directory_for_keys_is_created_if_machines_started_without_hooks(
     monkeypatch.setattr(
         answers, "run", lambda command, **_more: STATUS if "status" in command else SSH_CONFIG.partition("\n\n")[0]
     )
-    (machine,) = answers.list_running_machines.__wrapped__()
+    (machine,) = answers.list_running_machines(os.environ)
     assert machine.known_hosts.parent.is_dir()

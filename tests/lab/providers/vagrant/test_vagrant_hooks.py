@@ -2,6 +2,7 @@
 deletes the cluster's files.
 """
 
+import os
 import sys
 from pathlib import Path
 
@@ -117,7 +118,7 @@ def test_a_machine_that_was_removed_without_hooks_delays_the_deployment(made: Va
 def test_the_last_removed_machine_deletes_the_clusters_files(made: Vagrant) -> None:
     for name in NAMES:
         made.up(name)
-    cluster = vagrant.directory()
+    cluster = vagrant.directory(os.environ)
     (cluster / "known_hosts-worker-1-x").write_text("")
     for name in NAMES[1:]:
         made.destroy(name)
@@ -130,4 +131,4 @@ def test_the_last_removed_machine_deletes_the_clusters_files(made: Vagrant) -> N
 
 def test_an_unknown_machine_is_an_error(made: Vagrant) -> None:
     with pytest.raises(NotReady, match="Vagrant has no machine worker-1: run `vagrant up` to create it"):
-        vagrant.machine_id("worker-1")
+        vagrant.machine_id(os.environ, "worker-1")

@@ -1,6 +1,6 @@
 about: the lab uses Docker; containerd runs already, and Docker is new
 groups: [workers]
-data: {container_runtime: docker}
+data: {runtime: docker}
 facts:
   MissingPackages: [docker.io, docker-cli]
   ReadableFiles: []

@@ -1,6 +1,6 @@
 about: on Debian 13, the program `docker` has its own package
 groups: [workers]
-data: {container_runtime: docker, os_release: debian 13}
+data: {runtime: docker, os_release: debian 13}
 facts:
   MissingPackages: [docker.io, docker-cli]
   ReadableFiles: []

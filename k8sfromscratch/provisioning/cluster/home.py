@@ -1,0 +1,111 @@
+"""The directory in which the control host keeps everything about one cluster.
+
+    HOME/pki/, admin.kubeconfig     the keys, and the administrator's access
+         cluster.yaml               the settings of the last deployment
+         logs/                      pyinfra's output
+         ssh/, machines/            only in a lab: the keys and the disks of its machines
+
+`kfs cluster` creates homes in the state directory, under the cluster's name. A home in another place, such as `.lab` of
+a checkout, has a symbolic link there. `kfs --help` imports this module, so it uses only the standard library.
+"""
+
+import fcntl
+import os
+import shutil
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+
+from k8sfromscratch.provisioning import paths
+from k8sfromscratch.provisioning.errors import LabError
+
+FILE_NAME = "cluster.yaml"
+LAB_VARIABLE = "KFS_LAB_DIR"
+
+
+@dataclass(frozen=True)
+class ClusterHome:
+    """`path` is absolute, and need not exist."""
+
+    path: Path
+
+    @classmethod
+    def find(cls, name: str) -> "ClusterHome":
+        """Returns the home of the cluster with this name, or the place for a new one. Deletes a link without a target."""
+        entry = paths.CLUSTERS_DIR / name
+        if entry.is_symlink() and not entry.exists():
+            entry.unlink()
+        return cls(entry.parent / entry.readlink() if entry.is_symlink() else entry)
+
+    @classmethod
+    def of_lab(cls, environ: Mapping[str, str] = os.environ) -> "ClusterHome":
+        """Returns the home of the lab that `make lab` and `inventories/lab.py` use."""
+        return cls(Path(environ.get(LAB_VARIABLE) or paths.ROOT / ".lab").absolute())
+
+    @property
+    def applied_file(self) -> Path:
+        """It exists from the first deployment until the cluster is destroyed."""
+        return self.path / FILE_NAME
+
+    @property
+    def logs(self) -> Path:
+        return self.path / "logs"
+
+    @property
+    def machines(self) -> Path:
+        return self.path / "machines"
+
+    @property
+    def ssh_key(self) -> Path:
+        return self.path / "ssh" / "id_ed25519"
+
+    @property
+    def known_hosts(self) -> Path:
+        return self.path / "ssh" / "known_hosts"
+
+    def locate_host_key(self, machine: str) -> Path:
+        """Returns the path of a machine's private host key. The public key has the additional suffix `.pub`."""
+        return self.path / "ssh" / f"host_{machine}"
+
+    @property
+    def is_in_state_directory(self) -> bool:
+        return self.path.parent == paths.CLUSTERS_DIR
+
+    @property
+    def destroy_command(self) -> str:
+        """The command that removes this lab, for messages."""
+        return f"kfs cluster destroy --name {self.path.name}" if self.is_in_state_directory else "make lab-down"
+
+    def register(self, name: str) -> None:
+        """Lets `kfs cluster` find this home. Raises LabError if another cluster has the name, and OSError."""
+        found = self.find(name)
+        if found.path.resolve() == self.path.resolve():
+            return
+        if found.path.exists():
+            raise LabError(f"the name {name} belongs to the cluster in {found.path}")
+        found.path.parent.mkdir(parents=True, exist_ok=True)
+        found.path.symlink_to(self.path)
+
+    def remove(self) -> None:
+        """Deletes the directory and its link. Its machines must be removed before."""
+        links = [each for each in paths.CLUSTERS_DIR.glob("*") if each.is_symlink() and each.readlink() == self.path]
+        shutil.rmtree(self.path)
+        for link in links:
+            link.unlink(missing_ok=True)
+
+    @contextmanager
+    def lock(self) -> Iterator[None]:
+        """Ensures that only one process creates, stops or removes the machines. The lock ends with the process."""
+        self.path.mkdir(parents=True, exist_ok=True)
+        with (self.path / "up.lock").open("w") as handle:
+            try:
+                fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            except BlockingIOError:
+                raise LabError("another command is running for this lab: wait until it has ended") from None
+            yield
+
+
+def list_names() -> list[str]:
+    """Returns the names of the user's clusters on machines."""
+    return sorted(each.name for each in paths.CLUSTERS_DIR.glob("*") if os.path.exists(each / FILE_NAME))

@@ -1,0 +1,75 @@
+"""Checks the settings in the data of a host, after pyinfra has merged the inventory, group data and `--data`.
+
+    a cluster file, LAB_* ─► inventory ─┐
+    a plain inventory, group data ──────┼─► host data ─► `load_settings` ─► ClusterSettings ─► the roles
+    --data ─────────────────────────────┘
+
+Host data also belong to pyinfra and to the user's own deploys. An unknown name is therefore an error only if it resembles
+a setting. Ignoring `bakend="wireguard"` would silently leave the overlay unencrypted.
+"""
+
+import json
+from collections.abc import Iterator, Mapping
+from difflib import get_close_matches
+from functools import lru_cache
+from typing import Any
+
+from pydantic import ValidationError
+
+from k8sfromscratch.provisioning.settings import ClusterSettings, describe_problem
+
+OWN_DATA = "own_data"
+"""Lists the names of the user's data that only resemble a setting."""
+TYPO_SIMILARITY = 0.82
+"""From 0 to 1. Two swapped letters in `runtime` score 0.86, and `registry_url` scores 0.8 with `registry`."""
+VARIANTS_MAX = 64
+"""Most hosts have the same settings, and checking them reads files."""
+
+
+def load_settings(data: Mapping[str, Any]) -> ClusterSettings:
+    """Returns the settings in a host's data. None stands for the default. Raises ValueError with all problems."""
+    if typos := list(_find_typos(data)):
+        raise ValueError("; ".join(typos))
+    values = {name: data[name] for name in ClusterSettings.model_fields if data.get(name) is not None}
+    if earlier_spelling := data.get("container_runtime"):
+        values["runtime"] = earlier_spelling
+    return _validate(json.dumps(_split_ranges(values), default=_encode))
+
+
+def _find_typos(data: Mapping[str, Any]) -> Iterator[str]:
+    own = data.get(OWN_DATA) or ()
+    for name in sorted(
+        data.keys() - ClusterSettings.model_fields.keys() - {*(own.split(",") if isinstance(own, str) else own)}
+    ):
+        if close := _find_similar(name):
+            yield f"{name} has no effect: do you mean {close}? If your own deploy reads it, list it in {OWN_DATA}"
+
+
+@lru_cache
+def _find_similar(name: str) -> str:
+    return "".join(get_close_matches(name.lower().replace("-", "_"), ClusterSettings.model_fields, 1, TYPO_SIMILARITY))
+
+
+def _split_ranges(values: dict[str, Any]) -> dict[str, Any]:
+    """Reverses `ClusterSettings.dump_settings`, which joins the ranges of both IP families."""
+    split = dict(values)
+    for name in ("pod_cidr", "service_cidr"):
+        if ":" in (text := str(values.get(name))):
+            del split[name]
+            for part in text.split(","):
+                split.setdefault(f"{name}_ipv6" if ":" in part else name, part)
+            split.setdefault("ip_families", ",".join(f"ipv{6 if ':' in part else 4}" for part in text.split(",")))
+    return split
+
+
+def _encode(value: object) -> object:
+    """An inventory is Python, so it can contain paths, addresses and sets."""
+    return sorted(value) if isinstance(value, set | frozenset) else str(value)
+
+
+@lru_cache(VARIANTS_MAX)
+def _validate(text: str) -> ClusterSettings:
+    try:
+        return ClusterSettings.model_validate(json.loads(text))
+    except ValidationError as error:
+        raise ValueError("; ".join(map(describe_problem, error.errors()))) from None
