@@ -73,7 +73,6 @@ def addons() -> None:
     texts = {
         "administrators": render("manifests/administrators.yaml.j2"),
         "masters": render("manifests/masters.yaml.j2", nodes=nodes),
-        "removed": render("manifests/removed.yaml.j2"),
         "dns": render(
             "manifests/dns.yaml.j2",
             image=image,
@@ -105,7 +104,6 @@ def addons() -> None:
             kubeconfig("super-admin", user="kubernetes-super-admin", at="/etc/kubernetes/super-admin.conf"),
             *manifests,
         ],
-        unwanted=[f"{DIRECTORY}/flannel.yaml"],
     )
     if node_of(host) == masters()[0]:
         applied(name="Objects", manifests=manifests)

@@ -9,8 +9,8 @@ Each object has an annotation with the hash of its manifest. Comparing it needs 
 defaults do not matter. Unchanged objects are not written. The program needs only PyYAML and the master's
 super-admin.conf.
 
-A manifest with the annotation `k8sfromscratch.io/removed` names an object of an earlier release, or of an add-on that
-is turned off. It is deleted if it has a hash. An object without a hash was created by a user and remains. So does a
+A manifest with the annotation `k8sfromscratch.io/removed` names an object of an add-on that is turned off.
+It is deleted if it has a hash. An object without a hash was created by a user and remains. So does a
 CustomResourceDefinition that still has objects.
 
 A manifest with the annotation `k8sfromscratch.io/replaceable` is a default that users can replace: an object without a

@@ -52,7 +52,7 @@ def environment(wanted: Environment, installed: Installed) -> Generator[Any, Non
     pending.unfinished = installed.unfinished
     is_in_use = bool(current and installed.units) and not installed.is_restored
     if is_in_use and not installed.has_checkpoint and state.is_executing:
-        # Earlier releases kept no copy of the settings, which the next roles overwrite.
+        # An interrupted first deployment has left no copy of the settings, which the next roles overwrite.
         try:
             change_release(host, "checkpoint")
         except StepFailed as error:

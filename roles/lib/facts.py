@@ -58,18 +58,6 @@ class Texts(FactBase[dict[str, str]]):
         return {path: base64.b64decode(text).decode(errors="replace") for text, _, path in pairs}
 
 
-class ReadableFiles(FactBase[list[str]]):
-    """Regular files that match the shell patterns and that the group or others have permissions for."""
-
-    default = list
-
-    def command(self, patterns: Sequence[str]) -> str:
-        return f"find {' '.join(patterns)} -maxdepth 0 -type f -perm /077 2>/dev/null; true"
-
-    def process(self, output: list[str]) -> list[str]:
-        return output
-
-
 class MissingUsers(FactBase[list[str]]):
     default = list
 

@@ -15,7 +15,7 @@ from pyinfra.context import host
 
 from k8sfromscratch.provisioning.plan import build_diff
 from k8sfromscratch.roles.lib.commands import FRESH, File, Steps
-from k8sfromscratch.roles.lib.facts import Files, FileState, ReadableFiles, Texts
+from k8sfromscratch.roles.lib.facts import Files, FileState, Texts
 from k8sfromscratch.roles.lib.plan import THIS_HOST, announce, wants_diff
 from k8sfromscratch.roles.lib.read_ahead import read_fact, reads
 from k8sfromscratch.roles.lib.renewed import keep_renewed
@@ -56,9 +56,7 @@ def render(template: str, **values: Any) -> str:
 @reads(lambda wanted, unwanted=(): {Files: [*(file.path for file in wanted), *unwanted]})
 @operation()
 def files(wanted: Sequence[File], unwanted: Sequence[str] = ()) -> Generator[Steps, None, None]:
-    """Writes the files that differ and creates their directories. Removes the files at the paths in `unwanted`, which
-    earlier releases created.
-    """
+    """Writes the files that differ and creates their directories. Removes the files at the paths in `unwanted`."""
     present = read_fact(Files, paths=[*(file.path for file in wanted), *unwanted])
     changed = [file for file in keep_renewed(wanted, present) if not is_as_wanted(file, present.get(file.path))]
     removed = [path for path in unwanted if path in present]
@@ -92,15 +90,6 @@ def _describe_difference(file: File, before: FileState) -> str:
         if getattr(before, name) != getattr(file, name)
     )
     return ", ".join((*["content"] * (before.sha256 != file.sha256), *attributes))
-
-
-@operation()
-def private_files(patterns: Sequence[str]) -> Generator[str, None, None]:
-    """Removes the permissions of the group and of others from files that match the shell patterns."""
-    if readable := host.get_fact(ReadableFiles, patterns=list(patterns)):
-        for path in readable:
-            announce("update", path, "mode: private")
-        yield f"chmod go= {shlex.join(readable)}"
 
 
 @operation()

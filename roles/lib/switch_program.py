@@ -179,11 +179,9 @@ def read_code(venv: Path) -> dict | None:
         re.search(r'^__version__ = "(.+)"', text, re.M),
         re.search(r"^DATA_FORMAT = (\d+)", text, re.M),
     )
-    # Of the releases without the constant, c1b8014 could not read encrypted Secrets.
-    earlier_format = int(any(package.glob("core/**/encryption")))
     return version and {
         "version": version[1],
-        "data_format": int(data_format[1]) if data_format else earlier_format,
+        "data_format": int(data_format[1]) if data_format else 0,  # `check_version` refuses such a release
         "identity": " ".join(hashes),
     }
 

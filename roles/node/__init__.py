@@ -82,12 +82,7 @@ def node() -> None:
     }
     kubelet_argv = _kubelet_flags(configs["kubelet"].path).argv()
     kubelet_files = [*serving, *_configure_upstream_kubelet(kubelet_argv)]
-    # Up to release c1b8014, flanneld had its own user, which could change every node.
-    files(
-        name="Certificates and kubeconfigs",
-        wanted=[*kubelet_files, *configs.values()],
-        unwanted=["/etc/kubernetes/flannel.kubeconfig"],
-    )
+    files(name="Certificates and kubeconfigs", wanted=[*kubelet_files, *configs.values()])
     install_programs("kubelet", "kube-proxy")
     if uses_balancer():
         # Must be between operations of all hosts. Otherwise pyinfra may run operations for workers only before the

@@ -21,8 +21,6 @@ from k8sfromscratch.roles.lib.cluster import is_rehearsal
 from k8sfromscratch.roles.lib.plan import THIS_HOST, announce, is_dry_run
 
 _LOCK = threading.Lock()
-_UNWANTED = ("flannel.crt", "flannel.key")
-"""Files that earlier releases created."""
 
 
 @cache
@@ -68,8 +66,6 @@ def _ensure(directory: str, spec: str) -> KeySet:
         file = Path(directory, path)
         announce("update" if file.exists() else "create", str(file), reason, machine=THIS_HOST)
     write_private(place / SPEC, spec)
-    for name in _UNWANTED:
-        (place / name).unlink(missing_ok=True)
     keys = record_changes(place)
     make_private([place.resolve(), *(path for path in place.rglob("*") if path.suffix not in (".crt", ".pub"))])
     return keys

@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 
 from k8sfromscratch.core.lifecycle.departures import plan_changes
 from k8sfromscratch.core.lifecycle.topology import Topology
-from k8sfromscratch.roles.pki.identity import ENCRYPTION_KEY, IDENTITY
+from k8sfromscratch.roles.pki.identity import IDENTITY
 from k8sfromscratch.roles.preflight.installation import Installation
 from k8sfromscratch.roles.preflight.observed import Machine, build_topology, list_installations
 
@@ -61,12 +61,6 @@ def _check_keys(machines: Sequence[Machine], control_host: ControlHost) -> Itera
     if not used:
         return
     missing = [name for name in IDENTITY if name not in control_host.keys]
-    masters = [machine.found for machine in machines if machine.is_master]
-    if all(
-        isinstance(found, Installation) and "etcd" in found.units and ENCRYPTION_KEY not in found.keys
-        for found in masters
-    ):
-        missing = [name for name in missing if name != ENCRYPTION_KEY]  # release c1b8014 encrypted nothing
     restore = "get the keys with `kfs cluster take-over`, or copy the directory from the computer that has them"
     if missing:
         lacks = "contains no keys" if not control_host.keys else f"lacks {', '.join(missing)}"

@@ -15,7 +15,7 @@ from pyinfra.api import operation
 from pyinfra.context import host, inventory, state
 
 from k8sfromscratch.core.lifecycle.rollout import KUBELET, check_way_back, describe_effect
-from k8sfromscratch.roles.addons import DIRECTORY, PROGRAM, SCRIPT
+from k8sfromscratch.roles.addons import DIRECTORY, SCRIPT
 from k8sfromscratch.roles.lib.artifacts import get_artifacts
 from k8sfromscratch.roles.lib.cluster import masters, node_of
 from k8sfromscratch.roles.lib.component import PYTHON
@@ -120,8 +120,7 @@ def restore_addons() -> None:
     """Applies the manifests that have gone back with the first master. Those of other masters can be outdated."""
     for first in (each for each in list_machines() if node_of(each) == masters()[0]):
         run_on(first, f"{PYTHON} {SCRIPT} {DIRECTORY}/*.yaml")
-        # The installed program can be that of an earlier release, which lacks this option.
-        run_on(first, f"{PYTHON} -I - --remove-policies {DIRECTORY}", stdin=PROGRAM)
+        run_on(first, f"{PYTHON} {SCRIPT} --remove-policies {DIRECTORY}")
 
 
 def _go_back_on_failure(work: Callable[[], None]) -> None:

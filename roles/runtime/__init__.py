@@ -18,7 +18,7 @@ from k8sfromscratch.roles.lib.artifacts import get_artifacts, get_release
 from k8sfromscratch.roles.lib.cluster import get_setting
 from k8sfromscratch.roles.lib.commands import File, Steps
 from k8sfromscratch.roles.lib.facts import CommandSucceeds, ContainerdImages
-from k8sfromscratch.roles.lib.files import files, private_files, render
+from k8sfromscratch.roles.lib.files import files, render
 from k8sfromscratch.roles.lib.plan import announce, note
 from k8sfromscratch.roles.lib.role import role, select_defaults
 from k8sfromscratch.roles.lib.services import get_patience, healthy, services, unit
@@ -28,7 +28,6 @@ from k8sfromscratch.roles.runtime.docker import CLIENT_PACKAGES, docker_config, 
 from k8sfromscratch.roles.runtime.docker import PACKAGES as DOCKER_PACKAGES
 from k8sfromscratch.roles.runtime.registries import (
     CERTIFICATES,
-    EARLIER_FILES,
     containerd_registries,
     docker_registries,
 )
@@ -106,7 +105,6 @@ def runtime() -> None:
         wanted=[config, *certificates, *proxy],
         unwanted=[] if proxy else [http_proxy.ENVIRONMENT_FILE],
     )
-    private_files(name="Credentials of registries are private", patterns=EARLIER_FILES)
     services(
         name="containerd",
         units={"containerd.service": unit("containerd.service.j2", reads=[config, *proxy], proxy=proxy)},

@@ -16,8 +16,6 @@ from k8sfromscratch.roles.registry import REGISTRY_PORT, has_registry, registry_
 
 CERTIFICATES = "/etc/containerd/certs.d"
 DOCKER_CERTIFICATES = "/etc/docker/certs.d"
-EARLIER_FILES = ("/etc/containerd/registries-*/*/*", f"{DOCKER_CERTIFICATES}/*/*.key")
-"""Files of earlier deployments that may no longer be in the settings. Earlier releases let all users read them."""
 
 
 def containerd_registries() -> tuple[str, list[File]]:

@@ -31,7 +31,6 @@ from k8sfromscratch.roles.lib.facts import (
     FileState,
     MissingModules,
     MissingUsers,
-    ReadableFiles,
     Units,
     UnitState,
 )
@@ -118,7 +117,6 @@ class Machine:
             ContainerdImages: lambda self: self.images,
             CommandSucceeds: lambda self, check: self.healthy,
             Certificates: lambda self, paths: {path: self.contents[path].decode() for path in paths},
-            ReadableFiles: lambda self, patterns: [],
             UnappliedObjects: lambda self, **_: [] if self.applied else ["nothing yet"],
         }
     )

@@ -33,12 +33,11 @@ def test_an_object_is_created_or_updated_to_its_manifest(there: dict[str, Any] |
 
 
 @pytest.mark.parametrize(("there", "method"), [(None, None), (OURS, "DELETE"), (OLDER, "DELETE"), (A_USERS, None)])
-def test_an_object_of_an_earlier_release_is_deleted_and_a_users_object_remains(
+def test_a_removed_object_is_deleted_and_a_users_object_remains(
     there: dict[str, Any] | None, method: str | None
 ) -> None:
-    manifests = list(yaml.safe_load_all(render("manifests/removed.yaml.j2")))
-    assert {manifest["kind"] for manifest in manifests} == {"ClusterRole", "ClusterRoleBinding"}
-    assert [method_for(manifest, DIGEST, there) for manifest in manifests] == [method, method]
+    manifests = yaml.safe_load_all(render("manifests/monitoring-removed.yaml"))
+    assert {method_for(manifest, DIGEST, there) for manifest in manifests} == {method}
 
 
 def test_a_user_can_replace_the_metrics_api() -> None:

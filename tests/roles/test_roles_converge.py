@@ -91,19 +91,6 @@ def test_pki(worker: Machine, master: Machine) -> None:
     assert master.modes["/etc/kubernetes/keys.json"] == ("600", "root", "root")
 
 
-def test_the_certificate_of_a_removed_user_is_deleted(
-    worker: Machine, master: Machine, data: dict[str, Any], tmp_path: Path
-) -> None:
-    """Release c1b8014 created one for flanneld."""
-    data["pki_directory"] = str(tmp_path / "pki")
-    files = [tmp_path / "pki" / name for name in ("flannel.crt", "flannel.key")]
-    files[0].parent.mkdir()
-    for file in files:
-        file.write_text("of system:flannel")
-    run_role(pki, pki.pki, worker, [master])
-    assert not any(file.exists() for file in files) and (tmp_path / "pki" / "kube-proxy.key").exists()
-
-
 def test_etcd(master: Machine, worker: Machine) -> None:
     converges(etcd, etcd.etcd, master, others=[worker], wheel=WHEEL)
     assert master.units["etcd.service"].enabled

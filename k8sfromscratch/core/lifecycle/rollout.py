@@ -9,6 +9,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 ETCD, APISERVER, KUBELET = "etcd.service", "kube-apiserver.service", "kubelet.service"
+OLDEST_COMMIT = "b80ec526"
+"""The oldest code whose clusters can be upgraded."""
 CONTAINER_FLAGS = ("--cgroup-driver", "--container-runtime-endpoint", "--cpu-manager-policy", "--memory-manager-policy")
 """Flags of the kubelet that running containers cannot follow. Source: kubernetes.io, "Container Runtimes" and "Control
 CPU Management Policies on the Node".
@@ -17,7 +19,7 @@ CPU Management Policies on the Node".
 
 @dataclass(frozen=True)
 class Release:
-    """The project's code on a machine. `identity` is the hash of its files, and `data_format` its DATA_FORMAT."""
+    """The project's code on a machine. `identity` is the hash of its files, and `data_format` its DATA_FORMAT or 0."""
 
     version: str
     data_format: int
@@ -49,6 +51,11 @@ class History:
 
 def check_version(name: str, installed: Release, wanted: Release) -> str | None:
     """Returns why the machine `name` must not get the release `wanted`, or None."""
+    if not installed.data_format:
+        return (
+            f"{name} runs code from before commit {OLDEST_COMMIT}, which this version cannot upgrade: deploy that commit"
+            " first, or create a new cluster"
+        )
     if wanted.data_format < installed.data_format:
         return (
             f"{name} runs {installed}, and {wanted} cannot read the data that it has stored: use {installed.version} or"

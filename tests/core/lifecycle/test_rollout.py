@@ -81,3 +81,7 @@ def test_the_machines_of_a_rollback(machines: dict[str, History], planned: list[
 )
 def test_refused_rollbacks(machines: dict[str, History], problem: str) -> None:
     assert problem in plan_rollback(machines)
+
+
+def test_code_without_a_data_format_is_too_old_for_an_upgrade() -> None:
+    assert "deploy that commit first" in str(check_version("m", Release(NEW.version, 0, "d p"), NEW))

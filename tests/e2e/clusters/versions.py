@@ -8,11 +8,10 @@ from pathlib import Path
 from typing import Any
 
 import k8sfromscratch
+from k8sfromscratch.core.lifecycle.rollout import OLDEST_COMMIT
 from k8sfromscratch.provisioning.paths import CACHE_DIR, ROOT
 from tests.e2e.clusters.conftest import run
 
-EARLIER = "e59b4d1d"
-"""The oldest commit whose clusters can be upgraded."""
 NEXT = {"__init__.py": '__version__ = "0.37.99"\n'}
 BROKEN_KUBELET = {"components/kubelet/config.py": 'import os\nassert "KFS_INPUTS" not in os.environ, "it is broken"\n'}
 """It fails only as a service, because the control host imports this module too."""
@@ -20,12 +19,12 @@ BROKEN_DNS = {"components/dns/__main__.py": 'raise SystemExit("it is broken")\n'
 
 
 def create_with_earlier_release(cluster: Any) -> None:
-    """Creates the lab of a cluster file with `make lab` of EARLIER, from this repository's history."""
-    checkout = CACHE_DIR / EARLIER
+    """Creates the lab of a cluster file with `make lab` of OLDEST_COMMIT, from this repository's history."""
+    checkout = CACHE_DIR / OLDEST_COMMIT
     metadata = checkout / ".installed"
     if not metadata.exists():
         checkout.mkdir(parents=True, exist_ok=True)
-        run(["sh", "-c", f'git archive {EARLIER} | tar -x -C "$0"', str(checkout)], cwd=ROOT)
+        run(["sh", "-c", f'git archive {OLDEST_COMMIT} | tar -x -C "$0"', str(checkout)], cwd=ROOT)
         # pyinfra finds the connectors of that release in its metadata.
         run([sys.executable, "-m", "pip", "install", "--quiet", "--no-deps", f"--target={metadata}", str(checkout)])
     variables = {f"LAB_{name.upper()}": str(value) for name, value in cluster.values.items()}

@@ -2,7 +2,6 @@ about: a user changed config.toml; it is corrected, and containerd does not rest
 groups: [workers]
 facts:
   MissingPackages: []
-  ReadableFiles: []
   ContainerdImages: {docker.io/library/busybox:latest: 'sha256:1'}
   Files: {/etc/containerd/config.toml: changed, all: as wanted}
   Units: {all: as wanted}

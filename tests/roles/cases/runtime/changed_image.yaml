@@ -2,7 +2,6 @@ about: an image has the same name and other content
 groups: [workers]
 facts:
   MissingPackages: []
-  ReadableFiles: []
   ContainerdImages: {docker.io/library/busybox:latest: 'sha256:0', docker.io/library/other:1: 'sha256:9'}
   Files: {all: as wanted}
   Units: {all: as wanted}

@@ -2,7 +2,6 @@ about: containerd is stopped
 groups: [workers]
 facts:
   MissingPackages: []
-  ReadableFiles: []
   ContainerdImages: {docker.io/library/busybox:latest: 'sha256:1'}
   Files: {all: as wanted}
   Units: {containerd.service: {wanted: true, active: false, inputs: ''}}

@@ -3,7 +3,6 @@ groups: [workers]
 data: {runtime: docker}
 facts:
   MissingPackages: [docker.io, docker-cli]
-  ReadableFiles: []
   Files: {/etc/containerd/config.toml: as wanted, /etc/systemd/system/containerd.service: as wanted, all: absent}
   Units: {containerd.service: as wanted, all: absent}
   CommandSucceeds: {ctr version: true, docker version: false}

@@ -2,7 +2,6 @@ about: containerd is not installed
 groups: [workers]
 facts:
   MissingPackages: all
-  ReadableFiles: []
   ContainerdImages: {}
   Files: {all: absent}
   Units: {all: absent}

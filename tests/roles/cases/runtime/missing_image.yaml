@@ -3,7 +3,6 @@ groups: [workers]
 arguments: {images: {busybox: 'sha256:1', pause: 'sha256:2'}}
 facts:
   MissingPackages: []
-  ReadableFiles: []
   ContainerdImages: {docker.io/library/busybox:latest: 'sha256:1'}
   Files: {all: as wanted}
   Units: {all: as wanted}

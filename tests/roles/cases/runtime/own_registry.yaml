@@ -3,7 +3,6 @@ groups: [workers]
 data: {registry: true}
 facts:
   MissingPackages: []
-  ReadableFiles: []
   ContainerdImages: {docker.io/library/busybox:latest: 'sha256:1'}
   Files: {/etc/systemd/system/containerd.service: as wanted, all: absent}
   Units: {all: as wanted}

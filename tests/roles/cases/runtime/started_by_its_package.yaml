@@ -2,7 +2,6 @@ about: the package started containerd with its own unit and configuration
 groups: [workers]
 facts:
   MissingPackages: []
-  ReadableFiles: []
   ContainerdImages: {}
   Files: {all: changed}
   Units: {containerd.service: {wanted: true, inputs: ''}}
