@@ -1,7 +1,7 @@
 """Command line of the lab. `make lab` and `make lab-down` call it.
 
 `up` builds the machines' image and the packages for the nodes, then runs `pyinfra inventories/lab.py
-deploy.py`. It shows one line for each host and phase. The complete output is in `.lab/logs`.
+deploy.py`. It shows the progress of each machine. The complete output is in `.lab/logs`.
 """
 
 import sys
@@ -49,8 +49,9 @@ def up(spec: ClusterSpec, home: ClusterHome, *, discards_volumes: bool = False) 
     outcome = lifecycle.up(provider, pyinfra, ["deploy.py"], {"prune": True, "discard_volumes": discards_volumes})
     if outcome.status == 0:
         console.print(
-            f"The cluster is ready after {outcome.took_s:.1f} s. Use it with:\n\n    {kubectl.ensure()} --kubeconfig"
-            f" {provider.kubeconfig} get nodes\n"
+            f"{outcome.describe_success(spec.name, spec.cni)} Use it with:\n\n    {kubectl.ensure()} --kubeconfig"
+            f" {provider.kubeconfig} get nodes\n",
+            markup=False,
         )
     return outcome.status
 

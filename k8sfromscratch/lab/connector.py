@@ -24,7 +24,7 @@ from k8sfromscratch.lab.providers.table import provider_for
 from k8sfromscratch.lab.spec import ClusterSpec, load_spec
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.cluster_file import ClusterFile
-from k8sfromscratch.provisioning.dry_run import ABSENCE, is_dry_run
+from k8sfromscratch.provisioning.dry_run import ABSENCE, CREATED, is_dry_run
 from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.provisioning.keepalive import keep_alive
 from k8sfromscratch.provisioning.notices import notify
@@ -77,13 +77,14 @@ class LabConnector(SSHConnector):
 
     def connect(self) -> None:
         try:
+            is_running = self._provider.names().get(self.host.data.node_name)
             if is_dry_run():
-                is_running = self._provider.names().get(self.host.data.node_name)
                 if not is_running:
                     setattr(self.host.data, ABSENCE, "create" if is_running is None else "start")
                     return
             elif self._provider.ensure(self._provider.spec.machine(self.host.data.node_name)):
                 logger.info(f"{self.host.print_prefix}machine started")
+                setattr(self.host.data, CREATED, is_running is None)
         except (LabError, OSError) as error:
             # An OSError comes from this host, for example because its disk is full.
             raise ConnectError(str(error)) from error

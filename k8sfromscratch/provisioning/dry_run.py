@@ -14,6 +14,8 @@ import pyinfra
 
 ABSENCE = "absence"
 """Host data that the lab's connector sets in a dry run if a machine does not run: `create` or `start`."""
+CREATED = "is_created"
+"""Host data that the lab's connector sets if this run has created (True) or only started (False) the machine."""
 
 
 def is_dry_run() -> bool:

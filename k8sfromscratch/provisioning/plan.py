@@ -1,7 +1,7 @@
-"""The plan of a deployment: the changes that it would make, as text and as JSON.
+"""The plan of a deployment: the changes that it would make or has made, as text and as JSON.
 
 operations ─► `roles.lib.plan` ─► Plan ─┬─► the last lines of `pyinfra --dry`
-                                        └─► file in the host data `plan_file` ─► `kfs cluster plan`
+                                        └─► file in the host data `plan_file` ─► `kfs cluster plan` and `apply`
 """
 
 import difflib
@@ -62,8 +62,30 @@ class Plan:
         changes = tuple(Change(**change) for change in values["changes"])
         return cls(changes, tuple(values["problems"]), tuple(values["notes"]))
 
+    def describe_count(self) -> str:
+        """Returns a text such as `3 changes`."""
+        count = len(self._list_distinct())
+        return f"{count or 'no'} change{'s' * (count != 1)}"
+
+    def summarize(self) -> list[str]:
+        """Returns a line for each machine, such as `  worker-1: restart kubelet.service, update (3)`."""
+        subjects: dict[str, dict[str, list[str]]] = {}
+        for machine, action, subject in self._list_distinct():
+            subjects.setdefault(machine, {}).setdefault(action, []).append(subject)
+        return [
+            f"  {machine}: "
+            + ", ".join(f"{verb} {each[0] if len(each) == 1 else f'({len(each)})'}" for verb, each in actions.items())
+            for machine, actions in subjects.items()
+        ]
+
+    def _list_distinct(self) -> list[tuple[str, str, str]]:
+        return sorted({(change.machine, change.action, change.subject) for change in self.changes})
+
     def format_lines(self) -> Iterator[str]:
-        """Yields the changes of each machine, and a summary as the last line."""
+        """Yields a summary, and then the changes of each machine."""
+        if self.changes:
+            yield f"Plan: {self.describe_count()}. Nothing was changed yet."
+            yield from (*self.summarize(), "")
         for machine in dict.fromkeys(change.machine for change in self.changes):
             yield machine
             for change in self.changes:
@@ -73,9 +95,7 @@ class Plan:
         yield from (f"Problem: {problem}" for problem in self.problems)
         if self.problems:
             yield "The plan is incomplete: correct the problems first."
-        elif self.changes:
-            yield f"Plan: {len(self.changes)} change{'s' * (len(self.changes) > 1)}. Nothing was changed yet."
-        else:
+        elif not self.changes:
             yield "No changes."
 
 
@@ -84,6 +104,11 @@ def describe_absent(name: str, role: str, *, exists: bool) -> Change:
     if exists:
         return Change(name, "start", "machine", "its other changes are unknown until it runs")
     return Change(name, "create", "machine", f"and install a {role}")
+
+
+def describe_readiness(cni: str) -> str:
+    """Returns the state of a cluster after a successful deployment, for a sentence that begins with its name."""
+    return "is installed, and its nodes wait for your network plugin until it runs" if cni == "none" else "is ready"
 
 
 def format_change(change: Change) -> Iterator[str]:

@@ -68,12 +68,17 @@ def addons_in_place() -> Generator[str, None, None]:
     if is_dry_run():
         with suppress(StepFailed):  # the role `addons` announces that the apiserver does not respond
             for workload, _ in read_addon_pods(ask, deployed).list_crowded():
-                announce("move", f"a pod of {describe(workload)}", "it shares its node with another", machine=CLUSTER)
+                _announce_move(describe(workload))
     elif state.is_executing and is_rolling():
         get_pending().cluster_checks.append(partial(settle, ask, deployed, get_patience()))
     elif state.is_executing:
         try:
-            if settle(ask, deployed, get_patience()):
+            for moved in settle(ask, deployed, get_patience()):
+                _announce_move(moved)
                 yield "true"  # pyinfra counts a command as a change
         except StepFailed as error:
             yield build_failure(str(error))
+
+
+def _announce_move(workload: str) -> None:
+    announce("move", f"a pod of {workload}", "it shares its node with another", machine=CLUSTER)

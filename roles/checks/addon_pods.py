@@ -31,8 +31,8 @@ def read_addon_pods(ask: Ask, deployed: Collection[str]) -> AddonPods:
     return AddonPods(workloads, found["pods"], found["persistentvolumeclaims"], found["nodes"], deployed)
 
 
-def settle(ask: Ask, deployed: Collection[str], patience: float) -> bool:
-    """Waits until the pods are in place. Returns True if it has moved a pod. Raises StepFailed."""
+def settle(ask: Ask, deployed: Collection[str], patience: float) -> list[str]:
+    """Waits until the pods are in place. Returns the Deployments of which it has moved a pod. Raises StepFailed."""
     until_s, moves = time.monotonic() + WAIT_S * patience, Counter[str]()
     while True:
         try:
@@ -47,7 +47,7 @@ def settle(ask: Ask, deployed: Collection[str], patience: float) -> bool:
             problems = [str(error)]
         if not problems:
             _report_remaining(found)
-            return bool(moves)
+            return list(moves)
         if time.monotonic() > until_s:
             title = f"the add-ons' pods are not available after {WAIT_S * patience:g} s (see `kubectl describe pod`)"
             raise StepFailed("\n  - ".join((title, *problems)))

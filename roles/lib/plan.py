@@ -1,5 +1,7 @@
 """Collects the changes that operations announce, and reports the plan at the end of a dry run.
 
+A real run with the host data `plan_file` reports its changes in the same way, so both count alike.
+
 pyinfra knows only whether an operation has commands. An operation therefore calls `announce` for each change, before it
 yields its first command: pyinfra runs it no further when it detects changes. Other operations with commands, such as
 pyinfra's own, are listed under their names.
@@ -16,7 +18,7 @@ from pyinfra import logger
 from pyinfra.api import Host
 from pyinfra.context import ctx_host, host, inventory, state
 
-from k8sfromscratch.provisioning.dry_run import ABSENCE, is_dry_run
+from k8sfromscratch.provisioning.dry_run import ABSENCE, CREATED, is_dry_run
 from k8sfromscratch.provisioning.own_connector import unreachable
 from k8sfromscratch.provisioning.plan import (
     AFTER_CONFIRMATION,
@@ -32,8 +34,10 @@ from k8sfromscratch.roles.lib.cluster import is_absent
 __all__ = [
     "THIS_HOST",
     "announce",
+    "announce_waiting",
     "collect_notices",
     "is_dry_run",
+    "is_reported",
     "note",
     "report_plan",
     "report_problem",
@@ -53,11 +57,22 @@ def announce(action: str, subject: str, detail: str = "", *, machine: str | None
     `machine` is the name of a node or `THIS_HOST`, by default the current host. No argument may contain a secret.
     """
     change = Change(machine or getattr(host.data, "node_name", host.name), action, subject, detail, diff)
-    if is_dry_run():
+    if is_reported():
         _announced.setdefault((host.name, host.current_op_hash), []).append(change)
-    elif diff:
+    if diff and not is_dry_run():
         for line in format_change(change):
             host.log(line)
+
+
+def announce_waiting() -> None:
+    """States that the commands of the current operation change nothing."""
+    if is_reported():
+        _announced.setdefault((host.name, host.current_op_hash), [])
+
+
+def is_reported() -> bool:
+    """Returns whether this run ends with a list of its changes."""
+    return is_dry_run() or (ctx_host.isset() and bool(getattr(host.data, "plan_file", None)))
 
 
 def wants_diff() -> bool:
@@ -105,10 +120,12 @@ def report_plan() -> None:
 
 def _list_changes(machine: Host) -> Iterator[Change]:
     name = machine.data.get("node_name") or machine.name
-    if is_absent(machine):
+    if is_absent(machine) or machine.data.get(CREATED):
         kind = "master" if "masters" in machine.groups else "worker"
         yield describe_absent(name, kind, exists=machine.data.get(ABSENCE) == "start")
         return
+    if machine.data.get(CREATED) is False:
+        yield Change(name, "start", "machine")
     yield from _announced.get((machine.name, None), ())
     if machine.name in _problems or machine in state.failed_hosts:
         return
@@ -118,7 +135,8 @@ def _list_changes(machine: Host) -> Iterator[Change]:
         elif operation in state.ops[machine]:
             data = state.get_op_data_for_host(machine, operation)
             with ctx_host.use(machine):
-                will_change = data.operation_meta.will_change
+                result = data.operation_meta
+                will_change = result.will_change if is_dry_run() else result.is_complete() and result.did_change()
             if will_change:
                 title = ", ".join(sorted(state.get_op_meta(operation).names))
                 yield Change(name, "run", title, "if its condition is true" if data.global_arguments["_if"] else "")

@@ -17,6 +17,7 @@ from pyinfra import logger
 from pyinfra.api import BaseStateCallback, Host, State, deploy
 from pyinfra.context import host, state
 
+from k8sfromscratch.provisioning.plan import describe_readiness
 from k8sfromscratch.roles.lib.cluster import is_absent
 from k8sfromscratch.roles.lib.host_data import complete_host_data, select_defaults
 from k8sfromscratch.roles.lib.plan import collect_notices, is_dry_run, report_plan
@@ -71,10 +72,12 @@ class _Ending(BaseStateCallback):
         self._disconnected.add(host)
         if self.has_failed or host not in state.activated_hosts or not state.activated_hosts <= self._disconnected:
             return
-        if is_dry_run():
+        if is_dry_run() or host.data.get("plan_file"):
             report_plan()
-        elif self.kubeconfig and self.kubeconfig.exists() and _has_succeeded(state):
-            logger.info(f"--> The cluster is ready. Use it with: kubectl --kubeconfig {self.kubeconfig} get nodes")
+        if not is_dry_run() and self.kubeconfig and self.kubeconfig.exists() and _has_succeeded(state):
+            logger.info(
+                f"--> The cluster {describe_readiness(host.data.get('cni'))}. Use it with: kubectl --kubeconfig {self.kubeconfig} get nodes"
+            )
 
 
 def _has_succeeded(state: State) -> bool:

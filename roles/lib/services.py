@@ -23,7 +23,7 @@ from k8sfromscratch.roles.lib.commands import File, Steps
 from k8sfromscratch.roles.lib.facts import CommandSucceeds, Files, FileState, Units, UnitState
 from k8sfromscratch.roles.lib.files import announce_files, is_as_wanted, render
 from k8sfromscratch.roles.lib.pending import Check, get_pending, is_rolling
-from k8sfromscratch.roles.lib.plan import announce
+from k8sfromscratch.roles.lib.plan import announce, announce_waiting
 from k8sfromscratch.roles.lib.read_ahead import read_ahead, read_fact, reads
 
 UNIT_DIRECTORY = "/etc/systemd/system"
@@ -171,6 +171,7 @@ def healthy(units: Mapping[str, str], timeout_s: int = CHECK_S) -> Generator[str
 
     if read_ahead(CommandSucceeds, units.items(), succeed) or succeed(units.items()):
         return
+    announce_waiting()
     yield probe(units.items(), *patience_option, f"--within={timeout_s * patience:g}", f"--every={POLL_S * patience:g}")
 
 

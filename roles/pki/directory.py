@@ -18,7 +18,7 @@ from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.provisioning.keys import ensure_certificates, install_key_set, read_key_set, record_changes
 from k8sfromscratch.provisioning.permissions import make_private, write_private
 from k8sfromscratch.roles.lib.cluster import is_rehearsal
-from k8sfromscratch.roles.lib.plan import THIS_HOST, announce, is_dry_run
+from k8sfromscratch.roles.lib.plan import THIS_HOST, announce, is_dry_run, is_reported
 
 _LOCK = threading.Lock()
 
@@ -58,13 +58,14 @@ def replace_keys(directory: str, keys: KeySet) -> None:
 def _ensure(directory: str, spec: str) -> KeySet:
     place = locate(directory)
     read_key_set(place)  # completes an interrupted change
+    existing = set(place.rglob("*"))
     try:
         reasons = ensure_certificates(place, spec)
     except LabError as error:
         raise PyinfraError(str(error).replace(str(place), directory)) from error
-    for path, reason in reasons.items() if is_dry_run() and not is_rehearsal() else ():
+    for path, reason in reasons.items() if is_reported() and not is_rehearsal() else ():
         file = Path(directory, path)
-        announce("update" if file.exists() else "create", str(file), reason, machine=THIS_HOST)
+        announce("update" if place / path in existing else "create", str(file), reason, machine=THIS_HOST)
     write_private(place / SPEC, spec)
     keys = record_changes(place)
     make_private([place.resolve(), *(path for path in place.rglob("*") if path.suffix not in (".crt", ".pub"))])

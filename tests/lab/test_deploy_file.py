@@ -41,7 +41,7 @@ def test_a_machine_that_does_not_fit_on_this_host_counts_as_unreachable(
     """Any other exception would end the deployment of all machines."""
 
     class Full:
-        spec = ClusterSpec()
+        spec, names = ClusterSpec(), dict
 
         def ensure(self, _machine: Any) -> bool:
             raise FULL

@@ -13,6 +13,10 @@ def test_changes_are_listed_by_machine_and_survive_json() -> None:
         Change("worker-1", "delete", "/etc/c"),
     )
     assert list(Plan.parse_json(Plan(changes).dump_json()).format_lines()) == [
+        "Plan: 3 changes. Nothing was changed yet.",
+        "  master-1: create /etc/b",
+        "  worker-1: delete /etc/c, update /etc/a",
+        "",
         "worker-1",
         "  ~ update /etc/a (content)",
         "      -1",
@@ -20,7 +24,6 @@ def test_changes_are_listed_by_machine_and_survive_json() -> None:
         "  - delete /etc/c",
         "master-1",
         "  + create /etc/b",
-        "Plan: 3 changes. Nothing was changed yet.",
     ]
 
 

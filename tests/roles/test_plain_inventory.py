@@ -9,6 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from k8sfromscratch.provisioning.settings import ClusterSettings
+
 DEPLOY = """
 import getpass, grp, json, os
 from pyinfra import host
@@ -72,6 +74,7 @@ def test_a_dry_run_changes_nothing_and_lists_what_the_real_one_changes(run: Run,
 @pytest.mark.parametrize(
     ("inventory", "error"),
     [
+        (f"masters = ([{LOCAL}], {{'bakend': 'wireguard'}})", "bakend has no effect: do you mean backend?"),
         (f"workers = [{LOCAL}]", "the group `masters` is missing"),
         (f"masters = ([{LOCAL}], {{'pod_cidr': '10.96.0.0/16'}})", "data of @local: pod_cidr 10.96.0.0/16 and"),
         (f"masters = [{LOCAL}]\nworkers = [{DOWN}]", "the node name and the address of 127.0.0.1 are unknown"),
@@ -89,3 +92,10 @@ def test_a_machine_that_is_down_keeps_its_name_and_address(run: Run, tmp_path: P
     (directory / "machines.json").write_text(json.dumps({DOWN[0]: {"name": "two", "address": "192.0.2.2"}}))
     planned = run(f"masters = [{LOCAL}]\nworkers = [{DOWN}]", "--dry").stderr
     assert "kubelet-two.crt" in planned and "The plan is incomplete" in planned
+
+
+def test_data_on_the_command_line_are_checked_for_a_complete_inventory(run: Run, tmp_path: Path) -> None:
+    inventory = f"masters = ([{LOCAL}], {ClusterSettings().build_host_data('a', '192.0.2.1', tmp_path)})"
+    options = ("--data=monitoring=no", "--data=runtime=docker", "--data=service_cidr=10.100.0.0/16")
+    data = json.loads(run(inventory, "--dry", *options).stdout)
+    assert (data["monitoring"], data["runtime"], data["dns_address"]) == (False, "docker", "10.100.0.10")

@@ -9,6 +9,7 @@ import shutil
 from typing import Any
 
 from k8sfromscratch.cli.cluster import selection
+from k8sfromscratch.provisioning.plan import Plan
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -17,6 +18,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     selection.add_discard_volumes(parser)
     selection.add_limit(parser)
     selection.add_bundle(parser)
+    parser.add_argument("--timings", action="store_true", help="print how long each phase has taken on each machine")
     selection.add_yes(parser)
     selection.add_json(parser)
 
@@ -36,15 +38,16 @@ def run(arguments: argparse.Namespace) -> int:
     data: dict[str, Any] = {"prune": arguments.prune or (arguments.yes and not arguments.limit)}
     data["discard_volumes"] = arguments.discard_volumes
     data |= selection.read_bundle(arguments, cluster)
-    status = cluster.apply(limit=arguments.limit, **data)
+    status = cluster.apply(limit=arguments.limit, shows_timings=arguments.timings, **data)
     first = cluster.outcome
     if status == 0 and first.removals and not data["prune"] and not arguments.limit:
         listed = "".join(f"  {subject}\n" for subject in first.removals)
         if selection.confirm(f"No longer in {cluster.source.path}:\n{listed}Remove them?", arguments):
             # Only an answer on the terminal leads here, and the question has named the volumes.
             data["discard_volumes"] |= any(subject.startswith("volume ") for subject in first.removals)
-            status = cluster.apply(limit=(), **data | {"prune": True})
+            status = cluster.apply(shows_timings=arguments.timings, **data | {"prune": True})
             cluster.outcome.changes[:0] = first.changes
+            cluster.outcome.applied = Plan((*first.applied.changes, *cluster.outcome.applied.changes))
             cluster.outcome.took_s += first.took_s
         else:
             status = selection.NOT_CONFIRMED
@@ -53,11 +56,9 @@ def run(arguments: argparse.Namespace) -> int:
     elif status == selection.NOT_CONFIRMED:
         print("The other changes are applied. `kfs cluster apply --prune` removes the rest.")
     elif status == 0:
-        changes = len(cluster.outcome.changes)
         kubectl = "kubectl" if shutil.which("kubectl") else "kfs cluster kubectl"
         print(
-            f"The cluster {cluster.name} is ready after {cluster.outcome.took_s:.1f} s"
-            f" ({changes or 'no'} change{'' if changes == 1 else 's'}). Use it with:\n\n"
+            f"{cluster.outcome.describe_success(cluster.name, cluster.spec.cni)} Use it with:\n\n"
             f"    export KUBECONFIG={shlex.quote(str(cluster.kubeconfig))}\n    {kubectl} get nodes\n"
         )
     return status

@@ -16,7 +16,7 @@ import signal
 import sys
 from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
+from dataclasses import asdict, replace
 from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -138,9 +138,9 @@ class ManagedCluster(ABC):
                 )
         return hosts
 
-    def apply(self, *, limit: Sequence[str] = (), **data: Any) -> int:
+    def apply(self, *, limit: Sequence[str] = (), shows_timings: bool = False, **data: Any) -> int:
         """Deploys the file with more host data, such as `prune=True`. Returns the exit code."""
-        pyinfra = self.build_pyinfra(limit=limit)
+        pyinfra = replace(self.build_pyinfra(limit=limit), shows_timings=shows_timings)
         self.check_host()
         if not (self.home.applied_file.exists() and self.kubeconfig.exists()):
             self.source.save(self.home.applied_file)
@@ -199,6 +199,7 @@ class ManagedCluster(ABC):
             "succeeded": outcome.status == 0,
             "took_s": round(outcome.took_s, 1),
             "changes": [{"machine": e.host, "role": e.phase, "operation": e.operation} for e in outcome.changes],
+            "applied": [asdict(change) for change in outcome.applied.changes],
             "failures": [
                 {"machine": e.host, "role": e.phase, "operation": e.operation, "cause": e.cause, "remedy": e.remedy}
                 for e in outcome.failures

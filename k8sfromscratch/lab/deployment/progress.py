@@ -1,7 +1,7 @@
-"""Displays a running deployment: a live table on a terminal, otherwise one line whenever a host has finished a phase.
+"""Displays a running deployment: a live table on a terminal, otherwise a line for each phase that changes a machine.
 
-All events are also written to the run's log, together with pyinfra's output. The summary shows the duration of each
-phase, and for each failure the host, operation, cause and remedy.
+All events are also written to the run's log, together with pyinfra's output. The summary shows for each failure
+the host, operation, cause and remedy. `shows_timings` adds the duration of each phase.
 """
 
 import time
@@ -38,7 +38,11 @@ class Progress:
     progress.handle(event)`.
     """
 
-    def __init__(self, log: Path, console: Console, *, began_s: float | None = None) -> None:
+    def __init__(
+        self, log: Path, console: Console, *, began_s: float | None = None, shows_timings: bool = False
+    ) -> None:
+        self._shows_timings = shows_timings
+        self._shown: set[tuple[str, str]] = set()
         self.log = log
         self.console = console
         self.began_s = time.monotonic() if began_s is None else began_s
@@ -80,7 +84,11 @@ class Progress:
             return
         row = self._rows.setdefault(event.host, Row())
         span = self.timings.handle(event)
-        if span is not None and self._live is None:
+        if self._live is None and not self._shows_timings:
+            if event.changed and (event.host, event.phase) not in self._shown:
+                self._shown.add((event.host, event.phase))
+                self.console.print(f"{event.host}: {event.phase}", highlight=False, markup=False)
+        elif span is not None and self._live is None:
             self.console.print(
                 f"{event.at_s - self.began_s:7.1f} s  {span.host:<12} {span.phase:<16} {span.took_s:5.1f} s",
                 highlight=False,
@@ -118,14 +126,18 @@ class Progress:
         self._rows, self.failures = others, []
         return True
 
-    def summary(self) -> None:
-        """Prints the duration of each phase, then the messages of the roles and the failures."""
+    def _print_timings(self) -> None:
         table = Table(box=None, pad_edge=False, padding=(0, 2, 0, 0))
         for title in ("PHASE", "FROM", "TOOK"):
             table.add_column(title, justify="left" if title == "PHASE" else "right")
         for phase, (from_s, to_s) in self.timings.phases().items():
             table.add_row(phase, f"{from_s:.1f} s", f"{to_s - from_s:.1f} s")
         self.console.print(table)
+
+    def summary(self) -> None:
+        """Prints the messages of the roles, and the failures."""
+        if self._shows_timings:
+            self._print_timings()
         for text in self.messages["notice"]:
             self.console.print(text, highlight=False, markup=False)
         for event in self.failures:

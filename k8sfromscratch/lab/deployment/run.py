@@ -18,6 +18,7 @@ from typing import Any
 
 from rich.console import Console
 
+from k8sfromscratch import __version__
 from k8sfromscratch.lab.deployment.events import (
     EVENTS_VARIABLE,
     INCOMPLETE,
@@ -30,6 +31,7 @@ from k8sfromscratch.lab.deployment.events import (
 from k8sfromscratch.lab.deployment.progress import Progress
 from k8sfromscratch.provisioning.paths import IS_CHECKOUT, ROOT
 from k8sfromscratch.provisioning.permissions import ensure_private_directory
+from k8sfromscratch.provisioning.plan import Plan, describe_readiness
 
 FILES = Path(__file__).with_name("files")
 LOGS_KEPT = 10
@@ -52,6 +54,14 @@ class Outcome:
     """What remains only because `prune` was not set."""
     unreachable: set[str] = field(default_factory=set)
     """Names of the machines to which no connection was possible."""
+    applied: Plan = field(default_factory=Plan)
+    """The changes in the terms of a plan. `changes` has pyinfra's operations."""
+
+    def describe_success(self, name: str, cni: str) -> str:
+        """Returns the last lines of a deployment: its changes, and the cluster's state and version."""
+        state = f"The cluster {name} {describe_readiness(cni)}."
+        result = f"Deployed version {__version__} in {self.took_s:.1f} s ({self.applied.describe_count()})."
+        return "\n".join((result, *self.applied.summarize(), state))
 
 
 @dataclass(frozen=True)
@@ -66,6 +76,7 @@ class Pyinfra:
     variables: Mapping[str, str] = field(default_factory=lambda: os.environ)
     tolerates_unreachable: bool = False
     """Whether a run succeeds if all hosts that it reaches finish."""
+    shows_timings: bool = False
 
     @property
     def has_limit(self) -> bool:
@@ -86,8 +97,9 @@ class Pyinfra:
         self, words: Sequence[str], data: Mapping[str, Any], prepare: Callable[[], object] | None = None
     ) -> Outcome:
         """Runs `pyinfra INVENTORY WORDS… -y` with more host data, and prints the progress and a summary."""
-        with Progress(self._create_log_path(), self.console) as progress:
-            status = self._follow(self.build_command(words, data), progress, prepare)
+        with Progress(self._create_log_path(), self.console, shows_timings=self.shows_timings) as progress:
+            report = self.logs / f"changes-{os.getpid()}.json"
+            status = self._follow(self.build_command(words, {**data, "plan_file": report}), progress, prepare)
             unreachable = progress.list_unreachable()
             if self.tolerates_unreachable and progress.excuse_unreachable():
                 status = 0
@@ -102,8 +114,10 @@ class Pyinfra:
             text = f"The deployment failed. Run the command again to continue. Complete log: {progress.log}"
             self.console.print(text, markup=False)
         notices, removals = (list(progress.messages[kind]) for kind in ("notice", "removal"))
+        applied = Plan.parse_json(report.read_text()) if status == 0 and report.exists() else Plan()
+        report.unlink(missing_ok=True)
         return Outcome(
-            status, took_s, progress.log, progress.changes, progress.failures, notices, removals, unreachable
+            status, took_s, progress.log, progress.changes, progress.failures, notices, removals, unreachable, applied
         )
 
     def _follow(self, command: list[str], progress: Progress, prepare: Callable[[], object] | None) -> int:

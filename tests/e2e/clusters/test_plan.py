@@ -88,7 +88,13 @@ def check_plan(cluster: Cluster) -> None:
     before = observe(cluster)
     plan = json.loads(cluster.kfs("plan", "--json", "--prune", "--exit-code", status=4).stdout)
     unchanged = observe(cluster)
-    cluster.apply("--prune")
+    applied = cluster.apply("--prune")["applied"]
+    # Whether the replicas can spread is known only when a new machine runs.
+    planned, reported = (
+        {(each["machine"], each["action"], each["subject"]) for each in changes if each["action"] != "move"}
+        for changes in (plan["changes"], applied)
+    )
+    assert planned == reported
     assert list(list_changes(before, unchanged)) == []
     # The code's subject also has its version.
     predicted = {(each["machine"], each["action"], each["subject"].split()[0]) for each in plan["changes"]}

@@ -3,6 +3,7 @@
 import re
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 
@@ -44,3 +45,19 @@ def test_a_second_run_changes_and_restarts_nothing(lab: Lab) -> None:
     ran, changed, failed, unchanged = total.groups()
     assert (changed, failed, unchanged) == ("-", "-", ran), output
     assert lab.invocations() == before
+
+
+def test_kfs_cluster_manages_the_lab(lab: Lab, tmp_path: Path) -> None:
+    if lab.provider.own_commands:
+        pytest.skip("kfs cluster does not know the machines of `vagrant up`")
+
+    def kfs(*words: str) -> str:
+        command = [sys.executable, "-m", "k8sfromscratch.cli", "cluster", *words]
+        done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
+        assert done.returncode == 0, done.stdout + done.stderr
+        return done.stdout.strip()
+
+    name = f"--name={lab.spec.name}"
+    assert "coredns" in kfs("kubectl", name, "-n", "kube-system", "get", "pods")
+    kfs("backup", "create", name, "lab.age", "--recipient", kfs("backup", "keygen", "key"))
+    assert (tmp_path / "lab.age").stat().st_size

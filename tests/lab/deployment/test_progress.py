@@ -13,12 +13,15 @@ import pytest
 from rich.console import Console
 
 import k8sfromscratch.lab.__main__ as lab_main
+from k8sfromscratch import __version__
 from k8sfromscratch.lab.deployment.events import Event, EventWriter, Timings, find_remedy
 from k8sfromscratch.lab.deployment.progress import Progress
+from k8sfromscratch.lab.deployment.run import Outcome
 from k8sfromscratch.lab.providers.libvirt import box
 from k8sfromscratch.lab.providers.vagrant import hooks as vagrant_hooks
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import LabError, describe_os_error
+from k8sfromscratch.provisioning.plan import Change, Plan
 
 RUN = [
     Event("begin", "master-1", "Machine", at_s=100.0),
@@ -30,17 +33,29 @@ RUN = [
 ]
 
 
-def shown(tmp_path: Path, *, terminal: bool) -> tuple[str, Progress]:
+def shown(tmp_path: Path, *, terminal: bool, timings: bool = True) -> tuple[str, Progress]:
     stream = io.StringIO()
     console = Console(file=stream, force_terminal=terminal, width=120, highlight=False)
-    with Progress(tmp_path / "logs" / "up.log", console, began_s=100.0) as progress:
+    with Progress(tmp_path / "logs" / "up.log", console, began_s=100.0, shows_timings=timings) as progress:
         for event in RUN:
             progress.handle(event)
     progress.summary()
     return stream.getvalue(), progress
 
 
-def test_without_a_terminal_each_phase_of_a_host_is_a_line(tmp_path: Path) -> None:
+def test_by_default_only_changes_and_failures_are_lines(tmp_path: Path) -> None:
+    text, _ = shown(tmp_path, terminal=False, timings=False)
+    assert text.splitlines()[:2] == ["master-1: etcd", "worker-1: Machine | boot failed"]
+
+
+def test_the_last_lines_have_the_changes_the_version_and_the_state() -> None:
+    outcome = Outcome(0, 2, applied=Plan(tuple(Change("m", "update", name) for name in "aab")))
+    lines = [f"Deployed version {__version__} in 2.0 s (2 changes).", "  m: update (2)", "The cluster a is ready."]
+    assert outcome.describe_success("a", "flannel").splitlines() == lines
+    assert "ready" not in outcome.describe_success("a", "none")
+
+
+def test_with_timings_each_phase_of_a_host_is_a_line(tmp_path: Path) -> None:
     text, _ = shown(tmp_path, terminal=False)
     lines = [line.split() for line in text.splitlines()]
     assert ["3.0", "s", "master-1", "Machine", "3.0", "s"] in lines

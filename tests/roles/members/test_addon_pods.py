@@ -38,7 +38,7 @@ class Addons(Running):
             raise StepFailed(str(error)) from error
         return output.getvalue()
 
-    def settle(self, *deployed: str, patience: float = 1) -> bool:
+    def settle(self, *deployed: str, patience: float = 1) -> list[str]:
         return addon_pods.settle(self.ask, deployed, patience)
 
     def list_places(self) -> list[list[str]]:

@@ -145,10 +145,10 @@ def record(monkeypatch: pytest.MonkeyPatch) -> LabRecord:
     kept = LabRecord()
 
     @contextmanager
-    def locked(_class: type[LabRecord]) -> Iterator[LabRecord]:
+    def locked(_class: type[LabRecord], _home: ClusterHome) -> Iterator[LabRecord]:
         yield kept
 
-    kept.model_copy(deep=True).save(home)
+    monkeypatch.setattr(LabRecord, "load", lambda _home: kept.model_copy(deep=True))
     monkeypatch.setattr(LabRecord, "locked", classmethod(locked))
     return kept
 
@@ -164,7 +164,7 @@ def network(name: str, lab: str) -> str:
 
 def deployed(there: Libvirt, record: LabRecord) -> LibvirtProvider:
     """A lab `kfs` with one machine."""
-    provider = LibvirtProvider(ClusterSpec(provider="libvirt", workers=0), home)
+    provider = LibvirtProvider(ClusterSpec(provider="libvirt", workers=0), ClusterHome.of_lab())
     record.libvirt = LibvirtRecord(uri="qemu:///system", network="kfs-machines", pool="kfs-machines")
     record.machines["master-1"] = MachineRecord(root="kfs-master-1")
     host = Host("qemu:///system")
