@@ -112,7 +112,7 @@ ROUTES = [
 @pytest.mark.parametrize(
     ("changes", "refused"),
     [
-        ({}, "machine_cidr: 10.89.0.0/24 overlaps 10.89.0.0/24, which this host routes to br7; set LAB_MACHINE_CIDR"),
+        ({}, "machine_cidr: 10.89.0.0/24 overlaps 10.89.0.0/24, which this host routes to br7; choose another range"),
         ({"libvirt_bridge": "br7"}, "machine_cidr"),  # nspawn machines use the lab's own bridge
         ({"provider": "libvirt"}, "machine_cidr"),
         ({"provider": "libvirt", "libvirt_bridge": "br8"}, "machine_cidr"),

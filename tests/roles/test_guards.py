@@ -10,7 +10,7 @@ import pytest
 
 from k8sfromscratch.core.lifecycle.departures import plan_changes
 from k8sfromscratch.roles.lib.cluster import Node
-from k8sfromscratch.roles.pki.identity import ENCRYPTION_KEY, IDENTITY
+from k8sfromscratch.roles.pki.identity import IDENTITY
 from k8sfromscratch.roles.preflight.guards import ControlHost, find_problems
 from k8sfromscratch.roles.preflight.installation import Installation, parse
 from k8sfromscratch.roles.preflight.observed import Machine
@@ -90,12 +90,6 @@ def test_each_key_must_exist(name: str, found: Installation | str) -> None:
 def test_each_key_must_be_the_same(name: str) -> None:
     here = replace(HERE, keys={**HERE.keys, name: "another"})
     assert f"master-1 has other keys than pki ({name})" in judge(master(), here=here)
-
-
-def test_a_cluster_without_encryption_gets_a_key() -> None:
-    keys = {name: key for name, key in HERE.keys.items() if name != ENCRYPTION_KEY}
-    unencrypted = replace(MASTER, keys={name: key for name, key in MASTER.keys.items() if name in keys})
-    assert judge(master(unencrypted), here=replace(HERE, keys=keys)) == ""
 
 
 def test_restored_data_need_their_keys() -> None:

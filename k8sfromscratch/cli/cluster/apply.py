@@ -45,7 +45,7 @@ def run(arguments: argparse.Namespace) -> int:
         if selection.confirm(f"No longer in {cluster.source.path}:\n{listed}Remove them?", arguments):
             # Only an answer on the terminal leads here, and the question has named the volumes.
             data["discard_volumes"] |= any(subject.startswith("volume ") for subject in first.removals)
-            status = cluster.apply(shows_timings=arguments.timings, **data | {"prune": True})
+            status = cluster.apply(limit=(), shows_timings=arguments.timings, **data | {"prune": True})
             cluster.outcome.changes[:0] = first.changes
             cluster.outcome.applied = Plan((*first.applied.changes, *cluster.outcome.applied.changes))
             cluster.outcome.took_s += first.took_s

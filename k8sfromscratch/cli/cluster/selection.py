@@ -262,7 +262,7 @@ def add_bundle(parser: argparse.ArgumentParser) -> None:
     )
 
 
-def read_bundle(arguments: argparse.Namespace, cluster: ManagedCluster) -> dict[str, str]:
+def read_bundle(arguments: argparse.Namespace, cluster: ManagedCluster) -> dict[str, Any]:
     """Returns the host data for `--bundle`. Raises SpecError."""
     if arguments.bundle is None:
         return {}
