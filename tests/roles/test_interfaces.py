@@ -21,7 +21,7 @@ def test_a_role_of_the_cluster_is_documented_and_takes_no_arguments(name: str) -
     assert not inspect.signature(ROLES[name]).parameters
 
 
-@pytest.mark.parametrize("package", sorted({role.__module__ for role in ROLES.values()}))
+@pytest.mark.parametrize("package", sorted({".".join(role.__module__.split(".")[:3]) for role in ROLES.values()}))
 def test_the_settings_that_a_role_reads_are_in_its_defaults(package: str) -> None:
     module = importlib.import_module(package)
     source = "".join(file.read_text() for file in (FOLDER / package.split(".")[2]).rglob("*.py"))
