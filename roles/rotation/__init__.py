@@ -60,7 +60,7 @@ def rotate(parts: str | Sequence[str] = ()) -> None:
         return
     names = parts.split(",") if isinstance(parts, str) else parts
     try:
-        selected = rotation.select_parts(filter(None, names), rotation.find_useful_rotation(get_keys()))
+        selected = rotation.select_next_parts([*filter(None, names)], get_keys())
     except ValueError as error:
         raise PyinfraError(str(error)) from error
     _end_stage(selected)

@@ -31,7 +31,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(arguments: argparse.Namespace) -> int:
     cluster = selection.select(arguments)
-    from k8sfromscratch.core.lifecycle.rotation import find_useful_rotation, select_parts
+    from k8sfromscratch.core.lifecycle.rotation import find_useful_rotation, select_next_parts
 
     keys = _read_keys(cluster)
     running = find_useful_rotation(keys)
@@ -40,7 +40,7 @@ def run(arguments: argparse.Namespace) -> int:
             "A machine has left with the new keys of the interrupted rotation. A new one follows it.", file=sys.stderr
         )
     try:
-        parts = select_parts(arguments.parts, running)
+        parts = select_next_parts(arguments.parts, keys)
     except ValueError as error:
         raise SpecError(str(error)) from error
     effects = "".join(f"  {part}: {EFFECTS[part]}\n" for part in parts)

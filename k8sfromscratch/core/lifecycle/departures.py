@@ -159,8 +159,9 @@ def _discard_volumes(topology: Topology, names: Collection[str]) -> list[Step]:
     if steps and not topology.may_discard_volumes:
         raise Refused(
             *(f"the {step.subject} would be lost with the node {step.name}" for step in steps),
-            "keep these nodes until you have copied the data and deleted the claims, or agree to the loss with `kfs"
-            " cluster apply --prune --discard-volumes` (make: DISCARD_VOLUMES=yes; pyinfra: --data discard_volumes=true)",
+            "keep these nodes running until you have copied the data and deleted the claims. To agree to the loss, also"
+            " of a dead node, repeat your command with --discard-volumes for kfs, DISCARD_VOLUMES=yes for make, or"
+            " `--data discard_volumes=true` for pyinfra",
         )
     return steps
 

@@ -61,6 +61,13 @@ def find_useful_rotation(keys: KeySet) -> Rotation | None:
     return None if EXPOSED in keys.files else keys.rotation
 
 
+def select_next_parts(names: Collection[str], keys: KeySet) -> tuple[Part, ...]:
+    """The same as `select_parts`. A rotation that follows an exposed one also replaces all parts of that one."""
+    running = find_useful_rotation(keys)
+    exposed = keys.rotation.parts if keys.rotation and not running else ()
+    return select_parts([*names, *exposed] if names else (), running)
+
+
 def take_step(keys: KeySet, parts: tuple[Part, ...], create_keys: Callable[[KeySet], Files]) -> KeySet:
     """Returns the next stage on the way to new keys for `parts` that no departed machine has."""
     following = advance(keys) if keys.rotation else keys

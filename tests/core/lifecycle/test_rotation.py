@@ -99,16 +99,17 @@ def test_damaged_copies_are_rejected(text: str) -> None:
 
 
 @pytest.mark.parametrize("stage", [1, 2, 3])
-@pytest.mark.parametrize("names", [(), ("encryption",)])
+@pytest.mark.parametrize("names", [(), ("encryption",), ("service-account",)])
 def test_no_key_of_a_master_that_left_during_a_rotation_stays_in_use(stage: int, names: tuple[str, ...]) -> None:
     departed = list_stages(OLD, ("encryption",))[stage]
     assert rotation.is_exposed_by(departed.rotation, is_master=True)
     keys = replace(departed, files={**departed.files, EXPOSED: ""})
+    parts = names
     while keys.rotation:
-        before, parts = keys, rotation.select_parts(names, rotation.find_useful_rotation(keys))
+        before, parts = keys, rotation.select_next_parts(parts, keys)
         keys = rotation.take_step(keys, parts, lambda _: {name: f"<newer {name}>" for name in NAMES})
         assert list_encryption_keys(keys.files)[0] in list_encryption_keys(before.files)
-    used = {keys.files[name] for part in names or PARTS for name in rotation.FILES[part]}
+    used = {keys.files[name] for part in ("encryption", *(names or PARTS)) for name in rotation.FILES[part]}
     assert used.isdisjoint(departed.files.values()) and EXPOSED not in keys.files
 
 
