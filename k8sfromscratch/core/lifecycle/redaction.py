@@ -29,6 +29,7 @@ _SHAPES = re.compile(
     r"|eyJ[\w-]{8,}\.[\w-]{8,}\.[\w-]*"
     r"|AGE-SECRET-KEY-\w+"
     r"|(?<=://)[^/\s@\"]+(?=@)"
+    r"|(?<=[\w/]\?)(?=[^\s\"'?]{1,100}=)[^\s\"']+"  # the query of a URL, whose parameters can have any name
     r"|(?<=Bearer )[\w.~+/=-]{8,}|(?<=Basic )[\w+/=]{12,}"
 )
 _NAMED = re.compile(r"(?i)((?:password|passphrase|secret|token|[-_]key|signature)=)(?![/\s])[^\s&\"']+")

@@ -11,19 +11,17 @@ a setting. Ignoring `bakend="wireguard"` would silently leave the overlay unencr
 import json
 from collections.abc import Iterator, Mapping
 from difflib import get_close_matches
-from functools import lru_cache
 from typing import Any
 
 from pydantic import ValidationError
 
+from k8sfromscratch.api.bounded_cache import cached
 from k8sfromscratch.provisioning.settings import ClusterSettings, describe_problem
 
 OWN_DATA = "own_data"
 """Lists the names of the user's data that only resemble a setting."""
 TYPO_SIMILARITY = 0.82
-"""From 0 to 1. Two swapped letters in `runtime` score 0.86, and `registry_url` scores 0.8 with `registry`."""
-VARIANTS_MAX = 64
-"""Most hosts have the same settings, and checking them reads files."""
+"""From 0 to 1. Two swapped letters in `runtime` score 0.86, and "registry_url" scores 0.8 with `registry`."""
 
 
 def load_settings(data: Mapping[str, Any]) -> ClusterSettings:
@@ -45,7 +43,7 @@ def _find_typos(data: Mapping[str, Any]) -> Iterator[str]:
             yield f"{name} has no effect: do you mean {close}? If your own deploy reads it, list it in {OWN_DATA}"
 
 
-@lru_cache
+@cached()
 def _find_similar(name: str) -> str:
     return "".join(get_close_matches(name.lower().replace("-", "_"), ClusterSettings.model_fields, 1, TYPO_SIMILARITY))
 
@@ -67,8 +65,9 @@ def _encode(value: object) -> object:
     return sorted(value) if isinstance(value, set | frozenset) else str(value)
 
 
-@lru_cache(VARIANTS_MAX)
+@cached()
 def _validate(text: str) -> ClusterSettings:
+    """Most hosts have the same settings, and checking them reads files."""
     try:
         return ClusterSettings.model_validate(json.loads(text))
     except ValidationError as error:

@@ -97,3 +97,7 @@ def test_messages_do_not_repeat_the_commands_and_variables_of_a_pod(uid: str, ou
 def test_quoted_commands_are_removed_from_logs(line: str) -> None:
     cleaned = redact(f"{line}\nnext line", [])
     assert "hidden" not in cleaned and cleaned.endswith("\nnext line")
+
+
+def test_the_query_of_a_probe_is_removed() -> None:
+    assert redact('Get "http://web/h?a=1&auth=hidden": EOF', []) == 'Get "http://web/h?[removed]": EOF'

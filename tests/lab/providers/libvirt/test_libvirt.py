@@ -224,7 +224,7 @@ def test_a_pool_in_another_directory_is_rejected_before_it_is_recorded(
         LabError,
         match=(
             r"a storage pool 'kfs-machines' in /srv/theirs, not in /var/lib/libvirt/images/kfs-machines: .* set"
-            r" LAB_NAME"
+            r" another `name`"
         ),
     ):
         provider._ensure_shared(VmImage("tag", tmp_path / "disk"))
