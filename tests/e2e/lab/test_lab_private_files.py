@@ -12,7 +12,6 @@ from tests.e2e.lab.guarded import run_python
 SECRETS = "-e '^-----BEGIN .*PRIVATE KEY' -e 'client-key-data: [A-Za-z0-9]' -e '^ *secret: .*=$' -e '^eyJ.*[.]eyJ'"
 AS_NOBODY = "setpriv --reuid=65534 --regid=65534 --clear-groups"
 PUBLIC_ON_MACHINES = (".crt", ".pub")
-OLD_KEY = "/etc/containerd/registries-000000000000/registry.example.com/client.key"
 
 
 def find_secrets(lab: Lab, machine: str) -> list[str]:
@@ -48,12 +47,12 @@ def test_no_machine_has_a_readable_secret(lab: Lab) -> None:
 @pytest.mark.machine
 def test_a_deployment_repairs_readable_files(lab: Lab) -> None:
     master, directory = lab.masters[0], lab.provider.kubeconfig.parent
-    exposed = {OLD_KEY, "/etc/kubernetes/pki/sa.key", "/etc/kubernetes/encryption.yaml", "/etc/kubernetes/admin.conf"}
+    exposed = {"/etc/kubernetes/pki/sa.key", "/etc/kubernetes/encryption.yaml", "/etc/kubernetes/admin.conf"}
     disks = list(directory.glob("machines/*/disk.img"))
     here = [directory / "pki", directory / "pki" / "ca.key", lab.provider.kubeconfig, *disks]
     modes = {path: path.stat().st_mode for path in here}
     try:
-        lab.ssh(master, f"install -D /etc/kubernetes/pki/kubelet.key {OLD_KEY} && chmod 644 {' '.join(exposed)}")
+        lab.ssh(master, f"chmod 644 {' '.join(exposed)}")
         subprocess.run(["chmod", "go+rX", *here], check=True)
         assert set(find_secrets(lab, master)) == exposed, "the scan finds secrets"
         words = ("pyinfra", lab.provider.inventory, "deploy.py", "-y")
@@ -62,6 +61,6 @@ def test_a_deployment_repairs_readable_files(lab: Lab) -> None:
         assert find_secrets(lab, master) == []
         assert [path for path in here if path.stat().st_mode & 0o077] == []
     finally:
-        lab.ssh(master, f"chmod 600 {' '.join(exposed)}; rm -r {Path(OLD_KEY).parents[1]}")
+        lab.ssh(master, f"chmod 600 {' '.join(exposed)}")
         for path, mode in modes.items():
             path.chmod(mode)

@@ -61,7 +61,9 @@ async def apply_claim(cluster, name="data", *, csi=None, **spec):
 
 
 async def drivers_of_node(cluster):
-    return [driver for node in (await cluster.client.list(CSI_NODES))["items"] for driver in node["spec"]["drivers"]]
+    return [
+        driver for node in (await cluster.client.list(CSI_NODES))["items"] for driver in node["spec"]["drivers"] or ()
+    ]
 
 
 def test_volume_of_two_pods(run_story, driver):
