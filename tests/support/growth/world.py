@@ -133,7 +133,7 @@ async def run_network(client: Client, env: Env, folder: Path, name: str, compone
         kubeconfig="",
         hostname_override=name,
         nftables_min_sync_period=0,
-        nftables_sync_period=10,  # so that the check of all Services is not due among the measured events
+        nftables_sync_period=8,  # so that the check of all Services is not due among the measured events
         conntrack_tcp_timeout_established=0,
         conntrack_tcp_timeout_close_wait=0,
     )
