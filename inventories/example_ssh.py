@@ -4,8 +4,8 @@ docs/howto/clusters/machines.md describes the file and the requirements of the m
 from this file.
 """
 
+from k8sfromscratch.provisioning.cluster.own_machines import load_machines
 from k8sfromscratch.provisioning.errors import SpecError
-from k8sfromscratch.provisioning.own_machines import load_machines
 
 try:
     _own = load_machines()

@@ -28,9 +28,9 @@ from k8sfromscratch.cli.main import COMMANDS, build_parser
 from k8sfromscratch.client import component_metrics
 from k8sfromscratch.component_base.flags import Flags
 from k8sfromscratch.lab.spec import ClusterSpec
-from k8sfromscratch.provisioning.own_machines import OwnMachines
-from k8sfromscratch.provisioning.sections.addons import Addons
-from k8sfromscratch.provisioning.settings import ClusterSettings
+from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines
+from k8sfromscratch.provisioning.cluster.sections.addons import Addons
+from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
 from k8sfromscratch.roles.lib.host_data import DERIVED
 
 COMPONENTS = Path(components.__path__[0])

@@ -11,13 +11,13 @@ from rich.console import Console
 
 from k8sfromscratch.component_base.interrupts import raise_on_signals
 from k8sfromscratch.lab import fixed_fields, lifecycle
-from k8sfromscratch.lab.deployment.run import Pyinfra
 from k8sfromscratch.lab.providers.table import provider_for
 from k8sfromscratch.lab.spec import ClusterSpec, load_spec
 from k8sfromscratch.provisioning import kubectl
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import LabError, SpecError, describe_os_error
 from k8sfromscratch.provisioning.paths import IS_CHECKOUT, ROOT
+from k8sfromscratch.provisioning.runner.run import Pyinfra
 
 INTERRUPTED = 130
 """Exit code that shells use for a program that Ctrl-C ended."""

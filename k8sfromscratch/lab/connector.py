@@ -22,11 +22,11 @@ from pyinfra.connectors.util import CommandOutput
 from k8sfromscratch.lab.providers.base import Provider
 from k8sfromscratch.lab.providers.table import provider_for
 from k8sfromscratch.lab.spec import ClusterSpec, load_spec
+from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
-from k8sfromscratch.provisioning.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.connections.keepalive import keep_alive
 from k8sfromscratch.provisioning.dry_run import ABSENCE, CREATED, is_dry_run
 from k8sfromscratch.provisioning.errors import LabError
-from k8sfromscratch.provisioning.keepalive import keep_alive
 from k8sfromscratch.provisioning.notices import notify
 
 UNANSWERED_S = 20

@@ -6,11 +6,11 @@ from functools import partial
 from typing import Any
 
 from k8sfromscratch.lab import fixed_fields, node_image
-from k8sfromscratch.lab.deployment.run import Outcome, Pyinfra
 from k8sfromscratch.lab.providers.base import Provider
 from k8sfromscratch.lab.record import LabRecord
 from k8sfromscratch.provisioning import kubectl
 from k8sfromscratch.provisioning.artifacts import build as artifacts
+from k8sfromscratch.provisioning.runner.run import Outcome, Pyinfra
 
 
 def up(provider: Provider, pyinfra: Pyinfra, words: Sequence[str], data: Mapping[str, Any]) -> Outcome:

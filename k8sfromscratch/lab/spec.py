@@ -17,11 +17,11 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError, field_valida
 
 from k8sfromscratch.lab import host_ports
 from k8sfromscratch.lab.providers.table import DEFAULT_PROVIDER, PROVIDERS, load_provider_class
-from k8sfromscratch.provisioning.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.cluster.ip_families import select_versions
+from k8sfromscratch.provisioning.cluster.settings import ClusterSettings, check_odd, check_ranges, describe_problem
 from k8sfromscratch.provisioning.errors import SpecError
-from k8sfromscratch.provisioning.ip_families import select_versions
 from k8sfromscratch.provisioning.paths import ROOT, paths_relative_to
-from k8sfromscratch.provisioning.settings import ClusterSettings, check_odd, check_ranges, describe_problem
 
 if TYPE_CHECKING:
     from k8sfromscratch.lab.providers.base import Provider

@@ -8,9 +8,9 @@ from typing import Any
 from pyinfra.api.host import Host
 from pyinfra.context import host, inventory, state
 
+from k8sfromscratch.provisioning.cluster.sections.addresses import is_ip
+from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
 from k8sfromscratch.provisioning.dry_run import ABSENCE
-from k8sfromscratch.provisioning.sections.addresses import is_ip
-from k8sfromscratch.provisioning.settings import ClusterSettings
 
 API_PORT = 6443
 BALANCER_PORT = 6444

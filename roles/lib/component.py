@@ -8,7 +8,7 @@ from typing import Any
 
 from pyinfra.api import FileUploadCommand, operation
 
-from k8sfromscratch.provisioning.sections.programs import translate_flags
+from k8sfromscratch.provisioning.cluster.sections.programs import translate_flags
 from k8sfromscratch.roles.lib.artifacts import get_artifacts
 from k8sfromscratch.roles.lib.commands import FRESH, File, Steps
 from k8sfromscratch.roles.lib.facts import Files

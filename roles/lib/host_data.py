@@ -23,16 +23,16 @@ from pyinfra.api.exceptions import ConnectError
 from pyinfra.context import ctx_host, inventory, state
 from pyinfra.facts.server import Hostname
 
+from k8sfromscratch.provisioning.cluster.ip_families import select_versions
 from k8sfromscratch.provisioning.cluster.load import load_settings
-from k8sfromscratch.provisioning.dry_run import is_dry_run
-from k8sfromscratch.provisioning.ip_families import select_versions
-from k8sfromscratch.provisioning.paths import CLUSTERS_DIR
-from k8sfromscratch.provisioning.permissions import ensure_private_directory
-from k8sfromscratch.provisioning.sections.addresses import check_host, is_ip, resolve_machine
-from k8sfromscratch.provisioning.settings import (
+from k8sfromscratch.provisioning.cluster.sections.addresses import check_host, is_ip, resolve_machine
+from k8sfromscratch.provisioning.cluster.settings import (
     NODE_MONITOR_GRACE_PERIOD_S,
     ClusterSettings,
 )
+from k8sfromscratch.provisioning.dry_run import is_dry_run
+from k8sfromscratch.provisioning.paths import CLUSTERS_DIR
+from k8sfromscratch.provisioning.permissions import ensure_private_directory
 from k8sfromscratch.roles.lib.cluster import is_unreachable
 from k8sfromscratch.roles.lib.identity import Identity, Login, ReadLogin, select_identities
 

@@ -18,8 +18,8 @@ from pyinfra import logger
 from pyinfra.api import Host
 from pyinfra.context import ctx_host, host, inventory, state
 
+from k8sfromscratch.provisioning.connections.own_connector import unreachable
 from k8sfromscratch.provisioning.dry_run import ABSENCE, CREATED, is_dry_run
-from k8sfromscratch.provisioning.own_connector import unreachable
 from k8sfromscratch.provisioning.plan import (
     AFTER_CONFIRMATION,
     CLUSTER,

@@ -11,10 +11,10 @@ from pydantic import TypeAdapter, ValidationError
 from pyinfra.api import DeployError, Host
 from pyinfra.context import host
 
-from k8sfromscratch.provisioning.sections.flags import COMPONENTS, merge_flags
-from k8sfromscratch.provisioning.sections.nodes import MASTER_ROLE, NodeSettings, parse_taints
-from k8sfromscratch.provisioning.sections.programs import Program
-from k8sfromscratch.provisioning.settings import ClusterSettings, describe_problem
+from k8sfromscratch.provisioning.cluster.sections.flags import COMPONENTS, merge_flags
+from k8sfromscratch.provisioning.cluster.sections.nodes import MASTER_ROLE, NodeSettings, parse_taints
+from k8sfromscratch.provisioning.cluster.sections.programs import Program
+from k8sfromscratch.provisioning.cluster.settings import ClusterSettings, describe_problem
 
 
 def read_setting(name: str, machine: Host = host) -> Any:

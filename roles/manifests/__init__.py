@@ -13,9 +13,9 @@ from pyinfra.api import DeployError, FunctionCommand, operation
 from pyinfra.context import host, state
 
 from k8sfromscratch.provisioning import kubectl
+from k8sfromscratch.provisioning.cluster.sections.manifests import Source
 from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.provisioning.notices import notify, report_removal
-from k8sfromscratch.provisioning.sections.manifests import Source
 from k8sfromscratch.roles.addons import CLUSTER, SCRIPT
 from k8sfromscratch.roles.addons.apply import ApiFailure
 from k8sfromscratch.roles.lib.cluster import masters, node_of

@@ -8,8 +8,8 @@ from pathlib import Path
 import yaml
 from pyinfra.context import ctx_host, host
 
+from k8sfromscratch.provisioning.connections.port_forward import forward_port
 from k8sfromscratch.provisioning.errors import LabError
-from k8sfromscratch.provisioning.port_forward import forward_port
 from k8sfromscratch.roles.addons import ADMINISTRATOR
 from k8sfromscratch.roles.addons.apply import Api, ApiFailure
 from k8sfromscratch.roles.lib.cluster import API_PORT, node_of

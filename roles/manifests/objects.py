@@ -12,8 +12,8 @@ from urllib.parse import urlsplit
 import yaml
 
 from k8sfromscratch.provisioning import kubectl
+from k8sfromscratch.provisioning.cluster.sections.manifests import Source
 from k8sfromscratch.provisioning.errors import CommandFailed
-from k8sfromscratch.provisioning.sections.manifests import Source
 from k8sfromscratch.provisioning.shell import attempt
 from k8sfromscratch.roles.addons.apply import Api, ApiFailure, Object
 

@@ -19,8 +19,8 @@ from pathlib import Path
 
 import yaml
 
+from k8sfromscratch.provisioning.cluster.sections.manifests import Source, is_url
 from k8sfromscratch.provisioning.errors import CommandFailed
-from k8sfromscratch.provisioning.sections.manifests import Source, is_url
 from k8sfromscratch.roles.addons.apply import MERGE_PATCH, Api, Object
 from k8sfromscratch.roles.manifests.objects import RELEASE, Reference, find_action, parse_objects, run_program
 

@@ -12,8 +12,8 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import astuple, dataclass, replace
 from pathlib import Path
 
+from k8sfromscratch.provisioning.cluster.sections.manifests import Source
 from k8sfromscratch.provisioning.errors import CommandFailed, LabError
-from k8sfromscratch.provisioning.sections.manifests import Source
 from k8sfromscratch.roles.addons.apply import MERGE_PATCH, Api, ApiFailure, Object
 from k8sfromscratch.roles.manifests import releases
 from k8sfromscratch.roles.manifests.objects import (

@@ -17,8 +17,8 @@ from k8sfromscratch.components.cri_dockerd.config import DockerFlags
 from k8sfromscratch.components.flannel.config import FlannelFlags
 from k8sfromscratch.components.kubelet.config import KubeletFlags
 from k8sfromscratch.components.proxy.config import ProxyFlags
-from k8sfromscratch.provisioning.sections.nodes import format_taint
-from k8sfromscratch.provisioning.sections.programs import KUBELET_CONFIGURATION, build_kubelet_configuration
+from k8sfromscratch.provisioning.cluster.sections.nodes import format_taint
+from k8sfromscratch.provisioning.cluster.sections.programs import KUBELET_CONFIGURATION, build_kubelet_configuration
 from k8sfromscratch.roles.lib.cluster import (
     API_PORT,
     BALANCER_PORT,

@@ -29,7 +29,7 @@ from k8sfromscratch.core.lifecycle.keys import (
     list_encryption_keys,
 )
 from k8sfromscratch.core.lifecycle.renewal import LEFT_AT_RENEWAL
-from k8sfromscratch.provisioning.sections.addresses import is_ip
+from k8sfromscratch.provisioning.cluster.sections.addresses import is_ip
 from k8sfromscratch.roles.lib.cluster import API_PORT, Node, get_setting, masters, nodes, select_apiserver_url
 from k8sfromscratch.roles.lib.commands import PUBLIC, File
 from k8sfromscratch.roles.lib.files import files, render

@@ -20,7 +20,7 @@ from pyinfra.context import host, inventory, state
 from rich.console import Console
 from rich.table import Table
 
-from k8sfromscratch.provisioning.own_connector import unreachable as reasons
+from k8sfromscratch.provisioning.connections.own_connector import unreachable as reasons
 from k8sfromscratch.roles.base import list_modules, list_packages, list_sysctls
 from k8sfromscratch.roles.lib.cluster import get_setting, is_absent, is_unreachable, node_of, uses_balancer
 from k8sfromscratch.roles.lib.lock import hold_lock

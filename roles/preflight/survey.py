@@ -24,8 +24,8 @@ from k8sfromscratch.core.lifecycle.departures import plan_changes
 from k8sfromscratch.core.lifecycle.topology import Machine as PlannedMachine
 from k8sfromscratch.core.lifecycle.topology import Plan, Topology
 from k8sfromscratch.lab.connector import LabConnector
+from k8sfromscratch.provisioning.connections.own_connector import unreachable as reasons
 from k8sfromscratch.provisioning.dry_run import ABSENCE
-from k8sfromscratch.provisioning.own_connector import unreachable as reasons
 from k8sfromscratch.roles.lib.cluster import Node, is_absent, is_rehearsal, is_unreachable, node_of
 from k8sfromscratch.roles.lib.remote import StepFailed, run_on
 from k8sfromscratch.roles.lib.settings import read_setting

@@ -8,7 +8,7 @@ import hashlib
 from functools import cache
 from pathlib import Path
 
-from k8sfromscratch.provisioning.registries import DockerRegistries, convert_for_docker, read_registries
+from k8sfromscratch.provisioning.cluster.registries import DockerRegistries, convert_for_docker, read_registries
 from k8sfromscratch.roles.lib.cluster import get_setting
 from k8sfromscratch.roles.lib.commands import File
 from k8sfromscratch.roles.pki import authority

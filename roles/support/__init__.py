@@ -33,7 +33,7 @@ from k8sfromscratch.core.lifecycle.redaction import (
     redact_strings,
 )
 from k8sfromscratch.provisioning.backup.opening import VERSION, archive, explaining
-from k8sfromscratch.provisioning.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.errors import LabError, SpecError
 from k8sfromscratch.provisioning.keys import read_key_set
 from k8sfromscratch.provisioning.notices import notify

@@ -9,10 +9,10 @@ from pyinfra.connectors.ssh import SSHConnector
 from pyinfra.context import ctx_host
 
 from k8sfromscratch.lab.connector import LabConnector
-from k8sfromscratch.lab.deployment.events import CONNECT_REMEDY, find_remedy
 from k8sfromscratch.lab.spec import ClusterSpec
 from k8sfromscratch.provisioning.artifacts import build as artifacts
 from k8sfromscratch.provisioning.errors import CommandFailed, MissingTool
+from k8sfromscratch.provisioning.runner.events import CONNECT_REMEDY, find_remedy
 from k8sfromscratch.roles.lib.artifacts import get_artifacts
 
 FULL = OSError(28, "No space left on device", "/var/cache/wheels")

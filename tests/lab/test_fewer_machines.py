@@ -5,10 +5,10 @@ from types import SimpleNamespace
 import pytest
 
 from k8sfromscratch.lab import lifecycle
-from k8sfromscratch.lab.deployment.run import Outcome
 from k8sfromscratch.lab.record import LabRecord
 from k8sfromscratch.lab.spec import ClusterSpec
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.runner.run import Outcome
 
 SURPLUS = ["master-2", "master-3", "worker-2"]
 

@@ -9,8 +9,8 @@ from k8sfromscratch.lab.providers.base import Provider
 from k8sfromscratch.lab.providers.table import PROVIDERS, provider_for
 from k8sfromscratch.lab.spec import ClusterSpec, load_spec
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
-from k8sfromscratch.provisioning.own_machines import OwnMachines
-from k8sfromscratch.provisioning.settings import ClusterSettings
+from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines
+from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
 
 MASTERS = [{"name": "master-1", "address": "10.89.0.11", "address_ipv6": "fd00:10:89::11"}]
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.provisioning.openssh import SshError, build_command, quote_path
+from k8sfromscratch.provisioning.connections.openssh import SshError, build_command, quote_path
 
 
 @pytest.fixture

@@ -11,8 +11,8 @@ import yaml
 
 from k8sfromscratch.provisioning.artifacts.environment import Environment
 from k8sfromscratch.provisioning.artifacts.wheelhouse import Wheelhouse
+from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines, load_machines
 from k8sfromscratch.provisioning.errors import SpecError
-from k8sfromscratch.provisioning.own_machines import OwnMachines, load_machines
 from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.roles.lib.releases import PYTHONS
 

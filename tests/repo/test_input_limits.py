@@ -20,7 +20,7 @@ FIXED_ARGUMENTS = {
     "component_base/temporary_folder.py: _delete_left_folders",
     "lab/connector.py: _get_provider",
     "lab/providers/vagrant/machines.py: _list_running_machines",
-    "provisioning/sections/addresses.py: resolve_machine",
+    "provisioning/cluster/sections/addresses.py: resolve_machine",
 }
 """Functions that may use `functools.cache`, because no client chooses their arguments, or unknown ones raise an error."""
 

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 import yaml
 
-from k8sfromscratch.provisioning.sections.nodes import format_taint, parse_taints
+from k8sfromscratch.provisioning.cluster.sections.nodes import format_taint, parse_taints
 from k8sfromscratch.roles.addons import build_removal
 from k8sfromscratch.roles.addons.apply import (
     ANNOTATION,

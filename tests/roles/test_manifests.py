@@ -9,8 +9,8 @@ import yaml
 
 from k8sfromscratch import Cluster
 from k8sfromscratch.embedded.python_api import BlockingCluster
+from k8sfromscratch.provisioning.cluster.sections.manifests import Source
 from k8sfromscratch.provisioning.errors import LabError
-from k8sfromscratch.provisioning.sections.manifests import Source
 from k8sfromscratch.roles.addons import build_removal
 from k8sfromscratch.roles.addons.apply import MERGE_PATCH, Api, Object, converge, read_manifests
 from k8sfromscratch.roles.lib.files import render

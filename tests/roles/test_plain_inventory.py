@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.provisioning.settings import ClusterSettings
+from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
 
 DEPLOY = """
 import getpass, grp, json, os

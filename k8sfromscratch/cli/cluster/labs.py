@@ -7,15 +7,15 @@ from typing import Any
 
 from k8sfromscratch.cli.cluster.selection import DEPLOY, ManagedCluster
 from k8sfromscratch.lab import fixed_fields, lifecycle
-from k8sfromscratch.lab.deployment.run import FILES, Outcome, Pyinfra
 from k8sfromscratch.lab.providers.base import Provider
 from k8sfromscratch.lab.record import LabRecord
 from k8sfromscratch.lab.spec import FILE_VARIABLE, ClusterSpec, Machine, parse_spec
 from k8sfromscratch.provisioning import kubectl
+from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.cluster.home import LAB_VARIABLE
-from k8sfromscratch.provisioning.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.errors import LabError, MissingTool, SpecError
 from k8sfromscratch.provisioning.plan import AFTER_CONFIRMATION, Change, describe_absent
+from k8sfromscratch.provisioning.runner.run import FILES, Outcome, Pyinfra
 from k8sfromscratch.provisioning.shell import require_programs
 
 

@@ -40,7 +40,7 @@ def run(arguments: argparse.Namespace) -> int:
 def _describe(name: str) -> dict[str, Any]:
     from k8sfromscratch.cli.cluster import sources
     from k8sfromscratch.lab.spec import ClusterSpec
-    from k8sfromscratch.provisioning.own_machines import parse_machines
+    from k8sfromscratch.provisioning.cluster.own_machines import parse_machines
 
     home = ClusterHome.find(name).path
     try:

@@ -10,10 +10,10 @@ from pathlib import Path
 from typing import Any
 
 from k8sfromscratch.cli.cluster.selection import DEPLOY, ManagedCluster
-from k8sfromscratch.lab.deployment.run import FILES, Outcome, Pyinfra
-from k8sfromscratch.provisioning.cluster_file import ClusterFile
-from k8sfromscratch.provisioning.openssh import build_command, select_options
-from k8sfromscratch.provisioning.own_machines import VARIABLE, OwnMachines, parse_machines
+from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.cluster.own_machines import VARIABLE, OwnMachines, parse_machines
+from k8sfromscratch.provisioning.connections.openssh import build_command, select_options
+from k8sfromscratch.provisioning.runner.run import FILES, Outcome, Pyinfra
 from k8sfromscratch.provisioning.shell import require_programs
 
 RESET = "k8sfromscratch.roles.reset.reset"

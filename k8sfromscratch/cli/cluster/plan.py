@@ -47,7 +47,7 @@ def run(arguments: argparse.Namespace) -> int:
 
 def _run_dry(cluster: selection.ManagedCluster, arguments: argparse.Namespace) -> Plan:
     """Raises LabError if pyinfra ends without a plan."""
-    from k8sfromscratch.lab.deployment.events import build_fatal_event
+    from k8sfromscratch.provisioning.runner.events import build_fatal_event
 
     data = {"prune": arguments.prune, "discard_volumes": arguments.discard_volumes}
     bundle = selection.read_bundle(arguments, cluster)

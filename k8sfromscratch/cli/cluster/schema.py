@@ -20,8 +20,8 @@ def build_schema() -> dict[str, Any]:
     from pydantic.json_schema import models_json_schema
 
     from k8sfromscratch.lab.spec import ClusterSpec
-    from k8sfromscratch.provisioning.cluster_file import OWN_PROVIDER
-    from k8sfromscratch.provisioning.own_machines import OwnMachines
+    from k8sfromscratch.provisioning.cluster.cluster_file import OWN_PROVIDER
+    from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines
 
     references, schema = models_json_schema([(ClusterSpec, "validation"), (OwnMachines, "validation")])
     for model in (ClusterSpec, OwnMachines):

@@ -27,9 +27,9 @@ from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import LabError, SpecError
 
 if TYPE_CHECKING:
-    from k8sfromscratch.lab.deployment.run import Outcome, Pyinfra
-    from k8sfromscratch.provisioning.cluster_file import ClusterFile
+    from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
     from k8sfromscratch.provisioning.plan import Change
+    from k8sfromscratch.provisioning.runner.run import Outcome, Pyinfra
 
 FAILED, INVALID, NOT_CONFIRMED, INTERRUPTED = 1, 2, 3, 130
 """Exit codes. argparse also uses 2, and shells use 130 for Ctrl-C."""
@@ -115,7 +115,7 @@ class ManagedCluster(ABC):
         """
         from rich.console import Console
 
-        from k8sfromscratch.lab.deployment.run import Pyinfra
+        from k8sfromscratch.provisioning.runner.run import Pyinfra
 
         cwd = next(directory for directory in self.source.original.parents if directory.is_dir())
         console = Console(stderr=True, highlight=False, soft_wrap=True)
@@ -157,14 +157,14 @@ class ManagedCluster(ABC):
 
     def run_deploy(self, function: str, /, *, host_data: Mapping[str, Any] | None = None, **arguments: Any) -> int:
         """Runs a deploy function on all machines. Arguments are JSON values or paths. Returns the exit code."""
-        from k8sfromscratch.lab.deployment.run import build_call
+        from k8sfromscratch.provisioning.runner.run import build_call
 
         self.outcome = self.build_pyinfra().run(build_call(function, arguments), host_data or {})
         return self._finish()
 
     def run_task(self, function: str, /, *, host_data: Mapping[str, Any] | None = None, **arguments: Any) -> int:
         """The same as `run_deploy`, but the function decides which machines it needs: others may be unreachable."""
-        from k8sfromscratch.lab.deployment.run import build_call
+        from k8sfromscratch.provisioning.runner.run import build_call
 
         pyinfra = replace(self.build_pyinfra(), tolerates_unreachable=True)
         self.outcome = pyinfra.run(build_call(function, arguments), host_data or {})

@@ -13,7 +13,7 @@ from k8sfromscratch.provisioning.paths import SNAPSHOTS_DIR
 if TYPE_CHECKING:
     from k8sfromscratch.lab.snapshots.catalog import Catalog, Snapshot
     from k8sfromscratch.lab.spec import ClusterSpec
-    from k8sfromscratch.provisioning.cluster_file import ClusterFile
+    from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -110,7 +110,7 @@ def _write_applied_file(snapshot: "Snapshot", spec: "ClusterSpec", source: "Clus
     """Writes the copy of the last applied file: the snapshot's file, with the settings that belong to this host."""
     from k8sfromscratch.lab.snapshots.catalog import STATE
     from k8sfromscratch.lab.snapshots.operations import CLUSTER_FILE, HOST_FIELDS
-    from k8sfromscratch.provisioning.cluster_file import ClusterFile
+    from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 
     values = dict(ClusterFile.read(snapshot.directory / STATE / CLUSTER_FILE).values)
     values |= {field: getattr(spec, field) for field in (*HOST_FIELDS, "masters", "workers")}
@@ -179,7 +179,7 @@ def _find_cluster(arguments: argparse.Namespace, default: str) -> "tuple[str, Cl
     `default` is the name if there is neither a file nor `--name`.
     """
     from k8sfromscratch.cli.cluster import sources
-    from k8sfromscratch.provisioning.cluster_file import ClusterFile
+    from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 
     if not arguments.name and (arguments.file or not default or Path(selection.FILE_NAME).exists()):
         source = sources.read(arguments.file)

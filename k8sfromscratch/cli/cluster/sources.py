@@ -14,13 +14,13 @@ from k8sfromscratch.cli.cluster import processes
 from k8sfromscratch.cli.cluster.selection import FILE_NAME
 from k8sfromscratch.lab.providers.table import DEFAULT_PROVIDER, PROVIDERS
 from k8sfromscratch.lab.spec import ClusterSpec
+from k8sfromscratch.provisioning.cluster.cluster_file import OWN_PROVIDER, ClusterFile
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.cluster.home import list_names as list_names
-from k8sfromscratch.provisioning.cluster_file import OWN_PROVIDER, ClusterFile
+from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines
+from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
 from k8sfromscratch.provisioning.errors import SpecError
-from k8sfromscratch.provisioning.own_machines import OwnMachines
 from k8sfromscratch.provisioning.paths import CLUSTERS_DIR, paths_relative_to
-from k8sfromscratch.provisioning.settings import ClusterSettings
 
 
 def read(file: Path | None) -> ClusterFile:

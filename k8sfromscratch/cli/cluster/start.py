@@ -22,7 +22,7 @@ def run(arguments: argparse.Namespace) -> int:
         return selection.report(arguments, message, name=process.name)
     cluster = selection.select(arguments, as_applied=True)
     from k8sfromscratch.cli.cluster.labs import find_machines
-    from k8sfromscratch.lab.deployment.run import build_call
+    from k8sfromscratch.provisioning.runner.run import build_call
 
     provider, machines = find_machines(cluster, arguments.nodes)
     names, status = [machine.name for machine in machines], 0

@@ -18,8 +18,8 @@ from k8sfromscratch.lab import keys
 from k8sfromscratch.lab.private import protect_lab
 from k8sfromscratch.lab.spec import ClusterSpec, Machine, Role
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.settings import NODE_MONITOR_GRACE_PERIOD_S
 from k8sfromscratch.provisioning.errors import CommandFailed, LabError, SpecError
-from k8sfromscratch.provisioning.settings import NODE_MONITOR_GRACE_PERIOD_S
 
 CONTROL_PLANE_WEIGHT = 8
 """Processor weight of a master compared with a worker on a busy host. With equal weights, etcd and the apiserver would

@@ -39,9 +39,9 @@ from k8sfromscratch.lab.snapshots.catalog import (
 from k8sfromscratch.lab.spec import ClusterSpec
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.settings import describe_problem
 from k8sfromscratch.provisioning.errors import LabError, SpecError
 from k8sfromscratch.provisioning.permissions import ensure_private_directory, write_private
-from k8sfromscratch.provisioning.settings import describe_problem
 
 KUBECONFIG, CLUSTER_FILE = "admin.kubeconfig", "cluster.yaml"
 KEY_DIRECTORIES = ("pki", "ssh")

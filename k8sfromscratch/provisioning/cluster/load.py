@@ -16,7 +16,7 @@ from typing import Any
 from pydantic import ValidationError
 
 from k8sfromscratch.api.bounded_cache import cached
-from k8sfromscratch.provisioning.settings import ClusterSettings, describe_problem
+from k8sfromscratch.provisioning.cluster.settings import ClusterSettings, describe_problem
 
 OWN_DATA = "own_data"
 """Lists the names of the user's data that only resemble a setting."""

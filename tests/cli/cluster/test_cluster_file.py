@@ -11,9 +11,9 @@ import yaml
 from k8sfromscratch.cli.cluster.schema import build_schema
 from k8sfromscratch.lab.providers.table import PROVIDERS
 from k8sfromscratch.lab.spec import SPEC_FILE, load_spec, parse_spec
-from k8sfromscratch.provisioning.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.cluster.own_machines import load_machines, parse_machines
 from k8sfromscratch.provisioning.errors import SpecError
-from k8sfromscratch.provisioning.own_machines import load_machines, parse_machines
 from k8sfromscratch.provisioning.paths import ROOT
 
 OWN = "name: mine\nmasters:\n  - name: first\n    address: 192.0.2.1\n"

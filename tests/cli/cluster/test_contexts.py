@@ -10,7 +10,7 @@ import yaml
 from k8sfromscratch.cli.cluster import contexts, own
 from k8sfromscratch.cli.cluster.processes import ProcessCluster
 from k8sfromscratch.provisioning import paths
-from k8sfromscratch.provisioning.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.errors import LabError
 
 SERVER = "https://192.0.2.1:6443"

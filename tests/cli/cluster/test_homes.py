@@ -9,8 +9,8 @@ import pytest
 from k8sfromscratch.cli.cluster import selection, sources
 from k8sfromscratch.lab.record import LabRecord, MachineRecord
 from k8sfromscratch.provisioning import paths
+from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.cluster.home import ClusterHome, list_names
-from k8sfromscratch.provisioning.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.errors import LabError, SpecError
 
 

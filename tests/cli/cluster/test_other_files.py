@@ -13,7 +13,7 @@ from k8sfromscratch.cli.main import build_parser
 from k8sfromscratch.lab.snapshots import archive
 from k8sfromscratch.lab.snapshots.catalog import Description
 from k8sfromscratch.provisioning import paths
-from k8sfromscratch.provisioning.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.errors import LabError, SpecError
 
 FILE = "name: mine\nmasters: [{name: m, address: 192.0.2.1}]\n"

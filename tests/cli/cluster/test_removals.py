@@ -9,8 +9,8 @@ import pytest
 
 from k8sfromscratch.cli.cluster.own import OwnCluster
 from k8sfromscratch.cli.main import build_parser
-from k8sfromscratch.lab.deployment.run import Outcome
 from k8sfromscratch.provisioning import paths
+from k8sfromscratch.provisioning.runner.run import Outcome
 
 FILE = "name: mine\nmasters: [{name: m, address: 192.0.2.1}]\n"
 EARLIER = FILE + "workers: [{name: w, address: 192.0.2.2}]\n"

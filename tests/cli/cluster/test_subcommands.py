@@ -11,7 +11,7 @@ import yaml
 
 from k8sfromscratch.cli.cluster.selection import drop_separator
 from k8sfromscratch.cli.main import build_parser
-from k8sfromscratch.provisioning.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.errors import MissingTool
 from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.provisioning.shell import require_programs

@@ -23,7 +23,7 @@ from k8sfromscratch.native_runtime.image_archive import InvalidArchive, read_ima
 from k8sfromscratch.native_runtime.images import ImageStore
 from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
 from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, make_layer, write_archive
-from k8sfromscratch.provisioning.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.errors import LabError
 from tests.support.runtimes.private_containerd import PROGRAMS, PrivateContainerd
 

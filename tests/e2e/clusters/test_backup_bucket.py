@@ -9,7 +9,7 @@ from k8sfromscratch.components.backup.app import back_up
 from k8sfromscratch.components.backup.archive import BackupError
 from k8sfromscratch.provisioning.backup.opening import open_backup
 from k8sfromscratch.provisioning.backup.stored import list_bucket, report_stored
-from k8sfromscratch.provisioning.sections.storage import Backups
+from k8sfromscratch.provisioning.cluster.sections.storage import Backups
 from tests.e2e.clusters.test_backup import S3_SECRET, serve_bucket
 from tests.provisioning.backup.conftest import Source, source
 

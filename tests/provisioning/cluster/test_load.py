@@ -8,8 +8,8 @@ import pytest
 from k8sfromscratch.components.backup.archive import create_identity
 from k8sfromscratch.lab.spec import ClusterSpec, load_spec
 from k8sfromscratch.provisioning.cluster.load import load_settings
+from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
 from k8sfromscratch.provisioning.errors import SpecError
-from k8sfromscratch.provisioning.settings import ClusterSettings
 
 VARIANTS = [
     {},

@@ -34,8 +34,8 @@ from k8sfromscratch.lab.record import LabRecord
 from k8sfromscratch.lab.spec import ClusterSpec, Machine
 from k8sfromscratch.provisioning.artifacts import mirror
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.settings import NODE_MONITOR_GRACE_PERIOD_S
 from k8sfromscratch.provisioning.errors import LabError, NotReady, SpecError
-from k8sfromscratch.provisioning.settings import NODE_MONITOR_GRACE_PERIOD_S
 
 BOOT_TIMEOUT_S = 120
 STOP_TIMEOUT_S = 20

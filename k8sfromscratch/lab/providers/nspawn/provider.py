@@ -35,8 +35,8 @@ from k8sfromscratch.lab.spec import Machine
 from k8sfromscratch.provisioning.artifacts import build as artifacts
 from k8sfromscratch.provisioning.artifacts import layers
 from k8sfromscratch.provisioning.artifacts.environment import SHIPPED
+from k8sfromscratch.provisioning.cluster.settings import NODE_MONITOR_GRACE_PERIOD_S
 from k8sfromscratch.provisioning.errors import LabError, MissingTool, NotReady
-from k8sfromscratch.provisioning.settings import NODE_MONITOR_GRACE_PERIOD_S
 from k8sfromscratch.provisioning.shell import attempt, run
 
 BOOT_TIMEOUT_S = 60

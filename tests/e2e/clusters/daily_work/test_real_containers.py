@@ -12,8 +12,8 @@ import pytest
 
 from k8sfromscratch.native_runtime.images import ImageStore
 from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, write_archive
+from k8sfromscratch.provisioning.cluster.sections.nodes import MASTER_ROLE
 from k8sfromscratch.provisioning.paths import ROOT
-from k8sfromscratch.provisioning.sections.nodes import MASTER_ROLE
 from tests.e2e.clusters.conftest import Clusters, run
 from tests.e2e.clusters.waiting import wait_until
 from tests.e2e.lab.workloads import IMAGE

@@ -12,7 +12,7 @@ from pathlib import Path
 import yaml
 
 from k8sfromscratch.provisioning import kubectl
-from k8sfromscratch.provisioning.sections.programs import FLAG_SETTINGS
+from k8sfromscratch.provisioning.cluster.sections.programs import FLAG_SETTINGS
 from tests.e2e.clusters.conftest import Cluster, Clusters, Machines, run
 from tests.e2e.clusters.guides import Guide
 from tests.e2e.clusters.waiting import wait_until

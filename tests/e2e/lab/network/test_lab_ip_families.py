@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.provisioning.ip_families import list_versions
+from k8sfromscratch.provisioning.cluster.ip_families import list_versions
 from tests.e2e.lab.conftest import Lab, Namespace, in_url
 from tests.e2e.lab.network.test_lab_load_balancers import fetch
 from tests.e2e.lab.workloads import PORT, idle, service, web

@@ -3,7 +3,7 @@
 import subprocess
 import sys
 
-from k8sfromscratch.lab.deployment.events import build_fatal_event
+from k8sfromscratch.provisioning.runner.events import build_fatal_event
 
 DESTRUCTOR = """
 class Connection:

@@ -29,24 +29,24 @@ from pydantic import (
     model_validator,
 )
 
-from k8sfromscratch.provisioning.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.cluster.ip_families import select_versions
+from k8sfromscratch.provisioning.cluster.sections.addresses import Host, is_ip, resolve_machine
+from k8sfromscratch.provisioning.cluster.sections.flags import COMPONENTS
+from k8sfromscratch.provisioning.cluster.sections.nodes import NodeSettings
+from k8sfromscratch.provisioning.cluster.settings import (
+    NODE_MONITOR_GRACE_PERIOD_S,
+    ClusterSettings,
+    check_odd,
+    describe_problem,
+)
 from k8sfromscratch.provisioning.errors import SpecError
-from k8sfromscratch.provisioning.ip_families import select_versions
 from k8sfromscratch.provisioning.paths import (
     CLUSTERS_DIR,
     IS_CHECKOUT,
     ROOT,
     paths_relative_to,
     resolve_path,
-)
-from k8sfromscratch.provisioning.sections.addresses import Host, is_ip, resolve_machine
-from k8sfromscratch.provisioning.sections.flags import COMPONENTS
-from k8sfromscratch.provisioning.sections.nodes import NodeSettings
-from k8sfromscratch.provisioning.settings import (
-    NODE_MONITOR_GRACE_PERIOD_S,
-    ClusterSettings,
-    check_odd,
-    describe_problem,
 )
 
 VARIABLE = "KFS_MACHINES"

@@ -14,7 +14,7 @@ from typing import Annotated, Any
 from pydantic import BeforeValidator, Field, ValidationError, ValidationInfo, field_validator
 
 from k8sfromscratch.component_base.flags import FlagError, Flags
-from k8sfromscratch.provisioning.sections.section import Section
+from k8sfromscratch.provisioning.cluster.sections.section import Section
 
 _OURS = "the deployment depends on its own value"
 

@@ -6,7 +6,7 @@ from typing import Annotated, Any, Self
 
 from pydantic import AfterValidator, BeforeValidator, Field, JsonValue, field_validator, model_validator
 
-from k8sfromscratch.provisioning.sections.section import FROM_YAML, LocalPath, Section, check_path
+from k8sfromscratch.provisioning.cluster.sections.section import FROM_YAML, LocalPath, Section, check_path
 
 KUSTOMIZATION_FILES = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 _NAME = r"^([a-z0-9]([-a-z0-9]*[a-z0-9])?)?$"

@@ -24,7 +24,13 @@ from pyinfra.api.util import get_file_io
 from pyinfra.connectors.base import BaseConnector
 from pyinfra.connectors.util import CommandOutput, OutputLine, make_unix_command_for_host
 
-from k8sfromscratch.provisioning.openssh import Completed, Connection, SshError, build_command, select_options
+from k8sfromscratch.provisioning.connections.openssh import (
+    Completed,
+    Connection,
+    SshError,
+    build_command,
+    select_options,
+)
 
 unreachable: dict[str, str] = {}
 """Reasons for failed connections in this run, by host."""

@@ -1,7 +1,7 @@
 """pyinfra inventory of the machines in the file KFS_MACHINES, for `kfs cluster`."""
 
+from k8sfromscratch.provisioning.cluster.own_machines import load_machines
 from k8sfromscratch.provisioning.errors import LabError
-from k8sfromscratch.provisioning.own_machines import load_machines
 
 try:
     _own = load_machines()

@@ -18,7 +18,8 @@ from pyinfra.api.host import Host
 from pyinfra.api.state import BaseStateCallback, State
 
 from k8sfromscratch.component_base import memory
-from k8sfromscratch.lab.deployment.events import (
+from k8sfromscratch.provisioning.notices import FAILED_ELSEWHERE
+from k8sfromscratch.provisioning.runner.events import (
     CONNECT_REMEDY,
     EVENTS_VARIABLE,
     PRELOAD_VARIABLE,
@@ -28,7 +29,6 @@ from k8sfromscratch.lab.deployment.events import (
     EventWriter,
     find_remedy,
 )
-from k8sfromscratch.provisioning.notices import FAILED_ELSEWHERE
 
 PREFLIGHT = "Preflight"
 CAUSE_LINES = 25

@@ -6,9 +6,9 @@ from typing import Annotated, Any
 from pydantic import AfterValidator, BeforeValidator, Field
 
 from k8sfromscratch.api.names import check_label_value, check_qualified_name
-from k8sfromscratch.provisioning.sections.flags import ComponentFlags
-from k8sfromscratch.provisioning.sections.programs import Programs
-from k8sfromscratch.provisioning.sections.section import FROM_COMMAS, FROM_YAML
+from k8sfromscratch.provisioning.cluster.sections.flags import ComponentFlags
+from k8sfromscratch.provisioning.cluster.sections.programs import Programs
+from k8sfromscratch.provisioning.cluster.sections.section import FROM_COMMAS, FROM_YAML
 
 MASTER_ROLE = "node-role.kubernetes.io/control-plane"
 RESERVED_LABELS = (MASTER_ROLE, "kubernetes.io/hostname", "kubernetes.io/os", "kubernetes.io/arch")

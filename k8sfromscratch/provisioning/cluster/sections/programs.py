@@ -14,8 +14,8 @@ from typing import Annotated, Any
 
 from pydantic import AfterValidator, BeforeValidator, Field, field_validator
 
-from k8sfromscratch.provisioning.sections.flags import COMPONENTS, FlagText
-from k8sfromscratch.provisioning.sections.section import FROM_YAML, LocalPath, Section
+from k8sfromscratch.provisioning.cluster.sections.flags import COMPONENTS, FlagText
+from k8sfromscratch.provisioning.cluster.sections.section import FROM_YAML, LocalPath, Section
 
 FLAG_SETTINGS = {
     "kube-apiserver": "apiserver_flags",

@@ -17,10 +17,10 @@ from typing import Any, Self
 import yaml
 
 from k8sfromscratch.api.encoding import yaml_limits
+from k8sfromscratch.provisioning.cluster.settings import describe_problem
 from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.permissions import write_private
 from k8sfromscratch.provisioning.plan import hide_secrets
-from k8sfromscratch.provisioning.settings import describe_problem
 
 OWN_PROVIDER = "ssh"
 """The value of `provider` for the user's own machines."""

@@ -5,7 +5,7 @@ from typing import Literal, Self
 
 from pydantic import Field, field_validator, model_validator
 
-from k8sfromscratch.provisioning.sections.section import LocalPath, Section
+from k8sfromscratch.provisioning.cluster.sections.section import LocalPath, Section
 
 RoleName = Literal[
     "base",

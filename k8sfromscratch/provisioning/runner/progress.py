@@ -17,7 +17,7 @@ from rich.progress_bar import ProgressBar
 from rich.spinner import Spinner
 from rich.table import Table
 
-from k8sfromscratch.lab.deployment.events import THIS_HOST, Event, Timings
+from k8sfromscratch.provisioning.runner.events import THIS_HOST, Event, Timings
 
 REFRESHES_PER_S = 8
 

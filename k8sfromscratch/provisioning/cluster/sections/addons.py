@@ -2,7 +2,7 @@
 
 from pydantic import Field
 
-from k8sfromscratch.provisioning.sections.section import Section
+from k8sfromscratch.provisioning.cluster.sections.section import Section
 
 
 class Addons(Section):

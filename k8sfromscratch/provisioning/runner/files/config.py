@@ -1,5 +1,5 @@
 """pyinfra's `--config`, which it executes before it reads the inventory. It connects pyinfra to `deployment.run`."""
 
-from k8sfromscratch.lab.deployment.callbacks import attach
+from k8sfromscratch.provisioning.runner.callbacks import attach
 
 attach()

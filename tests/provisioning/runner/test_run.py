@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from rich.console import Console
 
-from k8sfromscratch.lab.deployment.run import Outcome, Pyinfra
+from k8sfromscratch.provisioning.runner.run import Outcome, Pyinfra
 
 INVENTORY = """
 from pyinfra.connectors.local import LocalConnector

@@ -17,7 +17,7 @@ from pydantic import AfterValidator, Field, field_validator, model_validator
 
 from k8sfromscratch.core.configuration_model import ConfigurationModel
 from k8sfromscratch.core.network.load_balancers.address_pools import parse_range
-from k8sfromscratch.provisioning.ip_families import (
+from k8sfromscratch.provisioning.cluster.ip_families import (
     NODE_MASK_SIZES,
     POD_CIDR_IPV6,
     SERVICE_CIDR_IPV6,
@@ -26,17 +26,17 @@ from k8sfromscratch.provisioning.ip_families import (
     check_ipv6_ranges,
     select_versions,
 )
+from k8sfromscratch.provisioning.cluster.registries import check_registries
+from k8sfromscratch.provisioning.cluster.sections.addons import Addons
+from k8sfromscratch.provisioning.cluster.sections.addresses import CertificateName, DirectHost, OptionalHost, ProxyUrl
+from k8sfromscratch.provisioning.cluster.sections.flags import ComponentFlags, read_flags
+from k8sfromscratch.provisioning.cluster.sections.hooks import Hook
+from k8sfromscratch.provisioning.cluster.sections.manifests import Sources
+from k8sfromscratch.provisioning.cluster.sections.nodes import Labels, NodeSettings, Taints
+from k8sfromscratch.provisioning.cluster.sections.programs import Programs
+from k8sfromscratch.provisioning.cluster.sections.section import FROM_COMMAS, FROM_YAML
+from k8sfromscratch.provisioning.cluster.sections.storage import Backups, ExternalEtcd
 from k8sfromscratch.provisioning.paths import resolve_path
-from k8sfromscratch.provisioning.registries import check_registries
-from k8sfromscratch.provisioning.sections.addons import Addons
-from k8sfromscratch.provisioning.sections.addresses import CertificateName, DirectHost, OptionalHost, ProxyUrl
-from k8sfromscratch.provisioning.sections.flags import ComponentFlags, read_flags
-from k8sfromscratch.provisioning.sections.hooks import Hook
-from k8sfromscratch.provisioning.sections.manifests import Sources
-from k8sfromscratch.provisioning.sections.nodes import Labels, NodeSettings, Taints
-from k8sfromscratch.provisioning.sections.programs import Programs
-from k8sfromscratch.provisioning.sections.section import FROM_COMMAS, FROM_YAML
-from k8sfromscratch.provisioning.sections.storage import Backups, ExternalEtcd
 
 NODE_MONITOR_GRACE_PERIOD_S = 40.0
 """Time without a heartbeat after which a node of usual speed is not ready."""

@@ -8,7 +8,7 @@ from typing import Annotated, Self
 from pydantic import Field, field_validator, model_validator
 
 from k8sfromscratch.components.etcd.initial import check_url
-from k8sfromscratch.provisioning.sections.section import FROM_COMMAS, LocalPath, Section
+from k8sfromscratch.provisioning.cluster.sections.section import FROM_COMMAS, LocalPath, Section
 
 _UNSUITABLE = ("/tmp/", "/var/tmp/", "/run/", "/etc/", "/usr/", "/boot/", "/var/lib/etcd/", "/var/lib/k8sfromscratch/")
 """The service cannot write there, or the files would be deleted with it or with the cluster."""

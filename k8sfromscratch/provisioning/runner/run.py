@@ -19,7 +19,10 @@ from typing import Any
 from rich.console import Console
 
 from k8sfromscratch import __version__
-from k8sfromscratch.lab.deployment.events import (
+from k8sfromscratch.provisioning.paths import IS_CHECKOUT, ROOT
+from k8sfromscratch.provisioning.permissions import ensure_private_directory
+from k8sfromscratch.provisioning.plan import Plan, describe_readiness
+from k8sfromscratch.provisioning.runner.events import (
     EVENTS_VARIABLE,
     INCOMPLETE,
     PRELOAD_VARIABLE,
@@ -28,10 +31,7 @@ from k8sfromscratch.lab.deployment.events import (
     Event,
     build_fatal_event,
 )
-from k8sfromscratch.lab.deployment.progress import Progress
-from k8sfromscratch.provisioning.paths import IS_CHECKOUT, ROOT
-from k8sfromscratch.provisioning.permissions import ensure_private_directory
-from k8sfromscratch.provisioning.plan import Plan, describe_readiness
+from k8sfromscratch.provisioning.runner.progress import Progress
 
 FILES = Path(__file__).with_name("files")
 LOGS_KEPT = 10

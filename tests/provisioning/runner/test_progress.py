@@ -14,14 +14,14 @@ from rich.console import Console
 
 import k8sfromscratch.lab.__main__ as lab_main
 from k8sfromscratch import __version__
-from k8sfromscratch.lab.deployment.events import Event, EventWriter, Timings, find_remedy
-from k8sfromscratch.lab.deployment.progress import Progress
-from k8sfromscratch.lab.deployment.run import Outcome
 from k8sfromscratch.lab.providers.libvirt import box
 from k8sfromscratch.lab.providers.vagrant import hooks as vagrant_hooks
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import LabError, describe_os_error
 from k8sfromscratch.provisioning.plan import Change, Plan
+from k8sfromscratch.provisioning.runner.events import Event, EventWriter, Timings, find_remedy
+from k8sfromscratch.provisioning.runner.progress import Progress
+from k8sfromscratch.provisioning.runner.run import Outcome
 
 RUN = [
     Event("begin", "master-1", "Machine", at_s=100.0),
