@@ -1,5 +1,83 @@
-"""Installs or updates the cluster: `pyinfra INVENTORY deploy.py`. `roles/cluster.py` lists the roles in their order."""
+"""Installs or updates the cluster on the groups `masters` and `workers`: `pyinfra INVENTORY deploy.py`.
 
-from k8sfromscratch.roles.cluster import cluster
+pyinfra runs this file once for each machine. All machines finish a step before any starts the next one. A *role* describes
+one machine, and starts the services that do not run. A *procedure* runs once, and handles all machines in a safe order.
+"""
 
-cluster()
+from k8sfromscratch.provisioning.operations.decorators import procedure
+from k8sfromscratch.provisioning.operations.session import get_machine, name_kubeconfig_at_end
+from k8sfromscratch.provisioning.procedures.addon_pods import settle_addons
+from k8sfromscratch.provisioning.procedures.external_etcd import use_external_etcd
+from k8sfromscratch.provisioning.procedures.manifests.synchronize import apply_manifests
+from k8sfromscratch.provisioning.procedures.members.changes import join_members, make_way, remove_dead, remove_departed
+from k8sfromscratch.provisioning.procedures.preflight.checks import preflight
+from k8sfromscratch.provisioning.procedures.reset import remember_state
+from k8sfromscratch.provisioning.procedures.rollout import confirm_rollout, roll_out
+from k8sfromscratch.roles.addons import addons
+from k8sfromscratch.roles.api_address import api_address
+from k8sfromscratch.roles.backup import backup
+from k8sfromscratch.roles.base import base
+from k8sfromscratch.roles.checks import checks, node_ready
+from k8sfromscratch.roles.control_plane import control_plane
+from k8sfromscratch.roles.etcd import etcd
+from k8sfromscratch.roles.log_collector import log_collector
+from k8sfromscratch.roles.node import node
+from k8sfromscratch.roles.pki import pki
+from k8sfromscratch.roles.registry import registry
+from k8sfromscratch.roles.renewal import renewal
+from k8sfromscratch.roles.runtime import runtime
+
+
+def cluster() -> None:
+    """Your own deploy can call this function: `from k8sfromscratch.deploy import cluster`."""
+    machine = get_machine()
+
+    # Lock and check all machines. If one has a problem, none is changed.
+    procedure(preflight)
+    procedure(remember_state)
+    base()
+    pki()
+
+    # The masters start the services that the workers wait for.
+    if machine.is_master:
+        if machine.settings.external_etcd:
+            procedure(use_external_etcd)
+        else:
+            etcd()
+            procedure(join_members)
+        control_plane()
+        api_address()
+    procedure(make_way)
+    if machine.is_master:
+        if machine.is_new:  # the first nodes need the add-ons' permissions
+            addons()
+        registry()
+
+    # Each machine is a node.
+    runtime()
+    node()
+    log_collector()
+
+    # A running cluster changes here: first the masters, then the workers, and then the add-ons.
+    procedure(roll_out)
+    if machine.is_master and not machine.is_new:
+        addons()
+    renewal()
+    backup()
+
+    # If the changed cluster is not healthy, all machines go back.
+    node_ready()
+    procedure(settle_addons)
+    checks()
+    procedure(confirm_rollout)
+
+    # The user's own objects, and the machines that have left the inventory.
+    procedure(remove_dead)
+    if machine.is_master:
+        procedure(apply_manifests)
+    procedure(remove_departed)
+    name_kubeconfig_at_end()
+
+
+if not __package__:  # pyinfra runs this file
+    cluster()

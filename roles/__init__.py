@@ -1,10 +1,7 @@
-"""Roles that machines can have. Each is a package with a function of the same name, a pyinfra deploy.
+"""The roles that machines can have. Each is a recipe for one machine: its packages, files and services.
 
-`cluster.py` assigns the roles to the machines. The *control host* is the machine that runs pyinfra.
-
-A role describes the desired state of a machine. The operations in `roles.lib` read the current state (facts), compare
-it, and yield only the missing commands. A second run therefore yields none, and a dry run shows what would change
-(`roles.lib.plan`). `roles.lib.services` describes when services restart.
+`deploy.py` assigns them to the machines. A role gets its `Machine` from the decorator, so a deploy just calls `etcd()`.
+It imports no other role and no procedure. `k8sfromscratch.provisioning.operations` has the operations that it uses.
 """
 
 from pkgutil import extend_path

@@ -2,7 +2,7 @@
 
 from roles.banner import banner
 
-from k8sfromscratch.roles.cluster import cluster
+from k8sfromscratch.deploy import cluster
 
 cluster()
 banner()

@@ -4,7 +4,9 @@ LabError
 ├── SpecError       the configuration is invalid; the message names the field
 ├── MissingTool     this host lacks a program or a privilege; the message states what to install or do
 ├── CommandFailed   a program failed; the message contains its command line and its error output
-└── NotReady        a machine did not start in time
+├── NotReady        a machine did not start in time
+└── StepFailed      a step of a deployment has failed or is not safe; this ends the run on all machines
+    └── Unreachable     no connection to a machine is possible
 """
 
 import errno
@@ -32,6 +34,16 @@ class CommandFailed(LabError):
 
 class NotReady(LabError):
     pass
+
+
+class StepFailed(LabError):
+    pass
+
+
+class Unreachable(StepFailed):
+    def __init__(self, machine: str, reason: str) -> None:
+        super().__init__(f"{machine}: {reason}")
+        self.reason = reason
 
 
 def describe_os_error(error: OSError, where: Path) -> str:

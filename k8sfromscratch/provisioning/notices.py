@@ -1,13 +1,15 @@
-"""Messages of roles to the user: advice, results, and removals that wait for a confirmation.
+"""Messages of a deployment to the user: advice, results, removals that wait for a confirmation, and fatal errors.
 
 They are records of pyinfra's logger, so plain pyinfra prints them. `kfs cluster` writes pyinfra's output to a file. It
 recognizes these records by their attribute `notice`, and prints each text once at the end.
 """
 
-from pyinfra import logger
+import logging
 
 FAILED_ELSEWHERE = "the step has failed: see the other hosts"
 """The output of the other hosts if a step for all hosts fails. `kfs cluster` reports only the host with the cause."""
+
+logger = logging.getLogger("pyinfra")
 
 
 def notify(text: str) -> None:
@@ -16,9 +18,11 @@ def notify(text: str) -> None:
 
 
 def report_removal(subject: str) -> None:
-    """Reports something that has left the cluster file, but remains because the host data `prune` is not set.
-
-    `subject` is a noun, such as `machine worker-2`. `kfs cluster apply` asks the user, and runs again with `prune`.
-    """
+    """`subject` is a noun, such as `machine worker-2`. `kfs cluster apply` asks the user, and runs again with `prune`."""
     message = "%s is no longer in the configuration, but remains: `--data prune=true` removes it"
     logger.warning(message, subject, extra={"notice": ("removal", subject)})
+
+
+def report_fatal(text: str) -> None:
+    """Reports the error that is about to end the run. pyinfra prints it, but has no callback for it."""
+    logger.info("--> The run stops", extra={"notice": ("fatal", text)})

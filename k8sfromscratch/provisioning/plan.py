@@ -1,6 +1,6 @@
 """The plan of a deployment: the changes that it would make or has made, as text and as JSON.
 
-operations ─► `roles.lib.plan` ─► Plan ─┬─► the last lines of `pyinfra --dry`
+operations ─► `cluster.report` ─► Plan ─┬─► the last lines of `pyinfra --dry`
                                         └─► file in the host data `plan_file` ─► `kfs cluster plan` and `apply`
 """
 

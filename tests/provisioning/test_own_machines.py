@@ -14,7 +14,7 @@ from k8sfromscratch.provisioning.artifacts.wheelhouse import Wheelhouse
 from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines, load_machines
 from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.paths import ROOT
-from k8sfromscratch.roles.lib.releases import PYTHONS
+from k8sfromscratch.provisioning.system import PYTHONS
 
 GOOD: dict[str, Any] = {
     "cluster": "mine",

@@ -14,7 +14,7 @@ from k8sfromscratch.roles.addons.apply import (
     build_node_patch,
     method_for,
 )
-from k8sfromscratch.roles.addons.gateway_api import build_definitions
+from k8sfromscratch.core.network.gateway.definitions import build_definitions
 from k8sfromscratch.roles.lib.files import render
 
 DIGEST = "0123"

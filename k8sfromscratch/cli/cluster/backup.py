@@ -10,8 +10,8 @@ from pathlib import Path
 from k8sfromscratch.cli.cluster import selection
 from k8sfromscratch.provisioning.errors import LabError, SpecError
 
-CREATE = "k8sfromscratch.roles.backup.create.create"
-STORED = "k8sfromscratch.roles.backup.stored.stored"
+CREATE = "k8sfromscratch.tasks.backup"
+STORED = "k8sfromscratch.tasks.stored_backups"
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

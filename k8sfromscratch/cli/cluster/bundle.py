@@ -74,8 +74,7 @@ def _collect_system(version: str, architecture: str, images: list["Image"], more
     from k8sfromscratch.provisioning.artifacts import build
     from k8sfromscratch.provisioning.artifacts.bundle import Content
     from k8sfromscratch.provisioning.artifacts.debian import Archive
-    from k8sfromscratch.roles.all_packages import list_all_packages
-    from k8sfromscratch.roles.lib.releases import PYTHONS
+    from k8sfromscratch.provisioning.system import PYTHONS, list_all_packages
 
     release = f"debian {version}"
     print(f"Collecting the files for {release} {architecture}", file=sys.stderr)

@@ -16,7 +16,7 @@ from k8sfromscratch.provisioning.connections.openssh import build_command, selec
 from k8sfromscratch.provisioning.runner.run import FILES, Outcome, Pyinfra
 from k8sfromscratch.provisioning.shell import require_programs
 
-RESET = "k8sfromscratch.roles.reset.reset"
+RESET = "k8sfromscratch.tasks.reset"
 
 
 class OwnCluster(ManagedCluster):

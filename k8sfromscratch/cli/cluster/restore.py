@@ -12,7 +12,7 @@ from pathlib import Path
 from k8sfromscratch.cli.cluster import selection
 from k8sfromscratch.cli.cluster.backup import add_identity, ask_passphrase
 
-RESTORE = "k8sfromscratch.roles.backup.restore.restore"
+RESTORE = "k8sfromscratch.tasks.restore"
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

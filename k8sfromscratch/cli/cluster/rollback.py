@@ -1,4 +1,4 @@
-"""`kfs cluster rollback`: returns to the version before the last upgrade. `roles.rollback` does the work."""
+"""`kfs cluster rollback`: returns to the version before the last upgrade. `procedures.rollback` does the work."""
 
 import argparse
 
@@ -16,7 +16,7 @@ def run(arguments: argparse.Namespace) -> int:
     cluster.require_kubeconfig()
     if not selection.confirm(f"Restart all services of {cluster.name} with their earlier version?", arguments):
         return selection.NOT_CONFIRMED
-    status = cluster.run_deploy("k8sfromscratch.roles.rollback.rollback")
+    status = cluster.run_deploy("k8sfromscratch.tasks.rollback")
     if arguments.json:
         selection.print_json(cluster.describe_outcome())
     return status

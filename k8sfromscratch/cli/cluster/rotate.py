@@ -1,4 +1,4 @@
-"""`kfs cluster rotate`: replaces certificates and keys. It runs `roles.rotation` until no stage is left."""
+"""`kfs cluster rotate`: replaces certificates and keys. It runs `tasks.rotate` until no stage is left."""
 
 import argparse
 import sys
@@ -7,7 +7,7 @@ from k8sfromscratch.cli.cluster import selection
 from k8sfromscratch.core.lifecycle.keys import PARTS, KeySet
 from k8sfromscratch.provisioning.errors import LabError, SpecError
 
-DEPLOY = "k8sfromscratch.roles.rotation.rotate"
+DEPLOY = "k8sfromscratch.tasks.rotate"
 TITLES = {
     None: "Deploying the cluster as it is, and creating the new keys",
     "trust": "Stage trust: machines and pods accept the old and the new keys",

@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 
 FAILED, INVALID, NOT_CONFIRMED, INTERRUPTED = 1, 2, 3, 130
 """Exit codes. argparse also uses 2, and shells use 130 for Ctrl-C."""
-DEPLOY = "k8sfromscratch.roles.cluster.cluster"
+DEPLOY = "k8sfromscratch.deploy.cluster"
 
 
 class ManagedCluster(ABC):

@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from k8sfromscratch.cli.cluster import selection
 
-CHECKS = "k8sfromscratch.roles.checks.checks"
+CHECKS = "k8sfromscratch.tasks.wait_until_ready"
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from k8sfromscratch.cli.cluster import selection
 
-SUPPORT = "k8sfromscratch.roles.support.support"
+SUPPORT = "k8sfromscratch.tasks.support"
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

@@ -6,7 +6,7 @@ from pathlib import Path
 from k8sfromscratch.cli.cluster import selection
 from k8sfromscratch.cli.cluster.backup import add_identity, ask_passphrase
 
-TAKE_OVER = "k8sfromscratch.roles.backup.take_over.take_over"
+TAKE_OVER = "k8sfromscratch.tasks.take_over"
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

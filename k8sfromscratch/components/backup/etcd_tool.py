@@ -1,20 +1,13 @@
-"""Reads from the etcd cluster that a master's apiserver uses, ours or upstream's, and prints JSON.
+"""Reads from the etcd cluster that a master's apiserver uses, ours or upstream's.
 
-    etcd_tool.py status                   each endpoint that responds, with its revision and whether it has a quorum
-    etcd_tool.py snapshot FILE ENDPOINT   saves a snapshot, and names the file that decrypts its Secrets
-    etcd_tool.py content [-]              the number of objects, a hash of their revisions, and the cluster's CA
-
-Endpoints and certificates come from the apiserver's unit, or with `-` from the standard input (`Access` as JSON).
-Deployments send this file to a master's Python, which may have an earlier release: a backup comes before an upgrade. It
-therefore imports only what release 0.37.0 has.
+Endpoints and certificates come from the apiserver's unit. The machine tool contains this module, too, so it imports
+only modules that `machine_tool.packing` lists.
 """
 
 import hashlib
-import json
 import os
 import re
 import shlex
-import sys
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -66,7 +59,8 @@ def read_access(unit: Path = UNIT) -> Access:
 
 
 @contextmanager
-def _connect(endpoint: str, access: Access) -> Iterator[Any]:
+def connect(endpoint: str, access: Access) -> Iterator[Any]:
+    """Yields a gRPC channel. Raises EtcdError if a call in the block fails."""
     url = urlsplit(endpoint)
     settings = [("grpc.enable_http_proxy", 0), ("grpc.max_receive_message_length", -1)]
     if url.scheme == "https":
@@ -81,8 +75,8 @@ def _connect(endpoint: str, access: Access) -> Iterator[Any]:
         raise EtcdError(f"{endpoint}: {error.details()}") from error
 
 
-def _call(channel: Any, method: str, request: Any, response: Any) -> Any:
-    return response.FromString(channel.unary_unary(f"/etcdserverpb.{method}")(request.SerializeToString(), CALL_S))
+def call(channel: Any, method: str, request: Any, response: Any, timeout_s: float = CALL_S) -> Any:
+    return response.FromString(channel.unary_unary(f"/etcdserverpb.{method}")(request.SerializeToString(), timeout_s))
 
 
 def read_status(access: Access) -> list[dict[str, Any]]:
@@ -93,11 +87,11 @@ def read_status(access: Access) -> list[dict[str, Any]]:
     def ask(endpoint: str) -> dict[str, Any] | EtcdError:
         found: dict[str, Any] = {}
         try:
-            with _connect(endpoint, access) as channel:
-                header = _call(channel, "Maintenance/Status", m.StatusRequest(), m.StatusResponse).header
+            with connect(endpoint, access) as channel:
+                header = call(channel, "Maintenance/Status", m.StatusRequest(), m.StatusResponse).header
                 found |= {"endpoint": endpoint, "cluster_id": header.cluster_id, "revision": header.revision}
                 # After this linearizable read, the member has applied all acknowledged writes.
-                _call(channel, "KV/Range", m.RangeRequest(key=OBJECTS), m.RangeResponse)
+                call(channel, "KV/Range", m.RangeRequest(key=OBJECTS), m.RangeResponse)
         except EtcdError as error:
             return found | {"has_quorum": False} if found else error
         return found | {"has_quorum": True}
@@ -123,7 +117,7 @@ def save_snapshot(file: Path, endpoint: str, access: Access) -> None:
     digest, tail = hashlib.sha256(), b""
     with (
         open(file, "wb", opener=lambda path, flags: os.open(path, flags, 0o600)) as output,
-        _connect(endpoint, access) as channel,
+        connect(endpoint, access) as channel,
     ):
         for message in channel.unary_stream("/etcdserverpb.Maintenance/Snapshot")(b"", SNAPSHOT_S):
             blob = m.SnapshotResponse.FromString(message).blob
@@ -144,9 +138,9 @@ def read_content(access: Access) -> dict[str, Any]:
     member = find_healthy_member(access)
     digest, objects = hashlib.sha256(), 0
     request = m.RangeRequest(key=OBJECTS, range_end=OBJECTS_END, limit=PAGE_KEYS, keys_only=True)
-    with _connect(member["endpoint"], access) as channel:
+    with connect(member["endpoint"], access) as channel:
         while True:
-            page = _call(channel, "KV/Range", request, m.RangeResponse)
+            page = call(channel, "KV/Range", request, m.RangeResponse)
             for kv in page.kvs:
                 if not kv.key.startswith((OBJECTS + b"events/", OBJECTS + b"masterleases/")):
                     digest.update(b"%b %d\n" % (kv.key, kv.mod_revision))
@@ -154,7 +148,7 @@ def read_content(access: Access) -> dict[str, Any]:
             if not page.more:
                 break
             request.key, request.revision = page.kvs[-1].key + b"\0", request.revision or page.header.revision
-        stored = _call(channel, "KV/Range", m.RangeRequest(key=AUTHORITY), m.RangeResponse).kvs
+        stored = call(channel, "KV/Range", m.RangeRequest(key=AUTHORITY), m.RangeResponse).kvs
     text = stored[0].value.decode(errors="replace").replace("\\n", "\n") if stored else ""
     authority = "\n".join(re.findall(r"(?s)-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----", text))
     return {
@@ -163,19 +157,3 @@ def read_content(access: Access) -> dict[str, Any]:
         "digest": digest.hexdigest(),
         "authority": authority,
     }
-
-
-def main(command: str, *words: str) -> None:
-    try:
-        access = Access(**json.load(sys.stdin)) if words == ("-",) else read_access()
-        if command == "snapshot":
-            save_snapshot(Path(words[0]), words[1], access)
-            print(json.dumps({"encryption_file": access.encryption_file}))
-        else:
-            print(json.dumps({"status": read_status, "content": read_content}[command](access)))
-    except (EtcdError, OSError) as error:
-        sys.exit(str(error))
-
-
-if __name__ == "__main__":
-    main(*sys.argv[1:])

@@ -9,6 +9,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 ETCD, APISERVER, KUBELET = "etcd.service", "kube-apiserver.service", "kubelet.service"
+STOPPED = "it does not run"
+"""The reason for a start that must follow a restart."""
 OLDEST_COMMIT = "b80ec526"
 """The oldest code whose clusters can be upgraded."""
 CONTAINER_FLAGS = ("--cgroup-driver", "--container-runtime-endpoint", "--cpu-manager-policy", "--memory-manager-policy")

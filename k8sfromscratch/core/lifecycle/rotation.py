@@ -7,7 +7,7 @@
 
 `advance` moves the files of a `KeySet` to the next stage, and an ordinary deployment installs them. A stage ends only
 when all machines have it. Two machines are therefore at most one stage apart, and each trusts what the other uses.
-`roles.rotation` runs the stages, and `components.pki.conditions` checks their conditions on the machines.
+`tasks.rotate` runs the stages, and `components.pki.conditions` checks their conditions on the machines.
 
 A machine that leaves in between takes new keys with it. The rotation then ends as usual, and another one follows.
 """

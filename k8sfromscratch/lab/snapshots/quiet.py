@@ -18,15 +18,15 @@ from k8sfromscratch.api.conditions import condition_of, is_condition_true
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.lab.providers.base import Provider
 from k8sfromscratch.lab.spec import Machine
-from k8sfromscratch.provisioning.artifacts.environment import VENV
-from k8sfromscratch.provisioning.errors import CommandFailed, LabError, NotReady
+from k8sfromscratch.provisioning.connections.shell import Shell, SshCommand
+from k8sfromscratch.provisioning.errors import CommandFailed, LabError, NotReady, StepFailed
 
 GRACE_S = 10
 """Time in which containers end before they are killed. `docker stop` waits equally long."""
 STEP_TIMEOUT_S = 120
 START_TIMEOUT_S = 240
 DNS_CHECK_S = 5
-PROBE = f"{VENV}/bin/python /usr/local/lib/k8sfromscratch/probe.py --every=0.1 --patience=0.3"
+PROBE_PATIENCE = 0.3
 """A query that is sent before the network is ready gets no answer, so the probe does not wait long for one."""
 
 STOP_PODS = f"""
@@ -88,25 +88,26 @@ def start_cluster(provider: Provider, machines: Sequence[Machine], *, waits_for_
         checks = [_build_dns_check(provider)] if waits_for_dns else []
         if machine.role == "master":
             url = f"https://{machine.address}:6443/readyz"
-            checks.append(f"kube-apiserver.service http {url} /etc/kubernetes/pki/ca.crt")
+            checks.append(("kube-apiserver.service", f"http {url} /etc/kubernetes/pki/ca.crt"))
         if checks and len(machines) == len(provider.spec.machines):
             _probe(provider, machine, checks, START_TIMEOUT_S)
 
     on_each(machines, start)
 
 
-def _build_dns_check(provider: Provider) -> str:
+def _build_dns_check(provider: Provider) -> tuple[str, str]:
     data = provider.build_host_data()
     name = f"kubernetes.default.svc.{provider.spec.cluster_domain}"
-    return shlex.join(("kubelet.service", "dns", data["dns_address"], name, data["api_service_address"]))
+    return "kubelet.service", shlex.join(("dns", data["dns_address"], name, data["api_service_address"]))
 
 
-def _probe(provider: Provider, machine: Machine, checks: Sequence[str], within_s: float) -> None:
+def _probe(provider: Provider, machine: Machine, checks: Sequence[tuple[str, str]], within_s: float) -> None:
+    shell = Shell(machine.name, SshCommand(machine.name, provider.access(machine).argv), 1)
     try:
-        command = f"{PROBE} --within={within_s} {' , '.join(checks)}"
-        provider.access(machine).run(command, timeout_s=within_s + STEP_TIMEOUT_S)
-    except CommandFailed as error:
-        raise NotReady(f"{machine.name}: {error}") from error
+        times = {"within_s": within_s, "every_s": 0.1, "patience": PROBE_PATIENCE}
+        shell.call("probe.wait", within_s + STEP_TIMEOUT_S, checks=checks, **times)
+    except StepFailed as error:
+        raise NotReady(str(error)) from error
 
 
 def _run(provider: Provider, machine: Machine, script: str) -> None:

@@ -21,15 +21,13 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from k8sfromscratch import __version__
+from k8sfromscratch.machine_tool.layout import VENV as VENV
 from k8sfromscratch.provisioning.artifacts import layers
 from k8sfromscratch.provisioning.artifacts.bytecode import Compiler, compile_files, find_compiler
 from k8sfromscratch.provisioning.artifacts.project import Project
 from k8sfromscratch.provisioning.artifacts.wheelhouse import Wheelhouse
 from k8sfromscratch.provisioning.paths import CACHE_DIR
 from k8sfromscratch.provisioning.shell import run
-
-VENV = "/opt/k8sfromscratch"
-"""Path of the environment on the machines."""
 
 SHIPPED = CACHE_DIR / "shipped"
 """Archives that are sent to the machines."""

@@ -10,7 +10,20 @@ from dataclasses import dataclass
 from pathlib import Path
 
 PACKAGE = Path(__file__).resolve().parents[2]
-HOST_ONLY = frozenset({"cli", "roles", "templates", "images", "lab", "provisioning"})
+HOST_ONLY = frozenset(
+    {
+        "cli",
+        "deploy.py",
+        "tasks.py",
+        "roles",
+        "templates",
+        "images",
+        "lab",
+        "provisioning",
+        "machine_tool",
+        "Vagrantfile",
+    }
+)
 
 
 @dataclass(frozen=True)
@@ -35,7 +48,11 @@ def read_project(package: Path = PACKAGE) -> Project:
         left_out = HOST_ONLY if directory == str(package) else ()
         subdirectories[:] = [name for name in subdirectories if name not in left_out and _is_source(name)]
         prefix = Path(directory).relative_to(package.parent).as_posix()
-        files |= {f"{prefix}/{name}": Path(directory, name).read_bytes() for name in names if _is_source(name)}
+        files |= {
+            f"{prefix}/{name}": Path(directory, name).read_bytes()
+            for name in names
+            if name not in left_out and _is_source(name)
+        }
     return Project(dict(sorted(files.items())))
 
 

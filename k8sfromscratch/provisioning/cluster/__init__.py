@@ -1,1 +1,1 @@
-"""One cluster on the control host: its `home`, and the way from host data to checked settings (`load`)."""
+"""One cluster on the control host: its `home`, its checked settings (`load`), and one run on it (`deployment`)."""

@@ -29,8 +29,6 @@ def load_settings(data: Mapping[str, Any]) -> ClusterSettings:
     if typos := list(_find_typos(data)):
         raise ValueError("; ".join(typos))
     values = {name: data[name] for name in ClusterSettings.model_fields if data.get(name) is not None}
-    if earlier_spelling := data.get("container_runtime"):
-        values["runtime"] = earlier_spelling
     return _validate(json.dumps(_split_ranges(values), default=_encode))
 
 
@@ -45,6 +43,8 @@ def _find_typos(data: Mapping[str, Any]) -> Iterator[str]:
 
 @cached()
 def _find_similar(name: str) -> str:
+    if name == "container_runtime":
+        return "runtime"
     return "".join(get_close_matches(name.lower().replace("-", "_"), ClusterSettings.model_fields, 1, TYPO_SIMILARITY))
 
 

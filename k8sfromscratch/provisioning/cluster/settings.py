@@ -4,7 +4,7 @@
                                                 ├─► ClusterSettings.build_host_data ─► host.data ─► roles
     the file in KFS_MACHINES ────► OwnMachines ─┘
 
-To add a setting, add a field to `ClusterSettings` and read it in a role with `get_setting`. Both files then accept it,
+To add a setting, add a field to `ClusterSettings` and read it in a role from `machine.settings`. Both files then accept it,
 it has a variable LAB_*, and the reference page lists it.
 """
 
@@ -292,6 +292,11 @@ class ClusterSettings(ComponentFlags):
         return "ipv6" in self.ip_families
 
     @property
+    def pod_ranges(self) -> list[Network]:
+        """The range of pods of each IP family."""
+        return select_versions(self.ip_families, self.pod_cidr, self.pod_cidr_ipv6)
+
+    @property
     def service_ranges(self) -> list[Network]:
         """The range of Services of each IP family."""
         return select_versions(self.ip_families, self.service_cidr, self.service_cidr_ipv6)
@@ -318,7 +323,7 @@ class ClusterSettings(ComponentFlags):
         """
         fields = ClusterSettings.model_fields.keys() - {"ip_families", "pod_cidr_ipv6", "service_cidr_ipv6"}
         return self.model_dump(mode="json", include=fields) | {
-            "pod_cidr": ",".join(select_versions(self.ip_families, str(self.pod_cidr), str(self.pod_cidr_ipv6))),
+            "pod_cidr": ",".join(map(str, self.pod_ranges)),
             "service_cidr": ",".join(map(str, self.service_ranges)),
             "load_balancer_addresses": self.load_balancer_ranges,
         }

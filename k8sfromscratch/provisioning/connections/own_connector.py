@@ -4,7 +4,7 @@ Others have configured such a machine, so each command gets the same conditions:
 PATH and English messages. Banners and the output of the shell's start files are removed. sudo gets its password on the
 standard input, and a terminal if it demands one. Files travel on the standard input, too, so no copy is left behind.
 
-If the connection fails, the reason is stored, so that the preflight can show the problems of all machines in one table.
+If the connection fails, the reason is stored, so that the preflight can list the problems of all machines together.
 """
 
 import itertools
@@ -31,9 +31,6 @@ from k8sfromscratch.provisioning.connections.openssh import (
     build_command,
     select_options,
 )
-
-unreachable: dict[str, str] = {}
-"""Reasons for failed connections in this run, by host."""
 
 REMEDIES = (
     ("ssh is not installed", "install OpenSSH's client"),
@@ -105,6 +102,8 @@ class OwnConnector(BaseConnector):
     """
 
     handles_execution = True
+    problem = ""
+    """The reason why the connection has failed."""
     _connection: Connection
     _is_root = False
     _sudo: Sudo | Completed | None = None
@@ -126,8 +125,8 @@ class OwnConnector(BaseConnector):
             self._is_root = self._log_in() == "0"
         except SshError as error:
             self.disconnect()
-            reason = unreachable[self.host.name] = f"{destination}: {explain_ssh_error(str(error))}"
-            raise ConnectError(reason) from error
+            self.problem = f"{destination}: {explain_ssh_error(str(error))}"
+            raise ConnectError(self.problem) from error
 
     def relay(self, port: int, client: Any) -> None:
         """Connects a socket to a port of the machine (`port_forward`)."""

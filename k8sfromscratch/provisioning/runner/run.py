@@ -124,7 +124,7 @@ class Pyinfra:
         read_fd, write_fd = os.pipe()
         variables = {EVENTS_VARIABLE: str(write_fd), "PYTHONUNBUFFERED": "1"}
         if prepare is not None:
-            variables[PRELOAD_VARIABLE] = "k8sfromscratch.roles.cluster"
+            variables[PRELOAD_VARIABLE] = "k8sfromscratch.deploy"
         with (
             progress.log.open("ab") as log,
             os.fdopen(read_fd) as events,

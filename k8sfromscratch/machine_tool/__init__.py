@@ -1,0 +1,14 @@
+"""The program with which the control host reads and changes a machine that has our Python environment.
+
+    control host: `Remote` ─► python tool.pyz nodes.drain < arguments as JSON ─► `main` ─► the result as JSON
+
+    facts            the release, etcd's members and the nodes, in one call
+    releases         switches to new code and units, and back
+    probe            waits until services are healthy
+    members, store   changes the members of etcd; reads its content and snapshots
+    nodes, objects   drains and removes nodes; applies the add-ons. Both use the client in `api`
+    cluster_state    collects objects for a bug report
+
+`packing` builds a zip application that contains all our modules that the tool imports. It therefore works with any
+installed release, and also while the installed code is being replaced.
+"""

@@ -1,0 +1,124 @@
+"""A small synchronous client of the Kubernetes API. It loads in a fraction of the time of `k8sfromscratch.client`, and
+needs no event loop, so the control host also uses it inside pyinfra.
+"""
+
+import base64
+import contextlib
+import http.client
+import json
+import ssl
+import tempfile
+import time
+import urllib.parse
+import weakref
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from k8sfromscratch.machine_tool import layout
+from k8sfromscratch.machine_tool.errors import ApiFailure
+
+ANSWER_S = 30.0
+REUSE_S = 1.0
+"""A handshake costs more than a request. But after a longer pause, the server may have closed the connection."""
+Object = dict[str, Any]
+
+
+class Api:
+    """A client for the first cluster of a kubeconfig with a client certificate or a token."""
+
+    def __init__(self, kubeconfig: Path, timeout_s: float = ANSWER_S, *, host: str = "") -> None:
+        (config,) = read_manifests(kubeconfig.read_text())
+        cluster, user = config["clusters"][0]["cluster"], config["users"][0]["user"]
+        server = urllib.parse.urlsplit(cluster["server"])
+        tls = ssl.create_default_context(cadata=_decode(cluster["certificate-authority-data"]))
+        self._headers = {"Authorization": f"Bearer {user['token']}"} if "token" in user else {}
+        if not self._headers:
+            with tempfile.NamedTemporaryFile("w") as pair:
+                pair.write(_decode(user["client-certificate-data"]) + _decode(user["client-key-data"]))
+                pair.flush()
+                tls.load_cert_chain(pair.name)
+        # Unlike urllib, this ignores the machine's HTTP proxy, which does not reach the cluster.
+        self._connection = http.client.HTTPSConnection(
+            host or str(server.hostname), server.port, timeout=timeout_s, context=tls
+        )
+        weakref.finalize(self, self._connection.close)
+        self._prefix, self._answered_s = server.path.rstrip("/"), 0.0
+        self._plurals: dict[tuple[str, str], tuple[str, bool]] = {}
+
+    def request(self, method: str, path: str, body: Any = None, content_type: str = "") -> Any:
+        """Returns the parsed JSON of the response, or None for 404. A PATCH is a merge patch by default.
+
+        Raises ApiFailure, and OSError if the apiserver does not respond.
+        """
+        content_type = content_type or ("application/merge-patch+json" if method == "PATCH" else "application/json")
+        data = None if body is None else json.dumps(body).encode()
+        if time.monotonic() - self._answered_s > REUSE_S:
+            self._connection.close()  # the request opens another one
+        try:
+            self._connection.request(method, self._prefix + path, data, {"Content-Type": content_type, **self._headers})
+            answer = self._connection.getresponse()
+            text = answer.read().decode(errors="replace")
+        except (OSError, http.client.HTTPException) as error:
+            self._connection.close()
+            raise OSError(f"{method} {path.partition('?')[0]}: {error}") from error
+        self._answered_s = time.monotonic()
+        if answer.status == 404:
+            return None
+        if answer.status < 300:
+            return json.loads(text)
+        with contextlib.suppress(ValueError, KeyError, TypeError):
+            text = json.loads(text)["message"]
+        raise ApiFailure(answer.status, text, f"{method} {path.partition('?')[0]}")
+
+    def list_items(self, path: str) -> list[Object]:
+        return self.request("GET", path)["items"] or []
+
+    def collection(self, manifest: Mapping[str, Any]) -> str | None:
+        """Returns the path of the collection for objects of this kind, or None if the apiserver does not serve it."""
+        version, kind = manifest["apiVersion"], manifest["kind"]
+        root = f"/apis/{version}" if "/" in version else f"/api/{version}"
+        if (version, kind) not in self._plurals:
+            for resource in (self.request("GET", root) or {"resources": []})["resources"]:
+                if "/" not in resource["name"]:
+                    self._plurals[version, resource["kind"]] = resource["name"], resource["namespaced"]
+        if (version, kind) not in self._plurals:
+            return None
+        plural, namespaced = self._plurals[version, kind]
+        namespace = f"/namespaces/{manifest['metadata'].get('namespace', 'default')}" if namespaced else ""
+        return f"{root}{namespace}/{plural}"
+
+    def locate(self, manifest: Mapping[str, Any]) -> str | None:
+        """Returns the path of the object, or None if the apiserver does not serve its kind."""
+        collection = self.collection(manifest)
+        return collection and f"{collection}/{urllib.parse.quote(manifest['metadata']['name'], safe=':')}"
+
+    def get(self, manifest: Mapping[str, Any]) -> Object | None:
+        """Returns the live object of a manifest, or None if it does not exist."""
+        path = self.locate(manifest)
+        return self.request("GET", path) if path else None
+
+    def list_instances(self, definition: Mapping[str, Any]) -> list[Object]:
+        """Returns the objects of a live CustomResourceDefinition."""
+        spec = definition["spec"]
+        for version in spec["versions"]:
+            if version["served"]:
+                found = self.request("GET", f"/apis/{spec['group']}/{version['name']}/{spec['names']['plural']}")
+                return found["items"] if found else []
+        return []
+
+
+def connect(timeout_s: float = ANSWER_S) -> Api:
+    """Returns a client of this master's apiserver. The loopback address also works after the machine's has changed."""
+    return Api(Path(layout.SUPER_ADMINISTRATOR), timeout_s, host="127.0.0.1")
+
+
+def read_manifests(text: str) -> list[Object]:
+    """Parses YAML documents, with the fast parser if PyYAML has it."""
+    return list(filter(None, yaml.load_all(text, getattr(yaml, "CSafeLoader", yaml.SafeLoader))))
+
+
+def _decode(text: str) -> str:
+    return base64.b64decode(text).decode()

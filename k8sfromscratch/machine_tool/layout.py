@@ -1,0 +1,36 @@
+"""The paths and ports of a machine that the roles, the procedures and the machine tool share."""
+
+VENV = "/opt/k8sfromscratch"
+PYTHON = f"{VENV}/bin/python"
+NEXT_VENV = f"{VENV}.next"
+"""New code waits here while the services still run the installed one."""
+STATE = "/var/lib/k8sfromscratch"
+DROP_INS = f"{STATE}/drop-ins"
+"""Keeps a copy of each drop-in that a deployment has removed."""
+ORIGINAL_STATE = "/var/lib/original-before-k8sfromscratch"
+"""Records what the machine had before its first deployment."""
+RAISED_LIMITS = "/var/lib/limits-before-k8sfromscratch"
+"""Has a line `FILE EARLIER OURS` for each limit of the kernel that a deployment has raised."""
+UNITS = "/etc/systemd/system"
+
+KUBERNETES = "/etc/kubernetes"
+PKI = f"{KUBERNETES}/pki"
+KEYS = f"{KUBERNETES}/keys.json"
+"""A master's copy of the cluster's keys, which only root can read."""
+ENCRYPTION = f"{KUBERNETES}/encryption.yaml"
+MANIFESTS = f"{KUBERNETES}/manifests.d"
+ADMINISTRATOR, SUPER_ADMINISTRATOR = f"{KUBERNETES}/admin.conf", f"{KUBERNETES}/super-admin.conf"
+KUBELET_KUBECONFIG = f"{KUBERNETES}/kubelet.kubeconfig"
+EXTERNAL_ETCD = f"{KUBERNETES}/external-etcd"
+"""Exists on a master whose apiserver uses an external etcd."""
+
+ETCD_DATA = "/var/lib/etcd"
+ETCD_FIRST_START = "/run/k8sfromscratch-etcd/first-start.env"
+"""Variables with which a member without data may start once. Without them it never starts, also after a loss of its data."""
+
+API_PORT, BALANCER_PORT, KUBELET_PORT, REGISTRY_PORT = 6443, 6444, 10250, 5000
+ETCD_CLIENT_PORT, ETCD_PEER_PORT = 2379, 2380
+
+
+def build_peer_url(address: str) -> str:
+    return f"https://{address}:{ETCD_PEER_PORT}"

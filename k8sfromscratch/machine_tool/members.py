@@ -1,0 +1,150 @@
+"""Lists and changes the members of etcd. Runs on a master, with the certificate of its member.
+
+`patience` multiplies all time limits. All functions raise ToolError, and all changes can be repeated.
+"""
+
+import struct
+import subprocess
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Any
+from urllib.parse import urlsplit
+
+from k8sfromscratch.components.backup.etcd_tool import Access, EtcdError, call, connect
+from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.machine_tool import layout
+from k8sfromscratch.machine_tool.errors import ToolError
+from k8sfromscratch.machine_tool.layout import build_peer_url
+from k8sfromscratch.machine_tool.probe import read_log
+
+LOCAL = "127.0.0.1"
+CERTIFICATES, DATA = Path(layout.PKI, "etcd"), Path(layout.ETCD_DATA)
+ANSWER_S = 4.0
+"""Time limit of a request. It includes an election."""
+CHANGE_S, POLL_S = 30.0, 0.2
+"""etcd rejects a change until all voters have been connected for 5 s, and a promotion until the learner has caught up."""
+
+
+def _call(method: str, request: Any, response: Any, patience: float, address: str = "") -> Any:
+    """Calls the member at the address, by default that of this machine. Raises EtcdError, OSError."""
+    access = Access([], *((CERTIFICATES / name).read_text() for name in ("ca.crt", "peer.crt", "peer.key")))
+    with connect(f"https://{address or LOCAL}:{layout.ETCD_CLIENT_PORT}", access) as channel:
+        return call(channel, method, request, response, ANSWER_S * patience)
+
+
+def _find_status(patience: float, address: str = "") -> Any:
+    """Returns the member's StatusResponse, or None if it does not respond."""
+    try:
+        return _call("Maintenance/Status", m.StatusRequest(), m.StatusResponse, patience, address)
+    except (EtcdError, OSError):
+        return None
+
+
+def _list_members(patience: float) -> list[dict[str, Any]]:
+    """Raises EtcdError without a quorum."""
+    found = _call("Cluster/MemberList", m.MemberListRequest(linearizable=True), m.MemberListResponse, patience)
+    return [
+        {"id": each.ID, "name": each.name, "address": urlsplit(each.peerURLs[0]).hostname, "is_learner": each.isLearner}
+        for each in found.members
+    ]
+
+
+def _change(method: str, request: Any, patience: float, *done: str, address: str = "") -> None:
+    """Repeats a request while the cluster is not ready for it. The errors in `done` mean that an earlier attempt has
+    succeeded.
+    """
+    until_s = time.monotonic() + CHANGE_S * patience
+    while True:
+        try:
+            _call(method, request, m.MembersResponse, patience, address)
+            return
+        except EtcdError as error:
+            if str(error).endswith(done):
+                return
+            if time.monotonic() > until_s:
+                raise ToolError(f"etcd rejects {method}: {error}") from error
+        time.sleep(POLL_S * patience)
+
+
+def _read_data() -> dict[str, Any]:
+    """Returns the `identity` in the data directory (see `storage.disk.lmdb_backend`), or whether it `is_blank` because
+    the member's first start was interrupted.
+    """
+    import lmdb
+
+    try:
+        with (
+            lmdb.open(str(DATA / "db/data.mdb"), subdir=False, readonly=True, lock=False, max_dbs=4) as database,
+            database.begin() as transaction,
+        ):
+            names = [name for name, _ in transaction.cursor()]
+            tables = {name: database.open_db(name, transaction, create=False) for name in names}
+            if b"meta" in tables and (identity := transaction.get(b"identity", b"", tables[b"meta"])):
+                return {"identity": struct.unpack(">QQ", identity)}
+            return {"is_blank": not any(transaction.stat(table)["entries"] for table in tables.values())}
+    except (lmdb.Error, struct.error):
+        return {}
+
+
+def describe(patience: float) -> dict[str, Any]:
+    """Returns the `identity` of this machine's data (IDs of the cluster and the member) or `is_blank`, and the `members`
+    if a quorum confirms them.
+    """
+    own = _find_status(patience)
+    if own is None:
+        return _read_data()
+    found: dict[str, Any] = {"identity": (own.header.cluster_id, own.header.member_id)}
+    try:
+        members = _list_members(patience)
+    except EtcdError:
+        return found
+
+    def add_health(member: dict[str, Any]) -> dict[str, Any]:
+        status = own if member["id"] == own.header.member_id else _find_status(patience, member["address"])
+        identity = status and (status.header.cluster_id, status.header.member_id)
+        is_healthy = identity == (own.header.cluster_id, member["id"]) and status.leader != 0
+        return member | {"is_healthy": is_healthy, "is_leader": member["id"] == own.leader}
+
+    with ThreadPoolExecutor() as pool:
+        return found | {"members": list(pool.map(add_health, members))}
+
+
+def add(address: str, patience: float) -> str:
+    """Adds a learner. Returns the other members in the format of --initial-cluster."""
+    request = m.MemberAddRequest(peerURLs=[build_peer_url(address)], isLearner=True)
+    _change("Cluster/MemberAdd", request, patience, "Peer URLs already exists")
+    try:
+        others = [each for each in _list_members(patience) if each["address"] != address]
+    except EtcdError as error:
+        raise ToolError(f"etcd does not respond: {error}") from error
+    # Only the own name matters, and a master that is replaced may have the same one.
+    return ",".join(f"{each['id']:x}={build_peer_url(each['address'])}" for each in others)
+
+
+def promote(member: int, patience: float) -> None:
+    _change("Cluster/MemberPromote", m.MemberPromoteRequest(ID=member), patience, "can only promote a learner member")
+
+
+def move(member: int, address: str, patience: float) -> None:
+    _change("Cluster/MemberUpdate", m.MemberUpdateRequest(ID=member, peerURLs=[build_peer_url(address)]), patience)
+
+
+def elect(member: int, leader_address: str, patience: float) -> None:
+    request = m.MoveLeaderRequest(targetID=member)
+    _change("Maintenance/MoveLeader", request, patience, "not leader", address=leader_address)
+
+
+def remove(member: int, patience: float) -> None:
+    _change("Cluster/MemberRemove", m.MemberRemoveRequest(ID=member), patience, "member not found", "ID was removed")
+
+
+def wait(patience: float, process: str = "") -> None:
+    """Waits until this machine's member serves clients. Fails if its process ends, by default that of its unit."""
+    show = ["systemctl", "show", "--value", "--property=MainPID", "etcd.service"]
+    process = process or subprocess.run(show, capture_output=True, text=True, check=False).stdout.strip()
+    while _find_status(patience) is None:
+        if not Path("/proc", process, "exe").exists():
+            problem = "the new member of etcd has ended before it had the cluster's data"
+            raise ToolError(f"{problem}; end of its log:\n{read_log('etcd.service')}")
+        time.sleep(POLL_S)

@@ -1,0 +1,272 @@
+"""Lists, drains, locks out and deletes nodes. Runs on a master, with the apiserver of this master.
+
+All changes can be repeated. All functions raise ToolError, and OSError if the apiserver does not respond.
+"""
+
+import math
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from functools import wraps
+from typing import Any, Concatenate, ParamSpec, TypeVar
+
+from k8sfromscratch.api.conditions import condition_of, is_condition_true
+from k8sfromscratch.machine_tool.api import ANSWER_S, Api, Object, connect
+from k8sfromscratch.machine_tool.errors import ApiFailure, ToolError
+
+CORDONED = "k8sfromscratch.io/cordoned"
+MASTER = "node-role.kubernetes.io/control-plane"
+CONFIG_MAPS, REVOKED = "/api/v1/namespaces/kube-system/configmaps", "revoked-nodes"
+"""`core.apiserver.authn.revocation` describes the format."""
+REPLACING_KINDS = ("ReplicaSet", "ReplicationController", "StatefulSet")
+REPLACEMENT_S = 60.0
+"""Longest wait for the replacement of an evicted pod. After it, only disruption budgets protect the application."""
+POLL_S = 0.5
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+
+def _repeated(change: Callable[Concatenate[Api, P], T]) -> Callable[P, T]:
+    """Passes a client to a command. Repeats it for `ANSWER_S` if the apiserver restarts or a write has a conflict."""
+
+    @wraps(change)
+    def run(*arguments: P.args, **keywords: P.kwargs) -> T:
+        until_s = time.monotonic() + ANSWER_S
+        while True:
+            try:
+                return change(connect(), *arguments, **keywords)
+            except (ApiFailure, OSError) as error:
+                is_final = isinstance(error, ApiFailure) and error.code != 409 and error.code < 500
+                if is_final or time.monotonic() > until_s:
+                    raise
+            time.sleep(POLL_S)
+
+    return run
+
+
+def is_ready(found: Object) -> bool:
+    return is_condition_true(found, "Ready") and "deletionTimestamp" not in found["metadata"]
+
+
+def describe(timeout_s: float) -> dict[str, Any]:
+    """Returns the `nodes`, the `volumes` that are bound to each name, and the `revoked` names with their entries."""
+    api = connect(timeout_s)
+    nodes = api.list_items("/api/v1/nodes")
+    volumes: dict[str, list[str]] = {}
+    for volume in api.list_items("/api/v1/persistentvolumes"):
+        spec, phase = volume["spec"], volume.get("status", {}).get("phase")
+        if (phase, spec.get("persistentVolumeReclaimPolicy")) == ("Released", "Delete"):
+            continue  # its owner has deleted the claim
+        claim = " of the claim {namespace}/{name}".format(**spec["claimRef"]) if phase == "Bound" else ""
+        for term in spec.get("nodeAffinity", {}).get("required", {}).get("nodeSelectorTerms", ()):
+            for name in select_nodes(term, nodes):
+                volumes.setdefault(name, []).append(volume["metadata"]["name"] + claim)
+    return {"nodes": list(map(_describe_node, nodes)), "volumes": volumes, "revoked": _read_revocations(api)}
+
+
+def _describe_node(node: Object) -> dict[str, Any]:
+    metadata, addresses = node["metadata"], node.get("status", {}).get("addresses", ())
+    return {
+        "name": metadata["name"],
+        "addresses": [each["address"] for each in addresses if each["type"] == "InternalIP"],
+        "is_master": MASTER in metadata.get("labels", {}),
+        "is_drained": CORDONED in metadata.get("annotations", {}),
+    }
+
+
+def select_nodes(term: Object, nodes: Sequence[Object]) -> list[str]:
+    """Returns the names to which the `In` rules of a node selector term bind a volume, also those of deleted nodes."""
+    selected = []
+    for rule in (*term.get("matchExpressions", ()), *term.get("matchFields", ())):
+        if rule["operator"] == "In":
+            labels = {node["metadata"]["name"]: node["metadata"].get("labels", {}).get(rule["key"]) for node in nodes}
+            names = {name for name, label in labels.items() if label in rule["values"]}
+            if rule["key"] in ("kubernetes.io/hostname", "metadata.name"):
+                names |= {*rule["values"]} - {*labels.values()}
+            selected.append(names)
+    return sorted(set.intersection(*selected)) if selected else []
+
+
+def list_workloads(namespaces: Sequence[str]) -> dict[str, list[Object]]:
+    """Returns the nodes, and the namespaces' Deployments, DaemonSets, pods and claims, by their plurals."""
+    api = connect()
+    found = {"nodes": api.list_items("/api/v1/nodes")}
+    for root, plurals in (("apis/apps", ("deployments", "daemonsets")), ("api", ("pods", "persistentvolumeclaims"))):
+        for plural in plurals:
+            found[plural] = [
+                each for name in namespaces for each in api.list_items(f"/{root}/v1/namespaces/{name}/{plural}")
+            ]
+    return found
+
+
+@_repeated
+def evict(api: Api, namespace: str, name: str) -> None:
+    _evict(api, namespace, name)
+
+
+def _evict(api: Api, namespace: str, name: str) -> None:
+    eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name, "namespace": namespace}}
+    api.request("POST", f"/api/v1/namespaces/{namespace}/pods/{name}/eviction", eviction)
+
+
+def _cordon(api: Api, name: str) -> None:
+    node = api.request("GET", f"/api/v1/nodes/{name}")
+    if node and not node["spec"].get("unschedulable"):
+        patch = {"metadata": {"annotations": {CORDONED: "true"}}, "spec": {"unschedulable": True}}
+        api.request("PATCH", f"/api/v1/nodes/{name}", patch)
+
+
+@_repeated
+def uncordon(api: Api, name: str) -> None:
+    """Reverts the cordon of `drain`, but not that of a user."""
+    node = api.request("GET", f"/api/v1/nodes/{name}")
+    if node and CORDONED in node["metadata"].get("annotations", {}):
+        patch = {"metadata": {"annotations": {CORDONED: None}}, "spec": {"unschedulable": None}}
+        api.request("PATCH", f"/api/v1/nodes/{name}", patch)
+
+
+def find_owner(pod: Object) -> Object:
+    return next((each for each in pod["metadata"].get("ownerReferences", ()) if each.get("controller")), {})
+
+
+def must_leave(pod: Object) -> bool:
+    return (
+        find_owner(pod).get("kind") != "DaemonSet"
+        and "kubernetes.io/config.mirror" not in pod["metadata"].get("annotations", {})
+        and pod.get("status", {}).get("phase") not in ("Succeeded", "Failed")
+    )
+
+
+@_repeated
+def list_unmanaged_pods(api: Api, name: str) -> list[str]:
+    """Returns the pods that a drain would evict, and that no controller would replace."""
+    return [
+        f"{pod['metadata']['namespace']}/{pod['metadata']['name']}"
+        for pod in api.list_items(f"/api/v1/pods?fieldSelector=spec.nodeName%3D{name}")
+        if must_leave(pod) and not find_owner(pod) and "deletionTimestamp" not in pod["metadata"]
+    ]
+
+
+@dataclass(frozen=True)
+class Replacement:
+    """A controller of which a ready pod was evicted. It had `ready` ready pods before."""
+
+    namespace: str
+    ready: int
+    until_s: float
+
+
+class Drain:
+    """Evicts the pods of a controller one at a time, each after the replacement of the previous one is ready. A Service
+    with several pods therefore keeps one, also without a disruption budget.
+    """
+
+    def __init__(self, api: Api, names: Sequence[str]) -> None:
+        self._api, self._names = api, names
+        self._awaited: dict[str, Replacement] = {}
+        """By the controller's UID."""
+        self._first: dict[str, set[str]] = {}
+        """UIDs of the pods that each node had at first. Later pods tolerate the cordon, and would return each time."""
+
+    def advance(self) -> list[str]:
+        """Evicts the pods that may leave now. Returns the remaining pods with the reason, empty at the end."""
+        self._awaited = {uid: each for uid, each in self._awaited.items() if self._is_awaited(uid, each)}
+        remaining = []
+        for name in self._names:
+            node = self._api.request("GET", f"/api/v1/nodes/{name}")
+            if node and is_ready(node):  # otherwise no kubelet would end the pods
+                pods = self._api.list_items(f"/api/v1/pods?fieldSelector=spec.nodeName%3D{name}")
+                first = self._first.setdefault(name, {pod["metadata"]["uid"] for pod in pods})
+                remaining += [self._evict(pod) for pod in pods if pod["metadata"]["uid"] in first and must_leave(pod)]
+        return remaining
+
+    @property
+    def is_waiting(self) -> bool:
+        return bool(self._awaited)
+
+    def _list_pods(self, namespace: str, uid: str) -> list[Object]:
+        pods = self._api.list_items(f"/api/v1/namespaces/{namespace}/pods")
+        return [pod for pod in pods if find_owner(pod).get("uid") == uid]
+
+    def _is_awaited(self, uid: str, replacement: Replacement) -> bool:
+        pods = self._list_pods(replacement.namespace, uid)
+        has_no_room = any((condition_of(pod, "PodScheduled") or {}).get("reason") == "Unschedulable" for pod in pods)
+        is_missing = sum(map(is_ready, pods)) < replacement.ready
+        return is_missing and not has_no_room and time.monotonic() < replacement.until_s
+
+    def _evict(self, pod: Object) -> str:
+        namespace, name, owner = pod["metadata"]["namespace"], pod["metadata"]["name"], find_owner(pod)
+        if "deletionTimestamp" in pod["metadata"]:
+            return f"{namespace}/{name} has not ended"
+        if owner.get("uid") in self._awaited:
+            return f"{namespace}/{name} waits for the replacement of another pod"
+        is_replaced = is_ready(pod) and owner.get("kind") in REPLACING_KINDS
+        ready = sum(map(is_ready, self._list_pods(namespace, owner["uid"]))) if is_replaced else 0
+        try:
+            _evict(self._api, namespace, name)
+        except ApiFailure as error:
+            return f"{namespace}/{name}: {error.reason}"
+        if is_replaced:
+            self._awaited[owner["uid"]] = Replacement(namespace, ready, time.monotonic() + REPLACEMENT_S)
+        return f"{namespace}/{name} has not ended"
+
+
+@_repeated
+def drain(api: Api, names: Sequence[str], timeout_s: float) -> None:
+    """Cordons the nodes and evicts their pods. If pods remain after the time limit, uncordons the nodes and names them."""
+    for name in names:
+        _cordon(api, name)
+    work, until_s = Drain(api, names), time.monotonic() + timeout_s
+    while True:
+        try:
+            remaining = work.advance()
+        except (ApiFailure, OSError) as error:
+            remaining = [str(error)]
+        is_late = time.monotonic() > until_s
+        if not remaining and (is_late or not work.is_waiting):
+            return
+        if is_late:
+            for name in names:
+                uncordon(name)
+            raise ToolError("; ".join(remaining))
+        time.sleep(POLL_S)
+
+
+def _read_revocations(api: Api) -> dict[str, str]:
+    return (api.request("GET", f"{CONFIG_MAPS}/{REVOKED}") or {}).get("data", {})
+
+
+def _write_revocation(api: Api, name: str, entry: str) -> str:
+    if api.request("PATCH", f"{CONFIG_MAPS}/{REVOKED}", {"data": {name: entry}}) is None:
+        created = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": REVOKED}, "data": {name: entry}}
+        api.request("POST", CONFIG_MAPS, created)
+    return entry
+
+
+@_repeated
+def revoke(api: Api, name: str, time_s: float) -> str:
+    """Rejects the node's certificates from before now, or from before the Unix time if it is later. Returns the entry."""
+    moment = time.gmtime(math.floor(max(time_s, time.time())))
+    return _write_revocation(api, name, time.strftime("%Y-%m-%dT%H:%M:%SZ", moment))
+
+
+@_repeated
+def admit(api: Api, name: str, fingerprint: str) -> str:
+    """Accepts one certificate of a revoked name. Returns the entry, or "" if the name is not revoked."""
+    entry = _read_revocations(api).get(name, "")
+    return entry and _write_revocation(api, name, f"{entry.split()[0]} {fingerprint}")
+
+
+@_repeated
+def demote(api: Api, name: str) -> None:
+    """Removes the label and the taint of a master."""
+    if node := api.request("GET", f"/api/v1/nodes/{name}"):
+        taints = [taint for taint in node["spec"].get("taints", ()) if taint["key"] != MASTER]
+        metadata = {"labels": {MASTER: None}, "resourceVersion": node["metadata"]["resourceVersion"]}
+        api.request("PATCH", f"/api/v1/nodes/{name}", {"metadata": metadata, "spec": {"taints": taints}})
+
+
+@_repeated
+def delete(api: Api, name: str) -> None:
+    api.request("DELETE", f"/api/v1/nodes/{name}")

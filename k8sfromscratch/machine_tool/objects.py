@@ -1,0 +1,206 @@
+"""Creates, updates and deletes the objects of the add-ons. Runs on a master.
+
+Each object has an annotation with the hash of its manifest. Comparing it needs only one GET, and the apiserver's
+defaults do not matter. Unchanged objects are not written.
+
+A manifest with the annotation `k8sfromscratch.io/removed` names an object of an add-on that is turned off.
+It is deleted if it has a hash. An object without a hash was created by a user and remains. So does a
+CustomResourceDefinition that still has objects.
+
+A manifest with the annotation `k8sfromscratch.io/replaceable` is a default that users can replace: an object without a
+hash, or that a user has applied with kubectl, remains as it is. With the value `edited`, this also applies to objects
+that a user has changed in another way, such as `kubectl edit`. The tool writes such objects as `kubectl apply
+--server-side` does, so that a user's own manifest causes no conflict.
+
+The replicas of an existing Deployment belong to the user. Of a Node, only the labels and taints that a manifest has
+declared belong to the tool (`build_node_patch`).
+"""
+
+import hashlib
+import json
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+from k8sfromscratch.machine_tool import layout
+from k8sfromscratch.machine_tool.api import Api, Object, connect, read_manifests
+from k8sfromscratch.machine_tool.errors import ApiFailure
+
+ANNOTATION = "k8sfromscratch.io/manifest-hash"
+REMOVED = "k8sfromscratch.io/removed"
+REPLACEABLE = "k8sfromscratch.io/replaceable"
+MANAGER = "kubectl"
+"""A user's own `kubectl apply --server-side` then causes no conflict."""
+LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
+DECLARED = "k8sfromscratch.io/declared"
+"""Annotation of a Node with the keys of the labels and taints that its last manifest had."""
+MASTER_ROLE = "node-role.kubernetes.io/control-plane"
+ACTIONS = {"POST": "create", "PATCH": "update", "DELETE": "delete"}
+POLICIES = {
+    "ValidatingAdmissionPolicyBinding": "validatingadmissionpolicybindings",
+    "ValidatingAdmissionPolicy": "validatingadmissionpolicies",
+}
+CONFLICTS_MAX = 10
+"""Kubelets and controllers write a new Node several times in its first seconds."""
+
+
+def method_for(manifest: Mapping[str, Any], digest: str, live: Mapping[str, Any] | None) -> str | None:
+    """Returns the HTTP method that updates the live object to its manifest, or None if it is up to date."""
+    present = {} if live is None else live["metadata"].get("annotations", {})
+    annotations, found = manifest["metadata"].get("annotations", {}), present.get(ANNOTATION)
+    if live is None:
+        return None if REMOVED in annotations else "POST"
+    is_replaced = REPLACEABLE in annotations and (
+        found is None or LAST_APPLIED in present or (annotations[REPLACEABLE] == "edited" and is_edited(live))
+    )
+    if REMOVED in annotations:
+        return "DELETE" if found and not is_replaced and "deletionTimestamp" not in live["metadata"] else None
+    return None if found == digest or is_replaced else "PATCH"
+
+
+def build_node_patch(manifest: Mapping[str, Any], live: Mapping[str, Any]) -> Object | None:
+    """Returns the merge patch that gives a Node the labels and taints of its manifest, or None if it has them.
+
+    Removes those that an earlier manifest had. Others' labels and taints stay. A master gets the taint of its role only
+    together with the role, because users remove this taint to run pods on masters.
+    """
+    metadata, present = live["metadata"], live.get("spec", {}).get("taints", [])
+    labels, record = metadata.get("labels", {}), metadata.get("annotations", {}).get(DECLARED)
+    wanted_labels = manifest["metadata"].get("labels", {})
+    wanted = {_identify(taint): taint for taint in manifest.get("spec", {}).get("taints", [])}
+    declared = {"labels": sorted(wanted_labels), "taints": sorted(wanted)}
+    before = json.loads(record) if record else {"labels": [], "taints": []}
+    taints = [taint for taint in present if _identify(taint) in wanted or _identify(taint) not in before["taints"]]
+    for identity, taint in wanted.items():
+        values = [each.get("value", "") for each in taints if _identify(each) == identity]
+        if values != [taint.get("value", "")] and not (taint["key"] == MASTER_ROLE and MASTER_ROLE in labels):
+            taints = [*(each for each in taints if _identify(each) != identity), taint]
+    changes = {key: None for key in before["labels"] if key in labels and key not in wanted_labels}
+    changes |= {key: value for key, value in wanted_labels.items() if labels.get(key) != value}
+    if not changes and taints == present and declared == before:
+        return None
+    annotations = {DECLARED: json.dumps(declared) if wanted_labels or wanted else None}
+    return {
+        "metadata": {"resourceVersion": metadata.get("resourceVersion"), "labels": changes, "annotations": annotations},
+        "spec": {"taints": taints},
+    }
+
+
+def _identify(taint: Mapping[str, str]) -> str:
+    return f"{taint['key']}:{taint['effect']}"
+
+
+def is_edited(live: Mapping[str, Any]) -> bool:
+    """Returns whether another client has changed a ConfigMap's data. The apiserver remembers the owner of each field."""
+    owners = live["metadata"].get("managedFields", [])
+    return any(owner["manager"] != MANAGER and "f:data" in owner.get("fieldsV1", {}) for owner in owners)
+
+
+def remove_policies(api: Api, manifests: Sequence[Object]) -> None:
+    """Deletes the admission policies that only a later release has, because they can reject the earlier add-ons.
+
+    A policy without a hash remains. So does a copy of ours that a user has applied with kubectl.
+    """
+    known = {(manifest["kind"], manifest["metadata"]["name"]) for manifest in manifests}
+    for kind, plural in POLICIES.items():
+        path = f"/apis/admissionregistration.k8s.io/v1/{plural}"
+        for live in (api.request("GET", path) or {}).get("items") or ():
+            name, annotations = live["metadata"]["name"], live["metadata"].get("annotations", {})
+            if ANNOTATION in annotations and LAST_APPLIED not in annotations and (kind, name) not in known:
+                api.request("DELETE", f"{path}/{name}")
+
+
+def is_removed(manifest: Mapping[str, Any]) -> bool:
+    return REMOVED in manifest["metadata"].get("annotations", {})
+
+
+def converge(api: Api, manifests: Sequence[Object], absent: Collection[str] = (), *, is_dry: bool) -> Iterator[str]:
+    """Writes the objects that differ, unless `is_dry`. Yields each change, such as `update Deployment/coredns`.
+
+    Does not create the Nodes in `absent`, whose machines this deployment does not install. Raises ApiFailure.
+    """
+    for manifest in manifests:
+        if manifest["kind"] == "Node":
+            method = _converge_node(api, manifest, manifest["metadata"]["name"] in absent, is_dry)
+        else:
+            method = _converge_object(api, manifest, is_dry)
+        if method:
+            yield f"{ACTIONS[method]} {manifest['kind']}/{manifest['metadata']['name']}"
+
+
+def _converge_object(api: Api, manifest: Object, is_dry: bool) -> str | None:
+    digest = hashlib.sha256(json.dumps(manifest, sort_keys=True).encode()).hexdigest()[:16]
+    manifest["metadata"].setdefault("annotations", {})[ANNOTATION] = digest
+    live = api.get(manifest)
+    method = method_for(manifest, digest, live)
+    if live and method == "DELETE" and manifest["kind"] == "CustomResourceDefinition" and api.list_instances(live):
+        return None
+    if method is None or is_dry:
+        return method
+    path = api.locate(manifest)
+    if path is None:
+        raise ApiFailure(404, f"the apiserver does not serve {manifest['kind']} in {manifest['apiVersion']}")
+    if method == "DELETE":
+        api.request("DELETE", path)
+    elif REPLACEABLE in manifest["metadata"]["annotations"]:
+        api.request("PATCH", f"{path}?fieldManager={MANAGER}&force=true", manifest, "application/apply-patch+yaml")
+    elif method == "POST":
+        api.request("POST", path.rpartition("/")[0], manifest)
+    else:
+        if manifest["kind"] == "Deployment":
+            manifest["spec"].pop("replicas", None)
+        # A merge patch replaces whole lists. Merging ports by their number would mix up DNS's UDP and TCP ports.
+        api.request("PATCH", path, manifest)
+    return method
+
+
+def _converge_node(api: Api, manifest: Object, is_absent: bool, is_dry: bool) -> str | None:
+    """A Node with labels or taints is created here if its kubelet has not registered it yet."""
+    name, conflicts = manifest["metadata"]["name"], 0
+    while True:
+        live = api.get(manifest)
+        patch = build_node_patch(manifest, live or {"metadata": {}})
+        if patch is None or (live is None and is_absent):
+            return None
+        try:
+            if not is_dry and live:
+                api.request("PATCH", f"/api/v1/nodes/{name}", patch)
+            elif not is_dry:
+                labels = {"kubernetes.io/hostname": name, **patch["metadata"]["labels"]}
+                metadata = {"name": name, "labels": labels, "annotations": patch["metadata"]["annotations"]}
+                api.request("POST", "/api/v1/nodes", {**manifest, "metadata": metadata})
+            return "PATCH" if live else "POST"
+        except ApiFailure as error:
+            conflicts += 1
+            if error.code != 409 or conflicts == CONFLICTS_MAX:
+                raise
+
+
+def apply(manifests: Sequence[Object], absent: Collection[str], is_dry: bool) -> list[str]:
+    """Returns the changes of `converge`."""
+    return list(converge(connect(), manifests, absent, is_dry=is_dry))
+
+
+def list_created(manifests: Sequence[Object], absent: Collection[str]) -> list[str]:
+    """Returns the changes of `converge` in a cluster that does not exist yet. Runs on the control host."""
+
+    def is_created(manifest: Object) -> bool:
+        if manifest["kind"] == "Node":
+            return (
+                manifest["metadata"]["name"] not in absent and build_node_patch(manifest, {"metadata": {}}) is not None
+            )
+        return not is_removed(manifest)
+
+    return [f"create {each['kind']}/{each['metadata']['name']}" for each in manifests if is_created(each)]
+
+
+def restore() -> None:
+    """Applies the manifests on this master's disk, after they have gone back to an earlier release."""
+    files = sorted(Path(layout.MANIFESTS).glob("*.yaml"))
+    manifests = [manifest for file in files for manifest in read_manifests(file.read_text())]
+    apply(manifests, (), is_dry=False)
+    remove_policies(connect(), manifests)
+
+
+def exists(path: str) -> bool:
+    return connect().request("GET", path) is not None

@@ -1,0 +1,341 @@
+"""One run on a cluster (`Deployment`), and each machine in it (`Machine`). They hold all state of the run.
+
+    inventory ─► `operations.session` ─► Deployment ─┬─► a role gets one Machine, and declares its files and services
+                                                     └─► a Procedure gets the Deployment, and calls each machine's Remote
+
+Nothing here needs pyinfra, so tests run the procedures on fake machines.
+"""
+
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import cached_property, wraps
+from pathlib import Path
+from typing import Any, TypeVar, cast
+
+import gevent
+from gevent.lock import Semaphore
+
+from k8sfromscratch import DATA_FORMAT
+from k8sfromscratch.component_base.flags import Flags
+from k8sfromscratch.core.lifecycle.rollout import KUBELET, Release
+from k8sfromscratch.machine_tool import layout
+from k8sfromscratch.provisioning import system
+from k8sfromscratch.provisioning.artifacts import build, mirror
+from k8sfromscratch.provisioning.artifacts.bundle import BundledSystem, open_bundle
+from k8sfromscratch.provisioning.artifacts.wheelhouse import ARCHITECTURES, NODE_PYTHON
+from k8sfromscratch.provisioning.cluster.clock import Clock
+from k8sfromscratch.provisioning.cluster.host_data import HostData, Node
+from k8sfromscratch.provisioning.cluster.key_store import KeyStore
+from k8sfromscratch.provisioning.cluster.known_machines import KnownMachine
+from k8sfromscratch.provisioning.cluster.pki import Pki
+from k8sfromscratch.provisioning.cluster.report import Report
+from k8sfromscratch.provisioning.cluster.sections.addresses import is_ip
+from k8sfromscratch.provisioning.cluster.sections.flags import COMPONENTS, merge_flags
+from k8sfromscratch.provisioning.cluster.sections.nodes import MASTER_ROLE, NodeSettings, parse_taints
+from k8sfromscratch.provisioning.cluster.sections.programs import Program
+from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
+from k8sfromscratch.provisioning.connections.installation import Installation
+from k8sfromscratch.provisioning.connections.machine_facts import MachineFacts
+from k8sfromscratch.provisioning.connections.remote import Check, Remote
+from k8sfromscratch.provisioning.connections.shell import Presence
+from k8sfromscratch.provisioning.errors import LabError, StepFailed
+from k8sfromscratch.provisioning.files import File
+from k8sfromscratch.provisioning.plan import Change
+
+T = TypeVar("T")
+K = TypeVar("K", bound=Hashable)
+
+
+@dataclass
+class Pending:
+    """What the roles leave to the procedures on one machine: restarts, new code, and the health checks after them."""
+
+    units: dict[str, str] = field(default_factory=dict)
+    """Name → text of the units to install and restart. A unit without text is removed."""
+    reasons: dict[str, str] = field(default_factory=dict)
+    drop_ins: list[str] = field(default_factory=list)
+    has_code: bool = False
+    """True if new code is prepared beside the running one."""
+    needs_drain: bool = False
+    unfinished: tuple[str, ...] | None = None
+    """Units that an interrupted deployment has restarted, perhaps without success."""
+    checks: list[Check] = field(default_factory=list)
+
+    @property
+    def has_work(self) -> bool:
+        return bool(self.units) or self.has_code or self.unfinished is not None
+
+
+class Machine(Node):
+    """A host of the inventory. Reading a fact or building a file raises StepFailed."""
+
+    def __init__(
+        self, deployment: "Deployment", data: HostData, settings: ClusterSettings, remote: Remote, login: KnownMachine
+    ) -> None:
+        ips = data.node_ips or (data.node_address,)
+        super().__init__(data.node_name, data.node_address, ips, login.was_master, data.node_dns_name)
+        self.deployment, self.data, self.settings, self.remote, self.login = deployment, data, settings, remote, login
+        self.pending = Pending()
+        self.problems: list[str] = []
+        """The requirements that it does not meet. Only a dry run and a rehearsal continue with any."""
+        self.is_moving = False
+        """True if its member of etcd gets another address. It needs its old certificates until then."""
+        self.member_files: Sequence[File] = ()
+        """The certificates and the unit with which its member starts. The role `etcd` sets them."""
+
+    def announce(self, action: str, subject: str, detail: str = "", *, place: str = "", diff: str = "") -> None:
+        """Adds a change to the plan: `announce("restart", "kubelet.service", "pods keep running")`.
+
+        `place` is another machine's name, `THIS_HOST` or `CLUSTER`. No argument may contain a secret.
+        """
+        self.deployment.report.changes[self.name].append(Change(place or self.name, action, subject, detail, diff))
+
+    @property
+    def is_active(self) -> bool:
+        return self.remote.presence is Presence.ACTIVE
+
+    @property
+    def is_absent(self) -> bool:
+        """Whether this is a dry run, and a real one would first create or start the lab's machine."""
+        return self.remote.presence in (Presence.TO_CREATE, Presence.TO_START)
+
+    # What the machine had before this run
+
+    @cached_property
+    def facts(self) -> MachineFacts:
+        backend = self.settings.backend
+        packages = (*system.list_packages(backend), *system.list_runtime_packages(self.settings.runtime))
+        return self.remote.read_facts(system.list_modules(backend), packages)
+
+    @cached_property
+    def installation(self) -> Installation:
+        return Installation() if self.is_absent else self.remote.read_installation()
+
+    @property
+    def is_new(self) -> bool:
+        """Whether it is no node yet, also after an interrupted installation, or is restored."""
+        return KUBELET not in self.installation.release.units or self.installation.release.is_restored
+
+    # What the machine gets
+
+    @property
+    def bundled(self) -> BundledSystem | None:
+        """Its part of the file in the host data `bundle`."""
+        if not (name := self.data.bundle):
+            return None
+        try:
+            bundle = self.deployment.remember(name, lambda: open_bundle(Path(name).expanduser()))
+            return bundle.select(self.facts.release, self._get_architecture())
+        except (LabError, OSError) as error:
+            raise StepFailed(f"the bundle cannot be used: {error}") from error
+
+    def _get_architecture(self) -> str:
+        if self.facts.architecture not in ARCHITECTURES:
+            raise StepFailed(f"{self.name}: architecture {self.facts.architecture} is not supported")
+        return ARCHITECTURES[self.facts.architecture]
+
+    @cached_property
+    def artifacts(self) -> build.Artifacts:
+        """The Python environment and the container images. The control host builds those that its cache lacks."""
+        if bundled := self.bundled:
+            return bundled.get_artifacts(monitoring=self.settings.monitoring)
+        python, architecture = system.PYTHONS.get(self.facts.release, NODE_PYTHON), self._get_architecture()
+        mirror.offer_sources(self.remote.read_apt_sources)
+        try:
+            return build.ensure(python, architecture, monitoring=self.settings.monitoring)
+        except (LabError, OSError) as error:
+            raise StepFailed(f"this host cannot build the files for the machines: {error}") from error
+
+    @property
+    def wanted_release(self) -> Release:
+        return Release(self.artifacts.environment.version, DATA_FORMAT, self.artifacts.environment.identity)
+
+    @property
+    def sysctls(self) -> dict[str, str]:
+        return system.SYSCTLS | (system.SYSCTLS_IPV6 if self.find_ip(6) else {})
+
+    @property
+    def pki(self) -> Pki:
+        return self.deployment.pki
+
+    def kubeconfig(self, component: str, owner: str = "root") -> File:
+        """Returns the kubeconfig of `kubelet`, `kube-proxy`, `scheduler`, `controller-manager`, `admin` or `super-admin`."""
+        path = f"{layout.KUBERNETES}/{component}.{'conf' if component.endswith('admin') else 'kubeconfig'}"
+        certificate = f"kubelet-{self.name}" if component == "kubelet" else component
+        return self.pki.kubeconfig(certificate, path, self._select_apiserver(), owner)
+
+    @property
+    def uses_balancer(self) -> bool:
+        """Whether its components use a local load balancer for the apiservers. Those of a master use its own apiserver."""
+        return not self.is_master and len(self.deployment.masters) > 1 and not self._has_external_balancer()
+
+    def _has_external_balancer(self) -> bool:
+        """Returns whether `api_address` is an IP address that no master has. Nodes never depend on a DNS name."""
+        own = [str(self.settings.api_virtual_address), *(master.address for master in self.deployment.masters)]
+        return is_ip(self.data.api_address) and self.data.api_address not in own
+
+    def _select_apiserver(self) -> str:
+        if self.uses_balancer:
+            return f"https://127.0.0.1:{layout.BALANCER_PORT}"
+        other = self.data.api_address if self._has_external_balancer() else self.deployment.masters[0].address
+        return f"https://{self.address if self.is_master else other}:{layout.API_PORT}"
+
+    # The settings of all nodes, with those of this one
+
+    @property
+    def _own_settings(self) -> NodeSettings:
+        return self.settings.nodes.get(self.name) or NodeSettings()
+
+    @property
+    def labels(self) -> dict[str, str]:
+        return ({MASTER_ROLE: ""} if self.is_master else {}) | self.settings.node_labels | self._own_settings.labels
+
+    @property
+    def taints(self) -> list[dict[str, str]]:
+        role = [f"{MASTER_ROLE}:NoSchedule"] if self.is_master else []
+        return parse_taints([*role, *self.settings.node_taints, *self._own_settings.taints])
+
+    def find_program(self, service: str) -> Program | None:
+        """Returns upstream's program for a service, such as `kubelet`, or None if ours runs."""
+        return (self.settings.programs | self._own_settings.programs).get(service)
+
+    def build_argv(self, flags: Flags, *more: str) -> list[str]:
+        """Returns the arguments of a component, with the user's flags for it."""
+        argv = [*flags.argv(), *more]
+        for setting in (name for name, each in COMPONENTS.items() if each.model == type(flags).__name__):
+            try:
+                argv = merge_flags(
+                    setting, argv, [getattr(self.settings, setting), getattr(self._own_settings, setting)]
+                )
+            except ValueError as error:
+                raise StepFailed(f"{setting} of {self.name}: {error}") from None
+        return argv
+
+
+@dataclass(eq=False)
+class Deployment:
+    connect: Callable[[KnownMachine], Remote]
+    """Reaches a machine that has left the inventory."""
+    record_home: Callable[[], None]
+    """Lets `kfs cluster` find the cluster."""
+    clock: Clock = field(default_factory=Clock)
+    is_dry: bool = False
+    is_limited: bool = False
+    """True with `--limit`."""
+    is_before_restore: bool = False
+    """True if a restore replaces the keys and the data. The roles only run their checks then, with temporary keys."""
+    is_executing: bool = False
+    """False while pyinfra prepares the operations, which is all that a dry run does."""
+    has_changed: bool = False
+    """False as long as it is certain that the machines are as they were before this run."""
+    machines: list[Machine] = field(default_factory=list)
+    report: Report = field(default_factory=Report)
+    lasting_steps: list[str] = field(default_factory=list)
+    """Completed changes of etcd's members and of nodes, which going back does not undo."""
+    _results: dict[Hashable, tuple[Semaphore, list[Any]]] = field(default_factory=dict)
+
+    @property
+    def masters(self) -> list[Machine]:
+        return [machine for machine in self.machines if machine.is_master]
+
+    @property
+    def active(self) -> list[Machine]:
+        """The machines that this run deploys and that have not failed, masters first."""
+        return sorted((each for each in self.machines if each.is_active), key=lambda each: not each.is_master)
+
+    @property
+    def active_masters(self) -> list[Machine]:
+        return [machine for machine in self.masters if machine.is_active]
+
+    @property
+    def data(self) -> HostData:
+        """The first master's data apply to the whole cluster. So do its `settings`."""
+        return self.masters[0].data
+
+    @property
+    def settings(self) -> ClusterSettings:
+        return self.masters[0].settings
+
+    @cached_property
+    def key_store(self) -> KeyStore:
+        if self.is_before_restore:
+            return KeyStore(self.data.pki_directory, self.report, "empty")
+        return KeyStore(self.data.pki_directory, self.report, "copy" if self.is_dry else "real")
+
+    @cached_property
+    def pki(self) -> Pki:
+        return Pki(self.key_store, self.data, self.settings, self.machines)
+
+    @property
+    def is_rolling(self) -> bool:
+        """Whether any machine has pending work."""
+        return any(machine.pending.has_work for machine in self.machines)
+
+    def forget_pending(self) -> None:
+        for machine in self.machines:
+            machine.pending = Pending()
+
+    def describe(self) -> dict[str, Any]:
+        """Returns the fields of a backup's manifest that come from the inventory."""
+        settings = self.settings.dump_settings()
+        return {
+            "cluster": self.data.cluster_name,
+            "settings": {name: settings[name] for name in ("pod_cidr", "service_cidr", "cluster_domain")},
+            "masters": {each.name: each.address for each in self.masters},
+            "workers": {each.name: each.address for each in self.machines if not each.is_master},
+        }
+
+    def read_cluster_file(self) -> str:
+        """Returns "" if the inventory is no cluster file. Raises OSError."""
+        return self.data.cluster_file.read_text() if self.data.cluster_file else ""
+
+    def remember(self, key: Hashable, work: Callable[[], T]) -> T:
+        """Does the work once in this run. Other callers wait for it, and get the same result or exception."""
+        lock, outcome = self._results.setdefault(key, (Semaphore(), []))
+        with lock:
+            if not outcome:
+                outcome.append(_attempt(work))
+        return cast(T, _unpack(outcome[0]))
+
+
+@dataclass(frozen=True)
+class Procedure:
+    """A step for several machines. `operations.procedure` places it in a deploy. All parts raise LabError or OSError."""
+
+    title: str
+    """The phase and the step, as the progress shows them: `Rollout | Restart one machine at a time`."""
+    run: Callable[[Deployment], None] | None = None
+    """Does the step once, when all machines have finished the earlier operations. A dry run leaves it out."""
+    plan: Callable[[Machine], Iterable[Change]] = lambda machine: ()
+    """Returns the changes that `run` would make for a machine, and changes nothing."""
+    check: Callable[[Machine], object] = lambda machine: None
+    """Can refuse the run before its first operation."""
+    needs_changes: bool = False
+    """True if `run` is left out when `plan` has found no change."""
+    hook: str = ""
+    """Its name in the setting `hooks`."""
+
+
+def once(function: Callable[[Deployment], T]) -> Callable[[Deployment], T]:
+    """Lets a function do its work once in each run (`Deployment.remember`)."""
+    return wraps(function)(lambda deployment: deployment.remember(function, lambda: function(deployment)))
+
+
+def run_on_all(function: Callable[[K], T], machines: Iterable[K]) -> Mapping[K, T]:
+    """Calls the function for all machines at the same time. Raises the first exception after all calls have ended."""
+    running = {each: gevent.spawn(_attempt, lambda each=each: function(each)) for each in machines}
+    outcomes = {each: greenlet.get() for each, greenlet in running.items()}
+    return {each: _unpack(outcome) for each, outcome in outcomes.items()}
+
+
+def _attempt(work: Callable[[], object]) -> object:
+    try:
+        return work()
+    except Exception as error:
+        return error
+
+
+def _unpack(outcome: Any) -> Any:
+    if isinstance(outcome, Exception):
+        raise outcome
+    return outcome

@@ -1,0 +1,109 @@
+"""The control host's `pki` directory during one run. A dry run works on a temporary copy of it.
+
+`components.pki` creates missing and renews expiring certificates in it. It changes no other file, so machines see only
+real changes. All methods raise StepFailed.
+"""
+
+import json
+import shutil
+import tempfile
+import weakref
+from collections.abc import Iterator
+from contextlib import contextmanager
+from functools import cached_property
+from pathlib import Path
+from typing import Literal
+
+from k8sfromscratch.core.lifecycle.keys import SPEC, KeySet
+from k8sfromscratch.provisioning.cluster.report import Report
+from k8sfromscratch.provisioning.errors import LabError, StepFailed
+from k8sfromscratch.provisioning.fingerprints import read_fingerprints
+from k8sfromscratch.provisioning.keys import ensure_certificates, install_key_set, read_key_set, record_changes
+from k8sfromscratch.provisioning.permissions import make_private, write_private
+from k8sfromscratch.provisioning.plan import THIS_HOST, Change
+
+
+class KeyStore:
+    def __init__(self, directory: Path, report: Report, use: Literal["real", "copy", "empty"]) -> None:
+        self.directory, self._report, self._use = directory, report, use
+        self._ensured: KeySet | None = None
+
+    @cached_property
+    def place(self) -> Path:
+        """The directory that this run reads and writes."""
+        if self._use == "real":
+            return self.directory
+        temporary = Path(tempfile.mkdtemp(prefix="kfs-plan-"))
+        weakref.finalize(self, shutil.rmtree, temporary, ignore_errors=True)
+        if self._use == "copy" and self.directory.exists():
+            shutil.copytree(self.directory, temporary / "pki")
+        return temporary / "pki"
+
+    @contextmanager
+    def _explaining(self) -> Iterator[None]:
+        try:
+            yield
+        except LabError as error:
+            raise StepFailed(str(error).replace(str(self.place), str(self.directory))) from error
+        except OSError as error:
+            raise StepFailed(f"the cluster's keys cannot be read or written: {error}: deploy as their owner") from error
+
+    def read(self) -> KeySet | None:
+        """Returns the keys as they are, or None."""
+        with self._explaining():
+            return read_key_set(self.place)
+
+    def read_fingerprints(self) -> dict[str, str]:
+        with self._explaining():
+            return read_fingerprints(self.place)
+
+    def read_last_deployment(self) -> tuple[frozenset[str], dict[str, frozenset[str]]]:
+        """Returns the names of the masters, and the addresses of all nodes by name, that the certificates were last
+        created for. Both are empty if that is unknown.
+        """
+        with self._explaining():
+            try:
+                certificates = json.loads((self.place / SPEC).read_text())["certificates"]
+            except (FileNotFoundError, ValueError):  # the deployment writes the file again
+                return frozenset(), {}
+
+        def list_addresses(prefix: str) -> dict[str, frozenset[str]]:
+            return {
+                each["name"].removeprefix(prefix): frozenset(each["ip_addresses"]) - {"127.0.0.1"}
+                for each in certificates
+                if each["name"].startswith(prefix) and "ip_addresses" in each
+            }
+
+        return frozenset(list_addresses("etcd/peer-")), list_addresses("kubelet-server-")
+
+    def ensure(self, spec: str) -> KeySet:
+        """Creates the keys and certificates of a specification (JSON) once in each run."""
+        if self._ensured is None:
+            with self._explaining():
+                self._ensured = self._create(spec)
+        return self._ensured
+
+    def _create(self, spec: str) -> KeySet:
+        place = self.place
+        read_key_set(place)  # completes an interrupted change
+        existing = set(place.rglob("*"))
+        reasons = ensure_certificates(place, spec)
+        for path, reason in reasons.items() if self._use != "empty" else ():
+            action = "update" if place / path in existing else "create"
+            self._report.changes[None].append(Change(THIS_HOST, action, str(self.directory / path), reason))
+        write_private(place / SPEC, spec)
+        keys = record_changes(place)
+        make_private([place.resolve(), *(path for path in place.rglob("*") if path.suffix not in (".crt", ".pub"))])
+        return keys
+
+    def replace(self, keys: KeySet) -> None:
+        with self._explaining():
+            install_key_set(self.place, keys)
+        self._ensured = None
+
+    def record(self, files: dict[str, str]) -> KeySet:
+        """Writes files. Returns the keys with all changes since the last call, under a new revision."""
+        with self._explaining():
+            for name, text in files.items():
+                write_private(self.place / name, text)
+            return record_changes(self.place)

@@ -1,0 +1,77 @@
+"""The machines that deployments from this control host have installed, and how SSH reaches them.
+
+A machine that has left the inventory must still be cleaned, and may have etcd's data. The file PKI_DIRECTORY.machines.json
+lists it until it is removed. The file contains no password. After a take-over or a restore there is no such file, so the
+certificates show the machines, and SSH reaches them as it reaches the first master. All functions raise StepFailed.
+"""
+
+import json
+from collections.abc import Iterable, Iterator
+from dataclasses import asdict, dataclass, field, replace
+from pathlib import Path
+from typing import Any
+
+from cryptography import x509
+
+from k8sfromscratch.provisioning.cluster.host_data import HostData
+from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.files import File
+from k8sfromscratch.provisioning.permissions import ensure_private_directory
+
+
+@dataclass(frozen=True)
+class KnownMachine:
+    name: str
+    address: str
+    was_master: bool
+    connector: str = "own"
+    access: dict[str, Any] = field(default_factory=dict)
+    """Host data for SSH and sudo."""
+
+
+def _locate(data: HostData) -> Path:
+    return data.pki_directory.with_name(f"{data.pki_directory.name}.machines.json")
+
+
+def read_known_machines(data: HostData, first_master: KnownMachine) -> list[KnownMachine]:
+    file = _locate(data)
+    try:
+        if not data.pki_directory.exists():
+            return []  # the file belongs to the keys of an earlier cluster
+        if not file.exists():
+            return list(_read_certificates(data.pki_directory, first_master)) if data.admin_kubeconfig.exists() else []
+        return [KnownMachine(**each) for each in json.loads(file.read_text())]
+    except (ValueError, TypeError) as error:
+        raise StepFailed(f"{file} is damaged ({error}): delete it") from None
+    except OSError as error:
+        raise StepFailed(f"the cluster's keys cannot be read: {error}: deploy as their owner") from error
+
+
+def _read_certificates(directory: Path, model: KnownMachine) -> Iterator[KnownMachine]:
+    for file in sorted(directory.glob("kubelet-server-*.crt")):
+        try:
+            certificate = x509.load_pem_x509_certificate(file.read_bytes())
+            names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+        except (ValueError, x509.ExtensionNotFound):
+            continue  # the deployment replaces it
+        name = file.stem.removeprefix("kubelet-server-")
+        for address in names.get_values_for_type(x509.IPAddress):
+            if address.version == 4 and not str(address).startswith("127."):
+                was_master = (directory / f"etcd/peer-{name}.crt").exists()
+                access = model.access | {"ssh_hostname": str(address)}
+                yield KnownMachine(name, str(address), was_master, model.connector, access)
+
+
+def write_known_machines(data: HostData, known: Iterable[KnownMachine], deployed: Iterable[KnownMachine] = ()) -> None:
+    """`deployed` replace their earlier entries. A machine that has been a master keeps this mark."""
+    machines = {(each.name, each.address): each for each in known}
+    for each in deployed:
+        earlier = machines.get((each.name, each.address), each)
+        machines[each.name, each.address] = replace(each, was_master=each.was_master or earlier.was_master)
+    file, text = _locate(data), json.dumps([asdict(each) for each in machines.values()], indent=1, default=str) + "\n"
+    try:
+        if not file.exists() or file.read_text() != text:
+            ensure_private_directory(data.pki_directory)
+            File(str(file), text).write_on_control_host()
+    except OSError as error:
+        raise StepFailed(f"{file} cannot be written: {error}") from error

@@ -1,0 +1,181 @@
+"""What earlier deployments have installed on a machine, from `templates/scripts/installation.sh` and the machine tool.
+
+The sources are the files that the components use: units, keys and etcd's data. No marker file exists that a cluster of
+an earlier release could lack. `procedures.preflight.guards` decides whether a deployment would damage the cluster.
+"""
+
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from k8sfromscratch.core.lifecycle.rollout import Release
+from k8sfromscratch.core.lifecycle.topology import Etcd, EtcdData, Member, Node
+from k8sfromscratch.provisioning.connections.machine_facts import group_lines
+from k8sfromscratch.provisioning.fingerprints import fingerprint_certificates
+
+SETTINGS = {
+    "pod_cidr": ("kube-proxy", "cluster-cidr", "10.244.0.0/16"),
+    "service_cidr": ("kube-apiserver", "service-cluster-ip-range", "10.96.0.0/12"),
+    "dns_address": ("kubelet", "cluster-dns", ""),
+    "cluster_domain": ("kubelet", "cluster-domain", "cluster.local"),
+}
+"""Settings that cannot change, because nodes, Services and running pods use these address ranges and this domain:
+name in the host's data → (unit, flag, default). A unit has only the flags that differ from the defaults.
+"""
+FLAGS = (
+    *("node-name", "public-ip", "public-ipv6", "hostname-override", "node-ip", "etcd-servers", "backends"),
+    *(flag for _, flag, _ in SETTINGS.values()),
+)
+
+
+@dataclass(frozen=True)
+class Installed:
+    """The code on a machine, and what it can go back to. The defaults describe a machine without our software."""
+
+    current: Release | None = None
+    changed_file: str = ""
+    """A path in the installed code that somebody has changed."""
+    next: Release | None = None
+    """Code that is prepared and does not run yet."""
+    earlier: Release | None = None
+    units: tuple[str, ...] = ()
+    has_checkpoint: bool = False
+    is_committed: bool = False
+    """Whether the checkpoint has the present state, and no deployment has left anything."""
+    is_restored: bool = False
+    """Whether a restore has stopped the services. They start together, as in a first installation."""
+    unfinished: tuple[str, ...] | None = None
+    """Units that an unfinished deployment has restarted."""
+    was_drained: bool = False
+    """Whether the last upgrade needed a drain, so that going back needs one too."""
+    is_rollback: bool = False
+    """Whether the unfinished deployment is a rollback."""
+    changed_since: tuple[str, ...] = ()
+
+    @property
+    def is_in_use(self) -> bool:
+        """Whether services may run the code, so that only a rollout can replace it."""
+        return bool(self.current and self.units) and not self.is_restored
+
+
+@dataclass(frozen=True)
+class ApiState:
+    """What an apiserver knows about the machines."""
+
+    nodes: tuple[Node, ...] = ()
+    volumes: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    """Name of a node → the PersistentVolumes that are bound to it, with their claims."""
+    revoked: Mapping[str, str] = field(default_factory=dict)
+    """The entries of `core.apiserver.authn.revocation`."""
+
+
+@dataclass(frozen=True)
+class Installation:
+    """The state of a machine. The defaults describe a machine without our software."""
+
+    uid: int = 0
+    """User ID that commands run with. Only root can read all files."""
+    addresses: tuple[str, ...] = ()
+    keys: Mapping[str, str] = field(default_factory=dict)
+    """Fingerprints, by the name of the file on the control host (`provisioning.fingerprints`)."""
+    settings: Mapping[str, str] = field(default_factory=dict)
+    """`cni`, and those of `SETTINGS` that the machine's components use."""
+    node_name: str = ""
+    node_ips: frozenset[str] = frozenset()
+    has_joined: bool = False
+    """True if the machine has been a node of a working cluster: its network plugin has configured it."""
+    has_etcd_data: bool = False
+    etcd_data: EtcdData = field(default=EtcdData(0, 0))
+    is_etcd_started: bool = False
+    etcd: Etcd | None = None
+    """The members, if this machine's member has a quorum."""
+    units: frozenset[str] = frozenset()
+    """Names of some of our services, without `.service`."""
+    api: ApiState | None = None
+    """None if no apiserver responds on the machine."""
+    release: Installed = field(default_factory=Installed)
+    has_python: bool = False
+    has_pods: bool = False
+    is_remembered: bool = False
+    """True if the machine has the record of its original state."""
+    is_serving: bool = False
+    """True if its apiserver runs, or starts with the machine."""
+    is_restore_unfinished: bool = False
+    has_external_etcd: bool = False
+    etcd_servers: frozenset[str] = frozenset()
+    """The URLs at which its apiserver reaches etcd."""
+    balanced_addresses: frozenset[str] = frozenset()
+    """The masters that its load balancer knows."""
+
+    @property
+    def has_control_plane(self) -> bool:
+        return self.has_etcd_data or not self.units.isdisjoint(("etcd", "kube-apiserver"))
+
+
+def parse_release(found: Mapping[str, Any] | None) -> Installed:
+    """Converts the result of `machine_tool.releases.describe`."""
+
+    def convert(value: Any) -> Any:
+        return Release(**value) if isinstance(value, dict) else tuple(value) if isinstance(value, list) else value
+
+    return Installed(**{name: convert(value) for name, value in (found or {}).items()})
+
+
+def parse_etcd(found: Mapping[str, Any]) -> Etcd | None:
+    """Converts the result of `machine_tool.members.describe`."""
+    members = tuple(Member(**each) for each in found.get("members", ()))
+    return Etcd(found["identity"][0], members) if members else None
+
+
+def _parse_api(found: Mapping[str, Any]) -> ApiState:
+    nodes = tuple(Node(**each | {"addresses": frozenset(each["addresses"])}) for each in found["nodes"])
+    return ApiState(nodes, {name: tuple(each) for name, each in found["volumes"].items()}, found["revoked"])
+
+
+def parse_installation(lines: Sequence[str], facts: Mapping[str, Any]) -> Installation:
+    """Converts the script's output and the result of `machine_tool.facts.read`, which is empty without our Python."""
+    values, etcd = group_lines(lines), facts.get("etcd") or {}
+    unit_lines = [each.split(".service:", 1) for each in values.get("unit", ())]
+    units = {unit for unit, line in unit_lines if "KFS_INPUTS" in line}
+    flags = {
+        (unit, match[1]): match[2]
+        for unit, line in unit_lines
+        if unit in units and (match := re.match(r" *--([\w-]+)=(\S*)", line))
+    }
+    authorities = {
+        name: fingerprint_certificates(pem.replace("|", "\n"))
+        for name, pem in (each.split(" ", 1) for each in values.get("certificate", ()))
+    }
+    ips = [flags.get(("flanneld", flag), "") for flag in ("public-ip", "public-ipv6")]
+    plugin = {"cni": "flannel" if "flanneld" in units else "none"} if "kubelet" in units else {}
+    if plugin == {"cni": "none"}:
+        ips = flags.get(("kubelet", "node-ip"), "").split(",")
+    settings = {name: flags.get((unit, flag), usual) for name, (unit, flag, usual) in SETTINGS.items() if unit in units}
+    return Installation(
+        uid=int(values["uid"][0]),
+        addresses=tuple(values.get("address", ())),
+        # A file that contains no certificate is damaged, and the deployment repairs it.
+        keys={name: fingerprint for name, fingerprint in authorities.items() if fingerprint}
+        | {name: fingerprint for name, fingerprint, _ in map(str.split, values.get("key", ()))},
+        settings=settings | plugin,
+        # The kubelet has the same values, but the user's `kubelet_flags` can override them.
+        node_name=flags.get(("flanneld", "node-name")) or flags.get(("kube-proxy", "hostname-override"), ""),
+        node_ips=frozenset(filter(None, ips)),
+        has_joined=bool(plugin) and ("overlay" if "flanneld" in units else "network") in values,
+        has_etcd_data="etcd_data" in values and not etcd.get("is_blank"),
+        etcd_data=EtcdData(*etcd.get("identity", (0, 0))),
+        is_etcd_started="etcd_started" in values,
+        etcd=parse_etcd(etcd),
+        units=frozenset(units),
+        api=_parse_api(facts["nodes"]) if facts.get("nodes") else None,
+        release=parse_release(facts.get("release")),
+        has_python="python" in values,
+        has_pods="pods" in values,
+        is_remembered="remembered" in values,
+        is_serving="serving" in values,
+        is_restore_unfinished="restore_unfinished" in values,
+        has_external_etcd="external_etcd" in values,
+        etcd_servers=frozenset(filter(None, flags.get(("kube-apiserver", "etcd-servers"), "").split(","))),
+        balanced_addresses=frozenset(re.findall(r"([\d.]+):", flags.get(("apiserver-balancer", "backends"), ""))),
+    )

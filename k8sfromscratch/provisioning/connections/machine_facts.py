@@ -1,0 +1,103 @@
+"""The facts about a machine's operating system that the preflight checks, from `templates/scripts/machine_facts.sh`."""
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+
+
+@dataclass(frozen=True)
+class MachineFacts:
+    release: str = ""
+    """`debian 12`"""
+    architecture: str = ""
+    uid: int = 0
+    """User ID that commands run with; 0 is root."""
+    systemd: str = ""
+    """Name of process 1."""
+    memory_mb: int = 0
+    disk_mb: Mapping[str, int] = field(default_factory=dict)
+    deployed: bool = False
+    """True if the project's environment is installed and already uses its disk space."""
+    clock_s: float = 0.0
+    """The machine's time in seconds since 1970."""
+    swap: bool = False
+    apt: bool = True
+    missing_modules: tuple[str, ...] = ()
+    disabled_modules: tuple[str, ...] = ()
+    """Modules that a line `install NAME /bin/false` in /etc/modprobe.d disables."""
+    missing_controllers: tuple[str, ...] = ()
+    """Missing cgroup controllers."""
+    missing_packages: tuple[str, ...] = ()
+    """Packages that are neither installed nor in apt's lists. Empty if apt has no lists."""
+    sysctls_writable: bool = True
+    sysctls: tuple[tuple[str, str, str], ...] = ()
+    """(file, key, value) of settings that override ours at the next boot."""
+    addresses: tuple[tuple[str, str], ...] = ()
+    """(address, device)"""
+    routes: tuple[tuple[str, str], ...] = ()
+    """(range, device)"""
+    is_opt_noexec: bool = False
+    dropping_chains: tuple[str, ...] = ()
+    """Chains of nftables (`inet filter forward`) that drop all new forwarded connections. Those of iptables are left
+    out, because flanneld adds its rules to them.
+    """
+    has_legacy_drop: bool = False
+    """True if iptables-legacy drops forwarded packets, while the program `iptables` uses nftables."""
+    has_default_route: bool = True
+    has_ipv6_default: bool = False
+    """True if the machine has a default route for IPv6."""
+    name_servers: tuple[str, ...] = ()
+    ports: Mapping[int, str] = field(default_factory=dict)
+    """Ports that other programs listen on, with the program's name."""
+
+
+def group_lines(lines: Iterable[str]) -> dict[str, list[str]]:
+    """Returns the values of the lines `KEY=VALUE` by their key."""
+    values: dict[str, list[str]] = {}
+    for line in lines:
+        key, _, value = line.partition("=")
+        values.setdefault(key, []).append(value.strip())
+    return values
+
+
+def parse_facts(lines: Iterable[str]) -> MachineFacts:
+    values = group_lines(lines)
+
+    def get_value(key: str) -> str:
+        return values.get(key, [""])[-1]
+
+    def pairs(key: str) -> list[tuple[str, str]]:
+        return [
+            (first, rest) for first, space, rest in (entry.partition(" ") for entry in values.get(key, ())) if space
+        ]
+
+    return MachineFacts(
+        release=get_value("release"),
+        architecture=get_value("architecture"),
+        uid=int(get_value("uid") or 0),
+        systemd=get_value("systemd"),
+        memory_mb=int(get_value("memory_kb") or 0) // 1024,
+        disk_mb={where: int(free_kb) // 1024 for where, free_kb in pairs("disk") if free_kb.isdigit()},
+        deployed=get_value("deployed") == "yes",
+        clock_s=float(get_value("clock") or 0),
+        swap=get_value("swap") == "on",
+        apt=get_value("no_apt") == "",
+        missing_modules=tuple(values.get("no_module", ())),
+        missing_controllers=tuple(values.get("no_controller", ())),
+        missing_packages=tuple(values.get("no_package", ())),
+        sysctls_writable=get_value("read_only_sysctls") == "",
+        sysctls=tuple((file, *rest.split(" ", 1)) for file, rest in pairs("sysctl") if " " in rest),
+        addresses=tuple(pairs("address")),
+        routes=tuple(pairs("route")),
+        disabled_modules=tuple(values.get("disabled_module", ())),
+        is_opt_noexec=get_value("opt_noexec") == "yes",
+        dropping_chains=tuple(values.get("drops_forwarded", ())),
+        has_legacy_drop=get_value("legacy_drops_forwarded") == "yes",
+        has_default_route=get_value("no_default_route") == "",
+        has_ipv6_default=get_value("ipv6_default") == "yes",
+        name_servers=tuple(values.get("name_server", ())),
+        ports={
+            int(port): process_name.partition('"')[2].partition('"')[0] or "another program"
+            for port, process_name in pairs("port")
+            if port.isdigit()
+        },
+    )

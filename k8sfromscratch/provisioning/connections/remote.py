@@ -1,0 +1,378 @@
+"""Everything that a procedure can do on one machine, as typed calls. Each is one step, and decides nothing.
+
+    procedure ─► Remote ─► `shell` ─► a script of templates/scripts, or the machine tool
+
+Tests replace this class by fake machines, and run the same contract tests against both. All methods raise StepFailed,
+and all changes can be repeated. The machine's `patience` multiplies all time limits.
+"""
+
+import base64
+import gzip
+import json
+import re
+import shlex
+from collections.abc import Collection, Mapping, Sequence
+from contextlib import AbstractContextManager, suppress
+from pathlib import Path
+from typing import IO, Any, NamedTuple
+
+from k8sfromscratch.components.pki.config import Expectation
+from k8sfromscratch.core.lifecycle.keys import KeySet, format_key_set, parse_key_set
+from k8sfromscratch.core.lifecycle.topology import Etcd
+from k8sfromscratch.machine_tool import layout
+from k8sfromscratch.machine_tool.api import Object
+from k8sfromscratch.provisioning import fingerprints, system
+from k8sfromscratch.provisioning.artifacts.mirror import PRINT_SOURCES
+from k8sfromscratch.provisioning.connections import installation
+from k8sfromscratch.provisioning.connections.installation import Installation, Installed
+from k8sfromscratch.provisioning.connections.machine_facts import MachineFacts, parse_facts
+from k8sfromscratch.provisioning.connections.shell import Presence, Shell, build_optional_call, build_script
+from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.files import File, archive, build_write_commands
+
+LOCK_FILE, LOCK_WAIT_S = "/run/k8sfromscratch.lock", 2
+"""The SSH server needs a moment to notice that the previous deployment has ended."""
+POLL_S, DIAGNOSTIC_S, JOIN_S, RESET_S, TRANSFER_S = 0.1, 20, 600, 900, 1800
+CHUNK_MIB = 4
+"""Large files travel as base64 through root's commands. With sudo, pyinfra's transfer leaves a readable copy."""
+
+
+class Check(NamedTuple):
+    """A check of `machine_tool.probe`, and the unit whose log explains a failure."""
+
+    unit: str
+    words: str
+    timeout_s: int = 60
+
+
+class StoreMember(NamedTuple):
+    endpoint: str
+    revision: int
+    has_quorum: bool
+
+
+class Remote:
+    def __init__(self, shell: Shell) -> None:
+        self._shell, self._patience = shell, shell.patience
+
+    @property
+    def presence(self) -> Presence:
+        return self._shell.connection.presence
+
+    def forward_port(self, port: int) -> AbstractContextManager[int | None]:
+        return self._shell.connection.forward_port(port)
+
+    # The machine
+
+    def is_root(self) -> bool:
+        return self._shell.succeeds('[ "$(id -u)" = 0 ]')
+
+    def lock(self, holder: str) -> tuple[str, str] | None:
+        """Locks the machine as long as this connection exists. Without `holder`, only reads.
+
+        Returns the process and the holder if another deployment has the lock.
+        """
+        words = (LOCK_FILE, holder, str(self._shell.connection.local_process or ""), str(LOCK_WAIT_S * 10))
+        answer = self._shell.run(f"set -- {shlex.join(words)}\n{build_script('lock')}", timeout_s=30)
+        state, *other = answer.rpartition("\n")[2].split(" ", 2)
+        if state not in ("free", "held"):
+            raise StepFailed(f"{self._shell.name}: only SSH and @local are supported")
+        return (other[0], other[1]) if state == "held" else None
+
+    def read_facts(self, modules: Sequence[str], packages: Sequence[str]) -> MachineFacts:
+        pythons = " ".join(f"{release.replace(' ', '-')}={version}" for release, version in system.PYTHONS.items())
+        script = build_script("machine_facts", MODULES=" ".join(modules), PACKAGES=" ".join(packages), PYTHONS=pythons)
+        return parse_facts(self._shell.run(script).splitlines())
+
+    def read_installation(self, *, with_nodes: bool = True, with_release: bool = True) -> Installation:
+        script = build_script(
+            "installation",
+            FLAGS="|".join(installation.FLAGS),
+            CERTIFICATES=" ".join(fingerprints.CERTIFICATES),
+            SHIPPED_KEYS=" ".join(fingerprints.SHIPPED_KEYS),
+            ENCRYPTION_KEY=fingerprints.ENCRYPTION_KEY,
+        )
+        tool = build_optional_call("facts.read")
+        both = f'{{\n{script}}} 2>/dev/null & facts=$({tool}) || exit; wait; printf "%s\\n" "$facts"'
+        arguments = {"patience": self._patience, "with_nodes": with_nodes, "with_release": with_release}
+        *lines, facts = self._shell.run_with_tool(both, arguments).splitlines()
+        return installation.parse_installation(lines, json.loads(facts))
+
+    def probe_ports(
+        self, addresses: Collection[str], ports: Sequence[int], timeout_s: float
+    ) -> list[tuple[str, int, str]]:
+        """Connects from this machine. Returns (address, port, `open` or `blocked`), and nothing for a closed port."""
+        words = (f"{timeout_s:g}", " ".join(sorted(addresses)), " ".join(map(str, ports)))
+        lines = self._shell.run_step("probe_ports", *words).splitlines()
+        return sorted((address, int(port), state) for address, port, state in map(str.split, lines))
+
+    def remember_state(self) -> None:
+        """Records what the machine has, for `reset`. Keeps an existing record."""
+        self._run_reset_script("remember", "remember")
+
+    def reset(self, *, keeps_volumes: bool = False) -> list[str]:
+        """Removes our software, its data and its pods. Returns what remains, and why."""
+        kept = f"{layout.STATE}/volumes" if keeps_volumes else ""
+        lines = self._run_reset_script("reset", "remember", "network", "reset", kept=kept).splitlines()
+        return [line.removeprefix("kept: ") for line in lines if line.startswith("kept: ")]
+
+    def _run_reset_script(self, function: str, *names: str, kept: str = "") -> str:
+        script = build_script(*names, KEPT=kept, **{name: " ".join(words) for name, words in system.RESET.items()})
+        # In braces, the shell reads the whole script before any program can read the standard input.
+        return self._shell.run("sh", stdin=f"{{\n{script}\n{function}\n}} </dev/null\n", timeout_s=RESET_S)
+
+    def read_diagnostics(self) -> dict[str, str]:
+        """Returns states and logs by their names in a bug report. The part `secrets` has values that the others must lose."""
+        script = f"set -- {round(DIAGNOSTIC_S * self._patience)}\n{build_script('diagnostics')}"
+        parts = re.findall(r"(?m)^@@@ (\S+)$([^@]*)", self._read_secret(script, "the machine", DIAGNOSTIC_S * 30))
+        return {name: base64.b64decode(encoded).decode(errors="replace") for name, encoded in parts}
+
+    # Files
+
+    def read_text(self, path: str) -> str:
+        """Returns the text of a file, or "" if it does not exist."""
+        return self._read_secret(f"[ ! -e {shlex.quote(path)} ] || cat {shlex.quote(path)}", path, 60)
+
+    def _read_secret(self, command: str, subject: str, timeout_s: float) -> str:
+        result = self._shell.attempt(command, timeout_s=timeout_s)
+        if not result.succeeded:  # the output may contain a part of a key
+            raise StepFailed(f"{self._shell.name}: {subject} cannot be read: {result.stderr}")
+        return result.stdout
+
+    def read_apt_sources(self) -> str:
+        return self._shell.run(PRINT_SOURCES)
+
+    def read_keys(self) -> KeySet | None:
+        """Returns a master's copy of the cluster's keys, or None if it has no copy or a damaged one."""
+        with suppress(ValueError):
+            return parse_key_set(self.read_text(layout.KEYS))
+        return None
+
+    def write_keys(self, keys: KeySet) -> None:
+        self._shell.run_step("write_keys", stdin=format_key_set(keys), timeout_s=60)
+
+    def list_files(self, directory: str) -> dict[str, int]:
+        """Returns the size in bytes of each file. A missing directory is empty."""
+        path = shlex.quote(directory)
+        lines = self._shell.run(f"[ ! -d {path} ] || find {path}/ -maxdepth 1 -type f -printf '%s %f\\n'").splitlines()
+        return {name: int(size) for size, _, name in (line.partition(" ") for line in lines)}
+
+    def download(self, path: str, output: IO[bytes]) -> None:
+        size = int(self._shell.run(f"stat -c %s {shlex.quote(path)}"))
+        for start in range(0, size, CHUNK_MIB * 2**20):
+            read = f"dd if={shlex.quote(path)} bs=1M skip={start // 2**20} count={CHUNK_MIB} status=none"
+            chunk = gzip.decompress(base64.b64decode(self._shell.run(f"{read} | gzip -1 | base64 -w 8000")))
+            if len(chunk) != min(size - start, CHUNK_MIB * 2**20):
+                raise StepFailed(f"{self._shell.name}: {path} changed while it was read: run the command again")
+            output.write(chunk)
+
+    # Services, by the names of their units without `.service`
+
+    def stop_services(self, names: Sequence[str]) -> None:
+        self._shell.run_step("stop_services", *names)
+
+    def disable_service(self, name: str) -> None:
+        """Stops the service, also after a reboot."""
+        self._shell.run(f"systemctl --quiet disable --now {name}.service")
+
+    def restart_service(self, name: str) -> None:
+        self._shell.run(f"systemctl restart {name}.service")
+
+    def remove_services(self, names: Sequence[str], *, stopped: Sequence[str] = ()) -> None:
+        """Stops and deletes the services `names`, and only stops those in `stopped`."""
+        self._shell.run_step("remove_services", " ".join(names), " ".join(stopped))
+
+    def remove_control_plane(self, names: Sequence[str]) -> None:
+        """Deletes a master's services with their timers, its keys and etcd's data."""
+        self._shell.run_step("remove_control_plane", *names)
+
+    def forget_kubelet_certificates(self) -> None:
+        """The kubelet returns from the certificates that it has requested to those of the deployment."""
+        self._shell.run_step("forget_kubelet_certificates")
+
+    def has_failed(self, name: str) -> bool:
+        return self._shell.succeeds(f"systemctl --quiet is-failed {name}.service")
+
+    def wait_until_healthy(self, checks: Sequence[Check], *, crashes_max: int = 0) -> None:
+        """Fails with the end of the unit's log, at once if systemd has restarted a unit `crashes_max` times."""
+        within_s, patience = max(check.timeout_s for check in checks), self._patience
+        times = {"within_s": within_s * patience, "every_s": POLL_S * patience, "patience": patience}
+        self._shell.call(
+            "probe.wait", within_s + 120, checks=[each[:2] for each in checks], crashes=crashes_max, **times
+        )
+
+    def test_health(self, checks: Sequence[Check], within_s: float = 0) -> list[bool]:
+        words = [check.words for check in checks]
+        return list(self._shell.call("probe.test", checks=words, within_s=within_s, patience=self._patience))
+
+    def list_rotation_obstacles(self, expected: Expectation) -> list[str]:
+        # Writing all Secrets of a large cluster takes longer than the wait.
+        command, timeout_s = f"{layout.PYTHON} -m k8sfromscratch.components.pki check", expected.within_s + 3600
+        return list(json.loads(self._shell.run(command, stdin=expected.model_dump_json(), timeout_s=timeout_s)))
+
+    # Releases: `machine_tool.releases` describes these steps
+
+    def read_release(self) -> Installed:
+        output = self._shell.run_with_tool(build_optional_call("releases.describe"), {})
+        return installation.parse_release(json.loads(output.rpartition("\n")[2]))
+
+    def checkpoint(self) -> None:
+        self._shell.call("releases.checkpoint", 600)
+
+    def switch(
+        self,
+        units: Mapping[str, str],
+        drop_ins: Sequence[str],
+        checks: Sequence[Check],
+        *,
+        has_code: bool,
+        is_drained: bool,
+    ) -> None:
+        changes = {"units": units, "drop_ins": drop_ins, "has_code": has_code}
+        self._shell.call("releases.switch", 600, checks=checks, is_drained=is_drained, **changes)
+
+    def undo(self) -> list[Check]:
+        return [Check(*each) for each in self._shell.call("releases.undo", 600)]
+
+    def reopen(self) -> None:
+        self._shell.call("releases.reopen", 600)
+
+    def commit(self) -> None:
+        self._shell.call("releases.commit", 600)
+
+    def forget_releases(self) -> None:
+        """No rollback is possible afterwards, and the next deployment starts all services together."""
+        self._shell.run_step("forget_releases")
+
+    # The members of etcd: `machine_tool.members` describes these steps
+
+    def read_members(self) -> Etcd | None:
+        """Returns None if this machine's member has no quorum."""
+        return installation.parse_etcd(self._shell.call("members.describe", patience=self._patience))
+
+    def add_member(self, address: str) -> str:
+        return str(self._shell.call("members.add", address=address, patience=self._patience))
+
+    def promote_member(self, member: int) -> None:
+        self._shell.call("members.promote", member=member, patience=self._patience)
+
+    def move_member(self, member: int, address: str) -> None:
+        self._shell.call("members.move", member=member, address=address, patience=self._patience)
+
+    def elect_member(self, member: int, leader_address: str) -> None:
+        self._shell.call("members.elect", member=member, leader_address=leader_address, patience=self._patience)
+
+    def remove_member(self, member: int) -> None:
+        self._shell.call("members.remove", member=member, patience=self._patience)
+
+    def start_member(self, files: Sequence[File], variables: Mapping[str, str]) -> None:
+        """Writes the member's files and unit, and restarts it. Only this start has the variables."""
+        first_start = File(layout.ETCD_FIRST_START, "".join(f"{name}={value}\n" for name, value in variables.items()))
+        # systemd has read the variables when `restart` returns.
+        steps = [
+            *build_write_commands([*files, first_start]),
+            "systemctl daemon-reload",
+            "systemctl restart etcd.service",
+        ]
+        command = f"trap '' HUP; trap 'rm -f {first_start.path}' EXIT; umask 022; {' && '.join(steps)}"
+        self._shell.run(command, stdin=archive([*files, first_start]))
+
+    def wait_for_member(self) -> None:
+        self._shell.call("members.wait", JOIN_S, patience=self._patience)
+
+    def discard_member(self) -> None:
+        """Stops the member, and moves its data into a folder `removed-TIME`."""
+        self._shell.run_step("discard_member")
+
+    # The cluster's data: `machine_tool.store` and `steps.sh` have these steps
+
+    def select_store_member(self) -> StoreMember:
+        return StoreMember(**self._shell.call("store.select_member"))
+
+    def download_snapshot(self, endpoint: str, output: IO[bytes]) -> str:
+        """Returns the text of the configuration that decrypts the snapshot's Secrets. Needs the lock."""
+        file = f"{layout.STATE}/snapshot.db"
+        try:
+            encryption = self._shell.call("store.save_snapshot", TRANSFER_S, file=file, endpoint=endpoint)
+            self.download(file, output)
+        finally:
+            self._shell.succeeds(f"rm -f {file}")
+        return str(encryption)
+
+    def read_store_content(self, access: Mapping[str, Any] | None = None) -> dict[str, Any]:
+        return dict(self._shell.call("store.read_content", TRANSFER_S, access=access))
+
+    def read_free_bytes(self) -> int:
+        """Returns the room for etcd's data."""
+        return int(self._shell.run_step("read_free_bytes"))
+
+    def stage_data(self, database: Path) -> None:
+        """Uploads a compressed database beside the present one. Removes it after a failure."""
+        self._shell.run_step("begin_staging")
+        try:
+            with database.open("rb") as source:
+                while chunk := source.read(CHUNK_MIB * 2**20):
+                    self._shell.run_step("stage_chunk", stdin=base64.b64encode(chunk).decode())
+            self._shell.run_step("end_staging", timeout_s=TRANSFER_S)
+        except StepFailed:
+            with suppress(StepFailed):
+                self._shell.run_step("cancel_staging")
+            raise
+
+    def use_staged_data(self) -> None:
+        self._shell.run_step("use_staged_data")
+
+    def block_deployments(self) -> None:
+        self._shell.run_step("block_deployments")
+
+    def allow_deployments(self) -> None:
+        self._shell.run_step("allow_deployments")
+
+    def set_data_aside(self, folder: str) -> None:
+        """Moves the data of a stopped member into a folder of its directory."""
+        self._shell.run_step("set_data_aside", folder)
+
+    def set_keys_aside(self, folder: str, *, with_certificates: bool) -> None:
+        """Moves the copy of the keys and the access to an external etcd into a folder of /etc/kubernetes."""
+        self._shell.run_step("set_keys_aside", folder, *([layout.PKI, layout.ENCRYPTION] if with_certificates else []))
+
+    # The API of this master: `machine_tool.nodes`, `objects` and `cluster_state` describe these steps
+
+    def drain(self, names: Sequence[str], timeout_s: float) -> None:
+        self._shell.call("nodes.drain", timeout_s + 90, names=names, timeout_s=timeout_s)
+
+    def uncordon(self, name: str) -> None:
+        self._shell.call("nodes.uncordon", name=name)
+
+    def list_unmanaged_pods(self, name: str) -> list[str]:
+        return list(self._shell.call("nodes.list_unmanaged_pods", name=name))
+
+    def list_workloads(self, namespaces: Sequence[str]) -> dict[str, list[Object]]:
+        return dict(self._shell.call("nodes.list_workloads", namespaces=namespaces))
+
+    def evict(self, namespace: str, name: str) -> None:
+        self._shell.call("nodes.evict", namespace=namespace, name=name)
+
+    def revoke_node(self, name: str, time_s: float) -> str:
+        return str(self._shell.call("nodes.revoke", name=name, time_s=time_s))
+
+    def admit_node(self, name: str, fingerprint: str) -> str:
+        return str(self._shell.call("nodes.admit", name=name, fingerprint=fingerprint))
+
+    def demote_node(self, name: str) -> None:
+        self._shell.call("nodes.demote", name=name)
+
+    def delete_node(self, name: str) -> None:
+        self._shell.call("nodes.delete", name=name)
+
+    def apply_objects(self, manifests: Sequence[Object], absent: Sequence[str], *, is_dry: bool) -> list[str]:
+        return list(self._shell.call("objects.apply", manifests=manifests, absent=absent, is_dry=is_dry))
+
+    def restore_objects(self) -> None:
+        self._shell.call("objects.restore")
+
+    def has_object(self, path: str) -> bool:
+        return bool(self._shell.call("objects.exists", path=path))
+
+    def read_cluster_state(self) -> dict[str, Any]:
+        return dict(self._shell.call("cluster_state.read"))

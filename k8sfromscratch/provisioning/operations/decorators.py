@@ -1,0 +1,189 @@
+"""Places roles, procedures and their operations in a deploy of pyinfra.
+
+    @role("Node")
+    def node(machine: Machine) -> None:
+        files("Certificates", wanted=[...])        # a `machine_operation`
+
+    node()                                         # in deploy.py
+    procedure(roll_out)
+
+Roles and procedures run the user's `hooks` before and after themselves. In a dry run, they skip a machine that does not
+run yet or has failed the preflight.
+"""
+
+import shlex
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from functools import wraps
+from typing import Any, Concatenate, ParamSpec
+
+from pyinfra import local
+from pyinfra.api import FunctionCommand, PyinfraCommand, deploy, operation
+from pyinfra.context import ctx_host, state
+
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure
+from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.provisioning.notices import FAILED_ELSEWHERE
+from k8sfromscratch.provisioning.operations.read_ahead import Reads
+from k8sfromscratch.provisioning.operations.session import get_machine, get_session
+
+P = ParamSpec("P")
+Commands = Iterator[PyinfraCommand | str]
+
+
+def role(title: str) -> Callable[[Callable[[Machine], None]], Callable[..., None]]:
+    """Turns a function into a deploy that works with every inventory that has the groups `masters` and `workers`.
+
+    The deploy accepts pyinfra's global arguments, such as `_env`.
+    """
+
+    def decorate(function: Callable[[Machine], None]) -> Callable[..., None]:
+        deployed: Any = deploy(title)(function)
+
+        @wraps(deployed)
+        def run(**arguments: Any) -> None:
+            _enter(function.__name__, lambda machine: deployed(machine, **_get_elevation() | arguments))
+
+        return run
+
+    return decorate
+
+
+def procedure(step: Procedure) -> None:
+    """Runs the procedure's check now, and the procedure itself once for all hosts that reach this place of the deploy."""
+
+    def declare(machine: Machine) -> None:
+        step.check(machine)
+        if step.run is not None:
+            _declare(step.title, lambda: _take_part(step, machine), _get_elevation())
+
+    _enter(step.hook, declare)
+
+
+def machine_operation(
+    reads: Callable[..., Reads] | None = None,
+) -> Callable[[Callable[Concatenate[Machine, P], Commands]], Callable[Concatenate[str, P], None]]:
+    """Turns a generator of commands into an operation, whose first argument is its name in place of the machine.
+
+    It must announce its changes before its first command, because pyinfra stops there in a dry run. It can raise LabError.
+    `reads` gets the other arguments, and returns the facts that it will read (`read_ahead`).
+    """
+
+    def decorate(function: Callable[Concatenate[Machine, P], Commands]) -> Callable[Concatenate[str, P], None]:
+        @wraps(function)
+        def declare(name: str, /, *arguments: P.args, **keywords: P.kwargs) -> None:
+            machine = get_machine()
+            get_session().read_ahead.declare(machine, reads(*arguments, **keywords) if reads else {})
+            _declare(name, lambda: function(machine, *arguments, **keywords), {})
+
+        return declare
+
+    return decorate
+
+
+@contextmanager
+def rehearsal() -> Iterator[None]:
+    """Lets the roles in the block run their checks, as they would after a restore, and add no operation.
+
+    They skip the guards of the data, keys and code that the restore replaces, and use temporary keys.
+    """
+    session, host = get_session(), ctx_host.get()
+    session.deployment.is_before_restore = True
+    state.check_for_changes = False  # the operations of hooks must not read a cluster that may be broken
+    session.rehearsing.add(host)
+    try:
+        yield
+    finally:
+        session.rehearsing.remove(host)
+
+
+def _get_elevation() -> dict[str, Any]:
+    """A user's own deploy around ours may have begun before the host's data were complete."""
+    return {"_sudo": True} if ctx_host.get().data.get("_sudo") else {}
+
+
+def _enter(name: str, work: Callable[[Machine], object]) -> None:
+    session, machine = get_session(), get_machine()
+    is_rehearsal = ctx_host.get() in session.rehearsing
+    if machine.is_absent or (machine.problems and (is_rehearsal or not session.deployment.is_before_restore)):
+        return
+    include: Any = deploy("Hook")(local.include) if is_rehearsal else local.include
+    skipping = {"_if": lambda: False} if is_rehearsal else {}
+    for hook in (each for each in machine.settings.hooks if each.before == name):
+        include(hook.deploy, **skipping)
+    with session.ending_on_errors():
+        work(machine)
+    for hook in (each for each in machine.settings.hooks if each.after == name):
+        include(hook.deploy, **skipping)
+
+
+def _declare(name: str, commands: Callable[[], Commands], arguments: dict[str, Any]) -> None:
+    session, host = get_session(), ctx_host.get()
+    if host not in session.rehearsing:
+        _operation(commands, name=name, **arguments)
+        session.described.add((host, host.op_hash_order[-1]))
+
+
+@operation()
+def _operation(commands: Callable[[], Commands]) -> Any:
+    deployment = get_session().deployment
+    try:
+        for command in commands():
+            deployment.has_changed |= deployment.is_executing
+            yield command
+    except (LabError, OSError) as error:
+        if not deployment.is_executing:
+            raise
+        yield _build_failure(f"this host: {error}" if isinstance(error, OSError) else str(error))
+
+
+def _build_failure(problem: str) -> str:
+    """Returns a command that fails with this message. pyinfra has no other way to fail an operation with a text."""
+    return f"printf '%s\\n' {shlex.quote(problem)} >&2; exit 1"
+
+
+@dataclass(frozen=True)
+class _Outcome:
+    changed: frozenset[Machine]
+    leader: Machine
+    """The machine whose host has run the procedure."""
+    error: Exception | None
+
+
+def _take_part(step: Procedure, machine: Machine) -> Commands:
+    """pyinfra counts an operation as a change if it yields a command."""
+    deployment, op_hash = machine.deployment, ctx_host.get().current_op_hash
+    if not deployment.is_executing:
+        changed, error = _announce(step, machine), None
+    else:
+        outcome = deployment.remember(op_hash, lambda: _execute(step, deployment, machine, op_hash))
+        changed = machine in outcome.changed
+        error = outcome.error if machine is outcome.leader or not outcome.error else LabError(FAILED_ELSEWHERE)
+    if changed:
+        yield FunctionCommand(lambda state, host: None, (), {})
+    if error:
+        state.config.FAIL_PERCENT = 0  # also ends the hosts that do not have this operation
+        raise error
+
+
+def _announce(step: Procedure, machine: Machine) -> bool:
+    changes = list(step.plan(machine))
+    machine.deployment.report.changes[machine.name] += changes
+    return bool(changes)
+
+
+def _execute(step: Procedure, deployment: Deployment, leader: Machine, op_hash: str) -> _Outcome:
+    assert step.run is not None
+    machines = [each for host, each in get_session().machines.items() if each.is_active and op_hash in state.ops[host]]
+    before = {each: len(deployment.report.changes[each.name]) for each in machines}
+    error = None
+    try:
+        has_changes = [_announce(step, each) for each in machines]
+        if any(has_changes) or not step.needs_changes:
+            deployment.has_changed |= any(has_changes)
+            step.run(deployment)
+    except (LabError, OSError) as failure:
+        error = failure
+    changed = frozenset(each for each in machines if len(deployment.report.changes[each.name]) > before[each])
+    return _Outcome(changed, leader, error)

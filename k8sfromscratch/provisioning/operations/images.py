@@ -1,0 +1,56 @@
+"""Loads the container images that no registry provides into a machine's runtime."""
+
+import shlex
+from collections.abc import Callable, Sequence
+
+from pyinfra.api import FileUploadCommand
+from pyinfra.context import host
+
+from k8sfromscratch.provisioning.artifacts.images import Image
+from k8sfromscratch.provisioning.cluster.deployment import Machine
+from k8sfromscratch.provisioning.operations.decorators import Commands, machine_operation
+from k8sfromscratch.provisioning.operations.facts import CommandSucceeds, ContainerdImages, DockerImages, read_fact
+from k8sfromscratch.provisioning.operations.files import Steps
+
+CTR = "ctr --namespace k8s.io images"
+IS_STOPPED = "command -v ctr && ! systemctl is-active containerd"
+
+
+@machine_operation(lambda wanted: {ContainerdImages: ()})
+def containerd_images(machine: Machine, wanted: Sequence[Image]) -> Commands:
+    """Imports the images that containerd does not have or has with other content."""
+    if not machine.deployment.is_executing and host.get_fact(CommandSucceeds, check=IS_STOPPED):
+        machine.deployment.report.notes.append(
+            f"containerd does not run on {machine.name}, so the plan lacks its images"
+        )
+        return
+    present = read_fact(machine, ContainerdImages, ())
+    # Images are unpacked when the first container uses them, because most machines never run most images. On slow
+    # machines they are unpacked here: otherwise creating the first container would exceed its time limit again and again.
+    unpacking = "" if machine.data.patience > 1 else "--no-unpack "
+
+    def load(image: Image, path: str) -> str:
+        # The label keeps the kubelet from deleting the image if the disk is full.
+        return f"{CTR} import {unpacking}{path} && {CTR} label {shlex.quote(image.reference)} io.cri-containerd.pinned=pinned"
+
+    yield from _load(machine, [image for image in wanted if present.get(image.reference) != image.digest], load)
+
+
+@machine_operation(lambda wanted: {DockerImages: [image.reference for image in wanted]})
+def docker_images(machine: Machine, wanted: Sequence[Image]) -> Commands:
+    """Loads the images that Docker does not have or has with other content."""
+    present = read_fact(machine, DockerImages, [image.reference for image in wanted])
+    missing = [image for image in wanted if present.get(image.reference) != image.config_digest]
+    yield from _load(machine, missing, lambda _, path: f"docker load --quiet --input {path}")
+
+
+def _load(machine: Machine, missing: Sequence[Image], build_command: Callable[[Image, str], str]) -> Commands:
+    paths = {f"/var/tmp/{image.archive.name}": image for image in missing}
+    for image in missing:
+        machine.announce("install", image.reference, "image")
+    for path, image in paths.items():
+        yield FileUploadCommand(str(image.archive), path)
+    if missing:
+        yield Steps(
+            *(f"{build_command(image, shlex.quote(path))} && rm {shlex.quote(path)}" for path, image in paths.items())
+        )

@@ -1,0 +1,198 @@
+"""Checks the data of every inventory, and completes those of a plain one, which may only list masters and workers.
+
+    the inventory's data ─► ClusterSettings (checks, defaults) ─► build_host_data ─┐
+    each machine ─► `identity` (node name, addresses, sudo) ───────────────────────┴─► host.data ─► HostData
+
+Values in the inventory have precedence. The inventories of the lab and of cluster files are already complete. The
+cluster's directory remembers the identities, so that `--limit` can exclude a machine that is down.
+"""
+
+import json
+import re
+from contextlib import suppress
+from dataclasses import asdict
+from ipaddress import IPv4Address
+from pathlib import Path
+
+import gevent
+from pydantic import ValidationError
+from pyinfra.api import Host, State
+from pyinfra.api.exceptions import ConnectError
+from pyinfra.context import ctx_host, inventory
+from pyinfra.facts.server import Hostname
+
+from k8sfromscratch.provisioning.cluster.host_data import HostData
+from k8sfromscratch.provisioning.cluster.ip_families import select_versions
+from k8sfromscratch.provisioning.cluster.load import load_settings
+from k8sfromscratch.provisioning.cluster.sections.addresses import check_host, is_ip, resolve_machine
+from k8sfromscratch.provisioning.cluster.settings import ClusterSettings, describe_problem
+from k8sfromscratch.provisioning.connections.shell import Presence
+from k8sfromscratch.provisioning.dry_run import is_dry_run
+from k8sfromscratch.provisioning.errors import SpecError
+from k8sfromscratch.provisioning.operations.connection import connected, find_presence
+from k8sfromscratch.provisioning.operations.identity import Identity, Login, ReadLogin, select_identities
+from k8sfromscratch.provisioning.paths import CLUSTERS_DIR
+from k8sfromscratch.provisioning.permissions import ensure_private_directory
+
+CLUSTER_NAME = "kubernetes"
+IDENTITIES = "machines.json"
+
+_LABEL = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
+
+
+def load_inventory(state: State) -> dict[Host, tuple[HostData, ClusterSettings]]:
+    """Returns the checked data of all hosts, also of those that `--limit` excludes. Raises SpecError."""
+    try:
+        if not _list_masters():
+            raise ValueError('the group `masters` is missing: add a line such as masters = ["192.0.2.11"]')
+        settings = {each: _read_settings(each) for each in state.inventory}
+        _complete(settings)
+        return {each: (_read_data(each), settings[each]) for each in settings}
+    except (ValueError, OSError) as error:
+        raise SpecError(f"inventory: {error}") from error
+
+
+def _complete(settings: dict[Host, ClusterSettings]) -> None:
+    plain = [each for each in settings if each.data.get("api_service_address") is None]
+    for each in (each for each in settings if each not in plain):
+        _follow_overrides(each, settings[each])
+    if unknown := [each for each in settings if each in plain or not each.data.get("node_address")]:
+        identities = _identify(unknown)
+        for each, identity in identities.items():
+            _set_identity(each, identity, settings[each] if each in plain else None)
+        _check_nodes()
+        for each in plain:
+            settings[each].check_machines({other.data.node_name: other.data.node_address for other in inventory})
+            _set_cluster_data(each, settings[each])
+        _remember(identities)
+
+
+def _list_masters() -> list[Host]:
+    return [each for each in inventory if "masters" in each.groups]
+
+
+def _read_settings(machine: Host) -> ClusterSettings:
+    try:
+        return load_settings(machine.data.dict())
+    except ValueError as error:
+        raise ValueError(f"data of {machine.name}: {error}") from None
+
+
+def _read_data(machine: Host) -> HostData:
+    try:
+        return HostData.model_validate(
+            {name: value for name, value in machine.data.dict().items() if value is not None}
+        )
+    except ValidationError as error:
+        raise ValueError(f"data of {machine.name}: {'; '.join(map(describe_problem, error.errors()))}") from None
+
+
+def _follow_overrides(machine: Host, settings: ClusterSettings) -> None:
+    """A complete inventory has derived its data before pyinfra has added `--data` and the user's group data."""
+    data, overrides = machine.data, inventory.override_data
+    if data.get("node_ips") and [":" in ip for ip in data.node_ips] != select_versions(
+        settings.ip_families, False, True
+    ):
+        raise ValueError("ip_families decides the addresses of the nodes: set it in the cluster's file")
+    if overrides.keys() & ClusterSettings.model_fields.keys():
+        settings.check_machines({each.data.node_name: each.data.node_address for each in inventory})
+    derived = {"dns_address": settings.dns_address, "api_service_address": settings.api_service_address}
+    if overrides.get("api_virtual_address") and data.api_address == _list_masters()[0].data.node_address:
+        derived["api_address"] = str(settings.api_virtual_address)
+    for name, value in (
+        settings.dump_settings() | {name: overrides.get(name, each) for name, each in derived.items()}
+    ).items():
+        setattr(data, name, value)
+
+
+def _get_cluster_name() -> str:
+    name = str(_list_masters()[0].data.get("cluster_name") or CLUSTER_NAME)
+    if not _LABEL.fullmatch(name):
+        raise ValueError(f"cluster_name {name!r} may contain only lowercase letters, digits and hyphens")
+    return name
+
+
+def _get_directory() -> Path:
+    directory = _list_masters()[0].data.get("directory")
+    return Path(directory).expanduser().absolute() if directory else CLUSTERS_DIR / _get_cluster_name()
+
+
+def _identify(machines: list[Host]) -> dict[Host, Identity]:
+    remembered = _read_remembered()
+    # The preflight connects to excluded masters anyway.
+    skipped = [
+        each
+        for each in machines
+        if find_presence(each) is not Presence.ACTIVE
+        and (find_presence(each) is not Presence.EXCLUDED or (each.name in remembered and "masters" not in each.groups))
+    ]
+    reading = {each.name: gevent.spawn(_read_login, each) for each in machines if each not in skipped}
+    logins = {name: login for name, greenlet in reading.items() if (login := greenlet.get())}
+    found = remembered | select_identities(logins, remembered)
+    return {each: found.get(each.name, Identity()) for each in machines}
+
+
+def _read_login(machine: Host) -> tuple[str, Login] | None:
+    try:
+        with connected(machine), ctx_host.use(machine):
+            name, login = (machine.get_fact(fact, _sudo=False, _ignore_errors=True) for fact in (Hostname, ReadLogin))
+    except ConnectError:
+        return None
+    return (name, login) if name and login else None
+
+
+def _set_identity(machine: Host, identity: Identity, settings: ClusterSettings | None) -> None:
+    data = machine.data
+    data.node_name = data.get("node_name") or identity.name
+    data.node_address = str(data.get("node_address") or identity.address)
+    if not data.node_name or not data.node_address:
+        raise ValueError(
+            f"the node name and the address of {machine.name} are unknown, because it cannot be reached or has no IPv4"
+            " address: check `ssh` to it, or set its data node_name and node_address"
+        )
+    if not is_ip(data.node_address):
+        data.node_dns_name = check_host(data.node_address)
+        data.node_address = resolve_machine(data.node_dns_name)
+    if not _LABEL.fullmatch(data.node_name):
+        raise ValueError(f"{data.node_name!r} is not a valid name of a node: set the data node_name of {machine.name}")
+    if settings and not data.get("node_ips"):
+        if settings.has_ipv6 and not identity.address_ipv6:
+            raise ValueError(f"{machine.name} has no IPv6 address: add one, or set its data node_ips")
+        data.node_ips = select_versions(settings.ip_families, data.node_address, identity.address_ipv6)
+    if identity.needs_sudo and data.get("_sudo") is None:
+        data._sudo = True
+
+
+def _check_nodes() -> None:
+    for key in ("node_name", "node_address"):
+        seen: dict[str, str] = {}
+        for each in inventory:
+            if (first := seen.setdefault(each.data.get(key), each.name)) != each.name:
+                raise ValueError(
+                    f"{first} and {each.name} both have the {key} {each.data.get(key)}: list each machine once, or set"
+                    f" the data {key}"
+                )
+
+
+def _set_cluster_data(machine: Host, settings: ClusterSettings) -> None:
+    first_address = IPv4Address(_list_masters()[0].data.node_address)
+    checked = settings.dump_settings().keys() - HostData.model_fields.keys()
+    for name, value in settings.build_host_data(_get_cluster_name(), first_address, _get_directory()).items():
+        if name in checked or machine.data.get(name) in (None, ""):
+            setattr(machine.data, name, value)
+
+
+def _read_remembered() -> dict[str, Identity]:
+    with suppress(FileNotFoundError, ValueError):  # an interrupted run can leave an incomplete file
+        return {
+            name: Identity(**each) for name, each in json.loads((_get_directory() / IDENTITIES).read_text()).items()
+        }
+    return {}
+
+
+def _remember(identities: dict[Host, Identity]) -> None:
+    before = _read_remembered()
+    after = before | {each.name: identity for each, identity in identities.items() if identity.name}
+    if after != before and not is_dry_run():
+        ensure_private_directory(_get_directory())
+        (_get_directory() / IDENTITIES).write_text(json.dumps({name: asdict(each) for name, each in after.items()}))

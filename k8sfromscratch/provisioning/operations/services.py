@@ -1,0 +1,155 @@
+"""Operations for systemd's services and timers.
+
+`services` starts what does not run. It leaves the restart of a running service to `procedures.rollout`, which handles
+one machine at a time. A drop-in, an edited unit and a process with other flags than its unit are drift, and cause a
+restart too.
+"""
+
+import posixpath
+import shlex
+from collections.abc import Mapping, Sequence
+
+from pyinfra.api import FileUploadCommand
+
+from k8sfromscratch.core.lifecycle.rollout import KUBELET, STOPPED, needs_drain
+from k8sfromscratch.machine_tool.layout import DROP_INS, UNITS
+from k8sfromscratch.provisioning.cluster.deployment import Machine
+from k8sfromscratch.provisioning.connections.remote import Check
+from k8sfromscratch.provisioning.files import FRESH, render
+from k8sfromscratch.provisioning.operations.decorators import Commands, machine_operation
+from k8sfromscratch.provisioning.operations.facts import Files, FileState, Units, UnitState, read_fact
+from k8sfromscratch.provisioning.operations.files import Steps, select_changed
+from k8sfromscratch.provisioning.operations.session import get_session
+from k8sfromscratch.provisioning.operations.units import Service, build_unit_file, hash_file
+
+
+def _list_paths(wanted: Sequence[Service]) -> list[str]:
+    files = [file.path for each in wanted for file in (*each.files, each.unit_file)]
+    return list(dict.fromkeys((*files, *(each.command[0] for each in wanted if each.program))))
+
+
+def _list_drift(wanted: Service, found: UnitState) -> list[str]:
+    """Returns the drop-ins that must go. Those of other programs, such as containerd, may add settings."""
+    return [path for path, sets_command in found.drop_ins if wanted.is_component or sets_command]
+
+
+def _explain_restart(machine: Machine, wanted: Service, written: FileState | None, found: UnitState) -> str:
+    """Returns why a service must be started again, or ""."""
+    if not found.active:
+        return STOPPED
+    if machine.pending.has_code and wanted.is_component:
+        return "new code"
+    if found.inputs != wanted.inputs:
+        return "its flags or files have changed"
+    if _list_drift(wanted, found):
+        return "it has a drop-in"
+    if found.command and found.command != wanted.command:
+        return "its process has other flags than its unit"
+    return "its unit was edited" if written is None or written.sha256 != wanted.unit_file.sha256 else ""
+
+
+@machine_operation(lambda *wanted, **_: {Files: _list_paths(wanted), Units: [each.unit for each in wanted]})
+def services(machine: Machine, *wanted: Service, checks: Sequence[Check] = ()) -> Commands:
+    """Writes the services' files and units, and enables and starts them. A rollout runs the `checks` after a restart."""
+    present = read_fact(machine, Files, _list_paths(wanted))
+    states = read_fact(machine, Units, [each.unit for each in wanted])
+    written = select_changed(machine, {file.path: file for each in wanted for file in each.files}.values(), present)
+    changed_units = select_changed(machine, (each.unit_file for each in wanted), present)
+    pending, started, drop_ins, now = machine.pending, {}, [], []
+    is_waiting = pending.has_code or bool(pending.units)
+    pending.checks += checks
+    for each in wanted:
+        found = states[each.unit]
+        reason = _explain_restart(machine, each, present.get(each.unit_file.path), found)
+        if reason and ((is_waiting and each.is_component) or (found.active and found.inputs)):
+            pending.units[each.unit], pending.reasons[each.unit] = each.text, reason
+            pending.drop_ins += _list_drift(each, found)
+            if each.unit == KUBELET and found.command:
+                pending.needs_drain = needs_drain(found.command, each.command)
+            continue
+        now.append(each)
+        if reason:
+            started[each.unit] = "restart" if found.active else "start"
+            drop_ins += _list_drift(each, found)
+    fresh = [each.unit_file for each in now if each.unit_file in changed_units]
+    disabled = [each.unit for each in now if not states[each.unit].enabled]
+    needs_reload = fresh or drop_ins or disabled or any(states[each.unit].needs_reload for each in now)
+    paths = shlex.join(drop_ins)
+    commands = {
+        f"mkdir -p {DROP_INS} && cp --parents {paths} {DROP_INS} && rm {paths}": drop_ins,
+        f"systemctl --quiet --no-reload enable {' '.join(disabled)}": disabled,
+        "systemctl daemon-reload": needs_reload,
+        f"systemctl restart {' '.join(started)}": started,
+    }
+    for name, action in (dict.fromkeys(disabled, "enable") | started).items():
+        machine.announce(action, name)
+    for path in drop_ins:
+        machine.announce("delete", path, f"a copy stays in {DROP_INS}")
+    yield from _install_programs(machine, wanted, present)
+    if written or any(commands.values()):
+        yield Steps(*filter(commands.get, commands), files=[*written, *fresh])
+
+
+def _install_programs(machine: Machine, wanted: Sequence[Service], present: Mapping[str, FileState]) -> Commands:
+    sources = {each.command[0]: each.program for each in wanted if each.program}
+    missing = {
+        path: each for path, each in sources.items() if path not in present or present[path].sha256 != hash_file(each)
+    }
+    for path, source in missing.items():
+        machine.announce("install", path, f"from {source}")
+    for path, source in missing.items():
+        yield Steps(f"mkdir -p {posixpath.dirname(path)}")
+        yield FileUploadCommand(source, path + FRESH)
+        yield Steps(f"chown root: {path}{FRESH}", f"chmod 755 {path}{FRESH}", f"mv --force {path}{FRESH} {path}")
+
+
+@machine_operation(lambda *units, **_: {Units: units})
+def removed_services(machine: Machine, *units: str, with_rollout: bool = False) -> Commands:
+    """Stops the units and deletes them. `with_rollout` leaves that to the rollout, if a restart replaces them."""
+    states = read_fact(machine, Units, units)
+    present = [name for name in units if states[name].active or states[name].enabled]
+    if with_rollout:
+        machine.pending.units |= dict.fromkeys(present, "")
+    elif present:
+        for name in present:
+            machine.announce("delete", name, "the service stops")
+        paths = " ".join(f"{UNITS}/{name}" for name in present)
+        yield f"systemctl --quiet disable --now {' '.join(present)} && rm -f {paths} && systemctl daemon-reload"
+
+
+@machine_operation(lambda *checks: {Check: checks})
+def healthy(machine: Machine, *checks: Check) -> Commands:
+    """Waits until the checks succeed, or fails with the end of a unit's log. Waiting is not a change.
+
+    While restarts are pending on any machine, the rollout runs the checks instead.
+    """
+    if machine.deployment.is_executing:
+        machine.pending.checks += checks
+        if not machine.deployment.is_rolling and not get_session().read_ahead.is_healthy(machine, checks):
+            machine.remote.wait_until_healthy(checks)
+    yield from ()
+
+
+def _name_timer(wanted: Service) -> str:
+    return wanted.unit.replace(".service", ".timer")
+
+
+@machine_operation(
+    lambda wanted, **_: {
+        Files: [*_list_paths([wanted]), f"{UNITS}/{_name_timer(wanted)}"],
+        Units: [_name_timer(wanted)],
+    }
+)
+def timer(machine: Machine, wanted: Service, **values: object) -> Commands:
+    """Writes a service, and starts its timer from `templates/systemd/NAME.timer.j2`, which gets the `values`."""
+    name = _name_timer(wanted)
+    units = [wanted.unit_file, build_unit_file(name, render(f"systemd/{name}.j2", **values))]
+    present = read_fact(machine, Files, [file.path for file in (*wanted.files, *units)])
+    written, changed = select_changed(machine, wanted.files, present), select_changed(machine, units, present)
+    found = read_fact(machine, Units, [name])[name]
+    if changed or found.needs_reload or not (found.active and found.enabled):
+        machine.announce("restart" if found.active else "start", name)
+        enable = f"systemctl --quiet --no-reload enable {name}"
+        yield Steps(enable, "systemctl daemon-reload", f"systemctl restart {name}", files=[*written, *changed])
+    elif written:
+        yield Steps(files=written)

@@ -1,0 +1,121 @@
+"""Describes systemd services. A service restarts if and only if something that it was started with has changed.
+
+The control host calculates a hash of everything that a service depends on: its unit, the files that it reads, and the
+installed code. These *inputs* are in the unit's environment (KFS_INPUTS). The operation `services` compares them with
+those of the running process in /proc/PID/environ. If a deployment was interrupted between writing a file and restarting
+the service, the next one therefore restarts it.
+"""
+
+import hashlib
+import re
+import shlex
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from functools import cache
+from typing import Any
+
+from k8sfromscratch.component_base.flags import Flags
+from k8sfromscratch.machine_tool.layout import PYTHON, UNITS, VENV
+from k8sfromscratch.provisioning.cluster.deployment import Machine
+from k8sfromscratch.provisioning.cluster.sections.programs import translate_flags
+from k8sfromscratch.provisioning.connections.remote import Check
+from k8sfromscratch.provisioning.files import File, render
+
+PROGRAMS = "/usr/local/lib/k8sfromscratch/programs"
+"""Each version of a program has its own directory here, so that a deployment can go back to the earlier one."""
+WATCHDOG_S = 60
+"""Time for which an event loop may stand still, also while the service imports its modules. The machine's `patience`
+multiplies it.
+"""
+
+
+@dataclass(frozen=True)
+class Service:
+    unit: str
+    """The name, with `.service`."""
+    text: str
+    files: Sequence[File] = ()
+    """The files that it reads. The operation `services` writes them, so it cannot miss a restart for one of them."""
+    program: str = ""
+    """A program on the control host that the unit's command is a copy of."""
+
+    @property
+    def unit_file(self) -> File:
+        return build_unit_file(self.unit, self.text)
+
+    @property
+    def inputs(self) -> str:
+        (inputs,) = re.findall(r"^Environment=KFS_INPUTS=(.*)", self.text, re.MULTILINE)
+        return str(inputs)
+
+    @property
+    def command(self) -> tuple[str, ...]:
+        """The command line that systemd starts."""
+        (line,) = re.findall(r"^ExecStart=(.*)", self.text.replace("\\\n", " "), re.MULTILINE)
+        return tuple(word.replace("%%", "%").replace("$$", "$") for word in shlex.split(line))
+
+    @property
+    def is_component(self) -> bool:
+        return self.command[0].startswith(VENV)
+
+
+def build_unit_file(name: str, text: str) -> File:
+    """Only root needs to read the components' flags."""
+    return File(f"{UNITS}/{name}", text, has_secrets=False)
+
+
+def service(name: str, files: Sequence[File] = (), *, code: str = "", **values: Any) -> Service:
+    """Renders `templates/systemd/NAME.service.j2`. `code` identifies the code that it runs."""
+    body = render(f"systemd/{name}.service.j2", inputs="@inputs@", **values)
+    inputs = "\0".join((body, *(file.version for file in files), *filter(None, [code])))
+    return Service(f"{name}.service", body.replace("@inputs@", hashlib.sha256(inputs.encode()).hexdigest()[:20]), files)
+
+
+def component(
+    machine: Machine, name: str, description: str, flags: Flags, files: Sequence[File], *more: str, stop_s: int = 20
+) -> Service:
+    """Returns the service of the component that has these flags, with the words in `more` and the user's flags.
+
+    If the setting `programs` names a program for NAME, the service runs that one. systemd kills the process if it has not
+    ended `stop_s` seconds after SIGTERM.
+    """
+    module, argv = type(flags).__module__.rpartition(".")[0], machine.build_argv(flags, *more)
+    if program := machine.find_program(name):
+        command = f"{PROGRAMS}/{hash_file(program.path)[:16]}/{name}"
+        values = {"command": command, "argv": translate_flags(name, argv, program), "is_upstream": True}
+        return replace(service(name, files, description=description, stop_s=stop_s, **values), program=program.path)
+    return python_service(machine, name, description, module, argv, files, stop_s)
+
+
+def python_service(
+    machine: Machine,
+    name: str,
+    description: str,
+    module: str,
+    argv: Sequence[str],
+    files: Sequence[File],
+    stop_s: int = 20,
+) -> Service:
+    """Returns a service that runs one of our modules. It also restarts if the installed code changes."""
+    return service(
+        name,
+        files,
+        code=machine.artifacts.environment.identity,
+        command=f"{PYTHON} -m {module}",
+        argv=argv,
+        is_upstream=False,
+        description=description,
+        stop_s=stop_s,
+        watchdog_s=round(WATCHDOG_S * max(machine.data.patience, 1)),
+    )
+
+
+def http_check(name: str, url: str, *, ca: str = "", timeout_s: int = 60) -> Check:
+    """Returns the check that the URL of a service returns status 200. The CA `-` accepts any certificate."""
+    return Check(f"{name}.service", shlex.join(filter(None, ("http", url, ca))), timeout_s)
+
+
+@cache
+def hash_file(path: str) -> str:
+    with open(path, "rb") as file:
+        return hashlib.file_digest(file, "sha256").hexdigest()

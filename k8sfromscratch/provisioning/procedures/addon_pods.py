@@ -1,0 +1,91 @@
+"""Waits for the pods of the add-ons, and moves replicas that share a node. `core.lifecycle.addon_pods` has the rules."""
+
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+
+from k8sfromscratch.core.lifecycle.addon_pods import AddonPods, describe
+from k8sfromscratch.machine_tool.objects import ANNOTATION, LAST_APPLIED
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure
+from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.plan import CLUSTER, Change
+
+NAMESPACES = ("kube-system", "monitoring")
+WAIT_S, POLL_S = 120.0, 0.3
+MOVES_MAX = 2
+"""For each Deployment. A replica that returns this often has no room on the other nodes."""
+
+
+def _find_master(deployment: Deployment) -> Machine | None:
+    """Returns None if nothing can be checked. With `cni: none`, pods may be unable to start."""
+    return next(iter(deployment.active_masters), None) if deployment.settings.cni == "flannel" else None
+
+
+def _read(master: Machine) -> AddonPods:
+    """Leaves out the workloads that a user has created, or has replaced with kubectl."""
+    found = master.remote.list_workloads(NAMESPACES)
+    workloads = [
+        each | {"kind": kind}
+        for kind in ("Deployment", "DaemonSet")
+        for each in found[f"{kind.lower()}s"]
+        if each["metadata"].get("annotations", {}).keys() & {ANNOTATION, LAST_APPLIED} == {ANNOTATION}
+    ]
+    deployed = {each.name for each in master.deployment.active}
+    return AddonPods(workloads, found["pods"], found["persistentvolumeclaims"], found["nodes"], deployed)
+
+
+def _describe_moves(workloads: Iterable[str]) -> list[Change]:
+    return [Change(CLUSTER, "move", f"a pod of {each}", "it shares its node with another") for each in workloads]
+
+
+def _plan(machine: Machine) -> Iterator[Change]:
+    """A real run knows its moves only afterwards."""
+    if machine.deployment.is_dry and machine is _find_master(machine.deployment):
+        with suppress(StepFailed):  # the role `addons` announces that the apiserver does not respond
+            yield from _describe_moves(describe(workload) for workload, _ in _read(machine).list_crowded())
+
+
+def settle(deployment: Deployment) -> None:
+    """Waits until the pods are in place. Raises StepFailed."""
+    if (master := _find_master(deployment)) is None:
+        return
+    within_s, moves = WAIT_S * master.data.patience, Counter[str]()
+    for _ in deployment.clock.repeat(within_s, POLL_S * master.data.patience):
+        try:
+            found = _read(master)
+            problems = found.list_problems()
+            for workload, pod in found.list_crowded():
+                if moves[describe(workload)] < MOVES_MAX:
+                    moves[describe(workload)] += 1
+                    deployment.has_changed = True
+                    master.remote.evict(pod["metadata"]["namespace"], pod["metadata"]["name"])
+                    problems.append(f"{describe(workload)}: a pod moves to another node")
+        except StepFailed as error:
+            problems = [str(error)]
+        if not problems:
+            deployment.report.changes[master.name] += _describe_moves(moves)
+            return _report_remaining(deployment, found)
+    title = f"the add-ons' pods are not available after {within_s:g} s (see `kubectl describe pod`)"
+    raise StepFailed("\n  - ".join((title, *problems)))
+
+
+def _report_remaining(deployment: Deployment, found: AddonPods) -> None:
+    for workload, pod in found.list_crowded():
+        deployment.report.notify(
+            f"Several pods of {describe(workload)} run on {pod['spec']['nodeName']}, and fail together with it: make"
+            " room on another node, or let their disruption budget allow an eviction"
+        )
+    for workload in found.workloads:
+        for claim in found.list_stranded_claims(workload):
+            deployment.report.notify(
+                f"{describe(workload)} cannot run without the node of its volume. To continue with an empty one, run"
+                f" `kubectl --namespace {workload['metadata']['namespace']} delete pvc {claim}` and deploy again"
+            )
+
+
+settle_addons = Procedure(
+    "Checks | The add-ons' pods are available",
+    lambda deployment: None if deployment.is_rolling else settle(deployment),
+    _plan,
+)
+"""While restarts are pending, `confirm_rollout` does this after them."""

@@ -1,0 +1,29 @@
+"""Drains nodes through a master's apiserver. Both functions raise StepFailed."""
+
+from k8sfromscratch.provisioning.connections.remote import Remote
+from k8sfromscratch.provisioning.errors import StepFailed
+
+DRAIN_TIMEOUT_S = 300
+"""Time limit for all nodes together. It is ten times the default grace period of a pod."""
+
+
+def refuse_unmanaged_pods(master: Remote, name: str) -> None:
+    """Fails if a drain would lose pods permanently, as `kubectl drain` does without `--force`."""
+    if pods := master.list_unmanaged_pods(name):
+        raise StepFailed(
+            f"{name} must be drained, and no controller would replace its pods {', '.join(pods)}: delete them when"
+            " they may end, and deploy again"
+        )
+
+
+def drain(master: Remote, *names: str) -> None:
+    """Cordons the nodes and evicts their pods, except those of DaemonSets and static pods. Respects disruption budgets.
+    Nodes that are not ready keep their pods. If pods remain, the nodes are uncordoned again.
+    """
+    try:
+        master.drain(names, DRAIN_TIMEOUT_S)
+    except StepFailed as error:
+        raise StepFailed(
+            f"{', '.join(names)} cannot be drained: {error}\nMake room for these pods on other nodes, change their"
+            " disruption budgets or delete them, then run the command again"
+        ) from error

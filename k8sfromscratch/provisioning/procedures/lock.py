@@ -1,0 +1,55 @@
+"""A lock on the machines, which keeps two deployments apart, also those from different control hosts.
+
+The file /run/k8sfromscratch.lock names the holder and the process that serves its connection: the SSH server's process
+for this login, or pyinfra itself with `@local`. The lock is held as long as this process runs. It therefore ends with
+the deployment, however that ends, and needs no second connection and no time limit. After a network failure the SSH
+server's process can remain, so the error names it.
+"""
+
+import getpass
+import os
+import socket
+
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, once, run_on_all
+from k8sfromscratch.provisioning.errors import StepFailed
+
+
+@once
+def hold_lock(deployment: Deployment) -> None:
+    """Locks all active machines until this process ends. Raises StepFailed if another deployment holds a lock.
+
+    A dry run locks nothing, and names the holder in its plan.
+    """
+    since = f"{deployment.clock.now():%Y-%m-%d %H:%M:%S} UTC"
+    holder = "" if deployment.is_dry else f"{_get_user()}@{socket.gethostname()} (process {os.getpid()}, since {since})"
+    machines = sorted(deployment.active, key=lambda each: (not each.is_master, each.name))
+    # The first machine is locked before the others, so that one of two simultaneous deployments gets all locks.
+    for part in (machines[:1], machines[1:]):
+        if problem := next(filter(None, run_on_all(lambda each: _lock(each, holder), part).values()), ""):
+            if not deployment.is_dry:
+                raise StepFailed(problem)
+            deployment.report.notes.append(problem)
+            return
+
+
+def _get_user() -> str:
+    try:
+        return getpass.getuser()
+    except (KeyError, OSError):  # a container's user may have no name
+        return str(os.getuid())
+
+
+def _lock(machine: Machine, holder: str) -> str:
+    """Returns the problem, or "". A machine on which root's commands fail cannot be changed either, and the preflight
+    explains why.
+    """
+    try:
+        other = machine.remote.lock(holder)
+    except StepFailed as error:
+        return f"the machine cannot be locked: {error}" if machine.remote.is_root() else ""
+    if other is None:
+        return ""
+    return (
+        f"another deployment has locked {machine.name}: {other[1]}. Wait until it has ended. If its host has crashed or"
+        f" lost the network, run `kill {other[0]}` on {machine.name}"
+    )

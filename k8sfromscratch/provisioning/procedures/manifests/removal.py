@@ -1,0 +1,66 @@
+"""Decides which objects may be deleted after they have left the file, and protects the volumes of those.
+
+A deletion must not take anything with it that the user has not removed, and never a volume.
+"""
+
+from collections.abc import Collection, Iterable
+from functools import cached_property
+
+from k8sfromscratch.machine_tool.api import Api, Object
+from k8sfromscratch.machine_tool.objects import ANNOTATION
+from k8sfromscratch.provisioning.procedures.manifests.objects import DEFINITION, Reference, refer_to
+
+VOLUMES = ("PersistentVolumeClaim", "PersistentVolume", "VolumeSnapshot", "VolumeSnapshotContent")
+SYSTEM_NAMESPACES = ("default", "kube-system", "kube-public", "kube-node-lease")
+
+
+class Removal:
+    """`wanted` is everything that the file still contains, and `leaving` everything that has left it."""
+
+    def __init__(self, api: Api, wanted: Collection[Reference], leaving: Collection[Reference]) -> None:
+        self._api, self._wanted, self._leaving = api, wanted, leaving
+
+    @cached_property
+    def _claims(self) -> list[Object]:
+        return self._api.request("GET", "/api/v1/persistentvolumeclaims")["items"]
+
+    def find_reason_to_stay(self, live: Object) -> str | None:
+        """Returns why the object must not be deleted, or None."""
+        reference = refer_to(self._api, live)
+        if reference in self._wanted:
+            return "another entry contains it"
+        if reference.kind in VOLUMES:
+            return "volumes are never deleted"
+        is_namespace = (reference.group, reference.kind) == ("", "Namespace")
+        if (
+            (reference.group, reference.kind) == ("", "Node")
+            or (is_namespace and reference.name in SYSTEM_NAMESPACES)
+            or ANNOTATION in live["metadata"].get("annotations", {})
+        ):
+            return "it is a part of the cluster"
+        if is_namespace and any(claim["metadata"]["namespace"] == reference.name for claim in self._claims):
+            return "it contains volumes"
+        if is_namespace and any(each.namespace == reference.name for each in self._wanted):
+            return "the file still has objects in it"
+        if reference.kind == DEFINITION and any(
+            each["kind"] in VOLUMES or refer_to(self._api, each) not in self._leaving
+            for each in self._api.list_instances(live)
+        ):
+            return "it still has objects"
+        return None
+
+    def release_claims(self, owners: Iterable[Object]) -> None:
+        """Keeps the garbage collector from deleting the claims of live objects that are about to be deleted."""
+        uids = set()
+        for owner in owners:
+            uids.add(owner["metadata"]["uid"])
+            policy = owner.get("spec", {}).get("persistentVolumeClaimRetentionPolicy", {})
+            if owner["kind"] == "StatefulSet" and policy.get("whenDeleted") == "Delete":
+                retain = {"spec": {"persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Retain"}}}
+                self._api.request("PATCH", str(self._api.locate(owner)), retain)
+        for claim in self._api.request("GET", "/api/v1/persistentvolumeclaims")["items"] if uids else ():
+            metadata = claim["metadata"]
+            others = [each for each in metadata.get("ownerReferences", []) if each["uid"] not in uids]
+            if others != metadata.get("ownerReferences", []):
+                path = f"/api/v1/namespaces/{metadata['namespace']}/persistentvolumeclaims/{metadata['name']}"
+                self._api.request("PATCH", path, {"metadata": {"ownerReferences": others}})

@@ -1,0 +1,77 @@
+"""Brings the cluster to the setting `manifests`: the user's own manifests, kustomizations and Helm charts.
+
+The control host applies them, because it has the files and the credentials for charts. What has left the setting is
+deleted only with the host data `prune`, and otherwise reported.
+"""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from k8sfromscratch.machine_tool.errors import ApiFailure
+from k8sfromscratch.provisioning import kubectl
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure
+from k8sfromscratch.provisioning.errors import LabError, StepFailed
+from k8sfromscratch.provisioning.plan import CLUSTER, Change
+from k8sfromscratch.provisioning.procedures.manifests import steps
+from k8sfromscratch.provisioning.procedures.manifests.connection import NoCluster, connect
+
+
+@contextmanager
+def _explaining() -> Iterator[None]:
+    try:
+        yield
+    except (LabError, ApiFailure, OSError) as error:
+        raise StepFailed(f"manifests: {error}") from error
+
+
+@_explaining()
+def _check(master: Machine) -> None:
+    """An invalid file or a missing program ends the deployment before it changes a machine."""
+    if master is master.deployment.masters[0]:
+        steps.list_contents(None, master.settings.manifests)
+        if any(source.chart for source in master.settings.manifests):
+            kubectl.ensure("kubectl")
+            kubectl.ensure("helm")
+
+
+def _has_record(master: Machine) -> bool:
+    try:
+        return master.remote.has_object(f"/api/v1/namespaces/{steps.RECORD.namespace}/configmaps/{steps.RECORD.name}")
+    except StepFailed:
+        return False  # the earlier steps of a real run have waited for the apiserver
+
+
+@_explaining()
+def _plan(master: Machine) -> list[Change]:
+    """Also reports the deletions that need `prune`. A cluster without manifests needs no connection from this host."""
+    deployment, sources = master.deployment, master.settings.manifests
+    if master is not deployment.masters[0] or not (sources or _has_record(master)):
+        return []
+    try:
+        with connect(master) as kubeconfig:
+            cluster = steps.Manifests(kubeconfig, sources)
+            changes = cluster.plan()
+            kept = [change for change in changes if change.action == "delete" and not master.data.prune]
+            if deployment.is_executing and changes == kept:
+                cluster.wait()  # the last deployment may have ended here
+    except NoCluster as error:
+        if deployment.is_executing:
+            raise
+        action, reason = ("apply", str(error)) if error.is_installed else ("create", "")
+        return [Change(CLUSTER, action, str(each), reason) for each in steps.list_contents(None, sources)]
+    for change in kept:
+        deployment.report.report_removal(str(change.subject))
+    return [Change(CLUSTER, each.action, str(each.subject), each.reason) for each in changes if each not in kept]
+
+
+@_explaining()
+def _run(deployment: Deployment) -> None:
+    with connect(deployment.masters[0]) as kubeconfig:
+        left = steps.Manifests(kubeconfig, deployment.settings.manifests).apply(prune=deployment.data.prune)
+    for change in left:
+        if change.action == "forget" and change.reason != steps.GONE:
+            deployment.report.notify(f"{change.subject} has left the file and stays in the cluster: {change.reason}")
+
+
+apply_manifests = Procedure("Manifests | The user's objects", _run, _plan, _check, needs_changes=True, hook="manifests")
+"""It belongs to the masters, and follows the add-ons and the nodes."""

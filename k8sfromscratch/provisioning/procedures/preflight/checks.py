@@ -1,0 +1,105 @@
+"""Checks all machines before any of them is changed, and lists all problems together.
+
+    lock ─► `survey`: would the run damage the cluster? ─► each machine's requirements ─► the version of its code
+
+This is the one rule for failures, for every way to deploy: if a machine in the limit is unreachable or has a problem,
+no machine is changed. A dry run continues without such a machine, and its plan names the problem.
+"""
+
+from dataclasses import replace
+
+from k8sfromscratch.core.lifecycle.rollout import APISERVER, check_version
+from k8sfromscratch.machine_tool.layout import API_PORT, ETCD_CLIENT_PORT, ETCD_PEER_PORT, KUBELET_PORT
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, once, run_on_all
+from k8sfromscratch.provisioning.connections.shell import Presence
+from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.procedures.lock import hold_lock
+from k8sfromscratch.provisioning.procedures.preflight.requirements import Requirements, find_unmet_requirements
+from k8sfromscratch.provisioning.procedures.preflight.survey import get_survey, refuse
+
+CONNECT_S = 8
+"""The machine's `patience` multiplies this time. It passes only if a port is blocked."""
+
+
+@once
+def _check_all(deployment: Deployment) -> None:
+    hold_lock(deployment)
+    survey, problems = get_survey(deployment), deployment.report.problems
+
+    def check(machine: Machine) -> list[str]:
+        found = survey.get_found(machine.name, machine.address)
+        try:
+            return [found] if isinstance(found, str) else _check_machine(machine)
+        except StepFailed as error:
+            return [str(error)]
+
+    unreachable = [each for each in deployment.machines if each.remote.presence is Presence.UNREACHABLE]
+    for machine, found in run_on_all(check, [*deployment.active, *unreachable]).items():
+        machine.problems = found
+        problems |= {machine.name: "; ".join(found)} if found else {}
+    if problems and not (deployment.is_dry or deployment.is_before_restore):
+        advice = [f"to continue without {', '.join(problems)}, exclude them with --limit"]
+        lines = [f"{each.name}: {problem}" for each in deployment.machines for problem in each.problems]
+        refuse([*lines, *(advice if len(problems) < len(deployment.machines) else ())])
+    if not deployment.is_before_restore:
+        refuse([problem for each in deployment.active if not each.problems and (problem := _check_version(each))])
+
+
+def _check_machine(machine: Machine) -> list[str]:
+    clock, settings = machine.deployment.clock, machine.settings
+    before_s, facts, after_s = clock.now().timestamp(), machine.facts, clock.now().timestamp()
+    if machine.data.bundle:
+        facts = replace(facts, missing_packages=())
+    ranges = {"pod_cidr": settings.pod_ranges, "service_cidr": settings.service_ranges}
+    if facts.deployed and settings.cni != "flannel":
+        del ranges["pod_cidr"]  # the user's network plugin has devices and routes in it, with any names
+    # Masters also run a kubelet, so the workers' ports apply to every machine.
+    groups = {"workers": True, "masters": machine.is_master, "balanced": machine.uses_balancer}
+    groups["external etcd"] = settings.external_etcd is not None
+    wanted = Requirements(
+        frozenset(filter(groups.get, groups)),
+        (machine.address, *machine.ips),
+        ranges,
+        machine.sysctls,
+        allows_swap=settings.swap == "allow",
+        has_resolv_conf="--resolv-conf" in settings.kubelet_flags,
+    )
+    problems = find_unmet_requirements(facts, wanted, (before_s, after_s))
+    return problems if problems or facts.deployed else _check_firewall(machine)
+
+
+def _check_firewall(machine: Machine) -> list[str]:
+    """Finds the blocked ports of a new machine by connecting to them from another one.
+
+    Nothing listens there yet, so an open port refuses the connection. A blocked one does not respond, or reports that
+    the host is unreachable. This also finds firewalls outside of the machine. UDP cannot be tested in this way.
+    """
+    peer = next((each for each in machine.deployment.active if each is not machine), None)
+    if peer is None:
+        return []
+    ports = [KUBELET_PORT] if peer.is_master else []
+    if machine.is_master:
+        ports += [API_PORT, *((ETCD_CLIENT_PORT, ETCD_PEER_PORT) if peer.is_master else ())]
+    try:
+        found = peer.remote.probe_ports([machine.address], ports, CONNECT_S * machine.data.patience)
+    except StepFailed:
+        return []  # the peer's own check reports why it runs no commands
+    if blocked := [str(port) for _, port, state in found if state == "blocked"]:
+        return [
+            f"{peer.name} cannot reach the TCP ports {', '.join(blocked)}: let the firewall accept the cluster's"
+            " machines and pods (docs/howto/clusters/hardened_machines.md lists the ports)"
+        ]
+    return []
+
+
+def _check_version(machine: Machine) -> str | None:
+    installed = machine.installation.release
+    if installed.current is None or not installed.is_in_use:
+        return None
+    if machine.is_master and APISERVER not in installed.units and installed.current != machine.wanted_release:
+        return f"{machine.name} would become a master during an upgrade: deploy it as a worker first"
+    return check_version(machine.name, installed.current, machine.wanted_release)
+
+
+preflight = Procedure("Preflight", check=lambda machine: _check_all(machine.deployment))
+"""Locks and checks the machines, and changes nothing. It comes first in a deploy."""

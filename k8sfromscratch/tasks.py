@@ -1,0 +1,96 @@
+"""The deploys for the tasks of an operator. `kfs cluster` runs them, and so can plain pyinfra:
+
+    pyinfra INVENTORY k8sfromscratch.tasks.backup file=cluster.age recipients=age1…
+
+`k8sfromscratch.deploy` installs and updates the cluster. A passphrase for a backup is in KFS_BACKUP_PASSPHRASE.
+"""
+
+from collections.abc import Sequence
+from pathlib import Path
+
+from pyinfra.context import inventory
+
+from k8sfromscratch.deploy import cluster
+from k8sfromscratch.provisioning.operations.decorators import procedure, rehearsal
+from k8sfromscratch.provisioning.procedures import backups, rotation
+from k8sfromscratch.provisioning.procedures.addon_pods import settle_addons
+from k8sfromscratch.provisioning.procedures.reset import reset_machines
+from k8sfromscratch.provisioning.procedures.restore import restore_backup
+from k8sfromscratch.provisioning.procedures.rollback import go_back
+from k8sfromscratch.provisioning.procedures.support import collect_support
+from k8sfromscratch.provisioning.procedures.take_over import take_keys
+from k8sfromscratch.roles.checks import checks, node_ready
+
+
+def wait_until_ready() -> None:
+    """Waits until the nodes, the add-ons and the cluster's DNS work, for example after the machines have started."""
+    node_ready()
+    procedure(settle_addons)
+    checks()
+
+
+def rollback() -> None:
+    """Returns the cluster to the version before its last upgrade, or takes an interrupted deployment back."""
+    procedure(go_back)
+
+
+def rotate(parts: str | Sequence[str] = ()) -> None:
+    """Deploys the present stage of a rotation and stores the next one. Run it until the rotation is complete.
+
+    `parts` are some of certificates, authorities, service-account and encryption, separated by commas.
+    """
+    procedure(rotation.begin_stage)
+    cluster()
+    procedure(rotation.end_stage(_split(parts)))
+
+
+def backup(file: str, recipients: str | Sequence[str] = (), final: bool = False) -> None:
+    """Writes a backup to `file`, which must not exist.
+
+    `recipients` are public keys, by default those of the setting `backups`. Without any, the passphrase encrypts the file.
+    With `final`, the apiservers stop before the snapshot, and stay stopped until the next deployment.
+    """
+    procedure(backups.create_backup(_locate(file), _split(recipients), is_final=final))
+
+
+def stored_backups(fetch: str = "", directory: str = ".") -> None:
+    """Lists the scheduled backups. With `fetch`, the name of one or `latest`, copies it into `directory` instead."""
+    procedure(backups.read_stored_backups(fetch, _locate(directory)))
+
+
+def restore(
+    file: str, identity: str = "", replace_keys: bool = False, ignore_addresses: str | Sequence[str] = ()
+) -> None:
+    """Replaces the cluster's state by that of the backup `file`. `deploy.py` then starts the cluster.
+
+    `identity` is the file of the private key. `replace_keys` allows a backup whose keys differ from the machines'.
+    `ignore_addresses` are those of earlier masters that another cluster now uses.
+    """
+    with rehearsal():  # all checks of that deployment come before the first destructive step
+        cluster()
+    ignored = _split(ignore_addresses)
+    procedure(restore_backup(_locate(file), identity, may_replace_keys=replace_keys, ignored_addresses=ignored))
+
+
+def take_over(backup: str = "", identity: str = "") -> None:
+    """Gives this host the cluster's keys from the masters, or from the file `backup`, which `identity` opens."""
+    procedure(take_keys(_locate(backup) if backup else None, identity))
+
+
+def support(file: str, logs: str = "") -> None:
+    """Writes a bug report without secrets to `file`, which must not exist. `logs` is a directory with logs of deployments."""
+    passwords = [str(password) for each in inventory if (password := each.data.get("_sudo_password"))]
+    procedure(collect_support(_locate(file), _locate(logs) if logs else None, passwords))
+
+
+def reset() -> None:
+    """Removes our software, its pods and its data from all machines."""
+    procedure(reset_machines)
+
+
+def _locate(path: str) -> Path:
+    return Path(path).expanduser().absolute()
+
+
+def _split(words: str | Sequence[str]) -> list[str]:
+    return [word for word in (words.split(",") if isinstance(words, str) else words) if word]

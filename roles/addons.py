@@ -1,0 +1,162 @@
+"""Objects that the cluster needs from its start: the administrators' rights, the nodes' labels, DNS, storage,
+addresses for load balancers, Ingresses, Gateways, metrics, and agreements about services.
+
+The first master applies them. It uses the kubeconfig of the super-administrator, whose rights do not depend on any
+object. The administrator's kubeconfig is written on the control host only after that: an interrupted upgrade leaves the
+previous one, which still works.
+"""
+
+import base64
+import shlex
+from collections.abc import Sequence
+from functools import cache
+from hashlib import sha256
+
+import yaml
+from pyinfra.api import FunctionCommand
+from pyinfra.context import host
+
+from k8sfromscratch import KUBERNETES_VERSION
+from k8sfromscratch.components.dns.config import build_corefile
+from k8sfromscratch.core.network.gateway.definitions import build_definitions
+from k8sfromscratch.machine_tool.api import read_manifests
+from k8sfromscratch.machine_tool.layout import (
+    API_PORT,
+    MANIFESTS,
+    PYTHON,
+)
+from k8sfromscratch.machine_tool.objects import REMOVED, list_created
+from k8sfromscratch.provisioning.cluster.deployment import Machine
+from k8sfromscratch.provisioning.connections.shell import Presence
+from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.files import File, render
+from k8sfromscratch.provisioning.operations.decorators import Commands, machine_operation, role
+from k8sfromscratch.provisioning.operations.facts import CommandSucceeds
+from k8sfromscratch.provisioning.operations.files import control_host_file, files
+from k8sfromscratch.provisioning.plan import CLUSTER
+
+SCRAPE_INTERVAL_S = 15
+
+
+@role("Add-ons")
+def addons(machine: Machine) -> None:
+    """Applies the add-ons, and writes the administrator's kubeconfig. Call it on masters, after `control_plane`."""
+    if _is_partial_upgrade(machine):
+        machine.deployment.report.notes.append("the add-ons keep their version until a deployment reaches all machines")
+        return
+    texts = render_addons(machine)
+    manifests = [File(f"{MANIFESTS}/{name}.yaml", text, has_secrets=False) for name, text in texts.items()]
+    files("Manifests", [machine.kubeconfig("admin"), machine.kubeconfig("super-admin"), *manifests])
+    if machine is machine.deployment.masters[0]:
+        _applied("Objects", manifests)
+        control_host_file("The administrator's kubeconfig", machine.pki.administrators_kubeconfig())
+
+
+def render_addons(machine: Machine) -> dict[str, str]:
+    """Returns the manifests of each add-on. Those of an add-on that is turned off remove its objects."""
+    settings, image, machines = (
+        machine.settings,
+        machine.artifacts.image("addons").reference,
+        machine.deployment.machines,
+    )
+    texts = {
+        "administrators": render("manifests/administrators.yaml.j2"),
+        "masters": render(
+            "manifests/masters.yaml.j2", nodes=[(each.name, each.labels, each.taints) for each in machines]
+        ),
+        "dns": render(
+            "manifests/dns.yaml.j2",
+            image=image,
+            cluster_domain=settings.cluster_domain,
+            corefile=build_corefile(settings.cluster_domain),
+            dns_address=machine.data.dns_address,
+        ),
+        "local-path": render("manifests/local-path.yaml.j2", image=image),
+        "load-balancer": render("manifests/load-balancer.yaml.j2", addresses=settings.load_balancer_ranges.split(",")),
+        "gateway-api": _dump_definitions(),
+        "ingress": render("manifests/ingress.yaml.j2", image=image),
+        "metrics": render("manifests/metrics.yaml.j2"),
+        "service-sla": render("manifests/service-sla.yaml"),
+        "monitoring": _render_monitoring(machine),
+        "agent": render("manifests/agent.yaml.j2", image=image, python=PYTHON),
+        "kubeadm": _render_kubeadm(machine),
+    }
+    switches = {name.replace("_", "-"): is_on for name, is_on in settings.addons} | {"kubeadm": settings.kubeadm_join}
+    return {name: text if switches.get(name, True) else build_removal(text) for name, text in texts.items()}
+
+
+@cache
+def _dump_definitions() -> str:
+    return yaml.dump_all(build_definitions(), Dumper=getattr(yaml, "CSafeDumper", yaml.SafeDumper), sort_keys=False)
+
+
+def build_removal(text: str) -> str:
+    """Returns manifests that remove the objects of an add-on, its pods before their permissions."""
+    removals = []
+    for manifest in reversed(read_manifests(text)):
+        metadata = manifest["metadata"]
+        metadata["annotations"] = metadata.get("annotations", {}) | {REMOVED: "true"}
+        removals.append({"apiVersion": manifest["apiVersion"], "kind": manifest["kind"], "metadata": metadata})
+    return yaml.safe_dump_all(removals)
+
+
+def _render_kubeadm(machine: Machine) -> str:
+    """Returns the objects that `kubeadm join` reads."""
+    address, settings = machine.data.api_address, machine.settings.dump_settings()
+    return render(
+        "manifests/kubeadm.yaml.j2",
+        name=machine.data.cluster_name,
+        version=KUBERNETES_VERSION,
+        endpoint=f"[{address}]:{API_PORT}" if ":" in address else f"{address}:{API_PORT}",
+        authority=base64.b64encode(machine.pki.authority().content.encode()).decode(),
+        dns_address=machine.data.dns_address,
+        **{name: settings[name] for name in ("cgroup_driver", "cluster_domain", "pod_cidr", "service_cidr", "swap")},
+    )
+
+
+def _render_monitoring(machine: Machine) -> str:
+    if not machine.settings.monitoring:
+        return render("manifests/monitoring-removed.yaml")
+    configuration = render("prometheus.yml.j2", interval_s=SCRAPE_INTERVAL_S)
+    return render(
+        "manifests/monitoring.yaml.j2",
+        image=machine.artifacts.image("prometheus").reference,
+        configuration=configuration,
+        configuration_hash=sha256(configuration.encode()).hexdigest()[:16],
+        disk_gb=machine.settings.monitoring_disk_gb,
+    )
+
+
+def _is_partial_upgrade(machine: Machine) -> bool:
+    """Returns whether the master gets new code or add-ons while machines take no part. They lack the new image.
+
+    The master can have its code from an earlier run with `--limit`. Its manifests then still name the earlier image.
+    """
+    current, deployment = machine.installation.release.current, machine.deployment
+    if machine.is_new or current is None or len(deployment.active) == len(deployment.machines):
+        return False
+    search = f"grep -qF {shlex.quote(machine.artifacts.image('addons').reference)} {MANIFESTS}/*.yaml"
+    return current.identity != machine.wanted_release.identity or not host.get_fact(CommandSucceeds, check=search)
+
+
+@machine_operation()
+def _applied(machine: Machine, manifests: Sequence[File]) -> Commands:
+    """Creates, updates and deletes the objects that differ (`machine_tool.objects`)."""
+    deployment, objects = machine.deployment, [each for file in manifests for each in read_manifests(file.content)]
+    absent = [
+        each.name for each in deployment.machines if each.remote.presence in (Presence.EXCLUDED, Presence.UNREACHABLE)
+    ]
+    try:
+        if deployment.is_executing or machine.installation.has_control_plane:
+            changes = machine.remote.apply_objects(objects, absent, is_dry=not deployment.is_executing)
+        else:
+            changes = list_created(objects, absent)
+    except StepFailed:
+        if deployment.is_executing:
+            raise
+        machine.announce("apply", "the add-ons", "the apiserver does not respond", place=CLUSTER)
+        changes = []
+    for action, _, subject in (change.partition(" ") for change in changes):
+        machine.announce(action, subject, place=CLUSTER)
+    if changes:
+        yield FunctionCommand(lambda state, host: None, (), {})  # pyinfra counts a command as a change

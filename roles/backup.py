@@ -1,0 +1,75 @@
+"""Role of the masters: scheduled backups, if the cluster has the setting `backups`.
+
+A timer of systemd runs `components.backup` on each master, so backups continue if a master is lost.
+"""
+
+import json
+import shlex
+from dataclasses import replace
+from pathlib import Path
+
+from pyinfra.context import host
+
+from k8sfromscratch.components.backup.config import BackupFlags
+from k8sfromscratch.machine_tool.layout import (
+    KEYS,
+    KUBERNETES,
+    PYTHON,
+    UNITS,
+)
+from k8sfromscratch.provisioning.cluster.deployment import Machine
+from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.files import File
+from k8sfromscratch.provisioning.operations.decorators import Commands, machine_operation, role
+from k8sfromscratch.provisioning.operations.facts import CommandSucceeds, Files, read_fact
+from k8sfromscratch.provisioning.operations.files import Steps
+from k8sfromscratch.provisioning.operations.services import timer
+from k8sfromscratch.provisioning.operations.units import service
+
+NAME, DIRECTORY = "kfs-backup", f"{KUBERNETES}/backup"
+TIMER = f"{UNITS}/{NAME}.timer"
+
+
+@role("Backups")
+def backup(machine: Machine) -> None:
+    """Installs or removes the timer of scheduled backups. Call it on all machines, after `control_plane`."""
+    setting = machine.settings.backups
+    if not setting or not machine.is_master:
+        _removed_timer("No scheduled backups")
+        return
+    if not host.get_fact(CommandSucceeds, check=f"systemd-analyze calendar {shlex.quote(setting.schedule)}"):
+        raise StepFailed(
+            f"backups.schedule: systemd does not understand {setting.schedule!r}. Examples: `hourly`, `daily`,"
+            " `*-*-* 03:00`; see OnCalendar in systemd.time(7)"
+        )
+    s3_files = {"s3_credentials": setting.s3.credentials_file, "s3_ca": setting.s3.ca_file}
+    texts = {
+        "description": json.dumps(machine.deployment.describe(), indent=1),
+        "cluster": machine.deployment.read_cluster_file(),
+        **{name: Path(file).read_text() for name, file in s3_files.items() if file},
+    }
+    inputs = {f"{name}_file": File(f"{DIRECTORY}/{name}", text) for name, text in texts.items() if text}
+    flags = BackupFlags.model_validate(
+        {
+            "node_name": machine.name,
+            "keys_file": KEYS,
+            "s3_endpoint": setting.s3.endpoint,
+            "s3_region": setting.s3.region,
+        }
+        | setting.model_dump(include={"recipients", "destination", "keep"})
+        | {flag: file.path for flag, file in inputs.items()}
+    )
+    # Each backup reads the files again, so they are no inputs of the unit.
+    writing = replace(service(NAME, python=PYTHON, argv=flags.argv()), files=[*inputs.values()])
+    timer("Timer", writing, schedule=setting.schedule)
+
+
+@machine_operation(lambda: {Files: [TIMER]})
+def _removed_timer(machine: Machine) -> Commands:
+    if TIMER in read_fact(machine, Files, [TIMER]):
+        machine.announce("delete", f"{NAME}.timer", "the stored backups remain")
+        yield Steps(
+            f"systemctl --quiet disable --now {NAME}.timer",
+            f"rm -rf {DIRECTORY} {UNITS}/{NAME}.service {TIMER}",
+            "systemctl daemon-reload",
+        )

@@ -1,0 +1,100 @@
+"""Operations for the kernel's modules, settings and limits, and for the components' users.
+
+pyinfra's own operations run only for what differs: `server.sysctl` needs a round trip for each setting, and
+`server.modprobe` knows neither built-in modules nor containers. `server.user` reads all users of the machine for each
+one, which took 500 ms of processor time on a lab machine.
+"""
+
+from collections.abc import Mapping, Sequence
+
+from pyinfra.api import FactBase
+from pyinfra.operations import server
+
+from k8sfromscratch.machine_tool.layout import (
+    RAISED_LIMITS,
+)
+from k8sfromscratch.provisioning.cluster.deployment import Machine
+from k8sfromscratch.provisioning.operations.decorators import Commands, machine_operation
+from k8sfromscratch.provisioning.operations.facts import read_fact
+
+LIMITS = {
+    # The default of 128 is for all processes of root, in all containers.
+    "fs.inotify.max_user_instances": 8192,
+    # The default grows with the memory, up to this value.
+    "fs.inotify.max_user_watches": 1048576,
+}
+"""Minima of the limits that all pods of a machine share."""
+
+
+def _locate(key: str) -> str:
+    return f"/proc/sys/{key.replace('.', '/')}"
+
+
+class WritableSysctls(FactBase[dict[str, str]]):
+    """The values of the settings that exist, and that the machine can change. A container keeps its host's limits."""
+
+    default = dict
+
+    def command(self, items: Sequence[str]) -> str:
+        return "; ".join(f"[ ! -w {_locate(key)} ] || {{ read -r v <{_locate(key)}; echo {key} $v; }}" for key in items)
+
+    def process(self, output: list[str]) -> dict[str, str]:
+        return {key: value for key, _, value in (line.partition(" ") for line in output)}
+
+
+class MissingModules(FactBase[list[str]]):
+    """Modules that are neither loaded nor built in. Empty in containers and on kernels that cannot load modules."""
+
+    default = list
+
+    def command(self, items: Sequence[str]) -> str:
+        loop = f"for m in {' '.join(items)}; do [ -d /sys/module/$m ] || echo $m; done"
+        return f"if [ -e /proc/modules ] && ! systemd-detect-virt --quiet --container; then {loop}; fi; true"
+
+    def process(self, output: list[str]) -> list[str]:
+        return output
+
+
+class MissingUsers(FactBase[list[str]]):
+    default = list
+
+    def command(self, items: Sequence[str]) -> str:
+        return f"for u in {' '.join(items)}; do getent passwd $u >/dev/null || echo $u; done; true"
+
+    def process(self, output: list[str]) -> list[str]:
+        return output
+
+
+@machine_operation(lambda: {WritableSysctls: LIMITS})
+def raised_limits(machine: Machine) -> Commands:
+    """Raises each limit that is below its minimum, and records the earlier value for a reset. It never lowers one."""
+    present = read_fact(machine, WritableSysctls, list(LIMITS))
+    low = [key for key in LIMITS if key in present and int(present[key]) < LIMITS[key]]
+    for key in low:
+        machine.announce("set", key, f"to {LIMITS[key]}")
+    for key in low:
+        yield f"echo {_locate(key)} {present[key]} {LIMITS[key]} >>{RAISED_LIMITS} && echo {LIMITS[key]} >{_locate(key)}"
+
+
+@machine_operation(lambda modules, sysctls: {MissingModules: modules, WritableSysctls: sysctls})
+def kernel(machine: Machine, modules: Sequence[str], sysctls: Mapping[str, str]) -> Commands:
+    missing, present = read_fact(machine, MissingModules, modules), read_fact(machine, WritableSysctls, list(sysctls))
+    differing = {key: value for key, value in sysctls.items() if present.get(key) != value}
+    for module in missing:
+        machine.announce("load", module, "kernel module")
+    for key, value in differing.items():
+        machine.announce("set", key, f"to {value}")
+    for module in missing:
+        yield from server.modprobe._inner(module)
+    for key, value in differing.items():
+        yield from server.sysctl._inner(key, value)
+
+
+@machine_operation(lambda wanted: {MissingUsers: wanted})
+def users(machine: Machine, wanted: Sequence[str]) -> Commands:
+    """Creates the users of /etc/sysusers.d."""
+    missing = read_fact(machine, MissingUsers, wanted)
+    for user in missing:
+        machine.announce("create", user, "user")
+    if missing:
+        yield "systemd-sysusers"

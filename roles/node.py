@@ -1,0 +1,131 @@
+"""Role of all nodes: kubelet, kube-proxy and flannel. With several masters, workers also get a load balancer for the
+apiservers.
+
+Kubelet and kube-proxy have separate identities. flanneld reads nodes, pods and NetworkPolicies as kube-proxy, and
+writes the annotations of its own node as the kubelet.
+"""
+
+import json
+import math
+from typing import Any
+
+from k8sfromscratch.components.balancer.config import BalancerFlags
+from k8sfromscratch.components.cri_dockerd.config import DockerFlags
+from k8sfromscratch.components.flannel.config import FlannelFlags
+from k8sfromscratch.components.kubelet.config import KubeletFlags
+from k8sfromscratch.components.proxy.config import ProxyFlags
+from k8sfromscratch.machine_tool.layout import (
+    API_PORT,
+    BALANCER_PORT,
+    KUBERNETES,
+    PKI,
+)
+from k8sfromscratch.provisioning.cluster.deployment import Machine
+from k8sfromscratch.provisioning.cluster.sections.nodes import format_taint
+from k8sfromscratch.provisioning.cluster.sections.programs import KUBELET_CONFIGURATION, build_kubelet_configuration
+from k8sfromscratch.provisioning.files import File
+from k8sfromscratch.provisioning.operations.decorators import role
+from k8sfromscratch.provisioning.operations.services import healthy, services
+from k8sfromscratch.provisioning.operations.units import Service, component, http_check
+
+POD_PIDS_MAX = 4096
+"""Enough for large application servers, and far below the kernel's limit for the whole machine (32,768 or more)."""
+STOP_S = 20
+"""Time of the kubelet to end, in addition to that of the pods."""
+CRITICAL_PART = 1 / 3
+"""Part of the time for the pods that only critical ones have, as in upstream's example."""
+WAIT_S = 180
+"""flannel needs the control plane, and a worker may reach this point long before it is ready."""
+HEALTH = {"kubelet": "10248/healthz", "flanneld": "10247/healthz", "kube-proxy": "10256/livez"}
+
+
+@role("Node")
+def node(machine: Machine) -> None:
+    """Runs the kubelet, kube-proxy and flanneld. Call it on all machines, after `runtime` and `control_plane`."""
+    if machine.uses_balancer:
+        services("apiserver-balancer", _balancer(machine))
+        healthy("An apiserver is reachable", http_check("apiserver-balancer", "http://127.0.0.1:10246/healthz"))
+    wanted = [_kubelet(machine), _proxy(machine), *([_flannel(machine)] if machine.settings.cni == "flannel" else [])]
+    services("kubelet, kube-proxy and flannel", *wanted)
+    names = [name for name in HEALTH if any(each.unit == f"{name}.service" for each in wanted)]
+    checks = (http_check(name, f"http://127.0.0.1:{HEALTH[name]}", timeout_s=WAIT_S) for name in names)
+    healthy("kubelet, kube-proxy and flannel are healthy", *checks)
+
+
+def _kubelet(machine: Machine) -> Service:
+    settings, access = machine.settings, machine.kubeconfig("kubelet")
+    # Evicting pods would not help if others fill the disk that the machine shares with its host.
+    shared_disk: dict[str, Any] = {"eviction_hard": "memory.available<100Mi", "image_gc_high_threshold": 100}
+    flags = KubeletFlags(
+        kubeconfig=access.path,
+        hostname_override=machine.name,
+        node_ip=[*machine.ips],
+        # No pod can reach the node before its taints. The role `addons` changes them later.
+        register_with_taints=[format_taint(taint) for taint in machine.taints],
+        cluster_dns=[machine.data.dns_address],
+        cluster_domain=settings.cluster_domain,
+        tls_cert_file=f"{PKI}/kubelet.crt",
+        tls_private_key_file=f"{PKI}/kubelet.key",
+        client_ca_file=f"{PKI}/ca.crt",
+        pod_manifest_path=f"{KUBERNETES}/manifests",
+        authentication_token_webhook=True,
+        pod_max_pids=POD_PIDS_MAX,
+        cgroup_driver=settings.cgroup_driver,
+        seccomp_default=True,
+        enable_system_log_query=True,
+        # Only the client certificate: upstream has no controller that approves requests for serving certificates. The
+        # role `renewal` renews the serving certificate.
+        rotate_certificates=True,
+        shutdown_grace_period=settings.shutdown_grace_s,
+        shutdown_grace_period_critical_pods=settings.shutdown_grace_s * CRITICAL_PART,
+        **_select_runtime(machine),
+        **(shared_disk if machine.data.shares_disk else {}),
+    )
+    inputs = [machine.pki.authority(), *machine.pki.certificate(f"kubelet-server-{machine.name}", "root", at="kubelet")]
+    if machine.find_program("kubelet"):  # upstream's kubelet has some settings only in a file
+        configuration = json.dumps(build_kubelet_configuration(machine.build_argv(flags)), indent=2) + "\n"
+        inputs.append(File(KUBELET_CONFIGURATION, configuration, has_secrets=False))
+    stop_s = STOP_S + math.ceil(settings.shutdown_grace_s)
+    return component(machine, "kubelet", "Kubernetes node agent", flags, [*inputs, access], stop_s=stop_s)
+
+
+def _proxy(machine: Machine) -> Service:
+    access = machine.kubeconfig("kube-proxy")
+    metrics: dict[str, Any] = {"metrics_bind_address": "0.0.0.0:10249"} if machine.settings.monitoring else {}
+    ranges = [*map(str, machine.settings.pod_ranges)]
+    flags = ProxyFlags(kubeconfig=access.path, hostname_override=machine.name, cluster_cidr=ranges, **metrics)
+    return component(machine, "kube-proxy", "Kubernetes service proxy", flags, [machine.pki.authority(), access])
+
+
+def _flannel(machine: Machine) -> Service:
+    # The Node authorizer allows a kubelet to read only its own node. kube-proxy may read all nodes and change none.
+    reader, writer = machine.kubeconfig("kube-proxy"), machine.kubeconfig("kubelet")
+    flags = FlannelFlags(
+        kubeconfig_file=reader.path,
+        node_kubeconfig_file=writer.path,
+        node_name=machine.name,
+        public_ip=machine.find_ip(4),
+        public_ipv6=machine.find_ip(6),
+        cluster_cidr=[*map(str, machine.settings.pod_ranges)],
+        backend=machine.settings.backend,
+        direct_routing=machine.settings.direct_routing,
+        # Each check starts seven programs.
+        iptables_resync=FlannelFlags.model_fields["iptables_resync"].default * max(machine.data.patience, 1),
+        **_select_runtime(machine),
+    )
+    return component(
+        machine, "flanneld", "Overlay network of the pods", flags, [machine.pki.authority(), reader, writer]
+    )
+
+
+def _select_runtime(machine: Machine) -> dict[str, Any]:
+    """Docker has no CRI socket, but cri-dockerd has one."""
+    endpoint = {"container_runtime_endpoint": DockerFlags().container_runtime_endpoint}
+    return endpoint if machine.settings.runtime == "docker" else {}
+
+
+def _balancer(machine: Machine) -> Service:
+    authority = machine.pki.authority()
+    backends = [f"{master.address}:{API_PORT}" for master in machine.deployment.masters]
+    flags = BalancerFlags(port=BALANCER_PORT, backends=backends, certificate_authority=authority.path)
+    return component(machine, "apiserver-balancer", "Load balancer for the Kubernetes API servers", flags, [authority])

@@ -1,0 +1,38 @@
+"""Role for the cluster's own registry: Debian's `docker-registry` on the first master, if `registry` is set.
+
+    docker push 10.89.0.11:5000/app:1  ─►  registry on master-1  ◄─  image: 10.89.0.11:5000/app:1
+
+Its certificate is from the cluster's CA, which the runtimes of all machines trust for this address. A registry of
+our own would have to support every client that pushes images.
+"""
+
+from k8sfromscratch.machine_tool.layout import (
+    PKI,
+    REGISTRY_PORT,
+)
+from k8sfromscratch.provisioning import system
+from k8sfromscratch.provisioning.cluster.deployment import Machine
+from k8sfromscratch.provisioning.files import File, render
+from k8sfromscratch.provisioning.operations.decorators import role
+from k8sfromscratch.provisioning.operations.packages import packages
+from k8sfromscratch.provisioning.operations.services import healthy, removed_services, services
+from k8sfromscratch.provisioning.operations.units import http_check, service
+
+NAME = "docker-registry"
+"""The name of the service and of its user."""
+
+
+@role("Registry")
+def registry(machine: Machine) -> None:
+    """Runs or removes the registry on the first master. Call it on masters, after `pki`."""
+    if machine is not machine.deployment.masters[0]:
+        return
+    if not machine.settings.registry:
+        removed_services("No registry", f"{NAME}.service")
+        return
+    packages("The registry's package", system.REGISTRY_PACKAGE)
+    text = render("registry.yaml.j2", address=machine.address, port=REGISTRY_PORT, pki=PKI)
+    inputs = [File("/etc/docker/registry/config.yml", text, owner=NAME), *machine.pki.certificate("registry", NAME)]
+    services("Registry", service(NAME, inputs, user=NAME))
+    url = f"https://{machine.address}:{REGISTRY_PORT}/v2/"
+    healthy("The registry is healthy", http_check(NAME, url, ca=machine.pki.authority().path))

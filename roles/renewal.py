@@ -1,0 +1,26 @@
+"""Role of all machines: a timer that renews their certificates (`components.pki.renewal`)."""
+
+from k8sfromscratch.components.pki.config import RenewFlags
+from k8sfromscratch.machine_tool.layout import (
+    PYTHON,
+)
+from k8sfromscratch.provisioning.cluster.deployment import Machine
+from k8sfromscratch.provisioning.operations.decorators import role
+from k8sfromscratch.provisioning.operations.services import timer
+from k8sfromscratch.provisioning.operations.units import service
+
+INTERVAL_MAX_S = 3600
+RUNS_PER_LIFETIME = 18
+"""Six runs fall into the last third of a short lifetime. A worker needs one of its own and one of a master."""
+FIRST_RUN_S = 120
+"""The first run does not slow down the start of the cluster."""
+
+
+@role("Renewal")
+def renewal(machine: Machine) -> None:
+    """Installs the timer. Call it on all machines, after `node` and the procedure `roll_out`."""
+    lifetime_s = round(machine.pki.lifetime.total_seconds())
+    interval_s = min(INTERVAL_MAX_S, lifetime_s // RUNS_PER_LIFETIME)
+    flags = RenewFlags(node_name=machine.name, lifetime=lifetime_s, interval=interval_s)
+    renewing = service("renew-certificates", python=PYTHON, argv=flags.argv())
+    timer("Certificates renew themselves", renewing, first_s=min(FIRST_RUN_S, interval_s), interval_s=interval_s)

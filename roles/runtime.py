@@ -1,0 +1,107 @@
+"""Role for the container runtime, and for the container images that no registry provides.
+
+The runtime is containerd with its CRI plugin, or Docker with cri-dockerd, which uses containerd too.
+
+containerd reads the mirrors and certificates of registries from a directory whose name depends on its content. A machine
+therefore never uses a file that the user has removed. /etc/containerd/certs.d remains for files that others put there.
+"""
+
+import hashlib
+from collections.abc import Mapping, Sequence
+
+from pyinfra.context import host
+
+from k8sfromscratch.components.cri_dockerd.config import DockerFlags
+from k8sfromscratch.machine_tool.layout import (
+    PYTHON,
+    REGISTRY_PORT,
+)
+from k8sfromscratch.provisioning import system
+from k8sfromscratch.provisioning.cluster import http_proxy
+from k8sfromscratch.provisioning.cluster.deployment import Machine
+from k8sfromscratch.provisioning.cluster.registries import convert_for_docker, read_registries
+from k8sfromscratch.provisioning.connections.remote import Check
+from k8sfromscratch.provisioning.files import File, render
+from k8sfromscratch.provisioning.operations.decorators import Commands, machine_operation, role
+from k8sfromscratch.provisioning.operations.facts import CommandSucceeds
+from k8sfromscratch.provisioning.operations.files import files
+from k8sfromscratch.provisioning.operations.images import containerd_images, docker_images
+from k8sfromscratch.provisioning.operations.packages import packages
+from k8sfromscratch.provisioning.operations.services import healthy, services
+from k8sfromscratch.provisioning.operations.units import component, service
+
+PACKAGED_PLUGINS, USERS_PLUGINS = "/usr/lib/cni", "/opt/cni/bin"
+"""Directories of CNI plugins. The published manifests of network plugins install their programs in the second."""
+CERTIFICATES = "/etc/containerd/certs.d"
+PAUSE_IMAGE = "registry.k8s.io/pause:3.10"
+
+
+@role("Runtime")
+def runtime(machine: Machine) -> None:
+    """Runs the container runtime and loads the project's images. Call it on all machines, after `base`."""
+    settings, proxy, registries = (
+        machine.settings,
+        http_proxy.build_environment_files(machine),
+        _read_registries(machine),
+    )
+    packages("The runtime's packages", *system.list_runtime_packages(settings.runtime, machine.facts.release))
+    plugins = PACKAGED_PLUGINS if settings.cni == "flannel" else USERS_PLUGINS
+    if plugins == USERS_PLUGINS:
+        _copy_plugins("The reference plugins of CNI")
+    directory = (
+        f"/etc/containerd/registries-{hashlib.sha256(repr(sorted(registries.items())).encode()).hexdigest()[:12]}"
+    )
+    files(
+        "containerd's registries",
+        [File(f"{directory}/{name}", text) for name, text in registries.items()],
+        unwanted=[] if proxy else [http_proxy.ENVIRONMENT_FILE],
+    )
+    text = render(
+        "containerd/config.toml.j2",
+        pause_image=PAUSE_IMAGE,
+        patience=machine.data.patience,
+        registries=f"{directory}:{CERTIFICATES}" if registries else CERTIFICATES,
+        cgroup_driver=settings.cgroup_driver,
+        plugins=plugins,
+    )
+    services("containerd", service("containerd", [File("/etc/containerd/config.toml", text), *proxy], proxy=proxy))
+    healthy("containerd is healthy", Check("containerd.service", "run ctr version"))
+    if settings.runtime == "docker":
+        _docker(machine, registries, plugins, proxy)
+    else:
+        containerd_images("Images", machine.artifacts.images)
+
+
+def _docker(machine: Machine, registries: Mapping[str, str], plugins: str, proxy: Sequence[File]) -> None:
+    found = convert_for_docker(registries)
+    files("Docker's registries", [File(f"/etc/docker/certs.d/{name}", text) for name, text in found.files.items()])
+    driver = machine.settings.cgroup_driver
+    text = render("docker/daemon.json.j2", python=PYTHON, mirrors=list(found.mirrors), cgroup_driver=driver)
+    flags = DockerFlags(pod_infra_container_image=PAUSE_IMAGE, cni_bin_dir=plugins)
+    services(
+        "Docker",
+        service("docker", [File("/etc/docker/daemon.json", text), *proxy], proxy=proxy),
+        component(machine, "cri-dockerd", "CRI server for Docker", flags, []),
+    )
+    healthy(
+        "Docker is healthy",
+        Check("docker.service", "run docker version"),
+        Check("cri-dockerd.service", "run test -S /run/cri-dockerd.sock"),
+    )
+    docker_images("Images", machine.artifacts.images)
+
+
+def _read_registries(machine: Machine) -> dict[str, str]:
+    """Returns the user's files, and the CA for the cluster's own registry."""
+    found = read_registries(machine.settings.registries) if machine.settings.registries else {}
+    own = f"{machine.deployment.masters[0].address}:{REGISTRY_PORT}/ca.crt"
+    return found | ({own: machine.pki.authority().content} if machine.settings.registry else {})
+
+
+@machine_operation()
+def _copy_plugins(machine: Machine) -> Commands:
+    """Copies the plugins that are missing. A network plugin would write through a link into the package's file."""
+    each = f'for plugin in {PACKAGED_PLUGINS}/*; do copy="{USERS_PLUGINS}/${{plugin##*/}}"; test -e "$copy" ||'
+    if not host.get_fact(CommandSucceeds, check=f"{each} exit 1; done"):
+        machine.announce("create", USERS_PLUGINS, "the reference plugins")
+        yield f'mkdir -p {USERS_PLUGINS} && {each} {{ cp "$plugin" "$copy.new" && mv "$copy.new" "$copy"; }} || exit 1; done'

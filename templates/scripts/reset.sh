@@ -1,0 +1,191 @@
+# Removes our software from a machine. Each step can be repeated. Lines that begin with `kept:` are for the user.
+#
+#   services ─► pods ─► mounts ─► network ─► data ─► configuration and units ─► users ─► packages ─► the record
+
+reset() {
+    set -e
+    cd /
+    [ -d "$RECORD" ] || is_installed || return 0
+    remember
+    # Later steps delete the units, but the next run must still know them.
+    { cat "$RECORD/units" 2>/dev/null || :; list_own_units; } | sort -u >"$RECORD/units.new"
+    mv "$RECORD/units.new" "$RECORD/units"
+    if [ ! -e "$RECORD/restored" ]; then
+        stop_units $(grep -vxE 'containerd.service|docker.service' "$RECORD/units" || :)
+        remove_pods
+        stop_units $(grep -xE 'containerd.service|docker.service' "$RECORD/units" || :)
+        unmount
+        reset_network
+        restore_limits
+        remove_data
+        restore_files
+        touch "$RECORD/restored"
+    fi
+    systemctl daemon-reload
+    for unit in $(cat "$RECORD/units"); do
+        systemctl reset-failed "$unit" 2>/dev/null || :
+        if grep -qxF "$unit" "$RECORD/active"; then systemctl start "$unit"; fi
+    done
+    for user in $USERS; do
+        if getent passwd "$user" | grep -q ':Kubernetes component:'; then
+            userdel "$user"
+            ! getent group "$user" >/dev/null || groupdel "$user"
+        fi
+    done
+    remove_packages
+    xargs -r rmdir <"$RECORD/absent" 2>/dev/null || :
+    mv "$RECORD" "$RECORD.new"
+    rm -rf "$RECORD.new"
+}
+
+is_ours() { grep -qxF "$1" "$RECORD/units"; }
+
+stop_units() {
+    for unit; do
+        for each in "${unit%.service}.timer" "${unit%.service}.socket" "$unit"; do
+            case $(systemctl is-active "$each") in inactive | failed) ;; *) echo "$each" ;; esac
+        done
+    done | xargs -r systemctl stop
+}
+
+# Removes the containers and images of Kubernetes. Those of other programs remain, and so does the runtime's data then.
+remove_pods() {
+    if is_ours docker.service && systemctl start docker.service 2>/dev/null; then
+        docker ps --all --quiet --filter label=io.kubernetes.docker.type | xargs -r docker rm --force --volumes >/dev/null
+        [ -z "$(docker ps --all --quiet; docker volume ls --quiet)" ] || keep_data /var/lib/docker /run/docker
+    fi
+    if is_ours containerd.service && systemctl start containerd.service 2>/dev/null; then
+        ctr='ctr --namespace k8s.io'
+        # containerd itself deletes a task that has ended, so some commands find nothing.
+        $ctr tasks list --quiet | xargs -r -n 1 -P 8 $ctr tasks delete --force >/dev/null 2>&1 || :
+        $ctr containers list --quiet | xargs -r $ctr containers delete >/dev/null 2>&1 || :
+        $ctr leases list --quiet | xargs -r $ctr leases delete >/dev/null 2>&1 || :
+        $ctr images list --quiet | xargs -r $ctr images delete --sync >/dev/null 2>&1 || :
+        for namespace in $(ctr namespaces list --quiet | grep -vx k8s.io); do
+            [ -z "$(ctr --namespace "$namespace" containers list --quiet; ctr --namespace "$namespace" images list --quiet)" ] ||
+                keep_data /var/lib/containerd /run/containerd
+        done
+    fi
+    is_ours kubelet.service || return 0
+    systemctl stop kubepods.slice 2>/dev/null || :
+    for attempt in $(seq 100); do
+        groups=$(find /sys/fs/cgroup -maxdepth 2 -type d \( -name kubepods -o -name kubepods.slice \))
+        [ -n "$groups" ] || return 0
+        find $groups -name cgroup.procs -exec cat {} + 2>/dev/null | sort -u | grep -vx 0 | xargs -r sh -c 'kill -KILL "$@"' kill 2>/dev/null || :
+        find $groups -depth -type d -exec rmdir {} + 2>/dev/null || sleep 0.1
+    done
+    echo "processes of pods do not end in $groups: restart the machine, then run the command again" >&2
+    return 1
+}
+
+# A limit that the machine's owner has changed since the deployment remains.
+restore_limits() {
+    [ -e "$RAISED_LIMITS" ] || return 0
+    tac "$RAISED_LIMITS" | while read -r file earlier raised; do
+        if [ -w "$file" ] && [ "$(cat "$file")" = "$raised" ]; then echo "$earlier" >"$file"; fi
+    done
+    rm "$RAISED_LIMITS"
+}
+
+keep_data() { printf 'used %s\n' "$@" >>"$RECORD/data"; }
+
+# Prints the mount points below a directory, innermost first, with the octal escapes of /proc.
+list_mounts() { awk -v below="$(realpath -m "$1")/" 'index($2, below) == 1 { print $2 }' /proc/self/mounts | sort -r; }
+
+unmount() {
+    is_ours kubelet.service || return 0
+    {
+        list_mounts /var/lib/kubelet
+        list_mounts /run/containerd/io.containerd.grpc.v1.cri
+        list_mounts /run/containerd/io.containerd.runtime.v2.task/k8s.io
+        grep -q CNI- "$RECORD/iptables" || list_mounts /run/netns | grep /cni- || :
+    } | while read -r escaped; do
+        point=$(printf %b "$(printf %s "$escaped" | sed 's/\\/\\0/g')")
+        # A shared mount is listed twice, and ends at once. `remove` reports a mount that remains.
+        umount --no-canonicalize "$point" 2>/dev/null || umount --no-canonicalize --lazy "$point" 2>/dev/null || :
+        case $point in /run/netns/*) rm -f "$point" ;; esac
+    done
+    if [ -d /run/netns ] && [ -z "$(ls -A /run/netns)" ]; then
+        ! mountpoint -q /run/netns || umount /run/netns
+        rmdir /run/netns
+    fi
+}
+
+# Deletes a file or a directory. A mount point and a link to a directory only lose their content.
+# A mount below it could lead to data of the user, so it is an error.
+remove() {
+    [ -e "$1" ] || [ -L "$1" ] || return 0
+    if [ -d "$1" ] && [ -n "$(list_mounts "$1")" ]; then
+        echo "$1 cannot be removed, because these are mounted:" $(list_mounts "$1") "- unmount them, then run the command again" >&2
+        return 1
+    fi
+    if [ -d "$1" ] && { [ -L "$1" ] || mountpoint -q "$1"; }; then
+        find "$1/" -mindepth 1 -maxdepth 1 ! -name lost+found -exec rm -rf --one-file-system {} +
+    else
+        rm -rf --one-file-system "$1"
+    fi
+}
+
+remove_data() {
+    for entry in $DATA; do
+        path=${entry#*:}
+        is_ours "${entry%%:*}" || continue
+        if ! grep -qxF "used $path" "$RECORD/data"; then
+            restore "$path"
+        elif [ "${path#/var/lib/}" != "$path" ] && [ -e "$path" ]; then
+            echo "kept: $path, which may contain data of other programs"
+        fi
+    done
+    for path in $(set +f; echo $OWN); do
+        if [ -n "$KEPT" ] && [ "$path" = "${KEPT%/*}" ] && [ -n "$(ls -A "$KEPT" 2>/dev/null)" ]; then
+            find "$path" -mindepth 1 -maxdepth 1 ! -path "$KEPT" -exec rm -rf --one-file-system {} +
+            echo "kept: the persistent volumes in $KEPT"
+        elif mountpoint -q "$path/volumes"; then
+            remove "$path/volumes"
+        else
+            remove "$path"
+        fi
+    done
+}
+
+restore() {
+    remove "$1"
+    if [ -e "$RECORD/files$1" ] || [ -L "$RECORD/files$1" ]; then
+        mkdir -p "${1%/*}"
+        cp -aT "$RECORD/files$1" "$1"
+    fi
+}
+
+restore_files() {
+    for entry in $CONFIGURATION; do
+        # An interrupted deployment has written the certificates, but not the kubelet's unit.
+        if is_ours "${entry%%:*}" || [ "${entry#*:}" = /etc/kubernetes ]; then restore "${entry#*:}"; fi
+    done
+    for unit in $(cat "$RECORD/units"); do
+        timer=${unit%.service}.timer
+        for name in "multi-user.target.wants/$unit" "timers.target.wants/$timer" "$unit.d" "$timer" "$unit"; do
+            restore "$UNITS/$name"
+        done
+        rm -f "/var/lib/systemd/timers/stamp-$timer"
+    done
+}
+
+# apt decides which of the new packages nothing needs. Packages that the user has installed since then remain.
+remove_packages() {
+    if [ -e "$RECORD/partial" ]; then
+        echo "kept: its packages and kernel settings, because an earlier release has not recorded their original state"
+        return 0
+    fi
+    export DEBIAN_FRONTEND=noninteractive
+    list_packages | comm -13 "$RECORD/packages" - >"$RECORD/added"
+    ours=$(for package in $(cat "$RECORD/added"); do
+        for pattern in $PACKAGES; do
+            case $package in $pattern) echo "$package" ;; esac
+        done
+    done)
+    [ -z "$ours" ] || apt-mark auto $ours >/dev/null
+    [ -s "$RECORD/added" ] || return 0
+    weak='-o APT::AutoRemove::RecommendsImportant=false -o APT::AutoRemove::SuggestsImportant=false'
+    unused=$(apt-get --simulate $weak autoremove | sed -n 's/^\(Remv\|Purg\) \([^ :]*\).*/\2/p' | sort -u | comm -12 "$RECORD/added" -)
+    [ -z "$unused" ] || apt-get -qq -y -o DPkg::Lock::Timeout=120 purge $unused >/dev/null
+}

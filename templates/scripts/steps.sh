@@ -1,0 +1,106 @@
+# The steps of procedures that need no Python. `Remote` calls one function, and documents it.
+
+PARTS="$ETCD_DATA/db $ETCD_DATA/wal"
+STAGED=$ETCD_DATA/restored
+
+# Prints those of the named services that a deployment has installed.
+select_own() { for name; do ! grep -qs KFS_INPUTS "$UNITS/$name.service" || echo "$name.service"; done; }
+
+move_to() {
+    folder=$1; shift
+    for path; do
+        if [ -e "$path" ]; then mkdir -p -m 700 "$folder" && mv --backup=numbered "$path" "$folder/" || exit; fi
+    done
+}
+
+stop_services() { for unit in $(select_own "$@"); do systemctl stop "$unit" || exit; done; }
+
+# The services in $1 are deleted, and those in $2 only stopped.
+remove_services() {
+    gone=$(select_own $1)
+    all=$(select_own $1 $2)
+    [ -z "$gone" ] || systemctl --quiet --no-reload disable $gone || exit
+    [ -z "$all" ] || systemctl stop $all || exit
+    [ -z "$gone" ] || { cd "$UNITS" && rm $gone && sync . && systemctl daemon-reload; }
+}
+
+set_data_aside() { move_to "$ETCD_DATA/$1" $PARTS; }
+
+discard_member() { systemctl stop etcd.service && set_data_aside "removed-$(date +%Y%m%d-%H%M%S)"; }
+
+forget_kubelet_certificates() { rm -f /var/lib/kubelet/pki/kubelet-*-current.pem; }
+
+# The apiserver's unit goes last, because it shows the next run that the step is not complete.
+remove_control_plane() {
+    set -e
+    cd "$UNITS"
+    units=
+    for service in $(select_own "$@"); do
+        [ ! -e "${service%.service}.timer" ] || units="$units ${service%.service}.timer"
+        units="$units $service"
+    done
+    [ -z "$units" ] || systemctl --quiet disable --now $units
+    (
+        cd "$KUBERNETES"
+        rm -rf keys.json admin.conf super-admin.conf encryption.yaml audit-policy.yaml authentication.yaml scheduler.* \
+            controller-manager.kubeconfig manifests.d backup external-etcd before-* \
+            pki/etcd pki/apiserver* pki/front-proxy-* pki/sa.* pki/signer-ca.* pki/trusted-ca.crt pki/registry.*
+    )
+    rm -rf $PARTS "$ETCD_DATA"/removed-* "$ETCD_DATA"/before-*
+    rm -f $units
+    systemctl daemon-reload
+}
+
+write_keys() { umask 077 && cat >"$KEYS.new" && sync "$KEYS.new" && mv "$KEYS.new" "$KEYS"; }
+
+# Prints `ADDRESS PORT open` or `ADDRESS PORT blocked` for each pair in $2 and $3. A closed port prints nothing.
+probe_ports() {
+    command -v bash >/dev/null && command -v timeout >/dev/null || { echo "bash or timeout is missing" >&2; exit 1; }
+    for address in $2; do
+        for port in $3; do
+            (
+                text=$(LC_ALL=C timeout "$1" bash -c ": </dev/tcp/$address/$port" 2>&1)
+                case "$? $text" in
+                0*) echo "$address $port open" ;;
+                124* | *"No route"* | *unreachable*) echo "$address $port blocked" ;;
+                esac
+            ) &
+        done
+    done
+    wait
+}
+
+# Restores
+
+read_free_bytes() {
+    directory=$ETCD_DATA
+    [ -d "$directory" ] || directory=/var/lib
+    df -B1 --output=avail "$directory/" | tail -n 1
+}
+
+begin_staging() { umask 077 && rm -rf "$STAGED" && mkdir -p "$STAGED/db"; }
+
+stage_chunk() { base64 -d >>"$STAGED/data.gz"; }
+
+# On a new machine, the files belong to root until systemd gives the directory to the user etcd.
+end_staging() {
+    umask 077 && cd "$STAGED" && gzip -dc data.gz >db/data.mdb && rm data.gz &&
+        chown -R --reference="$ETCD_DATA" . && sync db/data.mdb db . ..
+}
+
+cancel_staging() { rm -rf "$STAGED"; }
+
+use_staged_data() { mv -T "$STAGED/db" "$ETCD_DATA/db" && rmdir "$STAGED" && sync "$ETCD_DATA"; }
+
+block_deployments() { touch "$ETCD_DATA/restore-unfinished" && sync "$ETCD_DATA"; }
+
+allow_deployments() { rm "$ETCD_DATA/restore-unfinished" && sync "$ETCD_DATA"; }
+
+forget_releases() {
+    rm -rf "$STATE/release" "$VENV.undo" "$VENV.previous" && mkdir -p "$STATE/release" && touch "$STATE/release/restored"
+}
+
+set_keys_aside() {
+    folder=$KUBERNETES/$1; shift
+    move_to "$folder" "$KEYS" "$EXTERNAL_ETCD" "$@"
+}
