@@ -4,13 +4,7 @@ docs/howto/clusters/machines.md describes the file and the requirements of the m
 from this file.
 """
 
+from k8sfromscratch.provisioning.cluster.inventory import load_groups
 from k8sfromscratch.provisioning.cluster.own_machines import load_machines
-from k8sfromscratch.provisioning.errors import SpecError
 
-try:
-    _own = load_machines()
-except SpecError as _error:
-    raise SystemExit(str(_error)) from None
-
-masters = _own.hosts(_own.masters)
-workers = _own.hosts(_own.workers)
+masters, workers = load_groups(load_machines)

@@ -228,8 +228,8 @@ def _register(named: "ProcessCluster", arguments: argparse.Namespace, nodes: int
 
     The data directory already contains the token and the number of nodes.
     """
-    from k8sfromscratch.cli.cluster import contexts
     from k8sfromscratch.provisioning.errors import LabError
+    from k8sfromscratch.provisioning.managed import contexts
 
     files = ("root", "scheduler_config", "authentication_config")
     values = {name: getattr(arguments, name) for name in ("runtime", "host", "port")}

@@ -2,7 +2,7 @@
 
     `spec`          the configuration of the lab
     `providers`     creates the machines: containers of systemd-nspawn, or virtual machines
-    `deployment`    runs pyinfra with `deploy.py`, which applies the `roles` to the machines
+    `cluster`       deploys to them, for `make lab` and `kfs cluster`
 
 `provisioning` contains the parts that a deployment to your own machines needs too.
 """

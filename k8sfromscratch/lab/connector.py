@@ -13,6 +13,7 @@ from functools import cache, cached_property
 from pathlib import Path
 from typing import Any
 
+from paramiko import AuthenticationException, BadHostKeyException
 from pyinfra import logger
 from pyinfra.api.command import StringCommand
 from pyinfra.api.exceptions import ConnectError, InventoryError
@@ -22,14 +23,15 @@ from pyinfra.connectors.util import CommandOutput
 from k8sfromscratch.lab.providers.base import Provider
 from k8sfromscratch.lab.providers.table import provider_for
 from k8sfromscratch.lab.spec import ClusterSpec, load_spec
-from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.connections.keepalive import keep_alive
 from k8sfromscratch.provisioning.dry_run import ABSENCE, CREATED, is_dry_run
 from k8sfromscratch.provisioning.errors import LabError
-from k8sfromscratch.provisioning.notices import notify
 
 UNANSWERED_S = 20
+OTHER_KEYS = (
+    "the machine has other keys than the lab's folder ssh: restore them, or destroy the lab and create it again"
+)
 
 
 class LabConnector(SSHConnector):
@@ -64,17 +66,6 @@ class LabConnector(SSHConnector):
     def _provider(self) -> Provider:
         return _get_provider(load_spec(overrides=self.host.inventory.override_data))
 
-    def record_cluster(self) -> None:
-        """Stores the settings of this deployment in the lab's home, so that `kfs cluster` can manage the lab."""
-        spec, home = self._provider.spec, self._provider.home
-        if self.host.data.get("cluster_file") or home.is_in_state_directory:
-            return  # `kfs cluster` keeps the user's file
-        try:
-            ClusterFile(home.applied_file).save(home.applied_file, spec.model_dump(mode="json", exclude_unset=True))
-            home.register(spec.name)
-        except (LabError, OSError) as error:
-            notify(f"`kfs cluster` cannot manage this lab: {error}")
-
     def connect(self) -> None:
         try:
             is_running = self._provider.names().get(self.host.data.node_name)
@@ -88,7 +79,12 @@ class LabConnector(SSHConnector):
         except (LabError, OSError) as error:
             # An OSError comes from this host, for example because its disk is full.
             raise ConnectError(str(error)) from error
-        super().connect()
+        try:
+            super().connect()
+        except ConnectError as error:
+            if isinstance(error.__context__, AuthenticationException | BadHostKeyException):
+                raise ConnectError(f"{error}: {OTHER_KEYS}") from error
+            raise
         keep_alive(self, unanswered_s=UNANSWERED_S)
 
     def run_shell_command(self, *words: Any, **arguments: Any) -> tuple[bool, CommandOutput]:

@@ -3,32 +3,23 @@ names, addresses of the machines, and the cluster's IP families, address ranges 
 
     before the first object is created ──► `save` saves the fields in the record
     any later `up`                     ──► `check` rejects different values
-    down, status, stop, start          ──► `load` returns the saved values
+    down, status, stop, start          ──► `load_existing_spec` uses the saved values
 
 The configuration comes from a file and from the environment, so two commands can easily have different values. With a
 wrong value, `make lab-down` would search for other machines, find none, and lose track of the running ones.
 """
-
-from collections.abc import Mapping
 
 from k8sfromscratch.lab.record import LabRecord
 from k8sfromscratch.lab.spec import ClusterSpec, load_spec
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import LabError, SpecError
 
-FIELDS = ("provider", "name", "machine_cidr", "masters", "runtime", "backend", "cni")
-CLUSTER_FIELDS = ("pod_cidr", "service_cidr", "cluster_domain", "ip_families", "pod_cidr_ipv6", "service_cidr_ipv6")
-"""Not in the record if release c1b8014 created the lab. The preflight then compares them with the services on the
-machines.
-"""
-
+FIELDS = (
+    *("provider", "name", "machine_cidr", "masters", "runtime", "backend", "cni"),
+    *("pod_cidr", "service_cidr", "cluster_domain", "ip_families", "pod_cidr_ipv6", "service_cidr_ipv6"),
+)
 RESTORING = "restoring"
 """This file exists in the home while `lab.snapshots` replaces the machines and keys."""
-
-
-def load(record: LabRecord) -> Mapping[str, str]:
-    """Returns the saved fields of the existing lab. Labs of earlier versions have saved fewer fields."""
-    return record.made_with or ({"provider": record.provider} if record.provider else {})
 
 
 def load_existing_spec(home: ClusterHome) -> ClusterSpec:
@@ -37,7 +28,7 @@ def load_existing_spec(home: ClusterHome) -> ClusterSpec:
     Machines that another program creates are not a part of it.
     """
     spec = load_spec()
-    return spec if spec.provider_class.own_commands else load_spec(fixed_fields=load(LabRecord.load(home)))
+    return spec if spec.traits.own_commands else load_spec(fixed_fields=LabRecord.load(home).made_with)
 
 
 def check(spec: ClusterSpec, home: ClusterHome) -> None:
@@ -46,9 +37,9 @@ def check(spec: ClusterSpec, home: ClusterHome) -> None:
         raise LabError(
             f"a restore was interrupted: run `kfs cluster snapshot restore` again, or `{home.destroy_command}`"
         )
-    for field, saved in load(LabRecord.load(home)).items():
+    for field, saved in LabRecord.load(home).made_with.items():
         wanted = str(getattr(spec, field, saved))
-        if wanted != saved and field != "masters":  # it is saved only for `load`
+        if wanted != saved and field != "masters":  # it is saved only for `load_existing_spec`
             second = "another name" if home.is_in_state_directory else "its own directory in KFS_LAB_DIR"
             raise SpecError(
                 f"{field}: the existing lab was created with {saved!r}, which cannot be"
@@ -57,10 +48,6 @@ def check(spec: ClusterSpec, home: ClusterHome) -> None:
 
 
 def save(spec: ClusterSpec, record: LabRecord) -> None:
-    """Saves the fields in the record before the first object is created. In a later run, `spec` may contain values of
-    CLUSTER_FIELDS that are not in the record; the preflight then rejects them.
-    """
-    cluster_fields = [field for field in CLUSTER_FIELDS if not record.made_with or field in record.made_with]
-    fields = (*FIELDS, *cluster_fields, *spec.provider_class.fixed_fields)
+    """Saves the fields in the record before the first object is created."""
     record.provider = spec.provider
-    record.made_with = {field: str(getattr(spec, field)) for field in fields}
+    record.made_with = {field: str(getattr(spec, field)) for field in (*FIELDS, *spec.traits.fixed_fields)}

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, Literal
 from pydantic import BaseModel, ConfigDict, Field, ValidationError, field_validator, model_validator
 
 from k8sfromscratch.lab import host_ports
-from k8sfromscratch.lab.providers.table import DEFAULT_PROVIDER, PROVIDERS, load_provider_class
+from k8sfromscratch.lab.traits import DEFAULT_PROVIDER, PROVIDERS, Traits
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.cluster.ip_families import select_versions
 from k8sfromscratch.provisioning.cluster.settings import ClusterSettings, check_odd, check_ranges, describe_problem
@@ -24,8 +24,6 @@ from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.paths import ROOT, paths_relative_to
 
 if TYPE_CHECKING:
-    from k8sfromscratch.lab.providers.base import Provider
-
     ProviderName = str
 else:
     ProviderName = Literal[tuple(PROVIDERS)]
@@ -194,33 +192,24 @@ class ClusterSpec(ClusterSettings):
                 f"api_virtual_address {virtual} must be a free address of machine_cidr, such as {self.machine_cidr[10]}"
             )
         if self.has_ipv6:
-            if not self.provider_class.supports_ipv6:
-                raise ValueError(
-                    f"ip_families {self.ip_families} is not supported for {self.provider} machines of the lab, only for"
-                    f" {_join_providers(lambda provider: provider.supports_ipv6)} and for your own machines"
-                )
+            self._require(f"ip_families {self.ip_families}", lambda traits: traits.supports_ipv6)
             for name, taken in (("pod_cidr_ipv6", self.pod_cidr_ipv6), ("service_cidr_ipv6", self.service_cidr_ipv6)):
                 if taken.overlaps(self.machine_cidr_ipv6):
                     raise ValueError(f"{name} {taken} contains the machines' IPv6 addresses {self.machine_cidr_ipv6}")
-        if self.shared_directory and not self.provider_class.supports_shared_directory:
-            raise ValueError(
-                f"shared_directory is not supported for {self.provider} machines, only for"
-                f" {_join_providers(lambda provider: provider.supports_shared_directory)}"
-            )
-        if self.debian not in self.provider_class.debian_releases:
-            raise ValueError(
-                f"debian {self.debian} is not supported for {self.provider} machines, only for"
-                f" {_join_providers(lambda provider: self.debian in provider.debian_releases)}"
-            )
+        if self.shared_directory:
+            self._require("shared_directory", lambda traits: traits.supports_shared_directory)
+        self._require(f"debian {self.debian}", lambda traits: self.debian in traits.debian_releases)
         self._check_published_ports()
         return self
 
+    def _require(self, setting: str, is_supported: Callable[[Traits], bool]) -> None:
+        if not is_supported(self.traits):
+            others = ", ".join(name for name, traits in PROVIDERS.items() if is_supported(traits))
+            raise ValueError(f"{setting} is not supported for {self.provider} machines of the lab, only for {others}")
+
     def _check_published_ports(self) -> None:
-        if (self.ports or self.first_host_port) and not self.provider_class.publishes_ports:
-            raise ValueError(
-                f"ports and first_host_port are not supported for {self.provider} machines, whose addresses this host"
-                f" reaches, only for {_join_providers(lambda provider: provider.publishes_ports)}"
-            )
+        if self.ports or self.first_host_port:
+            self._require("ports" if self.ports else "first_host_port", lambda traits: traits.publishes_ports)
         for port in self.published_ports:
             if port.machine not in (machine.name for machine in self.machines):
                 raise ValueError(f"ports: the lab has no machine {port.machine!r}")
@@ -240,9 +229,8 @@ class ClusterSpec(ClusterSettings):
         return self.first_host_port or host_ports.choose_first_port(self.machine_cidr)
 
     @property
-    def provider_class(self) -> "type[Provider]":
-        """The class of the provider, whose attributes are the traits of its machines."""
-        return load_provider_class(self.provider)
+    def traits(self) -> Traits:
+        return PROVIDERS[self.provider]
 
     @cached_property
     def machines(self) -> tuple[Machine, ...]:
@@ -301,44 +289,28 @@ class ClusterSpec(ClusterSettings):
         return select_versions(self.ip_families, str(machine.address), str(machine.address_ipv6))
 
 
-def _join_providers(has_trait: "Callable[[type[Provider]], bool]") -> str:
-    return ", ".join(name for name in PROVIDERS if has_trait(load_provider_class(name)))
-
-
-def explain_problem(problem: Any, origin: Mapping[str, str]) -> str:
-    """Returns a message such as `workers: Input should be a valid integer, … (got 'two', from LAB_WORKERS)`.
-
-    `problem` is an error of pydantic. `origin` contains the file or variable that each field comes from.
-    """
-    field = ".".join(map(str, problem["loc"]))
-    source = f" (got {problem['input']!r}, from {origin.get(field, 'the defaults')})" if field else ""
-    return f"cluster spec: {describe_problem(problem)}{source}"
-
-
 def load_spec(
     file: Path | None = None,
     environ: Mapping[str, str] = os.environ,
     fixed_fields: Mapping[str, str] | None = None,
-    explain: Callable[[Any, Mapping[str, str]], str] | None = None,
     overrides: Mapping[str, Any] | None = None,
 ) -> ClusterSpec:
     """Reads the configuration file. `LAB_*` variables override its values, then pyinfra's `--data` in `overrides`,
     and then `fixed_fields`.
 
-    Has no side effects. Raises SpecError with a message for each invalid value. `explain` replaces these messages.
+    Has no side effects. Raises SpecError with a message for each invalid value.
     """
     if file is None and environ.get(FILE_VARIABLE):
-        return parse_spec(ClusterFile.read(Path(environ[FILE_VARIABLE])), environ, fixed_fields, explain, (), overrides)
+        return parse_spec(ClusterFile.read(Path(environ[FILE_VARIABLE])), environ, fixed_fields, (), overrides)
     file = file or SPEC_FILE
     source = ClusterFile.read(file) if file.exists() else ClusterFile(file)
-    return parse_spec(source, environ, fixed_fields, explain, (Path(), file.parent), overrides)
+    return parse_spec(source, environ, fixed_fields, (Path(), file.parent), overrides)
 
 
 def parse_spec(
     file: ClusterFile,
     environ: Mapping[str, str],
     fixed_fields: Mapping[str, str] | None = None,
-    explain: Callable[[Any, Mapping[str, str]], str] | None = None,
     directories: Sequence[Path] = (),
     overrides: Mapping[str, Any] | None = None,
 ) -> ClusterSpec:
@@ -363,14 +335,17 @@ def parse_spec(
     def describe(problem: Any) -> str:
         overridden = [field for field in values if values[field] is not file.values.get(field)]
         is_in_file = problem["loc"][0] not in overridden if problem["loc"] else not overridden
-        return file.explain(problem, ClusterSpec.model_fields) if is_in_file else explain_problem(problem, origin)
+        if is_in_file:
+            return file.explain(problem, ClusterSpec.model_fields)
+        field = ".".join(map(str, problem["loc"]))
+        source = f" (got {problem['input']!r}, from {origin.get(field, 'the defaults')})" if field else ""
+        return f"cluster spec: {describe_problem(problem)}{source}"
 
     try:
         with paths_relative_to(*(directories or [file.original.parent])):
             return ClusterSpec.model_validate(values)
     except ValidationError as error:
-        messages = (explain(problem, origin) if explain else describe(problem) for problem in error.errors())
-        raise SpecError("\n".join(messages)) from error
+        raise SpecError("\n".join(map(describe, error.errors()))) from error
 
 
 def _check_names(environ: Mapping[str, str]) -> None:

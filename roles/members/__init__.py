@@ -16,6 +16,7 @@ from pyinfra.context import host, state
 
 from k8sfromscratch.core.lifecycle.departures import plan_changes, plan_replacements
 from k8sfromscratch.core.lifecycle.topology import Action, Refused, Role, Step
+from k8sfromscratch.provisioning.cluster.recording import record_cluster
 from k8sfromscratch.provisioning.notices import report_removal
 from k8sfromscratch.roles.lib.cluster import is_absent, node_of, uses_balancer
 from k8sfromscratch.roles.lib.plan import announce
@@ -111,8 +112,7 @@ def _read_nodes(survey: Survey) -> Survey:
 def _make_way() -> None:
     survey = get_survey()
     remember_machines(survey.known)
-    if record_cluster := getattr(host.connector, "record_cluster", None):  # only the lab's connector has it
-        record_cluster()
+    record_cluster(list(host.inventory))
     is_new = any(step.action is Action.FOUND for step in survey.plan.joins)
     if any(step.action is not Action.FORGET for step in survey.plan.replacements) or list_locked_out(survey):
         survey = _read_nodes(survey)

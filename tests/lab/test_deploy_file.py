@@ -4,6 +4,7 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from paramiko import AuthenticationException, BadHostKeyException
 from pyinfra.api.exceptions import ConnectError, PyinfraError
 from pyinfra.connectors.ssh import SSHConnector
 from pyinfra.context import ctx_host
@@ -55,8 +56,19 @@ def test_a_machine_that_does_not_fit_on_this_host_counts_as_unreachable(
     assert "free some space" in find_remedy([str(raised.value)], CONNECT_REMEDY)
 
 
-@pytest.mark.parametrize(
-    "said", ["Authentication error (username=root)", "SSH host key error (Host key for 10.89.0.11 does not match.)"]
-)
-def test_a_machine_with_other_keys_is_reported_with_a_remedy(said: str) -> None:
-    assert "restore them, or destroy the lab" in find_remedy([said], CONNECT_REMEDY)
+@pytest.mark.parametrize("cause", [AuthenticationException(), BadHostKeyException("a", None, None), TimeoutError()])
+def test_a_machine_with_other_keys_is_reported_with_a_remedy(monkeypatch: pytest.MonkeyPatch, cause: Exception) -> None:
+    def refuse(_self: SSHConnector) -> None:
+        try:
+            raise cause
+        except Exception:
+            raise ConnectError("any text") from None
+
+    provider = SimpleNamespace(spec=ClusterSpec(), names=dict, ensure=lambda _machine: False)
+    monkeypatch.setattr(LabConnector, "_provider", provider)
+    monkeypatch.setattr(SSHConnector, "connect", refuse)
+    machine = LabConnector.__new__(LabConnector)
+    machine.host = SimpleNamespace(data=SimpleNamespace(node_name="worker-1"))
+    with pytest.raises(ConnectError) as raised:
+        machine.connect()
+    assert ("restore them, or destroy the lab" in str(raised.value)) != isinstance(cause, TimeoutError)

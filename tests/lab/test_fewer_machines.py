@@ -4,9 +4,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from k8sfromscratch.lab import lifecycle
+from k8sfromscratch.lab.cluster import LabCluster
 from k8sfromscratch.lab.record import LabRecord
 from k8sfromscratch.lab.spec import ClusterSpec
+from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.runner.run import Outcome
 
@@ -33,8 +34,10 @@ def test_surplus_machines(
         needs_image_build=lambda: False,
         names=lambda: dict.fromkeys(("master-1", "worker-1", *SURPLUS), True),
         home=home,
+        variables={},
+        has_state=lambda: True,
         remove=removed.append,
     )
     pyinfra = SimpleNamespace(run=lambda *_: Outcome(status), has_limit=has_limit, console=SimpleNamespace(print=print))
-    outcome = lifecycle.up(provider, pyinfra, [], {"prune": prune})
+    outcome = LabCluster(ClusterFile(home.applied_file), provider)._deploy(pyinfra, {"prune": prune})
     assert (removed, outcome.removals) == (deleted, [f"machine {name}" for name in pending])

@@ -13,7 +13,7 @@ import pytest
 
 from k8sfromscratch.lab import fixed_fields
 from k8sfromscratch.lab.record import LabRecord
-from k8sfromscratch.lab.spec import ClusterSpec, load_spec
+from k8sfromscratch.lab.spec import ClusterSpec
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.paths import ROOT
@@ -81,19 +81,6 @@ def test_fixed_fields_cannot_change_while_the_lab_exists(home: ClusterHome, chan
         fixed_fields.check(ClusterSpec(**changed), home)
 
 
-def test_a_lab_of_release_c1b8014_has_no_recorded_ranges(home: ClusterHome) -> None:
-    """Its record does not contain them. After `save`, only the preflight can reject other ranges."""
-    record = record_of(ClusterSpec())
-    for field in fixed_fields.CLUSTER_FIELDS:
-        del record.made_with[field]
-    record.save(home)
-    changed = ClusterSpec.model_validate({"pod_cidr": "10.200.0.0/16"})
-    fixed_fields.check(changed, home)
-    fixed_fields.save(changed, record)
-    record.save(home)
-    fixed_fields.check(ClusterSpec(), home)
-
-
 def test_other_fields_can_change(home: ClusterHome) -> None:
     record = record_of(ClusterSpec())
     record.save(home)
@@ -127,12 +114,6 @@ def test_the_machines_image_cannot_change(home: ClusterHome) -> None:
         fixed_fields.check(ClusterSpec(provider="libvirt"), home)
 
 
-def test_a_lab_of_an_earlier_version_has_only_a_provider(tmp_path: Path) -> None:
-    record = LabRecord(provider="libvirt")
-    spec = load_spec(tmp_path / "absent", {"LAB_NAME": "mine"}, fixed_fields.load(record))
-    assert (spec.provider, spec.name) == ("libvirt", "mine")
-
-
 def test_status_describes_the_existing_lab(tmp_path: Path) -> None:
     nspawn = {
         "provider": "nspawn",
@@ -146,12 +127,8 @@ def test_status_describes_the_existing_lab(tmp_path: Path) -> None:
     )
 
 
-@pytest.mark.parametrize("left_out", [(), ("made_with",)], ids=["now", "of an earlier version"])
-def test_a_lab_is_found_if_the_environment_names_another_provider(
-    home: ClusterHome, tmp_path: Path, left_out: tuple[str, ...]
-) -> None:
-    record = {key: value for key, value in LIBVIRT_LAB.items() if key not in left_out}
-    (tmp_path / "record.json").write_text(json.dumps(record))
+def test_a_lab_is_found_if_the_environment_names_another_provider(home: ClusterHome, tmp_path: Path) -> None:
+    (tmp_path / "record.json").write_text(json.dumps(LIBVIRT_LAB))
     done = lab(tmp_path, "down")
     assert done.returncode == 1 and "libvirt" in done.stderr and "Traceback" not in done.stderr
     assert LabRecord.load(home).machines.keys() == {"master-1"}, (

@@ -6,8 +6,9 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.lab.providers.base import Provider
-from k8sfromscratch.lab.providers.table import PROVIDERS, provider_for
+from k8sfromscratch.lab.providers.table import provider_for
 from k8sfromscratch.lab.spec import ClusterSpec, load_spec
+from k8sfromscratch.lab.traits import PROVIDERS
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines
 from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
@@ -38,7 +39,8 @@ def test_both_kinds_of_cluster_give_the_roles_the_same_data(
         settings | {"cluster": "kfs", "masters": MASTERS, "directory": str(provider.directory)}
     )
     assert provider.build_host_data() | {"shares_disk": False, "bundle": ""} == own.cluster_data() | {
-        "published_api_ports": {}
+        "published_api_ports": {},
+        "lab_record": provider.describe_lab(),
     }
     assert expected.items() <= own.cluster_data().items()
 
@@ -47,5 +49,5 @@ def test_both_kinds_of_cluster_give_the_roles_the_same_data(
 def test_each_provider_of_the_table_can_be_configured(home: ClusterHome, name: str) -> None:
     provider = provider_for(ClusterSpec(provider=name), home)
     assert isinstance(provider, Provider)
-    assert set(provider.fixed_fields) <= ClusterSpec.model_fields.keys()
+    assert set(provider.spec.traits.fixed_fields) <= ClusterSpec.model_fields.keys()
     assert provider.build_host_data()["admin_kubeconfig"] == str(provider.kubeconfig)

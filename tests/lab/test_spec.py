@@ -40,7 +40,7 @@ def test_environment_overrides_the_file(tmp_path: Path) -> None:
         (
             "provider: libvirt",
             {"LAB_SHARED_DIRECTORY": "/srv"},
-            "shared_directory is not supported for libvirt machines, only for nspawn",
+            "shared_directory is not supported for libvirt machines of the lab, only for nspawn",
         ),
         ("name: Not_a_name", {}, "name: String should match pattern"),
         ("machine_cidr: 10.0.0.0/28", {}, "machine_cidr: a /24 or larger is needed"),

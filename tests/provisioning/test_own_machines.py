@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 import yaml
 
+from k8sfromscratch.provisioning import paths
 from k8sfromscratch.provisioning.artifacts.environment import Environment
 from k8sfromscratch.provisioning.artifacts.wheelhouse import Wheelhouse
 from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines, load_machines
@@ -44,7 +45,7 @@ def test_machines_become_hosts(tmp_path: Path) -> None:
     )
     assert data["ssh_key"] == str(Path("~/.ssh/own").expanduser())
     assert (data["node_name"], data["node_address"], data["api_address"]) == ("master-1", "192.0.2.11", "192.0.2.11")
-    assert data["pki_directory"] == str(ROOT / ".clusters" / "mine" / "pki")
+    assert data["pki_directory"] == str(paths.CLUSTERS_DIR / "mine" / "pki")
     ((_, worker),) = own.hosts(own.workers, {})
     assert (worker["ssh_hostname"], worker["ssh_port"], worker["_sudo"]) == ("gateway", 2222, False)
 
@@ -57,7 +58,7 @@ def test_a_sudo_password_comes_from_the_environment_and_is_used_only_with_sudo(t
 
 
 def test_hosts_have_all_data_that_those_of_the_lab_have(tmp_path: Path) -> None:
-    lab = runpy.run_path(str(ROOT / "inventories" / "group_data" / "lab.py"))
+    ((_, lab),) = runpy.run_path(str(ROOT / "inventories" / "lab.py"))["masters"]
     names = {name for name, value in lab.items() if not name.startswith("_") and isinstance(value, (str, int, float))}
     own = loaded(tmp_path)
     ((_, data),) = own.hosts(own.masters, {})
@@ -115,13 +116,20 @@ def test_a_missing_variable_is_reported(tmp_path: Path, monkeypatch: pytest.Monk
         runpy.run_path(str(ROOT / "inventories" / "example_ssh.py"))
 
 
-def test_an_error_in_the_labs_configuration_has_no_traceback_in_other_inventories(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    """pyinfra reads the lab's group data for every inventory in the same folder."""
+def test_keys_in_the_checkout_are_still_found(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(paths, "ROOT", tmp_path)
+    monkeypatch.setattr(paths, "CLUSTERS_DIR", tmp_path / "state")
+    (tmp_path / ".clusters/mine/pki").mkdir(parents=True)
+    assert loaded(tmp_path).find_directory() == tmp_path / ".clusters/mine"
+    (tmp_path / "state/mine/pki").mkdir(parents=True)
+    with pytest.raises(SpecError, match="have keys: set `directory`"):
+        loaded(tmp_path).find_directory()
+
+
+def test_an_error_in_the_labs_configuration_has_no_traceback(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("LAB_WORKERS", "many")
     with pytest.raises(SystemExit, match=r"workers: Input should be a valid integer.*from LAB_WORKERS"):
-        runpy.run_path(str(ROOT / "inventories" / "group_data" / "lab.py"))
+        runpy.run_path(str(ROOT / "inventories" / "lab.py"))
 
 
 def test_the_example_file_is_valid(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -3,7 +3,7 @@
 import ast
 from pathlib import Path
 
-from k8sfromscratch.lab.providers.table import PROVIDERS
+from k8sfromscratch.lab.traits import PROVIDERS
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -14,7 +14,7 @@ def test_only_providers_contain_the_names_of_providers() -> None:
     found = [
         f"{file.relative_to(ROOT)}:{node.lineno}"
         for file in files
-        if not file.is_relative_to(ROOT / "k8sfromscratch/lab/providers")
+        if not file.is_relative_to(ROOT / "k8sfromscratch/lab/providers") and file.name != "traits.py"
         for node in ast.walk(ast.parse(file.read_text()))
         if isinstance(node, ast.Constant)
         and node.value in PROVIDERS
@@ -24,4 +24,4 @@ def test_only_providers_contain_the_names_of_providers() -> None:
             or "provider" in file.read_text().splitlines()[node.lineno - 1].lower()
         )
     ]
-    assert found == [], "add a trait to `Provider`, and read that"
+    assert found == [], "add a trait to `Provider` or to `lab.traits`, and read that"

@@ -19,7 +19,7 @@ from k8sfromscratch.cli.cluster.selection import (
     require_provisioner,
 )
 from k8sfromscratch.component_base.interrupts import raise_on_signals
-from k8sfromscratch.lab.providers.table import PROVIDERS
+from k8sfromscratch.lab.traits import PROVIDERS
 from k8sfromscratch.provisioning.errors import LabError, SpecError, describe_os_error
 
 SUBCOMMANDS = {

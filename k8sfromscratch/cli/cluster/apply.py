@@ -4,8 +4,6 @@ deploy ─► the roles report removals ─► ask ─► deploy again with `pru
 """
 
 import argparse
-import shlex
-import shutil
 from typing import Any
 
 from k8sfromscratch.cli.cluster import selection
@@ -56,9 +54,5 @@ def run(arguments: argparse.Namespace) -> int:
     elif status == selection.NOT_CONFIRMED:
         print("The other changes are applied. `kfs cluster apply --prune` removes the rest.")
     elif status == 0:
-        kubectl = "kubectl" if shutil.which("kubectl") else "kfs cluster kubectl"
-        print(
-            f"{cluster.outcome.describe_success(cluster.name, cluster.spec.cni)} Use it with:\n\n"
-            f"    export KUBECONFIG={shlex.quote(str(cluster.kubeconfig))}\n    {kubectl} get nodes\n"
-        )
+        print(cluster.describe_success())
     return status

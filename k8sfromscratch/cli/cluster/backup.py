@@ -76,16 +76,18 @@ def add_identity(parser: argparse.ArgumentParser) -> None:
     )
 
 
-def ask_passphrase(backup: Path | None) -> None:
-    """Asks for the passphrase of this backup if it has one, or of a new backup. The deploys read it from the variable."""
+def ask_passphrase(backup: Path | None) -> dict[str, str]:
+    """Returns the variable with the passphrase of this backup, or of a new one. Asks the user if it is needed."""
     from k8sfromscratch.provisioning.backup.opening import PASSPHRASE, archive, explaining
 
     with explaining():
         is_needed = backup is None or archive.has_passphrase(backup)
-    if is_needed and not os.environ.get(PASSPHRASE) and sys.stdin.isatty():
-        os.environ[PASSPHRASE] = getpass.getpass("Passphrase of the backup: ")
-        if backup is None and getpass.getpass("Repeat it: ") != os.environ[PASSPHRASE]:
+    passphrase = os.environ.get(PASSPHRASE, "")
+    if is_needed and not passphrase and sys.stdin.isatty():
+        passphrase = getpass.getpass("Passphrase of the backup: ")
+        if backup is None and getpass.getpass("Repeat it: ") != passphrase:
             raise SpecError("the passphrases differ")
+    return {PASSPHRASE: passphrase}
 
 
 def _keygen(arguments: argparse.Namespace) -> int:
@@ -94,7 +96,7 @@ def _keygen(arguments: argparse.Namespace) -> int:
     if arguments.identity.exists():
         raise SpecError(f"{arguments.identity} exists already, and backups may need it: choose another name")
     text, public_key = archive.create_identity()
-    with archive.create_file(arguments.identity) as file:
+    with archive.create_file(arguments.identity, ask_passphrase(arguments.backup)) as file:
         file.write(text.encode())
     print(f"Keep a copy of {arguments.identity} elsewhere: no backup opens without it. Public key:", file=sys.stderr)
     print(public_key)
@@ -108,8 +110,8 @@ def _create(arguments: argparse.Namespace) -> int:
 
     recipients = arguments.recipient or (cluster.spec.backups.recipients if cluster.spec.backups else [])
     if not recipients:
-        ask_passphrase(None)
-    select_cipher(recipients)
+        cluster.variables |= ask_passphrase(None)
+    select_cipher(recipients, cluster.variables)
     cluster.require_machines()
     file = arguments.backup or Path(name_backup(cluster.name, datetime.now(UTC)))
     return cluster.run_task(CREATE, file=file, recipients=recipients, final=arguments.final)
@@ -136,9 +138,8 @@ def _verify(arguments: argparse.Namespace) -> int:
     from k8sfromscratch.provisioning.backup.opening import archive, open_backup
     from k8sfromscratch.provisioning.backup.verification import read_contents
 
-    ask_passphrase(arguments.backup)
     logging.getLogger("k8sfromscratch").addHandler(logging.NullHandler())  # the report names unreadable objects
-    with open_backup(arguments.backup, arguments.identity) as backup:
+    with open_backup(arguments.backup, arguments.identity, ask_passphrase(arguments.backup)) as backup:
         contents = asyncio.run(read_contents(backup))
         manifest, has_file = backup.manifest, (backup.folder / archive.CLUSTER_FILE).exists()
     if arguments.json:
@@ -168,8 +169,7 @@ def _extract(arguments: argparse.Namespace) -> int:
     directory: Path = arguments.directory
     if directory.exists() and {path.name for path in directory.iterdir()} & set(archive.FILES):
         raise SpecError(f"{directory} already contains files of a backup: choose a new directory")
-    ask_passphrase(arguments.backup)
-    with open_backup(arguments.backup, arguments.identity) as backup:
+    with open_backup(arguments.backup, arguments.identity, ask_passphrase(arguments.backup)) as backup:
         directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         for name in archive.FILES:
             if (backup.folder / name).exists():

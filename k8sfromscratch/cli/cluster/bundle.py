@@ -92,8 +92,8 @@ def _collect_system(version: str, architecture: str, images: list["Image"], more
 
 def _collect_images(names: list[str], architectures: list[str], folder: Path) -> dict[str, list["Image"]]:
     """Returns the user's images by architecture, each in its own archive. An image must exist for at least one."""
-    from k8sfromscratch.cli.image.sources import find_images
-    from k8sfromscratch.cli.image.transfer import write_images
+    from k8sfromscratch.cli.image_transfer.sources import find_images
+    from k8sfromscratch.cli.image_transfer.transfer import write_images
     from k8sfromscratch.provisioning.artifacts.images import Image
 
     images: dict[str, list[Image]] = {architecture: [] for architecture in architectures}

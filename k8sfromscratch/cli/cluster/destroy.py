@@ -19,7 +19,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(arguments: argparse.Namespace) -> int:
     cluster = selection.select_any(arguments)
-    from k8sfromscratch.cli.cluster import contexts
+    from k8sfromscratch.provisioning.managed import contexts
 
     if arguments.name is None:
         from k8sfromscratch.cli.cluster import sources

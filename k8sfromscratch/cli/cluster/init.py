@@ -43,8 +43,8 @@ def run(arguments: argparse.Namespace) -> int:
     import yaml
 
     from k8sfromscratch.cli.cluster import sources
-    from k8sfromscratch.lab.providers.table import select_provider
     from k8sfromscratch.lab.spec import parse_spec
+    from k8sfromscratch.lab.traits import select_provider
     from k8sfromscratch.provisioning.cluster.cluster_file import OWN_PROVIDER, ClusterFile
     from k8sfromscratch.provisioning.cluster.own_machines import parse_machines
 

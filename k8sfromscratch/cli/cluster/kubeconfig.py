@@ -20,7 +20,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(arguments: argparse.Namespace) -> int:
     cluster = selection.select_any(arguments)
     from k8sfromscratch.api.encoding import yaml_limits
-    from k8sfromscratch.cli.cluster import contexts
+    from k8sfromscratch.provisioning.managed import contexts
 
     file = cluster.require_kubeconfig()
     contexts.refresh_contexts(cluster)

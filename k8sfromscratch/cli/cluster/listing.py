@@ -30,10 +30,7 @@ def run(arguments: argparse.Namespace) -> int:
     elif not clusters:
         print("There are no clusters. `kfs up --detach` creates one, and so do `kfs cluster init` and `apply`.")
     else:
-        rows = [[column.upper() for column in COLUMNS], *([str(each[name]) for name in COLUMNS] for each in clusters)]
-        widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-        for row in rows:
-            print("   ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip())
+        selection.print_table(clusters, COLUMNS)
     return 0
 
 
@@ -48,7 +45,7 @@ def _describe(name: str) -> dict[str, Any]:
         if file.lists_own_machines:
             own = parse_machines(file)
             masters, workers = len(own.masters), len(own.workers)
-            kubeconfigs = list(own.find_directory(prefers_checkout=False).glob("admin.kubeconfig"))
+            kubeconfigs = list(own.find_directory().glob("admin.kubeconfig"))
         else:
             masters, workers = (file.values.get(key, ClusterSpec.model_fields[key].default) for key in COLUMNS[2:4])
             kubeconfigs = [*home.glob("admin.kubeconfig"), *home.glob("*/cluster/admin.kubeconfig")]

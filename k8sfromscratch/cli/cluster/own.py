@@ -3,17 +3,17 @@
 import os
 import shlex
 import shutil
-from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from k8sfromscratch.cli.cluster.selection import DEPLOY, ManagedCluster
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
-from k8sfromscratch.provisioning.cluster.own_machines import VARIABLE, OwnMachines, parse_machines
+from k8sfromscratch.provisioning.cluster.home import MACHINES_VARIABLE, ClusterHome
+from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines, parse_machines
 from k8sfromscratch.provisioning.connections.openssh import build_command, select_options
-from k8sfromscratch.provisioning.runner.run import FILES, Outcome, Pyinfra
+from k8sfromscratch.provisioning.managed.cluster import ManagedCluster
+from k8sfromscratch.provisioning.paths import PACKAGE
 from k8sfromscratch.provisioning.shell import require_programs
 
 RESET = "k8sfromscratch.roles.reset.reset"
@@ -21,18 +21,17 @@ RESET = "k8sfromscratch.roles.reset.reset"
 
 class OwnCluster(ManagedCluster):
     spec: OwnMachines
-    inventory = FILES / "own.py"
+    inventory = PACKAGE / "lab/files/inventory.py"
 
     def __init__(self, source: ClusterFile, name: str) -> None:
-        super().__init__(source, name)
+        super().__init__(
+            source, name, ClusterHome.find(name), {**os.environ, MACHINES_VARIABLE: str(source.path.absolute())}
+        )
         self.spec = parse_machines(source)
-
-    def build_variables(self) -> dict[str, str]:
-        return {**os.environ, VARIABLE: str(self.file)}
 
     @property
     def directory(self) -> Path:
-        return self.spec.find_directory(prefers_checkout=False)
+        return self.spec.find_directory()
 
     @property
     def machine_names(self) -> list[str]:
@@ -60,14 +59,12 @@ class OwnCluster(ManagedCluster):
     def check_host(self) -> None:
         require_programs({"ssh": "openssh-client"})
 
-    def _deploy(self, pyinfra: Pyinfra, data: Mapping[str, Any]) -> Outcome:
-        return pyinfra.run([DEPLOY], data)
-
     def destroy(self, *, skips_unreachable: bool = False) -> int:
         self.check_host()
         directory = self.directory
-        pyinfra = self.build_pyinfra(options=[] if skips_unreachable else ["--fail-percent=0"])
-        self.outcome = replace(pyinfra, tolerates_unreachable=skips_unreachable).run([RESET], {})
+        pyinfra = self.build_pyinfra()
+        options = [*pyinfra.options, *([] if skips_unreachable else ["--fail-percent=0"])]
+        self.outcome = replace(pyinfra, options=options, tolerates_unreachable=skips_unreachable).run([RESET], {})
         # The keys stay unless each machine is clean or unreachable. A killed pyinfra reports neither.
         unreachable = self.outcome.unreachable
         if self.outcome.status != 0 and not (skips_unreachable and unreachable >= set(self.machine_names)):

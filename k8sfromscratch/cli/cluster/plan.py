@@ -1,20 +1,17 @@
 """`kfs cluster plan`: lists what `apply` would change. It runs `pyinfra --dry`, which writes the plan to a file."""
 
 import argparse
-import os
-import re
-import subprocess
-import tempfile
 from dataclasses import replace
-from pathlib import Path
+from typing import TYPE_CHECKING
 
 from k8sfromscratch.cli.cluster import selection
-from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.provisioning.plan import Plan
+
+if TYPE_CHECKING:
+    from k8sfromscratch.provisioning.managed.cluster import ManagedCluster
 
 HAS_CHANGES = 4
 """Exit code. The lower ones have other meanings in all subcommands."""
-_HOST_LINE = re.compile(r"^\s*\[@\w+/([^]]+)\] +(?!Connected$)(.+)$", re.MULTILINE)
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -45,33 +42,10 @@ def run(arguments: argparse.Namespace) -> int:
     return HAS_CHANGES if plan.changes and arguments.exit_code else 0
 
 
-def _run_dry(cluster: selection.ManagedCluster, arguments: argparse.Namespace) -> Plan:
-    """Raises LabError if pyinfra ends without a plan."""
-    from k8sfromscratch.provisioning.runner.events import build_fatal_event
+def _run_dry(cluster: "ManagedCluster", arguments: argparse.Namespace) -> Plan:
+    from k8sfromscratch.provisioning.managed.cluster import DEPLOY
 
     data = {"prune": arguments.prune, "discard_volumes": arguments.discard_volumes}
-    bundle = selection.read_bundle(arguments, cluster)
-    # Without --config, pyinfra would execute a config.py next to the cluster file, which may be any program.
-    options = ["--dry", "--yes", f"--config={os.devnull}", *["--diff"] * arguments.diff]
-    pyinfra = cluster.build_pyinfra(limit=arguments.limit, options=options)
-    with tempfile.TemporaryDirectory(prefix="kfs-plan-") as directory:
-        file = Path(directory, "plan.json")
-        done = subprocess.run(
-            pyinfra.build_command([selection.DEPLOY], {"plan_file": file, **data, **bundle}),
-            cwd=pyinfra.cwd,
-            env=pyinfra.build_environment() | {"TMPDIR": directory},
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            text=True,
-            errors="replace",
-            check=False,
-        )
-        plan = Plan.parse_json(file.read_text()) if file.exists() else None
-    if plan is None or (done.returncode != 0 and not plan.problems):
-        cause = build_fatal_event(done.stdout).cause
-        # Only the log has the reasons why no machine could be reached.
-        if "No hosts remaining" in cause and (reasons := _HOST_LINE.findall(done.stdout)):
-            cause = "\n".join(("no machine can be read:", *(f"  {name}: {text}" for name, text in reasons)))
-        raise LabError(cause)
-    return plan
+    pyinfra = cluster.build_pyinfra(limit=arguments.limit)
+    pyinfra = replace(pyinfra, options=[*pyinfra.options, *["--diff"] * arguments.diff])
+    return pyinfra.plan([DEPLOY], data | selection.read_bundle(arguments, cluster))

@@ -49,16 +49,16 @@ def find_process(name: str | None) -> "ProcessCluster | None":
 class ProcessCluster:
     """A named cluster of `kfs up`, which need not exist yet. Methods raise LabError."""
 
+    api_url = None
+    """Only the kubeconfig has the port of the process."""
+
     def __init__(self, name: str) -> None:
         if not NAME.fullmatch(name):
             raise SpecError(f"--name: {name!r} must have 1 to 32 lowercase letters, digits and hyphens")
         self.name, self.home = name, ClusterHome.find(name)
         self.kubeconfig, self.log = self.home.path / "admin.kubeconfig", self.home.path / "up.log"
         self._lock, self._record = self.home.path / LOCK, self.home.path / "up.json"
-
-    @property
-    def context(self) -> str:
-        return f"kfs-{self.name}"
+        self.context = f"kfs-{name}"
 
     def require_kubeconfig(self) -> Path:
         if not self.kubeconfig.exists():

@@ -37,14 +37,15 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(arguments: argparse.Namespace) -> int:
     from k8sfromscratch.provisioning.backup.opening import archive, open_backup
 
-    ask_passphrase(arguments.backup)
-    with open_backup(arguments.backup, arguments.identity) as backup:
+    passphrase = ask_passphrase(arguments.backup)
+    with open_backup(arguments.backup, arguments.identity, passphrase) as backup:
         saved, file = backup.folder / archive.CLUSTER_FILE, Path(selection.FILE_NAME)
         if not (arguments.file or arguments.name or file.exists()) and saved.exists():
             with archive.create_file(file) as output:
                 output.write(saved.read_bytes())
             print(f"Wrote the backup's {file}. For other machines, answer no and edit it.", file=sys.stderr)
     cluster = selection.select(arguments)
+    cluster.variables |= passphrase
     cluster.check_deployment()
     bundle = selection.read_bundle(arguments, cluster)
     question = (

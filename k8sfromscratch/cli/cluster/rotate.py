@@ -2,6 +2,7 @@
 
 import argparse
 import sys
+from pathlib import Path
 
 from k8sfromscratch.cli.cluster import selection
 from k8sfromscratch.core.lifecycle.keys import PARTS, KeySet
@@ -33,7 +34,7 @@ def run(arguments: argparse.Namespace) -> int:
     cluster = selection.select(arguments)
     from k8sfromscratch.core.lifecycle.rotation import find_useful_rotation, select_next_parts
 
-    keys = _read_keys(cluster)
+    keys = _read_keys(cluster.name, cluster.directory)
     running = find_useful_rotation(keys)
     if keys.rotation and not running:
         print(
@@ -50,7 +51,7 @@ def run(arguments: argparse.Namespace) -> int:
     while True:
         print(TITLES[keys.rotation.stage if keys.rotation else None], file=sys.stderr, flush=True)
         status = cluster.run_deploy(DEPLOY, parts=list(parts))
-        before, keys = keys, _read_keys(cluster)
+        before, keys = keys, _read_keys(cluster.name, cluster.directory)
         if status == 0 and keys.step == before.step:
             raise LabError(f"the stage has not ended: see {cluster.outcome.log}, and run the command again")
         if status != 0 or not keys.rotation:
@@ -63,10 +64,10 @@ def run(arguments: argparse.Namespace) -> int:
     return status
 
 
-def _read_keys(cluster: selection.ManagedCluster) -> KeySet:
+def _read_keys(name: str, directory: Path) -> KeySet:
     from k8sfromscratch.provisioning.keys import read_key_set
 
-    keys = read_key_set(cluster.directory / "pki")
+    keys = read_key_set(directory / "pki")
     if keys is None:
-        raise LabError(f"the cluster {cluster.name} has no keys in {cluster.directory}: run `kfs cluster apply`")
+        raise LabError(f"the cluster {name} has no keys in {directory}: run `kfs cluster apply`")
     return keys

@@ -43,7 +43,7 @@ def run(arguments: argparse.Namespace) -> int:
 
 def _save(arguments: argparse.Namespace) -> int:
     cluster = selection.select(arguments, as_applied=True)
-    from k8sfromscratch.cli.cluster.labs import LabCluster, find_machines
+    from k8sfromscratch.lab.cluster import LabCluster, find_machines
     from k8sfromscratch.lab.snapshots import operations
     from k8sfromscratch.lab.snapshots.catalog import Catalog, check_name
 
@@ -77,8 +77,8 @@ def _restore(arguments: argparse.Namespace) -> int:
     catalog, source = _find_catalog(arguments, description.settings.get("name", "") if description else "")
     cluster = catalog.directory.name
     from k8sfromscratch.cli.cluster import sources
-    from k8sfromscratch.cli.cluster.contexts import refresh_contexts
     from k8sfromscratch.lab.snapshots import operations
+    from k8sfromscratch.provisioning.managed.contexts import refresh_contexts
 
     # Another file can have the name of an existing cluster, whose keys the restore would replace.
     if any(each and each.lists_own_machines for each in (source, sources.read_copy(cluster))):
@@ -150,10 +150,7 @@ def _list(arguments: argparse.Namespace) -> int:
     elif not rows:
         print(f"The cluster {catalog.directory.name} has no snapshots.", file=sys.stderr)
     else:
-        table = [[title.upper() for title in rows[0]], *(list(row.values()) for row in rows)]
-        widths = [max(map(len, column)) for column in zip(*table, strict=True)]
-        for line in table:
-            print("   ".join(cell.ljust(width) for cell, width in zip(line, widths, strict=True)).rstrip())
+        selection.print_table(rows, list(rows[0]))
     return 0
 
 

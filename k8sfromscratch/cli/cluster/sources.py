@@ -11,11 +11,10 @@ from typing import Any
 from pydantic import ValidationError
 
 from k8sfromscratch.cli.cluster import processes
-from k8sfromscratch.cli.cluster.selection import FILE_NAME
-from k8sfromscratch.lab.providers.table import DEFAULT_PROVIDER, PROVIDERS
 from k8sfromscratch.lab.spec import ClusterSpec
+from k8sfromscratch.lab.traits import DEFAULT_PROVIDER, PROVIDERS
 from k8sfromscratch.provisioning.cluster.cluster_file import OWN_PROVIDER, ClusterFile
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.home import FILE_NAME, ClusterHome
 from k8sfromscratch.provisioning.cluster.home import list_names as list_names
 from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines
 from k8sfromscratch.provisioning.cluster.settings import ClusterSettings

@@ -21,7 +21,7 @@ def run(arguments: argparse.Namespace) -> int:
         message = f"The cluster {process.name} is running.\nexport KUBECONFIG={process.kubeconfig}"
         return selection.report(arguments, message, name=process.name)
     cluster = selection.select(arguments, as_applied=True)
-    from k8sfromscratch.cli.cluster.labs import find_machines
+    from k8sfromscratch.lab.cluster import find_machines
     from k8sfromscratch.provisioning.runner.run import build_call
 
     provider, machines = find_machines(cluster, arguments.nodes)

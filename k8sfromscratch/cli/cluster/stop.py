@@ -16,7 +16,7 @@ def run(arguments: argparse.Namespace) -> int:
         message = f"The cluster {process.name} is stopped. `kfs cluster start --name {process.name}` starts it again."
         return selection.report(arguments, message, name=process.name)
     cluster = selection.select(arguments, as_applied=True)
-    from k8sfromscratch.cli.cluster.labs import find_machines
+    from k8sfromscratch.lab.cluster import find_machines
 
     provider, machines = find_machines(cluster, arguments.nodes)
     with provider.home.lock(), ThreadPoolExecutor() as pool:

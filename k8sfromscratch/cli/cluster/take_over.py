@@ -19,7 +19,7 @@ def run(arguments: argparse.Namespace) -> int:
     cluster = selection.select(arguments)
     cluster.require_machines()
     if arguments.backup:
-        ask_passphrase(arguments.backup)
+        cluster.variables |= ask_passphrase(arguments.backup)
     status = cluster.run_task(TAKE_OVER, backup=arguments.backup or "", identity=arguments.identity)
     if status == 0 and not cluster.home.applied_file.exists():
         cluster.source.save(cluster.home.applied_file)

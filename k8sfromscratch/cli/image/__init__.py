@@ -1,4 +1,4 @@
-"""`kfs image`: `sources` finds images, `targets` finds nodes, `transfer` copies, and `commands` prints the result."""
+"""`kfs image`: `targets` finds nodes, `cli.image_transfer` copies images, and `commands` prints the result."""
 
 import argparse
 import sys

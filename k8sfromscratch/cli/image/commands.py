@@ -11,8 +11,8 @@ from rich.console import Console
 from rich.filesize import decimal
 from rich.progress import BarColumn, DownloadColumn, Progress, TextColumn
 
-from k8sfromscratch.cli.image.sources import find_images
 from k8sfromscratch.cli.image.targets import Target, Targets
+from k8sfromscratch.cli.image_transfer.sources import find_images
 from k8sfromscratch.native_runtime.image_archive import ArchivedImage
 from k8sfromscratch.provisioning.errors import LabError
 

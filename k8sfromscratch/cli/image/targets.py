@@ -12,8 +12,7 @@ from typing import Protocol
 
 from rich.filesize import decimal
 
-from k8sfromscratch.cli.cluster.selection import ManagedCluster
-from k8sfromscratch.cli.image.transfer import (
+from k8sfromscratch.cli.image_transfer.transfer import (
     Command,
     PresentImage,
     Transfer,
@@ -28,6 +27,7 @@ from k8sfromscratch.native_runtime.image_archive import ArchivedImage
 from k8sfromscratch.native_runtime.images import ARCHITECTURE, ImageError, ImageStore
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.provisioning.managed.cluster import ManagedCluster
 
 NATIVE = "kfs up"
 """The name of the node that `kfs up --runtime native` has."""

@@ -8,19 +8,22 @@ import os
 import shlex
 import socket
 import threading
+import time
 from abc import ABC, abstractmethod
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, ClassVar
 
 from k8sfromscratch.lab import keys
 from k8sfromscratch.lab.private import protect_lab
+from k8sfromscratch.lab.record import LabRecord
 from k8sfromscratch.lab.spec import ClusterSpec, Machine, Role
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.home import LAB_DATA, ClusterHome
 from k8sfromscratch.provisioning.cluster.settings import NODE_MONITOR_GRACE_PERIOD_S
-from k8sfromscratch.provisioning.errors import CommandFailed, LabError, SpecError
+from k8sfromscratch.provisioning.errors import CommandFailed, LabError, NotReady, SpecError
 
+SSH_POLL_S = 0.05
 CONTROL_PLANE_WEIGHT = 8
 """Processor weight of a master compared with a worker on a busy host. With equal weights, etcd and the apiserver would
 be too slow to renew the leases of controllers, scheduler and nodes.
@@ -119,22 +122,13 @@ class MachineStore(ABC):
 
 
 class Provider(ABC):
-    """Creates machines of one type. The class attributes are their traits; the defaults are those of virtual machines."""
+    """Creates machines of one type. The defaults of the class attributes are those of virtual machines."""
 
     inventory: ClassVar[str] = "inventories/lab.py"
     """pyinfra's inventory of the machines."""
-    own_commands: ClassVar[str] = ""
-    """If another program creates and removes the machines: how to use it. The lab's record does not contain them."""
-    fixed_fields: ClassVar[tuple[str, ...]] = ()
-    """Fields of the configuration that cannot change while the machines exist, besides those in `lab.fixed_fields`."""
     needs_root: ClassVar[bool] = False
     programs: ClassVar[Mapping[str, str]] = {}
     """The programs that this host needs, and the Debian package of each."""
-    supports_ipv6: ClassVar[bool] = False
-    supports_shared_directory: ClassVar[bool] = False
-    publishes_ports: ClassVar[bool] = False
-    """Whether this host reaches the machines only through ports of its loopback address (`lab.host_ports`)."""
-    debian_releases: ClassVar[tuple[str, ...]] = ("bookworm",)
     # Virtual machines may run without KVM and are then ten times slower. Health checks get six times as much time, and
     # leases twice as much.
     patience: ClassVar[int] = 6
@@ -164,16 +158,24 @@ class Provider(ABC):
             patience=self.patience,
             node_monitor_grace_period_s=self.node_monitor_grace_period_s,
             shares_disk=self.shares_disk(),
-        ) | {"published_api_ports": self.get_api_ports()}
+        ) | {"published_api_ports": self.get_api_ports(), LAB_DATA: self.describe_lab()}
+
+    def describe_lab(self) -> dict[str, Any]:
+        """Returns the lab's home and the values of its cluster file, for `provisioning.cluster.recording`."""
+        return {"home": str(self.home.path), "values": self.spec.model_dump(mode="json", exclude_unset=True)}
 
     def get_api_ports(self) -> dict[str, int]:
         """Returns the port of this host's loopback address that leads to each master's apiserver, if there are any."""
         return {}
 
     @classmethod
-    def build_variables(cls, directory: Path) -> dict[str, str]:
-        """Returns the environment variables that make other programs keep the lab's state in this directory."""
+    def build_variables(cls, home: ClusterHome) -> dict[str, str]:
+        """Returns the environment variables that make other programs keep the lab's state in this home."""
         return {}
+
+    def has_state(self) -> bool:
+        """Returns whether the home contains something that the provider has created."""
+        return LabRecord.load(self.home) != LabRecord()
 
     def list_hosts(self, role: Role) -> list[Any]:
         """Returns the hosts of a group of pyinfra's inventory, with the data for the roles. Has no side effects."""
@@ -181,7 +183,7 @@ class Provider(ABC):
         return [(f"@lab/{machine.name}", dict(data)) for machine in self.spec.machines if machine.role == role]
 
     def prepare_deployment(self) -> None:
-        """Does everything that must happen before pyinfra reads the inventory."""
+        """Does everything that must happen before pyinfra reads the inventory, if a machine does not run."""
         self.prepare()
 
     def recover(self) -> None:
@@ -215,6 +217,21 @@ class Provider(ABC):
     def _ensure_keys(self) -> None:
         protect_lab(self.home)
         keys.ensure(self.home, {machine.name: self.access(machine).known_name for machine in self.spec.machines})
+
+    def _wait_for_ssh(
+        self, machine: Machine, timeout_s: float, is_running: Callable[[], bool], describe_console: Callable[[], str]
+    ) -> None:
+        """Raises NotReady if the machine ends, or does not respond in time."""
+        access, deadline_s = self.access(machine), time.monotonic() + timeout_s
+        while not answers_ssh(access.address, access.port):
+            if not is_running():
+                raise NotReady(f"machine {machine.name} ended while it was booting; {describe_console()}")
+            if time.monotonic() > deadline_s:
+                raise NotReady(
+                    f"machine {machine.name} did not respond to SSH at {access.known_name} within {timeout_s} s;"
+                    f" {describe_console()}"
+                )
+            time.sleep(SSH_POLL_S)
 
     def get_store(self) -> MachineStore:
         """Returns the store of snapshots. Raises SpecError if this provider has none."""

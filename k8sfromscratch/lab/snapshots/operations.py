@@ -101,7 +101,7 @@ def save(provider: Provider, catalog: Catalog, name: str) -> Snapshot:
 
 
 def _describe_machines(spec: ClusterSpec, existing: Mapping[str, bool]) -> dict[str, str]:
-    fields = (*fixed_fields.FIELDS, *fixed_fields.CLUSTER_FIELDS, *spec.provider_class.fixed_fields, *CHANGEABLE_FIELDS)
+    fields = (*fixed_fields.FIELDS, *spec.traits.fixed_fields, *CHANGEABLE_FIELDS)
     counts = {f"{role}s": str(sum(name.startswith(role) for name in existing)) for role in ("master", "worker")}
     return {field: str(getattr(spec, field)) for field in fields} | counts
 
@@ -152,7 +152,6 @@ def restore(provider: Provider, snapshot: Snapshot) -> None:
     (provider.home.path / SAVING).unlink(missing_ok=True)
     provider.tear_down()
     with LabRecord.locked(provider.home) as record:
-        record.made_with = {}
         fixed_fields.save(provider.spec, record)
     _copy_keys(snapshot.directory / STATE, provider.home.path)
     saved = provider_for(build_spec(snapshot.description.settings), provider.home)

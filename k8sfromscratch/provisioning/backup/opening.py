@@ -1,7 +1,7 @@
 """Opens and writes backups with the key or passphrase that the user has named."""
 
 import os
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -54,29 +54,29 @@ def explaining() -> Iterator[None]:
         raise LabError(f"this host: {error.filename or 'a file'}: {error.strerror or error}{remedy}") from error
 
 
-def select_cipher(recipients: Sequence[str]) -> Cipher:
+def select_cipher(recipients: Sequence[str], environ: Mapping[str, str] = os.environ) -> Cipher:
     """Returns the cipher for a new backup: the public keys, or without any the passphrase. Raises LabError."""
     try:
         keys = [archive.parse_recipient(text) for text in recipients]
     except ValueError as error:
         raise LabError(str(error)) from None
-    if not keys and not os.environ.get(PASSPHRASE):
+    if not keys and not environ.get(PASSPHRASE):
         raise LabError(
             f"a backup contains all keys, so it is always encrypted: name a recipient (`kfs cluster backup keygen` creates"
             f" one), or set {PASSPHRASE}"
         )
-    return Cipher(keys, "" if keys else os.environ[PASSPHRASE])
+    return Cipher(keys, "" if keys else environ[PASSPHRASE])
 
 
 @contextmanager
-def open_backup(file: Path, identity: str = "") -> Iterator[Backup]:
+def open_backup(file: Path, identity: str = "", environ: Mapping[str, str] = os.environ) -> Iterator[Backup]:
     """Decrypts a backup into a private temporary folder, and compares the snapshot's checksum. Raises LabError.
 
     `identity` is the path of a private key. A backup with a passphrase needs the variable `PASSPHRASE` instead.
     """
     with explaining(), temporary_folder() as folder:
         if archive.has_passphrase(file):
-            cipher = Cipher(passphrase=os.environ.get(PASSPHRASE, ""))
+            cipher = Cipher(passphrase=environ.get(PASSPHRASE, ""))
             if not cipher.passphrase:
                 raise LabError(f"{file} is encrypted with a passphrase: set {PASSPHRASE}")
         elif identity:

@@ -22,6 +22,11 @@ from k8sfromscratch.provisioning.errors import LabError
 
 FILE_NAME = "cluster.yaml"
 LAB_VARIABLE = "KFS_LAB_DIR"
+MACHINES_VARIABLE = "KFS_MACHINES"
+IS_MANAGED = "is_managed"
+"""Host data that `kfs cluster` sets, because it writes the home's cluster file itself."""
+LAB_DATA = "lab_record"
+"""Host data of a lab's machines: the lab's `home`, and the `values` of its cluster file."""
 
 
 @dataclass(frozen=True)

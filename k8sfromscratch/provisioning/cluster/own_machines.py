@@ -29,7 +29,9 @@ from pydantic import (
     model_validator,
 )
 
+from k8sfromscratch.provisioning import paths
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.cluster.home import MACHINES_VARIABLE
 from k8sfromscratch.provisioning.cluster.ip_families import select_versions
 from k8sfromscratch.provisioning.cluster.sections.addresses import Host, is_ip, resolve_machine
 from k8sfromscratch.provisioning.cluster.sections.flags import COMPONENTS
@@ -41,15 +43,8 @@ from k8sfromscratch.provisioning.cluster.settings import (
     describe_problem,
 )
 from k8sfromscratch.provisioning.errors import SpecError
-from k8sfromscratch.provisioning.paths import (
-    CLUSTERS_DIR,
-    IS_CHECKOUT,
-    ROOT,
-    paths_relative_to,
-    resolve_path,
-)
+from k8sfromscratch.provisioning.paths import paths_relative_to, resolve_path
 
-VARIABLE = "KFS_MACHINES"
 PASSWORD_VARIABLE = "KFS_SUDO_PASSWORD"
 """Read from the environment and not from the file, because it is a secret."""
 
@@ -178,18 +173,21 @@ class OwnMachines(ClusterSettings):
             for machine in machines
         ]
 
-    def find_directory(self, *, prefers_checkout: bool = IS_CHECKOUT) -> Path:
-        """Returns the directory of the keys and the kubeconfig.
+    def list_hosts(self, role: Literal["master", "worker"]) -> list[tuple[str, dict[str, Any]]]:
+        return self.hosts(self.masters if role == "master" else self.workers)
 
-        `kfs cluster` creates it in the state directory, and plain pyinfra in `.clusters` of the checkout. Both use the
-        other one's if it exists.
+    def find_directory(self) -> Path:
+        """Returns the directory of the keys and the kubeconfig. Raises SpecError if two directories have keys.
+
+        Until commit b80ec526, plain pyinfra created it in `.clusters` of the checkout.
         """
         if self.directory:
             return Path(self.directory)
-        places = [CLUSTERS_DIR / self.name, ROOT / ".clusters" / self.name]
-        if prefers_checkout:
-            places.reverse()
-        return next((place for place in places if os.path.exists(place / "pki")), places[0])
+        places = [paths.CLUSTERS_DIR / self.name, paths.ROOT / ".clusters" / self.name]
+        found = [place for place in places if os.path.exists(place / "pki")]
+        if len({place.resolve() for place in found}) > 1:
+            raise SpecError(f"both {found[0]} and {found[1]} have keys: set `directory` to that of this cluster")
+        return (found or places)[0]
 
     def cluster_data(self) -> dict[str, Any]:
         return self.build_host_data(
@@ -232,11 +230,11 @@ class OwnMachines(ClusterSettings):
 
 def load_machines(environ: Mapping[str, str] = os.environ) -> OwnMachines:
     """Reads the file in KFS_MACHINES. It has no side effects, because pyinfra evaluates inventories more than once."""
-    if not environ.get(VARIABLE):
+    if not environ.get(MACHINES_VARIABLE):
         raise SpecError(
-            f"set {VARIABLE} to the file that lists your machines: docs/howto/clusters/machines.md contains an example"
+            f"set {MACHINES_VARIABLE} to the file that lists your machines: docs/howto/clusters/machines.md contains an example"
         )
-    file = ClusterFile.read(Path(environ[VARIABLE]).expanduser())
+    file = ClusterFile.read(Path(environ[MACHINES_VARIABLE]).expanduser())
     # Files of earlier releases have paths that are relative to the working directory.
     return parse_machines(file, Path())
 

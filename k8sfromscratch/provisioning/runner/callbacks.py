@@ -1,7 +1,6 @@
 """Converts pyinfra's callbacks and log records to events. This module runs in pyinfra's process.
 
-It also ends a deployment after the preflight if any host has failed so far, so that no machine is changed. A host that
-fails later leaves the deployment, and the others continue. pyinfra's `--fail-percent` cannot express this.
+It shows pyinfra's messages, but never interprets them: their text may change with each release.
 """
 
 import logging
@@ -13,7 +12,6 @@ from importlib import import_module
 from typing import Any
 
 from pyinfra import context, logger
-from pyinfra.api.exceptions import PyinfraError
 from pyinfra.api.host import Host
 from pyinfra.api.state import BaseStateCallback, State
 
@@ -23,19 +21,17 @@ from k8sfromscratch.provisioning.runner.events import (
     CONNECT_REMEDY,
     EVENTS_VARIABLE,
     PRELOAD_VARIABLE,
-    STOPPED,
     THIS_HOST,
     Event,
     EventWriter,
     find_remedy,
 )
 
-PREFLIGHT = "Preflight"
 CAUSE_LINES = 25
 """Maximum number of lines that are shown of a failed operation's output."""
-CONNECTION_BROKE = "the connection to the machine broke"
-CONNECTION_BROKE_REMEDY = (
-    "run the command again, which starts the machine if it has stopped; otherwise check its console and its SSH server"
+SILENT_REMEDY = (
+    "correct the problem, then run the command again. If the connection to the machine broke, check its console and its"
+    " SSH server"
 )
 OWN_REMEDY = (
     "correct the problem, then run the command again. `apply --limit` and `destroy --skip-unreachable` continue without"
@@ -45,7 +41,6 @@ ctx_host: Any = context.ctx_host
 ctx_state: Any = context.ctx_state
 """pyinfra declares no types for their methods."""
 _COLORS = re.compile(r"\x1b\[[\d;]*m")
-_LOST = re.compile(r"Command socket/SSH error|could not load fact")
 
 
 def attach() -> None:
@@ -89,7 +84,6 @@ class Reporter(BaseStateCallback):
         self._started: list[Host] = []
         self._finished: dict[Host, int] = defaultdict(int)
         self._reported: set[Host] = set()
-        self._is_in_preflight = False
 
     def host_before_connect(self, state: State, host: Host) -> None:  # type: ignore[override]
         if _is_deployed(state, host):
@@ -107,11 +101,8 @@ class Reporter(BaseStateCallback):
             self.event_writer.send(Event("failed", _get_name(host), "Machine", "connect", cause=cause, remedy=remedy))
 
     def operation_start(self, state: State, op_hash: str) -> None:  # type: ignore[override]
-        is_preflight = _get_title(state, op_hash)[0] == PREFLIGHT
         self._report_lost(state)
-        if self._is_in_preflight and not is_preflight and state.failed_hosts:
-            raise PyinfraError(STOPPED)
-        self._is_in_preflight, self._operation = is_preflight, op_hash
+        self._operation = op_hash
 
     def operation_host_start(self, state: State, host: Host, op_hash: str) -> None:  # type: ignore[override]
         if op_hash != self._operation:
@@ -134,7 +125,8 @@ class Reporter(BaseStateCallback):
             return
         self.operation_end(state, self._operation)
         self._report_lost(state)
-        if host not in state.failed_hosts and self._finished[host] >= _count_operations(state, host):
+        has_ended = state.is_executing and self._finished[host] >= _count_operations(state, host)
+        if has_ended and host not in state.failed_hosts:
             count = self._finished[host]
             self.event_writer.send(Event("done", _get_name(host), "", place=count, of=count))
 
@@ -151,20 +143,17 @@ class Reporter(BaseStateCallback):
         printed = [*result.stdout_lines, *result.stderr_lines] if result.is_complete() else []
         cause = [line for line in printed or self.logged[host] if line.strip()][-CAUSE_LINES:]
         if cause == [FAILED_ELSEWHERE]:
-            event = Event("wait", name, phase)
-        elif printed or (cause and not any(map(_LOST.search, cause))):
-            event = Event("failed", name, phase, operation, cause="\n".join(cause), remedy=find_remedy(cause))
-        else:
-            text = "\n".join((*cause, f"a command failed without output, or {CONNECTION_BROKE}"))
-            event = Event("lost", name, phase, operation, cause=text, remedy=CONNECTION_BROKE_REMEDY)
-        self.event_writer.send(event)
+            self.event_writer.send(Event("wait", name, phase))
+            return
+        remedy = find_remedy(cause) if printed else find_remedy(cause, SILENT_REMEDY)
+        self.event_writer.send(Event("failed", name, phase, operation, cause="\n".join(cause), remedy=remedy))
 
     def _report_lost(self, state: State) -> None:
         """Reports the hosts that failed outside of an operation, because a fact could not be read."""
         for host in state.failed_hosts - self._reported:
             self._reported.add(host)
             cause = "\n".join(("the state of the machine could not be read", *self.logged[host][-CAUSE_LINES:]))
-            self.event_writer.send(Event("lost", _get_name(host), "Look", cause=cause, remedy=CONNECTION_BROKE_REMEDY))
+            self.event_writer.send(Event("failed", _get_name(host), "Look", cause=cause, remedy=SILENT_REMEDY))
 
 
 def _count_operations(state: State, host: Host) -> int:
@@ -188,10 +177,14 @@ class LogReader(logging.Handler):
         if not self._is_registered and ctx_state.isset() and ctx_state.get().initialised:
             ctx_state.get().add_callback_handler(self._reporter)
             self._is_registered = True
-        if notice := getattr(record, "notice", None):
-            self._reporter.event_writer.send(Event(notice[0], THIS_HOST, "", cause=notice[1]))
-        elif record.levelno >= logging.WARNING and ctx_host.isset():
-            host = ctx_host.get()
-            text = _COLORS.sub("", record.getMessage().replace(host.print_prefix, ""))
-            if not text.startswith(("Traceback", "Error: executed")):
-                self._reporter.logged[host] += text.splitlines()
+        match getattr(record, "notice", None):
+            case ("fatal", text):
+                event = Event("failed", THIS_HOST, "Deploy", cause=text, remedy=find_remedy([text]))
+                self._reporter.event_writer.send(event)
+            case (kind, text):
+                self._reporter.event_writer.send(Event(kind, THIS_HOST, "", cause=text))
+            case _ if record.levelno >= logging.WARNING and ctx_host.isset():
+                host = ctx_host.get()
+                _, prefix, text = record.getMessage().partition(host.print_prefix)
+                if prefix:
+                    self._reporter.logged[host] += _COLORS.sub("", text).splitlines()

@@ -7,21 +7,18 @@ A phase is the name of a role ("etcd") or a step before the roles: "Prepare", "M
 """
 
 import json
-import re
 import time
 from collections.abc import Iterable
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import IO, Literal
 
-EventKind = Literal["begin", "step", "wait", "done", "failed", "lost", "notice", "removal"]
+EventKind = Literal["begin", "step", "wait", "done", "failed", "notice", "removal"]
 THIS_HOST = "this host"
 EVENTS_VARIABLE = "KFS_EVENTS_FD"
 """Contains the file descriptor to which pyinfra writes the events."""
 PRELOAD_VARIABLE = "KFS_PRELOAD"
 """Names a module that pyinfra imports while it waits for the preparation of this host."""
-STOPPED = "no machine was changed, because not all have passed the preflight"
-INCOMPLETE = "pyinfra ended before the deployment was complete"
 
 
 @dataclass(frozen=True)
@@ -32,8 +29,7 @@ class Event:
     step      an operation has ended
     wait      other hosts run a phase that this host does not have
     done      the host has finished all operations
-    failed    an operation failed, and the host stops
-    lost      the connection to the machine broke
+    failed    the host stops; for THIS_HOST, the whole run ends
     notice    a role has a message for the user, in `cause`
     removal   a role has kept what `cause` names, because `prune` is not set
     """
@@ -134,10 +130,6 @@ def _round_span(span: Span) -> dict[str, object]:
 
 
 CONNECT_REMEDY = "correct the problem, or check the machine's console; then run the command again"
-OTHER_KEYS = (
-    "the machine has other keys than the lab's folder ssh: restore them, or destroy the lab and create it again"
-)
-
 REMEDIES = (
     ("No space left on device", "free some space on its disk (`df -h` shows where), then run the command again"),
     ("Disk quota exceeded", "free some space on its disk, then run the command again"),
@@ -153,14 +145,7 @@ REMEDIES = (
     ("Address already in use", "another program listens on this address: stop it, then run the command again"),
     ("Cannot allocate memory", "give the machine more memory, or stop other programs on it"),
     ("is not healthy", "its log above contains the reason; correct it, then run the command again"),
-    ("preflight:", "correct the problem, then run the command again"),
-    ("Authentication error", OTHER_KEYS),
-    ("SSH host key error", OTHER_KEYS),
 )
-_IGNORED = re.compile(r"^Exception ignored .*\nTraceback .*\n(?: .*\n)*.*", re.MULTILINE)
-"""Python's report of an exception that has no effect. After a broken connection, paramiko's destructors can raise one while
-Python exits (paramiko issue 1078).
-"""
 
 
 def find_remedy(
@@ -168,27 +153,3 @@ def find_remedy(
 ) -> str:
     text = "\n".join(cause)
     return next((remedy for sign, remedy in REMEDIES if sign in text), otherwise)
-
-
-def build_fatal_event(output: str) -> Event:
-    """Returns the event for an error that ended pyinfra on all machines. `output` is the end of what pyinfra printed.
-
-    pyinfra has no callback for such errors. It prints them last, after `-->`. An inventory prints only its message.
-    """
-    lines = [line for line in _IGNORED.sub("", output).splitlines() if line.strip() and not line.startswith("# ")]
-    last = max((number for number, line in enumerate(lines) if line.startswith("--> ")), default=0)
-    heading, *rest = lines[last:] or [""]
-    if (
-        "exception occurred" in heading
-        or heading.startswith("--> If this is unexpected")
-        or "Traceback (" in "".join(rest)
-    ):
-        cause = next((line for line in reversed(lines) if re.match(r"[\w.]+(Error|Exception)\b", line)), heading)
-        return Event("failed", THIS_HOST, "Deploy", cause=cause, remedy="this is a bug: the log contains the traceback")
-    if found := re.match(r"--> [\w ]+ error(?: in .+? line \d+)?: (.*)", heading):
-        cause = "\n".join((found[1], *rest))
-    elif heading.startswith("--> Loading") and rest:
-        cause = "\n".join(rest)
-    else:
-        cause = INCOMPLETE
-    return Event("failed", THIS_HOST, "Deploy", cause=cause, remedy=find_remedy([cause]))

@@ -106,7 +106,9 @@ class Progress:
             row.state, row.operation = "done", ""
         else:
             row.state, row.operation = event.what, event.operation
-            self.failures.append(event)
+            # Each host may report the error that ends the whole run.
+            if not any((each.host, each.cause) == (event.host, event.cause) for each in self.failures):
+                self.failures.append(event)
 
     @property
     def is_complete(self) -> bool:
@@ -116,11 +118,15 @@ class Progress:
     def list_unreachable(self) -> set[str]:
         return {event.host for event in self.failures if event.phase == "Machine"}
 
+    @property
+    def has_reached_hosts(self) -> bool:
+        return bool(self._rows.keys() - self.list_unreachable() - {THIS_HOST})
+
     def excuse_unreachable(self) -> bool:
         """Turns failed connections into notices if all other hosts have finished. Returns whether that is the case."""
         unreachable = self.list_unreachable()
-        others = {name: row for name, row in self._rows.items() if name not in (*unreachable, THIS_HOST)}
-        if not unreachable or not others or any(row.state != "done" for row in others.values()):
+        others = {name: row for name, row in self._rows.items() if name not in unreachable}
+        if not unreachable or not self.has_reached_hosts or any(row.state != "done" for row in others.values()):
             return False
         self.messages["notice"] |= {f"{event.host} was not reached: {event.cause}": None for event in self.failures}
         self._rows, self.failures = others, []
@@ -156,7 +162,7 @@ class Progress:
     def _build_table(self) -> Table:
         table = Table.grid(padding=(0, 1))
         table.add_column(width=2)
-        marks = {"done": "[green]✓[/]", "failed": "[red]✗[/]", "lost": "[red]✗[/]"}
+        marks = {"done": "[green]✓[/]", "failed": "[red]✗[/]"}
         for name, row in self._rows.items():
             bar = ProgressBar(
                 total=row.of or None, completed=row.place, width=24, pulse=not row.of and row.state == "running"

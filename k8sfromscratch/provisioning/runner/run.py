@@ -7,38 +7,32 @@ pyinfra ends with the exit code 0 after an interrupt. A run therefore succeeds o
 
 import json
 import os
+import shlex
+import shutil
 import subprocess
 import sys
+import tempfile
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
 from rich.console import Console
 
 from k8sfromscratch import __version__
+from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.provisioning.paths import IS_CHECKOUT, ROOT
 from k8sfromscratch.provisioning.permissions import ensure_private_directory
 from k8sfromscratch.provisioning.plan import Plan, describe_readiness
-from k8sfromscratch.provisioning.runner.events import (
-    EVENTS_VARIABLE,
-    INCOMPLETE,
-    PRELOAD_VARIABLE,
-    STOPPED,
-    THIS_HOST,
-    Event,
-    build_fatal_event,
-)
+from k8sfromscratch.provisioning.runner.events import EVENTS_VARIABLE, PRELOAD_VARIABLE, THIS_HOST, Event
 from k8sfromscratch.provisioning.runner.progress import Progress
 
 FILES = Path(__file__).with_name("files")
 LOGS_KEPT = 10
-TAIL_BYTES = 20_000
-"""The end of the log that is searched for the error that ended pyinfra."""
-_CONSEQUENCES = (STOPPED, INCOMPLETE, "No hosts remaining", "% of hosts failed")
-"""Errors that only follow from the failures of hosts."""
+TAIL_LINES = 25
+"""Lines of the log that are shown if no event explains a failure."""
 
 
 @dataclass
@@ -57,11 +51,13 @@ class Outcome:
     applied: Plan = field(default_factory=Plan)
     """The changes in the terms of a plan. `changes` has pyinfra's operations."""
 
-    def describe_success(self, name: str, cni: str) -> str:
-        """Returns the last lines of a deployment: its changes, and the cluster's state and version."""
-        state = f"The cluster {name} {describe_readiness(cni)}."
+    def describe_success(self, name: str, cni: str, kubeconfig: Path) -> str:
+        """Returns the last lines of a deployment: its changes, the cluster's state and version, and the next command."""
         result = f"Deployed version {__version__} in {self.took_s:.1f} s ({self.applied.describe_count()})."
-        return "\n".join((result, *self.applied.summarize(), state))
+        state = f"The cluster {name} {describe_readiness(cni)}. Use it with:\n"
+        kubectl = "kubectl" if shutil.which("kubectl") else f"{_find_kfs()} cluster kubectl --name {name}"
+        commands = f"    export KUBECONFIG={shlex.quote(str(kubeconfig))}\n    {kubectl} get nodes\n"
+        return "\n".join((result, *self.applied.summarize(), state, commands))
 
 
 @dataclass(frozen=True)
@@ -99,14 +95,19 @@ class Pyinfra:
         """Runs `pyinfra INVENTORY WORDS… -y` with more host data, and prints the progress and a summary."""
         with Progress(self._create_log_path(), self.console, shows_timings=self.shows_timings) as progress:
             report = self.logs / f"changes-{os.getpid()}.json"
-            status = self._follow(self.build_command(words, {**data, "plan_file": report}), progress, prepare)
+            status = self.follow(words, {**data, "plan_file": report}, progress, prepare)
             unreachable = progress.list_unreachable()
             if self.tolerates_unreachable and progress.excuse_unreachable():
                 status = 0
             if status != 0 or not progress.is_complete:
-                status, fatal = 1, build_fatal_event(_read_tail(progress.log))
-                if not (progress.failures and any(text in fatal.cause for text in _CONSEQUENCES)):
-                    progress.handle(fatal)
+                status = 1
+                # An unreachable machine does not end a run that tolerates it.
+                is_tolerated = self.tolerates_unreachable and progress.has_reached_hosts
+                if all(is_tolerated and event.host in unreachable for event in progress.failures):
+                    remedy = (
+                        "pyinfra ended early, with the lines above: correct the problem, then run the command again"
+                    )
+                    progress.handle(Event("failed", THIS_HOST, "Deploy", cause=_read_tail(progress.log), remedy=remedy))
             took_s = time.monotonic() - progress.began_s
         progress.timings.save(self.logs / "phases.json", took_s)
         progress.summary()
@@ -120,7 +121,31 @@ class Pyinfra:
             status, took_s, progress.log, progress.changes, progress.failures, notices, removals, unreachable, applied
         )
 
-    def _follow(self, command: list[str], progress: Progress, prepare: Callable[[], object] | None) -> int:
+    def plan(self, words: Sequence[str], data: Mapping[str, Any]) -> Plan:
+        """Returns the plan of a dry run, which leaves no file on this host. Raises LabError if there is no plan."""
+        with tempfile.TemporaryDirectory(prefix="kfs-plan-") as directory:
+            report = Path(directory, "plan.json")
+            dry = replace(self, options=[*self.options, "--dry"], variables={**self.variables, "TMPDIR": directory})
+            with Progress(Path(directory, "log"), self.console) as progress:
+                status = dry.follow(words, {**data, "plan_file": report}, progress)
+            plan = Plan.parse_json(report.read_text()) if report.exists() else None
+            if plan is not None and (status == 0 or plan.problems):
+                return plan
+            if fatal := [event.cause for event in progress.failures if event.host == THIS_HOST]:
+                raise LabError("\n".join(fatal))
+            if progress.failures and not progress.has_reached_hosts:
+                reasons = (f"  {event.host}: {event.cause}" for event in progress.failures)
+                raise LabError("\n".join(("no machine can be read:", *reasons)))
+            raise LabError(f"pyinfra ended without a plan:\n{_read_tail(progress.log)}")
+
+    def follow(
+        self,
+        words: Sequence[str],
+        data: Mapping[str, Any],
+        progress: Progress,
+        prepare: Callable[[], object] | None = None,
+    ) -> int:
+        """Runs pyinfra, and passes its events to `progress`. Returns its exit code."""
         read_fd, write_fd = os.pipe()
         variables = {EVENTS_VARIABLE: str(write_fd), "PYTHONUNBUFFERED": "1"}
         if prepare is not None:
@@ -129,7 +154,7 @@ class Pyinfra:
             progress.log.open("ab") as log,
             os.fdopen(read_fd) as events,
             subprocess.Popen(
-                [*command, "--yes", f"--config={FILES / 'config.py'}"],
+                [*self.build_command(words, data), "--yes", f"--config={FILES / 'config.py'}"],
                 cwd=self.cwd,
                 env=self.build_environment() | variables,
                 stdin=subprocess.PIPE,
@@ -187,7 +212,13 @@ def _encode_path(path: Path) -> str:
     return str(path.absolute())
 
 
+def _find_kfs() -> str:
+    """Returns the command `kfs`. The environment that `make lab` uses is rarely on PATH."""
+    script = Path(sys.executable).with_name("kfs")
+    return shlex.quote(str(script)) if script.is_file() and not shutil.which("kfs") else "kfs"
+
+
 def _read_tail(log: Path) -> str:
-    with log.open("rb") as stream:
-        stream.seek(max(log.stat().st_size - TAIL_BYTES, 0))
-        return stream.read().decode(errors="replace")
+    """Returns the last lines that pyinfra has printed. The lines with `#` are our events."""
+    lines = log.read_text(errors="replace").splitlines()
+    return "\n".join([line for line in lines if line.strip() and not line.startswith("# ")][-TAIL_LINES:])

@@ -9,8 +9,8 @@ import pytest
 import yaml
 
 from k8sfromscratch.cli.cluster.schema import build_schema
-from k8sfromscratch.lab.providers.table import PROVIDERS
 from k8sfromscratch.lab.spec import SPEC_FILE, load_spec, parse_spec
+from k8sfromscratch.lab.traits import PROVIDERS
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.cluster.own_machines import load_machines, parse_machines
 from k8sfromscratch.provisioning.errors import SpecError

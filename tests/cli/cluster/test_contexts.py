@@ -7,11 +7,12 @@ from typing import Any
 import pytest
 import yaml
 
-from k8sfromscratch.cli.cluster import contexts, own
+from k8sfromscratch.cli.cluster import own
 from k8sfromscratch.cli.cluster.processes import ProcessCluster
 from k8sfromscratch.provisioning import paths
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.provisioning.managed import contexts
 
 SERVER = "https://192.0.2.1:6443"
 

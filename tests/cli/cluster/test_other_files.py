@@ -1,10 +1,8 @@
 """A command does not take another file for the cluster's file, or for a part of the deployment."""
 
 import os
-import subprocess
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any
 
 import pytest
 
@@ -66,10 +64,9 @@ def test_a_file_that_cannot_be_read_twice_is_refused() -> None:
         run("plan", f"--file={os.devnull}")
 
 
-def test_a_plan_does_not_let_pyinfra_execute_the_projects_config_py(monkeypatch: pytest.MonkeyPatch) -> None:
-    def refuse(command: list[str], **_: Any) -> None:
-        raise LabError(" ".join(command))
-
-    monkeypatch.setattr(subprocess, "run", refuse)
-    with pytest.raises(LabError, match=f"--config={os.devnull}"):
+def test_a_plan_does_not_let_pyinfra_execute_the_projects_config_py() -> None:
+    Path("cluster.yaml").write_text(FILE + "ssh: {host: 127.0.0.1, port: 1}\n")
+    Path("config.py").write_text("open('executed', 'w')")
+    with pytest.raises(LabError, match="no machine can be read"):
         run("plan")
+    assert not Path("executed").exists()

@@ -14,10 +14,10 @@ import pytest
 from rich.console import Console
 
 from k8sfromscratch.cli.image import commands as image_commands
-from k8sfromscratch.cli.image import sources as image_sources
-from k8sfromscratch.cli.image.sources import find_images
 from k8sfromscratch.cli.image.targets import NATIVE, Machine, find_targets
-from k8sfromscratch.cli.image.transfer import list_images, send_images
+from k8sfromscratch.cli.image_transfer import sources as image_sources
+from k8sfromscratch.cli.image_transfer.sources import find_images
+from k8sfromscratch.cli.image_transfer.transfer import list_images, send_images
 from k8sfromscratch.native_runtime.cluster_lock import hold_cluster_lock
 from k8sfromscratch.native_runtime.image_archive import InvalidArchive, read_images
 from k8sfromscratch.native_runtime.images import ImageStore

@@ -48,9 +48,6 @@ def test_a_second_run_changes_and_restarts_nothing(lab: Lab) -> None:
 
 
 def test_kfs_cluster_manages_the_lab(lab: Lab, tmp_path: Path) -> None:
-    if lab.provider.own_commands:
-        pytest.skip("kfs cluster does not know the machines of `vagrant up`")
-
     def kfs(*words: str) -> str:
         command = [sys.executable, "-m", "k8sfromscratch.cli", "cluster", *words]
         done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)

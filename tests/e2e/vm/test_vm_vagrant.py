@@ -143,10 +143,10 @@ def test_two_processes_start_machines_one_after_the_other(environment: dict[str,
 @pytest.mark.parametrize(
     ("variable", "value", "said"),
     [
-        ("LAB_DRIVER", "xen", 'LAB_DRIVER: "xen" is neither kvm nor qemu'),
-        ("LAB_WORKERS", "many", 'LAB_WORKERS: "many" is not a number from 0 to 90'),
-        ("LAB_MEMORY_MB", "64", 'LAB_MEMORY_MB: "64" is not a number from 512 to'),
-        ("LAB_MACHINE_CIDR", "10.88.77/24", 'LAB_MACHINE_CIDR: "10.88.77/24" is not a range of addresses'),
+        ("LAB_DRIVER", "xen", "(got 'xen', from LAB_DRIVER)"),
+        ("LAB_WORKERS", "many", "(got 'many', from LAB_WORKERS)"),
+        ("LAB_MEMORY_MB", "64", "(got '64', from LAB_MEMORY_MB)"),
+        ("LAB_MACHINE_CIDR", "10.88.77/24", "(got '10.88.77/24', from LAB_MACHINE_CIDR)"),
     ],
 )
 def test_an_invalid_value_is_rejected(environment: dict[str, str], variable: str, value: str, said: str) -> None:

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.cli.image.transfer import DockerImages, send_images
+from k8sfromscratch.cli.image_transfer.transfer import DockerImages, send_images
 from k8sfromscratch.components.kubelet.images.image_service import ImageService
 from k8sfromscratch.native_runtime.image_archive import read_images
 from k8sfromscratch.node_interfaces.cri.cri import CriRuntime

@@ -50,9 +50,14 @@ def test_by_default_only_changes_and_failures_are_lines(tmp_path: Path) -> None:
 
 def test_the_last_lines_have_the_changes_the_version_and_the_state() -> None:
     outcome = Outcome(0, 2, applied=Plan(tuple(Change("m", "update", name) for name in "aab")))
-    lines = [f"Deployed version {__version__} in 2.0 s (2 changes).", "  m: update (2)", "The cluster a is ready."]
-    assert outcome.describe_success("a", "flannel").splitlines() == lines
-    assert "ready" not in outcome.describe_success("a", "none")
+    lines = outcome.describe_success("a", "flannel", Path("/my home/admin.kubeconfig")).splitlines()
+    assert lines[:2] == [f"Deployed version {__version__} in 2.0 s (2 changes).", "  m: update (2)"]
+    assert lines[2:5] == [
+        "The cluster a is ready. Use it with:",
+        "",
+        "    export KUBECONFIG='/my home/admin.kubeconfig'",
+    ]
+    assert "ready" not in outcome.describe_success("a", "none", Path("admin.kubeconfig"))
 
 
 def test_with_timings_each_phase_of_a_host_is_a_line(tmp_path: Path) -> None:
@@ -133,7 +138,7 @@ def test_errors_of_this_host_are_reported_with_a_remedy(
     number: int,
     remedy: str,
 ) -> None:
-    def refused(*_words: object) -> int:
+    def refused(*_words: object, **_options: object) -> int:
         raise OSError(number, os.strerror(number), "/var/tmp/machine")
 
     monkeypatch.setattr(module, step, refused)
@@ -144,7 +149,7 @@ def test_errors_of_this_host_are_reported_with_a_remedy(
 def test_an_interrupted_run_explains_how_to_continue(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    def interrupted(*_lab: object) -> int:
+    def interrupted(*_lab: object, **_options: object) -> int:
         raise KeyboardInterrupt
 
     monkeypatch.setattr(lab_main, "up", interrupted)
@@ -157,7 +162,8 @@ def test_a_bug_is_not_reported_as_an_error_of_this_host() -> None:
         describe_os_error(IsADirectoryError(errno.EISDIR, "no"), Path("/var/tmp"))
 
 
-def test_a_second_run_at_the_same_time_is_rejected(home: ClusterHome, tmp_path: Path) -> None:
+def test_a_second_run_at_the_same_time_is_rejected(tmp_path: Path) -> None:
+    home = ClusterHome(tmp_path)
     with (
         home.lock(),
         pytest.raises(LabError, match="another command is running"),

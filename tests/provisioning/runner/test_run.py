@@ -2,6 +2,7 @@
 
 import io
 import textwrap
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -37,13 +38,14 @@ def role(title, command):
 """
 
 
-def deploy(directory: Path, text: str, hosts: tuple[str, ...] = ("a", "b"), **data: object) -> tuple[Outcome, str]:
+def deploy(
+    directory: Path, text: str, hosts: tuple[str, ...] = ("a", "b"), *, is_tolerant: bool = False, **data: object
+) -> tuple[Outcome, str]:
     (directory / "inventory.py").write_text(INVENTORY % (hosts,) if hosts else 'raise SystemExit("file:3: invalid")')
     (directory / "deploy.py").write_text(HEADER + textwrap.dedent(text))
     shown = io.StringIO()
     pyinfra = Pyinfra(directory / "inventory.py", directory, directory / "logs", Console(file=shown, width=300))
-    outcome = pyinfra.run(["deploy.py"], data)
-    assert "Traceback" not in shown.getvalue()
+    outcome = replace(pyinfra, tolerates_unreachable=is_tolerant).run(["deploy.py"], data)
     return outcome, shown.getvalue()
 
 
@@ -73,15 +75,18 @@ def test_a_failed_host_leaves_and_the_others_finish(tmp_path: Path) -> None:
     assert "What to do: free some space" in shown
 
 
-@pytest.mark.parametrize(("other", "cause"), [("b", "swap is on"), ("absent", "no route to it")])
-def test_a_failed_preflight_or_an_unreachable_host_prevents_all_changes(tmp_path: Path, other: str, cause: str) -> None:
-    text = """
-    role("Preflight", "echo swap is on; exit 1" if name == "b" else "")
-    role("Base", "touch changed")
-    """
-    outcome, _ = deploy(tmp_path, text, ("a", other))
-    assert outcome.status == 1 and not (tmp_path / "changed").exists()
-    assert [(event.host, event.cause) for event in outcome.failures] == [(other, cause)]
+def test_an_unreachable_host_is_reported(tmp_path: Path) -> None:
+    outcome, _ = deploy(tmp_path, 'role("Base", "")', ("a", "absent"))
+    assert (outcome.status, outcome.unreachable) == (1, {"absent"})
+    assert [(event.host, event.cause) for event in outcome.failures] == [("absent", "no route to it")]
+
+
+@pytest.mark.parametrize(("text", "status"), [('role("Base", "true")', 0), ('raise PyinfraError("refused")', 1)])
+def test_a_run_that_tolerates_unreachable_hosts_succeeds_only_if_the_others_finish(
+    tmp_path: Path, text: str, status: int
+) -> None:
+    outcome, shown = deploy(tmp_path, text, ("a", "absent"), is_tolerant=True)
+    assert outcome.status == status and ("refused" in shown) == bool(status)
 
 
 def test_a_failed_step_for_all_hosts_is_reported_once_and_ends_the_run(tmp_path: Path) -> None:
@@ -102,24 +107,29 @@ def test_the_failure_of_the_last_host_has_its_cause(tmp_path: Path) -> None:
     assert [(event.host, event.cause) for event in outcome.failures] == [("a", "broken")]
 
 
+def test_a_fatal_record_is_reported_once(tmp_path: Path) -> None:
+    text = """
+    from pyinfra import logger
+    logger.error("any text", extra={"notice": ("fatal", "no:\\n  - key")})
+    raise PyinfraError("another text")
+    """
+    outcome, _ = deploy(tmp_path, text)
+    assert (outcome.status, [event.cause for event in outcome.failures]) == (1, ["no:\n  - key"])
+
+
 @pytest.mark.parametrize(
-    ("text", "hosts", "cause", "remedy"),
+    ("text", "hosts", "line"),
     [
-        ('raise PyinfraError("preflight: no:\\n  - key")', ("a",), "preflight: no:\n  - key", "correct the problem"),
-        ('{}["x"]', ("a",), "KeyError: 'x'", "this is a bug"),
-        ("", (), "file:3: invalid", "correct the problem"),
-        (
-            "python.call(function=lambda: os.kill(os.getpid(), signal.SIGINT))",
-            ("a",),
-            "pyinfra ended before",
-            "correct",
-        ),
+        ('raise PyinfraError("refused")', ("a",), "refused"),
+        ('{}["x"]', ("a",), "KeyError: 'x'"),
+        ("", (), "file:3: invalid"),
+        ("python.call(name='Last step', function=lambda: os.kill(os.getpid(), signal.SIGINT))", ("a",), "Last step"),
     ],
     ids=["refusal", "bug", "inventory", "interrupt"],
 )
-def test_an_error_that_ends_the_whole_run_is_reported(
-    tmp_path: Path, text: str, hosts: tuple[str, ...], cause: str, remedy: str
+def test_a_failure_without_an_event_shows_the_end_of_the_log(
+    tmp_path: Path, text: str, hosts: tuple[str, ...], line: str
 ) -> None:
     outcome, _ = deploy(tmp_path, text, hosts)
     (failure,) = outcome.failures
-    assert outcome.status == 1 and failure.cause.startswith(cause) and failure.remedy.startswith(remedy)
+    assert outcome.status == 1 and line in failure.cause and failure.remedy.startswith("pyinfra ended early")

@@ -11,12 +11,11 @@ therefore be listed and removed without the lab's directory.
 import hashlib
 import os
 import socket
-import time
 import uuid
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from functools import cached_property
+from functools import cached_property, partial
 from ipaddress import ip_network
 from pathlib import Path
 from typing import Any
@@ -26,7 +25,7 @@ from docker.types import IPAMConfig, IPAMPool, Mount
 
 from k8sfromscratch.lab import fixed_fields, host_ports, seed
 from k8sfromscratch.lab.host_ports import LOOPBACK, HostPort
-from k8sfromscratch.lab.providers.base import CONTROL_PLANE_WEIGHT, Access, MachineStore, Provider, answers_ssh
+from k8sfromscratch.lab.providers.base import CONTROL_PLANE_WEIGHT, Access, MachineStore, Provider
 from k8sfromscratch.lab.providers.docker import boot, daemon, image
 from k8sfromscratch.lab.providers.docker.daemon import CLUSTER_LABEL, IMAGE_LABEL, explained
 from k8sfromscratch.lab.providers.docker.store import DockerStore
@@ -35,11 +34,10 @@ from k8sfromscratch.lab.spec import ClusterSpec, Machine
 from k8sfromscratch.provisioning.artifacts import mirror
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.cluster.settings import NODE_MONITOR_GRACE_PERIOD_S
-from k8sfromscratch.provisioning.errors import LabError, NotReady, SpecError
+from k8sfromscratch.provisioning.errors import LabError, SpecError
 
 BOOT_TIMEOUT_S = 120
 STOP_TIMEOUT_S = 20
-POLL_S = 0.1
 API_PORT, SSH_PORT = 6443, 22
 CPU_SHARES = 1024
 MTU_OPTION = "com.docker.network.driver.mtu"
@@ -67,10 +65,6 @@ SYSTEMD_OPTIONS: dict[str, Any] = {
 
 
 class DockerProvider(Provider):
-    # Docker cannot change these for an existing container.
-    fixed_fields = ("memory_mb", "ports", "first_host_port")
-    publishes_ports = True
-    debian_releases = ("bookworm", "trixie")
     patience = 1
     node_monitor_grace_period_s = NODE_MONITOR_GRACE_PERIOD_S
 
@@ -298,20 +292,13 @@ class DockerProvider(Provider):
             )
 
     def _wait_ready(self, machine: Machine) -> None:
-        deadline_s, port = time.monotonic() + BOOT_TIMEOUT_S, self.access(machine).port
-        while not answers_ssh(LOOPBACK, port):
-            container = self.client.containers.get(self.get_container_name(machine.name))
-            if container.status != "running":
-                raise NotReady(
-                    f"machine {machine.name} ended while it was booting; the end of its console output:"
-                    f" {daemon.read_log(container)}"
-                )
-            if time.monotonic() > deadline_s:
-                raise NotReady(
-                    f"machine {machine.name} did not respond to SSH at {LOOPBACK}:{port} within {BOOT_TIMEOUT_S} s:"
-                    f" `docker logs {container.name}` shows its console"
-                )
-            time.sleep(POLL_S)
+        read_container = partial(self.client.containers.get, self.get_container_name(machine.name))
+        self._wait_for_ssh(
+            machine,
+            BOOT_TIMEOUT_S,
+            lambda: read_container().status == "running",
+            lambda: f"the end of its console output: {daemon.read_log(read_container())}",
+        )
 
 
 def _read_owner(home: ClusterHome) -> str:

@@ -11,26 +11,38 @@ save` returns for these images, so it contains their common layers once.
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import Protocol
 
+from docker import DockerClient
 from docker.errors import NotFound
 from docker.types import Mount
 
 from k8sfromscratch.lab.providers.base import MachineStore, Part
 from k8sfromscratch.lab.providers.docker import boot, daemon
 from k8sfromscratch.lab.providers.docker.daemon import CLUSTER_LABEL, IMAGE_LABEL, explained
+from k8sfromscratch.lab.spec import ClusterSpec, Machine
 from k8sfromscratch.provisioning.errors import CommandFailed, LabError
-
-if TYPE_CHECKING:
-    from k8sfromscratch.lab.providers.docker.provider import DockerProvider
 
 REPOSITORY = "repository"
 """A part with the name of the exported images. An import keeps it as a file until the images have their new name."""
 IMAGES = "images.tar"
 
 
+class Machines(Protocol):
+    """What the store needs of `DockerProvider`."""
+
+    spec: ClusterSpec
+
+    @property
+    def client(self) -> DockerClient: ...
+
+    def get_container_name(self, machine: str) -> str: ...
+
+    def create(self, machine: Machine, image_name: str, *, is_new: bool) -> None: ...
+
+
 class DockerStore(MachineStore):
-    def __init__(self, provider: "DockerProvider") -> None:
+    def __init__(self, provider: Machines) -> None:
         self._provider = provider
 
     def get_architecture(self) -> str:

@@ -21,9 +21,9 @@ from pathlib import Path
 
 from k8sfromscratch.component_base.interrupts import raise_on_signals
 from k8sfromscratch.lab import node_image, seed
+from k8sfromscratch.lab.command import run_command
 from k8sfromscratch.lab.providers.libvirt.host import Host
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
-from k8sfromscratch.provisioning.errors import LabError, describe_os_error
 from k8sfromscratch.provisioning.paths import CACHE_DIR
 from k8sfromscratch.provisioning.shell import run
 
@@ -208,23 +208,20 @@ def remove() -> None:
             host.remove_volume(POOL, volume)
 
 
-def main(argv: Sequence[str]) -> int:
-    try:
-        match list(argv):
-            case []:
-                print(f"LAB_BOX={add()}")
-            case ["remove"]:
-                remove()
-            case _:
-                print("usage: python -m k8sfromscratch.lab.providers.libvirt.box [remove]", file=sys.stderr)
-                return 2
-    except LabError as error:
-        print(f"box: {error}", file=sys.stderr)
-        return 1
-    except OSError as error:
-        print(f"box: {describe_os_error(error, CACHE_DIR)}", file=sys.stderr)
-        return 1
+def _run(argv: Sequence[str]) -> int:
+    match list(argv):
+        case []:
+            print(f"LAB_BOX={add()}")
+        case ["remove"]:
+            remove()
+        case _:
+            print("usage: python -m k8sfromscratch.lab.providers.libvirt.box [remove]", file=sys.stderr)
+            return 2
     return 0
+
+
+def main(argv: Sequence[str]) -> int:
+    return run_command(lambda: _run(argv), CACHE_DIR)
 
 
 if __name__ == "__main__":

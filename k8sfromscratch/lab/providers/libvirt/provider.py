@@ -21,7 +21,7 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from k8sfromscratch.lab import fixed_fields, network, seed
-from k8sfromscratch.lab.providers.base import VM_MASTER_WEIGHT, Provider, answers_ssh
+from k8sfromscratch.lab.providers.base import VM_MASTER_WEIGHT, Provider
 from k8sfromscratch.lab.providers.libvirt import box
 from k8sfromscratch.lab.providers.libvirt import image as vm_image
 from k8sfromscratch.lab.providers.libvirt.host import Host, read_in_chunks, render
@@ -52,9 +52,6 @@ MACHINE_BYTES = 1536 << 20
 
 
 class LibvirtProvider(Provider):
-    # A started machine always gets a new seed, whose format depends on the type of its image. The other values are part
-    # of the domain's definition, which does not change.
-    fixed_fields = ("libvirt_uri", "libvirt_bridge", "image", "memory_mb", "cpus")
     programs = {"ip": "iproute2", "ssh-keygen": "openssh-client"}
 
     _image_and_driver: tuple[VmImage, str]
@@ -305,17 +302,13 @@ class LibvirtProvider(Provider):
     def _wait_ready(self, machine: Machine) -> None:
         timeout_s = CLOUD_IMAGE_BOOT_TIMEOUT_S if self.spec.image else BOOT_TIMEOUT_S
         deadline = time.monotonic() + timeout_s
-        while not answers_ssh(str(machine.address)):
-            if not self._host.domain_runs(self._domain_name(machine.name)):
-                raise NotReady(
-                    f"machine {machine.name} ended while it was booting; check its console: virsh console"
-                    f" {self._domain_name(machine.name)}"
-                )
-            if time.monotonic() > deadline:
-                raise NotReady(
-                    f"machine {machine.name} did not respond to SSH at {machine.address} within {timeout_s} s"
-                )
-            time.sleep(POLL_S)
+        domain = self._domain_name(machine.name)
+        self._wait_for_ssh(
+            machine,
+            timeout_s,
+            lambda: self._host.domain_runs(domain),
+            lambda: f"check its console: virsh console {domain}",
+        )
         if self.spec.image:
             self._wait_cloud_init(machine, deadline)
 
@@ -376,20 +369,8 @@ def kvm_works(image: VmImage) -> bool:
 
 
 def _prints_with_kvm(image: VmImage) -> bool:
-    options = [
-        "-machine",
-        "q35,accel=kvm",
-        "-cpu",
-        "host",
-        "-m",
-        "256",
-        "-nodefaults",
-        "-no-reboot",
-        "-display",
-        "none",
-        "-serial",
-        "stdio",
-    ]
+    options = ["-machine", "q35,accel=kvm", "-cpu", "host", "-m", "256"]
+    options += ["-nodefaults", "-no-reboot", "-display", "none", "-serial", "stdio"]
     if image.kernel:
         boot = ["-kernel", str(image.kernel), "-append", "console=ttyS0 earlyprintk=serial panic=-1"]
     else:

@@ -27,7 +27,7 @@ import uuid
 from pathlib import Path
 
 from k8sfromscratch.lab import fixed_fields, network, node_image, seed
-from k8sfromscratch.lab.providers.base import CONTROL_PLANE_WEIGHT, MachineStore, Provider, answers_ssh
+from k8sfromscratch.lab.providers.base import CONTROL_PLANE_WEIGHT, MachineStore, Provider
 from k8sfromscratch.lab.providers.nspawn import cgroups, disk, image_store
 from k8sfromscratch.lab.providers.nspawn.store import NEW_NAME_SERVERS, NspawnStore
 from k8sfromscratch.lab.record import LabRecord, MachineRecord
@@ -36,7 +36,7 @@ from k8sfromscratch.provisioning.artifacts import build as artifacts
 from k8sfromscratch.provisioning.artifacts import layers
 from k8sfromscratch.provisioning.artifacts.environment import SHIPPED
 from k8sfromscratch.provisioning.cluster.settings import NODE_MONITOR_GRACE_PERIOD_S
-from k8sfromscratch.provisioning.errors import LabError, MissingTool, NotReady
+from k8sfromscratch.provisioning.errors import LabError, MissingTool
 from k8sfromscratch.provisioning.shell import attempt, run
 
 BOOT_TIMEOUT_S = 60
@@ -60,8 +60,6 @@ SHARED_INSIDE = "/mnt/shared"
 
 
 class NspawnProvider(Provider):
-    # A running machine keeps its mounts and its memory.
-    fixed_fields = ("shared_directory", "memory_mb", "disk_gb")
     needs_root = True
     programs = {
         "systemd-nspawn": "systemd-container",
@@ -70,9 +68,6 @@ class NspawnProvider(Provider):
         "ip": "iproute2",
         "nft": "nftables",
     }
-    supports_ipv6 = True
-    supports_shared_directory = True
-    debian_releases = ("bookworm", "trixie")
     patience = 1
     node_monitor_grace_period_s = NODE_MONITOR_GRACE_PERIOD_S
 
@@ -236,20 +231,8 @@ class NspawnProvider(Provider):
         command = self._build_boot_command(machine, known)
         console = self.home.machines / f"{machine.name}.console"
         console.touch(mode=0o600)
-        launcher: list[str | Path] = [
-            "setsid",
-            "sh",
-            "-c",
-            LAUNCH,
-            "launch",
-            console,
-            "sh",
-            "-c",
-            JOIN,
-            "join",
-            str(len(joins)),
-            *joins,
-        ]
+        launcher: list[str | Path] = ["setsid", "sh", "-c", LAUNCH, "launch", console]
+        launcher += ["sh", "-c", JOIN, "join", str(len(joins)), *joins]
         pid = int(run([*launcher, *command], env={"PATH": os.environ["PATH"], "LANG": "C.UTF-8"}))
         with LabRecord.locked(self.home) as record:
             record.machines[machine.name].pid = pid
@@ -310,19 +293,13 @@ class NspawnProvider(Provider):
         ]
 
     def _wait_ready(self, machine: Machine) -> None:
-        deadline = time.monotonic() + BOOT_TIMEOUT_S
-        while not answers_ssh(str(machine.address)):
-            if not self._is_running(machine.name):
-                console = self.home.machines / f"{machine.name}.console"
-                raise NotReady(
-                    f"machine {machine.name} ended while it was booting; the end of its console output:"
-                    f" {console.read_text(errors='replace')[-1500:]}"
-                )
-            if time.monotonic() > deadline:
-                raise NotReady(
-                    f"machine {machine.name} did not respond to SSH at {machine.address} within {BOOT_TIMEOUT_S} s"
-                )
-            time.sleep(POLL_S)
+        console = self.home.machines / f"{machine.name}.console"
+        self._wait_for_ssh(
+            machine,
+            BOOT_TIMEOUT_S,
+            lambda: self._is_running(machine.name),
+            lambda: f"the end of its console output: {console.read_text(errors='replace')[-1500:]}",
+        )
 
     def _is_running(self, name: str) -> bool:
         known = LabRecord.load(self.home).machines.get(name)

@@ -13,21 +13,26 @@ machine. Each machine must also respond to SSH, because the host may have been r
 
 import fcntl
 import os
-import shutil
-import subprocess
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
+from rich.console import Console
+
+from k8sfromscratch.lab.command import run_command
 from k8sfromscratch.lab.providers.base import answers_ssh
 from k8sfromscratch.lab.providers.vagrant import machines as vagrant
 from k8sfromscratch.lab.spec import ClusterSpec, Machine, load_spec
-from k8sfromscratch.provisioning import kubectl
-from k8sfromscratch.provisioning.errors import LabError, NotReady, describe_os_error
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.errors import NotReady
 from k8sfromscratch.provisioning.paths import ROOT
+from k8sfromscratch.provisioning.runner.run import Outcome, Pyinfra
 
-DEPLOY = (sys.executable, "-m", "pyinfra", "inventories/vagrant.py", "deploy.py", "-y", "--fail-percent=0")
+
+def _deploy(home: ClusterHome) -> Outcome:
+    console = Console(highlight=False, soft_wrap=True)
+    return Pyinfra(ROOT / "inventories/vagrant.py", ROOT, home.logs, console).run(["deploy.py"], {})
 
 
 def mark_stopped(name: str) -> None:
@@ -36,32 +41,28 @@ def mark_stopped(name: str) -> None:
 
 
 def deploy_if_all_run(
-    name: str, spec: ClusterSpec, responds: Callable[[str], bool] = answers_ssh, deploy: Sequence[str] = DEPLOY
+    name: str,
+    spec: ClusterSpec,
+    responds: Callable[[str], bool] = answers_ssh,
+    deploy: Callable[[ClusterHome], Outcome] = _deploy,
 ) -> int:
     """Returns the exit code of the deployment, or 0 if no deployment was necessary."""
     with _lock_directory() as directory:
         (directory / "up" / name).write_text(vagrant.machine_id(os.environ, name))
         missing = [machine.name for machine in spec.machines if not _is_up(directory, machine, responds)]
         if missing:
-            _print_now(f"{name} is running. Waiting for {', '.join(missing)} before the cluster is deployed")
+            print(f"{name} is running. Waiting for {', '.join(missing)} before the cluster is deployed")
             return 0
         run, last = os.environ.get("KFS_VAGRANT_RUN", ""), directory / "deployed-by"
         if run and last.exists() and last.read_text() == run:
             return 0
         last.unlink(missing_ok=True)
-        _print_now(f"All {len(spec.machines)} machines are running: deploying the cluster")
-        result = subprocess.run(deploy, cwd=ROOT, stdin=subprocess.DEVNULL, check=False)
-        if result.returncode != 0:
-            _print_now(
-                "The deployment failed with the error above. To continue, run `vagrant up` or `pyinfra"
-                " inventories/vagrant.py deploy.py`"
-            )
-            return result.returncode
-        last.write_text(run)
-    _print_now(
-        f"The cluster is ready. Use it with: {kubectl.ensure()} --kubeconfig {directory / 'admin.kubeconfig'} get nodes"
-    )
-    return 0
+        print(f"All {len(spec.machines)} machines are running: deploying the cluster", flush=True)
+        outcome = deploy(ClusterHome(directory.absolute()))
+        if outcome.status == 0:
+            last.write_text(run)
+            print(outcome.describe_success(spec.name, spec.cni, directory.absolute() / "admin.kubeconfig"))
+        return outcome.status
 
 
 def remove_machine_files(name: str) -> None:
@@ -70,7 +71,7 @@ def remove_machine_files(name: str) -> None:
         for file in directory.glob(f"known_hosts-{name}-*"):
             file.unlink()
         if not any((vagrant.dotfile(os.environ) / "machines").glob("*/*/id")):
-            shutil.rmtree(directory)
+            ClusterHome(directory.absolute()).remove()
 
 
 def _is_up(directory: Path, machine: Machine, responds: Callable[[str], bool]) -> bool:
@@ -96,31 +97,23 @@ def _lock_directory() -> Iterator[Path]:
         yield directory
 
 
-def _print_now(text: str) -> None:
-    print(text, flush=True)
+def _run(argv: Sequence[str]) -> int:
+    match list(argv):
+        case ["starting", name]:
+            load_spec().machine(name)  # an invalid configuration is reported before Vagrant creates the machine
+            mark_stopped(name)
+        case ["started", name]:
+            return deploy_if_all_run(name, load_spec())
+        case ["gone", name]:
+            remove_machine_files(name)
+        case _:
+            print(__doc__, file=sys.stderr)
+            return 2
+    return 0
 
 
 def main(argv: Sequence[str]) -> int:
-    try:
-        match list(argv):
-            case ["starting", name]:
-                load_spec().machine(name)  # an invalid configuration is reported before Vagrant creates the machine
-                mark_stopped(name)
-                return 0
-            case ["started", name]:
-                return deploy_if_all_run(name, load_spec())
-            case ["gone", name]:
-                remove_machine_files(name)
-                return 0
-            case _:
-                print(__doc__, file=sys.stderr)
-                return 2
-    except LabError as error:
-        print(f"lab: {error}", file=sys.stderr)
-        return 1
-    except OSError as error:
-        print(f"lab: {describe_os_error(error, vagrant.directory(os.environ))}", file=sys.stderr)
-        return 1
+    return run_command(lambda: _run(argv), vagrant.directory(os.environ))
 
 
 if __name__ == "__main__":

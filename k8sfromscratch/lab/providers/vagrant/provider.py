@@ -13,8 +13,9 @@ from k8sfromscratch.lab.providers.base import Access, Provider, answers_ssh
 from k8sfromscratch.lab.providers.libvirt.host import Host
 from k8sfromscratch.lab.providers.vagrant import machines as vagrant
 from k8sfromscratch.lab.spec import Machine, Role
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import NotReady, SpecError
-from k8sfromscratch.provisioning.paths import PACKAGE, ROOT
+from k8sfromscratch.provisioning.paths import IS_CHECKOUT, PACKAGE, ROOT
 from k8sfromscratch.provisioning.shell import run
 
 COMMAND_TIMEOUT_S = 900
@@ -24,18 +25,26 @@ POLL_S = 0.5
 
 class VagrantProvider(Provider):
     inventory = "inventories/vagrant.py"
-    own_commands = "`vagrant up` to create the cluster and `vagrant destroy -f` to remove it"
     programs = {"vagrant": "vagrant vagrant-libvirt"}
 
     @property
     def directory(self) -> Path:
         return vagrant.directory(self.variables)
 
+    def has_state(self) -> bool:
+        return vagrant.dotfile(self.variables).exists()
+
+    def describe_lab(self) -> dict[str, Any]:
+        """`vagrant up` ignores the field `provider`. The home of its cluster is in Vagrant's directory."""
+        home = self.home.path if self.directory == self.home.path / "vagrant/cluster" else self.directory.absolute()
+        return {"home": str(home), "values": super().describe_lab()["values"] | {"provider": "vagrant"}}
+
     @classmethod
-    def build_variables(cls, directory: Path) -> dict[str, str]:
+    def build_variables(cls, home: ClusterHome) -> dict[str, str]:
+        is_ours = home.is_in_state_directory
         return {
-            "VAGRANT_CWD": str(PACKAGE),
-            "VAGRANT_DOTFILE_PATH": str(directory / "vagrant"),
+            "VAGRANT_CWD": str(PACKAGE if is_ours or not IS_CHECKOUT else ROOT),
+            "VAGRANT_DOTFILE_PATH": str(home.path / "vagrant" if is_ours else home.path.parent),
             "KFS_PYTHON": sys.executable,
             "KFS_VAGRANT_HOOKS": "off",
         }

@@ -2,13 +2,12 @@
 
 import json
 import sys
-from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
 from k8sfromscratch.lab.providers.base import VM_MASTER_WEIGHT
 from k8sfromscratch.lab.providers.libvirt import box
-from k8sfromscratch.lab.spec import ClusterSpec, explain_problem, load_spec
+from k8sfromscratch.lab.spec import ClusterSpec, load_spec
 from k8sfromscratch.provisioning.errors import SpecError
 
 KVM_DEVICE = Path("/dev/kvm")
@@ -26,24 +25,8 @@ def build_settings(spec: ClusterSpec, has_kvm: bool) -> dict[str, Any]:
     }
 
 
-def _explain(problem: Any, origin: Mapping[str, str]) -> str:
-    """Returns a message with the allowed values, such as `LAB_WORKERS: "many" is not a number from 0 to 90`."""
-    field = ".".join(map(str, problem["loc"]))
-    schema = ClusterSpec.model_json_schema()["properties"].get(field, {})
-    if problem["type"] == "literal_error" and "enum" in schema:
-        reason = "neither " + " nor ".join(schema["enum"])
-    elif problem["type"] == "ip_v4_network":
-        reason = "not a range of addresses"
-    elif problem["type"] != "value_error" and "maximum" in schema:
-        reason = f"not a number from {schema['minimum']} to {schema['maximum']}"
-    else:
-        return explain_problem(problem, origin)
-    place = origin[field] if origin[field].startswith("LAB_") else f"{origin[field]}: {field}"
-    return f'{place}: "{problem["input"]}" is {reason}'
-
-
 if __name__ == "__main__":
     try:
-        print(json.dumps(build_settings(load_spec(explain=_explain), KVM_DEVICE.exists())))
+        print(json.dumps(build_settings(load_spec(), KVM_DEVICE.exists())))
     except SpecError as error:
         sys.exit(str(error))

@@ -1,4 +1,4 @@
-"""pyinfra's `--config`, which it executes before it reads the inventory. It connects pyinfra to `deployment.run`."""
+"""pyinfra's `--config`, which it executes before it reads the inventory. It connects pyinfra to `runner.run`."""
 
 from k8sfromscratch.provisioning.runner.callbacks import attach
 

@@ -3,7 +3,6 @@ deletes the cluster's files.
 """
 
 import os
-import sys
 from pathlib import Path
 
 import pytest
@@ -11,8 +10,9 @@ import pytest
 from k8sfromscratch.lab.providers.vagrant import hooks as vagrant_hooks
 from k8sfromscratch.lab.providers.vagrant import machines as vagrant
 from k8sfromscratch.lab.spec import ClusterSpec
-from k8sfromscratch.provisioning import kubectl
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import NotReady
+from k8sfromscratch.provisioning.runner.run import Outcome
 
 SPEC = ClusterSpec(workers=2)
 NAMES = [machine.name for machine in SPEC.machines]
@@ -38,8 +38,11 @@ class Vagrant:
         return self.started(name, exit_code)
 
     def started(self, name: str, exit_code: int = 0) -> int:
-        deploy = f"open({str(self.deploys)!r}, 'a').write({name!r} + ' '); raise SystemExit({exit_code})"
-        return vagrant_hooks.deploy_if_all_run(name, SPEC, self.answering.__contains__, (sys.executable, "-c", deploy))
+        def deploy(_home: ClusterHome) -> Outcome:
+            self.deploys.write_text(f"{self.deploys.read_text()}{name} ")
+            return Outcome(exit_code)
+
+        return vagrant_hooks.deploy_if_all_run(name, SPEC, self.answering.__contains__, deploy)
 
     def destroy(self, name: str) -> None:
         (self.directory / "machines" / name / "libvirt" / "id").unlink()
@@ -50,7 +53,6 @@ class Vagrant:
 def made(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Vagrant:
     monkeypatch.setenv("VAGRANT_DOTFILE_PATH", str(tmp_path))
     monkeypatch.setenv("KFS_VAGRANT_RUN", "1")
-    monkeypatch.setattr(kubectl, "ensure", lambda: "/usr/bin/kubectl")
     return Vagrant(tmp_path)
 
 
@@ -61,7 +63,7 @@ def test_the_last_machine_that_starts_deploys(made: Vagrant, capfd: pytest.Captu
     assert "master-1 is running. Waiting for worker-1 before the cluster is deployed" in capfd.readouterr().out
     assert made.up("worker-1") == 0
     assert made.deploys.read_text() == "worker-1 "
-    assert f"--kubeconfig {made.directory}/cluster/admin.kubeconfig" in capfd.readouterr().out
+    assert f"KUBECONFIG={made.directory}/cluster/admin.kubeconfig" in capfd.readouterr().out
 
 
 def test_a_run_of_vagrant_deploys_once_and_the_next_one_again(made: Vagrant, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -77,13 +79,10 @@ def test_a_run_of_vagrant_deploys_once_and_the_next_one_again(made: Vagrant, mon
     assert made.deploys.read_text().split() == [NAMES[-1], NAMES[0]]
 
 
-def test_a_failed_deployment_is_repeated_by_the_next_machine_or_run(
-    made: Vagrant, capfd: pytest.CaptureFixture[str]
-) -> None:
+def test_a_failed_deployment_is_repeated_by_the_next_machine_or_run(made: Vagrant) -> None:
     for name in NAMES[:-1]:
         made.up(name)
     assert made.up(NAMES[-1], exit_code=3) == 3
-    assert "The deployment failed" in capfd.readouterr().out
     assert made.up(NAMES[0]) == 0
     assert made.deploys.read_text().split() == [NAMES[-1], NAMES[0]]
 

@@ -56,7 +56,6 @@ def test_only_emulated_machines_load_programs_at_fixed_addresses(driver: str, is
 def test_each_invalid_value_is_reported() -> None:
     result = run_settings(LAB_DRIVER="xen", LAB_WORKERS="many", LAB_MACHINE_CIDR="10.88.77/24", LAB_MASTERS="2")
     assert (result.returncode, result.stdout) == (1, "")
-    assert 'LAB_DRIVER: "xen" is neither kvm nor qemu nor auto' in result.stderr
-    assert 'LAB_WORKERS: "many" is not a number from 0 to 90' in result.stderr
-    assert 'LAB_MACHINE_CIDR: "10.88.77/24" is not a range of addresses' in result.stderr
+    for name, value in (("DRIVER", "xen"), ("WORKERS", "many"), ("MACHINE_CIDR", "10.88.77/24")):
+        assert f"(got '{value}', from LAB_{name})" in result.stderr
     assert "masters: 2 masters tolerate no more failures than 1" in result.stderr

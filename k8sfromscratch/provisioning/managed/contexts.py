@@ -11,17 +11,32 @@ import os
 from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
-from typing import Any
+from typing import Any, Protocol
 
 from k8sfromscratch.api.encoding import yaml_body
 from k8sfromscratch.api.encoding.yaml_text import to_yaml
 from k8sfromscratch.api.errors import BadRequest
-from k8sfromscratch.cli.cluster.selection import AnyCluster, ManagedCluster
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.provisioning.permissions import ensure_private_directory, write_private
 
 LISTS = ("clusters", "users", "contexts")
 IDENTIFYING = ("server", "certificate-authority-data")
+
+
+class AnyCluster(Protocol):
+    """A cluster on machines, or one of `kfs up`."""
+
+    context: str
+    home: ClusterHome
+
+    @property
+    def kubeconfig(self) -> Path: ...
+
+    @property
+    def api_url(self) -> str | None: ...
+
+    def require_kubeconfig(self) -> Path: ...
 
 
 def list_user_files(cluster: AnyCluster) -> list[Path]:
@@ -133,7 +148,7 @@ def _has_own_entries(config: Mapping[str, Any], cluster: AnyCluster) -> bool:
     entries = _list_entries(config, cluster.context)
     if "cluster" not in entries or entries.get("context", {}).get("cluster", cluster.context) != cluster.context:
         return False
-    own = {"server": cluster.api_url} if isinstance(cluster, ManagedCluster) else {}
+    own = {"server": cluster.api_url} if cluster.api_url else {}
     with suppress(LabError, LookupError):  # the administrator's kubeconfig is lost or damaged
         own = _read(cluster.kubeconfig)["clusters"][0]["cluster"]
     return any(key in own and own[key] == entries["cluster"].get(key) for key in IDENTIFYING)

@@ -1,0 +1,1 @@
+"""Files that pyinfra executes. They are not meant for imports."""

@@ -1,0 +1,55 @@
+"""The table of all providers, with the traits of their machines that the configuration must know.
+
+To add a provider, write a subclass of `providers.base.Provider` in a new folder, and list it here. The table has only
+the paths of the classes, because the providers import the configuration, and some need more Python packages.
+"""
+
+import os
+import shutil
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True)
+class Traits:
+    provider_class: str
+    """The module and the class, below `lab.providers`."""
+    fixed_fields: tuple[str, ...] = ()
+    """Fields of the configuration that cannot change while the machines exist, besides those in `lab.fixed_fields`."""
+    debian_releases: tuple[str, ...] = ("bookworm",)
+    supports_ipv6: bool = False
+    supports_shared_directory: bool = False
+    publishes_ports: bool = False
+    """Whether this host reaches the machines only through ports of its loopback address (`lab.host_ports`)."""
+    own_commands: str = ""
+    """If another program creates and removes the machines: how to use it. The lab's record does not contain them."""
+
+
+PROVIDERS = {
+    "nspawn": Traits(
+        "nspawn.provider:NspawnProvider",
+        fixed_fields=("shared_directory", "memory_mb", "disk_gb"),
+        debian_releases=("bookworm", "trixie"),
+        supports_ipv6=True,
+        supports_shared_directory=True,
+    ),
+    "docker": Traits(
+        "docker.provider:DockerProvider",
+        fixed_fields=("memory_mb", "ports", "first_host_port"),
+        debian_releases=("bookworm", "trixie"),
+        publishes_ports=True,
+    ),
+    # The format of a machine's seed depends on `image`. The other fields are part of the domain's definition.
+    "libvirt": Traits(
+        "libvirt.provider:LibvirtProvider", fixed_fields=("libvirt_uri", "libvirt_bridge", "image", "memory_mb", "cpus")
+    ),
+    "vagrant": Traits(
+        "vagrant.provider:VagrantProvider",
+        own_commands="`vagrant up` to create the cluster and `vagrant destroy -f` to remove it",
+    ),
+}
+DEFAULT_PROVIDER = "nspawn"
+
+
+def select_provider() -> str:
+    """Returns the provider for a new cluster file: nspawn if this host can run it at once, otherwise Docker."""
+    return "nspawn" if os.geteuid() == 0 and shutil.which("systemd-nspawn") else "docker"

@@ -1,0 +1,146 @@
+"""Writes the cluster file of a deployment that `kfs cluster` did not start, so that `kfs cluster` can manage the cluster.
+
+    a lab          its configuration, and --data ─► cluster.yaml in its home, and a link in the state directory
+    other hosts    their data ─► cluster.yaml with the provider ssh, in the state directory
+
+A recorded file is its own original (`ClusterFile.original`), and each deployment replaces it. The copy of a user's file
+is never replaced. `kfs cluster apply` must deploy the same cluster from a recorded file, so the file is converted back
+to host data and compared before it is written.
+"""
+
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+from pyinfra.api import Host
+from pyinfra.connectors.ssh import SSHConnector
+
+from k8sfromscratch.provisioning.cluster.cluster_file import OWN_PROVIDER, ClusterFile
+from k8sfromscratch.provisioning.cluster.home import IS_MANAGED, LAB_DATA, ClusterHome
+from k8sfromscratch.provisioning.cluster.load import load_settings
+from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines, parse_machines
+from k8sfromscratch.provisioning.cluster.sections.flags import COMPONENTS
+from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
+from k8sfromscratch.provisioning.connections.own_connector import UNSUPPORTED, OwnConnector
+from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.provisioning.notices import notify
+
+MACHINE_FIELDS = {"node_labels": "labels", "node_taints": "taints", "programs": "programs"} | {
+    name: name for name in COMPONENTS
+}
+"""The settings that may differ between hosts, and their fields in a machine's entry."""
+SSH_FIELDS = {"host": "ssh_hostname", "port": "ssh_port", "user": "ssh_user"}
+SSH_FILES = {"key": "ssh_key", "known_hosts": "ssh_known_hosts_file", "config": "ssh_config_file"}
+OTHER_LOGINS = (*UNSUPPORTED, "_doas", "_su_user")
+
+
+def record_cluster(hosts: Sequence[Host]) -> None:
+    """Records the cluster of all hosts of the inventory, whose data are complete. If it cannot, it shows a notice."""
+    first = next(host for host in hosts if "masters" in host.groups)
+    if first.data.get(IS_MANAGED):
+        return
+    try:
+        if first.data.get(LAB_DATA):
+            _record_lab(first)
+        else:
+            _record_machines(hosts, first)
+    except (LabError, OSError) as error:
+        notify(f"`kfs cluster` cannot manage the cluster with the settings of this deployment: {error}")
+
+
+def _record_lab(host: Host) -> None:
+    lab, overrides = host.data.get(LAB_DATA), host.inventory.override_data
+    home = ClusterHome(Path(lab["home"]))
+    if not _has_users_file(home):
+        overridden = {name: value for name, value in overrides.items() if name in ClusterSettings.model_fields}
+        ClusterFile(home.applied_file).save(home.applied_file, lab["values"] | overridden)
+    home.register(host.data.cluster_name)
+
+
+def _record_machines(hosts: Sequence[Host], first: Host) -> None:
+    name, directory = first.data.cluster_name, Path(first.data.pki_directory).expanduser().absolute().parent
+    home = ClusterHome.find(name)
+    other = _find_keys(home)
+    if other is not None and other.resolve() != directory.resolve():
+        raise LabError(f"the name {name} belongs to the cluster in {other}")
+    if _has_users_file(home):
+        return
+    values = _describe_cluster(hosts, first) | ({} if directory == home.path else {"directory": str(directory)})
+    file = ClusterFile(home.applied_file, values=values)
+    _compare(parse_machines(file), hosts)
+    file.save(home.applied_file, values)
+
+
+def _has_users_file(home: ClusterHome) -> bool:
+    file = home.applied_file
+    return file.exists() and ClusterFile(file).original.resolve() != file.resolve()
+
+
+def _find_keys(home: ClusterHome) -> Path | None:
+    """Returns the directory of the cluster that has this home, or None if there is no such cluster."""
+    file = ClusterFile.read(home.applied_file) if home.applied_file.exists() else ClusterFile(home.applied_file)
+    if directory := file.values.get("directory"):
+        found = file.original.parent / Path(directory).expanduser()
+        return found if (found / "pki").exists() else None
+    is_used = any((home.path / name).exists() for name in ("pki", "record.json", "vagrant", "process.lock"))
+    return home.path if is_used else None
+
+
+def _describe_cluster(hosts: Sequence[Host], first: Host) -> dict[str, Any]:
+    settings = {host: load_settings(_read_data(host)).model_dump(mode="json", exclude_defaults=True) for host in hosts}
+    differing = [
+        name for name in MACHINE_FIELDS if any(settings[host].get(name) != settings[first].get(name) for host in hosts)
+    ]
+    values = {name: value for name, value in settings[first].items() if name not in differing}
+    # The roles derive a missing api_address.
+    if values.get("api_address") == (values.get("api_virtual_address") or _get_address(first)):
+        del values["api_address"]
+    values |= {
+        name: first.data.get(name)
+        for name in ("patience", "node_monitor_grace_period_s", "bundle")
+        if first.data.get(name)
+    }
+    values |= {"name": first.data.cluster_name, "provider": OWN_PROVIDER, "masters": [], "workers": []}
+    for host in hosts:
+        own = {MACHINE_FIELDS[name]: settings[host][name] for name in differing if name in settings[host]}
+        values["masters" if "masters" in host.groups else "workers"].append(_describe_machine(host) | own)
+    return values
+
+
+def _read_data(host: Host) -> dict[str, Any]:
+    """An inventory is Python, so it can contain paths."""
+    data = host.data.dict()  # type: ignore[no-untyped-call]
+    return {name: str(value) if isinstance(value, Path) else value for name, value in data.items()}
+
+
+def _get_address(host: Host) -> str:
+    return str(host.data.get("node_dns_name") or host.data.node_address)
+
+
+def _describe_machine(host: Host) -> dict[str, Any]:
+    """Returns the entry of a host. It never has the password for sudo, which KFS_SUDO_PASSWORD provides."""
+    data = host.data
+    if type(host.connector) not in (SSHConnector, OwnConnector):
+        raise LabError(f"{host.name} is not reached by SSH")
+    if login := next(filter(data.get, OTHER_LOGINS), None):
+        raise LabError(f"{host.name} has the data {login}, but a cluster file supports only keys of SSH, and sudo")
+    ssh = {"host": host.name.rpartition("/")[2], "sudo": bool(data.get("_sudo", host.state.config.SUDO))}
+    ssh |= {field: data.get(name) for field, name in SSH_FIELDS.items() if data.get(name)}
+    ssh |= {
+        field: str(Path(data.get(name)).expanduser().absolute()) for field, name in SSH_FILES.items() if data.get(name)
+    }
+    entry = {"name": data.node_name, "address": _get_address(host), "ssh": ssh}
+    if ipv6 := [address for address in data.get("node_ips") or () if ":" in address]:
+        entry["address_ipv6"] = ipv6[0]
+    return entry
+
+
+def _compare(machines: OwnMachines, hosts: Sequence[Host]) -> None:
+    """Raises LabError if the file would result in other data for the roles."""
+    recorded = {data["node_name"]: data for _, data in machines.hosts([*machines.masters, *machines.workers], {})}
+    for host in hosts:
+        data, actual = recorded[host.data.node_name], _read_data(host)
+        wanted, found = (each | load_settings(each).model_dump() for each in (actual, data))
+        names = [name for name in found if not name.startswith(("ssh_", "_"))]
+        if different := [name for name in names if (wanted.get(name) or None) != (found[name] or None)]:
+            raise LabError(f"a cluster file cannot describe the data {', '.join(different)} of {host.name}")
