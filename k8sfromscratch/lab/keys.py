@@ -8,9 +8,6 @@ keys exist before the first connection, because pyinfra reads known_hosts only o
 from collections.abc import Mapping
 from pathlib import Path
 
-from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
-from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
-
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
 
 
@@ -36,6 +33,10 @@ def _ensure_key(file: Path, comment: str) -> None:
     public one.
     """
     if not file.exists() or not file.with_suffix(".pub").exists():
+        # Imported here, because they load slowly and most runs create no key.
+        from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+        from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
+
         file.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
         new_file = file.with_name(f"{file.name}.new")
         for half in (file, new_file):

@@ -25,6 +25,8 @@ CACHE_DIR = Path(
 """Directory of everything that can be built again: node image, wheels, and container images. Names contain a hash of
 the sources.
 """
+SHIPPED = CACHE_DIR / "shipped"
+"""Archives that are sent to the machines."""
 
 STATE_DIR = Path(os.environ.get("KFS_STATE_DIR") or _find_user_directory("XDG_STATE_HOME", ".local/state")).absolute()
 CLUSTERS_DIR = STATE_DIR / "clusters"

@@ -26,13 +26,11 @@ from k8sfromscratch.provisioning.artifacts.bytecode import Compiler, compile_fil
 from k8sfromscratch.provisioning.artifacts.project import Project
 from k8sfromscratch.provisioning.artifacts.wheelhouse import Wheelhouse
 from k8sfromscratch.provisioning.paths import CACHE_DIR
+from k8sfromscratch.provisioning.paths import SHIPPED as SHIPPED
 from k8sfromscratch.provisioning.shell import run
 
 VENV = "/opt/k8sfromscratch"
 """Path of the environment on the machines."""
-
-SHIPPED = CACHE_DIR / "shipped"
-"""Archives that are sent to the machines."""
 
 
 @dataclass(frozen=True)

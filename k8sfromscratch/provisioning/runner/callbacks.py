@@ -3,6 +3,8 @@
 It shows pyinfra's messages, but never interprets them: their text may change with each release.
 """
 
+import atexit
+import gc
 import logging
 import os
 import re
@@ -50,6 +52,8 @@ def attach() -> None:
     os.set_inheritable(descriptor, False)
     logger.addHandler(LogReader(Reporter(EventWriter(os.fdopen(descriptor, "w")))))
     memory.tune(collects=False)
+    atexit.register(gc.freeze)  # Python would search all objects for cycles at its end
+    sys.dont_write_bytecode = bool(sys.flags.dont_write_bytecode)  # pyinfra would compile the roles in each run
     if module := os.environ.get(PRELOAD_VARIABLE):
         import_module(module)
     if not sys.stdin.readline():

@@ -79,8 +79,8 @@ def documented(directory: Path) -> str:
     assert len(blocks) >= 2
     script = (
         "".join(blocks)
-        .replace(".clusters/example.yaml", f"{directory}/documented.yaml")
-        .replace(".clusters/example", f"{directory}/cluster")
+        .replace("~/machines.yaml", f"{directory}/documented.yaml")
+        .replace("~/.local/state/k8sfromscratch/clusters/example", f"{directory}/cluster")
     )
     # Replaces the step "and change it" between copying the file and the deployment.
     return script.replace(

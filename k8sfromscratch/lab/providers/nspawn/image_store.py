@@ -13,11 +13,14 @@ import shutil
 import threading
 from collections.abc import Collection
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
-from k8sfromscratch.provisioning.artifacts.images import Image
 from k8sfromscratch.provisioning.paths import CACHE_DIR
 from k8sfromscratch.provisioning.shell import run, run_alone
+
+if TYPE_CHECKING:
+    from k8sfromscratch.provisioning.artifacts.images import Image
 
 KEPT = ("io.containerd.content.v1.content", "io.containerd.metadata.v1.bolt", "io.containerd.snapshotter.v1.overlayfs")
 """The parts that belong to images. Each machine creates the rest, for example its identity."""
@@ -53,7 +56,7 @@ wait $containerd || true
 _LOCK = threading.Lock()
 
 
-def ensure(node_image: Path, images: Collection[Image]) -> Path:
+def ensure(node_image: Path, images: Collection["Image"]) -> Path:
     """Returns the data directory for this node image and these images. Creates it if it does not exist, and removes
     older ones, and those of deleted node images.
     """
@@ -61,7 +64,7 @@ def ensure(node_image: Path, images: Collection[Image]) -> Path:
         return _ensure(node_image, images)
 
 
-def _ensure(node_image: Path, images: Collection[Image]) -> Path:
+def _ensure(node_image: Path, images: Collection["Image"]) -> Path:
     inputs = [node_image.name, CONFIG, MAKE, *KEPT, *(f"{image.reference} {image.digest}" for image in images)]
     directory = CACHE_DIR / "containerd"
     digest = hashlib.sha256("\n".join(inputs).encode()).hexdigest()[:16]

@@ -32,11 +32,10 @@ from k8sfromscratch.lab.providers.nspawn import cgroups, disk, image_store
 from k8sfromscratch.lab.providers.nspawn.store import NEW_NAME_SERVERS, NspawnStore
 from k8sfromscratch.lab.record import LabRecord, MachineRecord
 from k8sfromscratch.lab.spec import Machine
-from k8sfromscratch.provisioning.artifacts import build as artifacts
 from k8sfromscratch.provisioning.artifacts import layers
-from k8sfromscratch.provisioning.artifacts.environment import SHIPPED
 from k8sfromscratch.provisioning.cluster.settings import NODE_MONITOR_GRACE_PERIOD_S
 from k8sfromscratch.provisioning.errors import LabError, MissingTool
+from k8sfromscratch.provisioning.paths import SHIPPED
 from k8sfromscratch.provisioning.shell import attempt, run
 
 BOOT_TIMEOUT_S = 60
@@ -183,6 +182,8 @@ class NspawnProvider(Provider):
             record.machines.setdefault(machine.name, MachineRecord(root=str(machine_directory)))
         if machine_directory.exists():
             return
+        from k8sfromscratch.provisioning.artifacts import build as artifacts  # loads slowly
+
         image = self.image()
         built_artifacts = artifacts.ensure(node_image.PYTHONS[self.spec.debian], monitoring=self.spec.monitoring)
         environment = built_artifacts.environment
