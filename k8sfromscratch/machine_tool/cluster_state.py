@@ -37,7 +37,7 @@ _HEADER_BYTES = 36
 
 
 def list_objects(api: Api, path: str) -> list[Any]:
-    items, token = [], ""
+    items, token = list[Any](), ""
     while True:
         page = api.request("GET", f"{path}?limit=500&continue={quote(token)}")
         items += page["items"] or []

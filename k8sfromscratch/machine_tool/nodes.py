@@ -234,7 +234,7 @@ def drain(api: Api, names: Sequence[str], timeout_s: float) -> None:
 
 
 def _read_revocations(api: Api) -> dict[str, str]:
-    return (api.request("GET", f"{CONFIG_MAPS}/{REVOKED}") or {}).get("data", {})
+    return dict((api.request("GET", f"{CONFIG_MAPS}/{REVOKED}") or {}).get("data", {}))
 
 
 def _write_revocation(api: Api, name: str, entry: str) -> str:

@@ -85,7 +85,7 @@ def parse_facts(lines: Iterable[str]) -> MachineFacts:
         missing_controllers=tuple(values.get("no_controller", ())),
         missing_packages=tuple(values.get("no_package", ())),
         sysctls_writable=get_value("read_only_sysctls") == "",
-        sysctls=tuple((file, *rest.split(" ", 1)) for file, rest in pairs("sysctl") if " " in rest),
+        sysctls=tuple((file, *rest.partition(" ")[::2]) for file, rest in pairs("sysctl") if " " in rest),
         addresses=tuple(pairs("address")),
         routes=tuple(pairs("route")),
         disabled_modules=tuple(values.get("disabled_module", ())),

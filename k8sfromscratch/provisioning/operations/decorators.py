@@ -19,7 +19,8 @@ from functools import wraps
 from typing import Any, Concatenate, ParamSpec
 
 from pyinfra import local
-from pyinfra.api import FunctionCommand, PyinfraCommand, deploy, operation
+from pyinfra.api import FunctionCommand, deploy, operation
+from pyinfra.api.command import PyinfraCommand
 from pyinfra.context import ctx_host, state
 
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure
@@ -121,7 +122,7 @@ def _enter(name: str, work: Callable[[Machine], object]) -> None:
 def _declare(name: str, commands: Callable[[], Commands], arguments: dict[str, Any]) -> None:
     session, host = get_session(), ctx_host.get()
     if host not in session.rehearsing:
-        _operation(commands, name=name, **arguments)
+        _operation(commands=commands, name=name, **arguments)
         session.described.add((host, host.op_hash_order[-1]))
 
 

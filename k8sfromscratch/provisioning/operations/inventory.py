@@ -135,7 +135,8 @@ def _identify(machines: list[Host]) -> dict[Host, Identity]:
 def _read_login(machine: Host) -> tuple[str, Login] | None:
     try:
         with connected(machine), ctx_host.use(machine):
-            name, login = (machine.get_fact(fact, _sudo=False, _ignore_errors=True) for fact in (Hostname, ReadLogin))
+            name = machine.get_fact(Hostname, _sudo=False, _ignore_errors=True)
+            login = machine.get_fact(ReadLogin, _sudo=False, _ignore_errors=True)
     except ConnectError:
         return None
     return (name, login) if name and login else None

@@ -35,7 +35,8 @@ class Several(FactBase[dict[type[Any], Any]]):
         return "\n".join(f'( {fact().command(items)} ); echo "{_END}$?"' for fact, items in facts.items())
 
     def process(self, output: list[str]) -> dict[type[Any], Any]:
-        answers, lines, facts = {}, list[str](), iter(self._facts)
+        answers: dict[type[Any], Any] = {}
+        lines, facts = list[str](), iter(self._facts)
         for line in output:
             if not line.startswith(_END):
                 lines.append(line)
@@ -72,7 +73,7 @@ class ReadAhead:
             answers = self._deployment.remember((machine, Several), lambda: host.get_fact(Several, facts=facts))
             if fact in answers:
                 return cast(T, answers[fact])
-        return cast(T, host.get_fact(fact, items=items))
+        return host.get_fact(fact, items=items)
 
     def is_healthy(self, machine: Machine, checks: Sequence[Check]) -> bool:
         """Returns True if the checks have succeeded in the one test of all declared ones."""

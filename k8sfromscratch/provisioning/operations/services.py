@@ -140,7 +140,7 @@ def _name_timer(wanted: Service) -> str:
         Units: [_name_timer(wanted)],
     }
 )
-def timer(machine: Machine, wanted: Service, **values: object) -> Commands:
+def timer(machine: Machine, /, wanted: Service, **values: object) -> Commands:
     """Writes a service, and starts its timer from `templates/systemd/NAME.timer.j2`, which gets the `values`."""
     name = _name_timer(wanted)
     units = [wanted.unit_file, build_unit_file(name, render(f"systemd/{name}.j2", **values))]

@@ -82,7 +82,7 @@ def component(
     module, argv = type(flags).__module__.rpartition(".")[0], machine.build_argv(flags, *more)
     if program := machine.find_program(name):
         command = f"{PROGRAMS}/{hash_file(program.path)[:16]}/{name}"
-        values = {"command": command, "argv": translate_flags(name, argv, program), "is_upstream": True}
+        values: dict[str, Any] = {"command": command, "argv": translate_flags(name, argv, program), "is_upstream": True}
         return replace(service(name, files, description=description, stop_s=stop_s, **values), program=program.path)
     return python_service(machine, name, description, module, argv, files, stop_s)
 

@@ -121,7 +121,8 @@ def apply_object(api: Api, manifest: Object, *, is_dry: bool = False, manager: s
     if not refer_to(api, manifest).namespace:
         manifest = manifest | {"metadata": _omit(manifest["metadata"], ["namespace"])}
     query = f"fieldManager={manager}&force=true&fieldValidation=Strict" + ("&dryRun=All" if is_dry else "")
-    return api.request("PATCH", f"{path}?{query}", manifest, "application/apply-patch+yaml")
+    written: Object | None = api.request("PATCH", f"{path}?{query}", manifest, "application/apply-patch+yaml")
+    return written
 
 
 def find_action(api: Api, manifest: Object, manager: str = MANAGER) -> str | None:

@@ -44,7 +44,7 @@ class Revision:
 
     @property
     def status(self) -> str:
-        return self.content["info"]["status"]
+        return str(self.content["info"]["status"])
 
     def list_objects(self) -> list[Object]:
         return parse_objects(self.content.get("manifest", ""), self.content["namespace"])

@@ -22,7 +22,7 @@ class Removal:
 
     @cached_property
     def _claims(self) -> list[Object]:
-        return self._api.request("GET", "/api/v1/persistentvolumeclaims")["items"]
+        return self._api.list_items("/api/v1/persistentvolumeclaims")
 
     def find_reason_to_stay(self, live: Object) -> str | None:
         """Returns why the object must not be deleted, or None."""
@@ -58,7 +58,7 @@ class Removal:
             if owner["kind"] == "StatefulSet" and policy.get("whenDeleted") == "Delete":
                 retain = {"spec": {"persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Retain"}}}
                 self._api.request("PATCH", str(self._api.locate(owner)), retain)
-        for claim in self._api.request("GET", "/api/v1/persistentvolumeclaims")["items"] if uids else ():
+        for claim in self._api.list_items("/api/v1/persistentvolumeclaims") if uids else ():
             metadata = claim["metadata"]
             others = [each for each in metadata.get("ownerReferences", []) if each["uid"] not in uids]
             if others != metadata.get("ownerReferences", []):
