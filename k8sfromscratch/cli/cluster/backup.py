@@ -96,7 +96,7 @@ def _keygen(arguments: argparse.Namespace) -> int:
     if arguments.identity.exists():
         raise SpecError(f"{arguments.identity} exists already, and backups may need it: choose another name")
     text, public_key = archive.create_identity()
-    with archive.create_file(arguments.identity, ask_passphrase(arguments.backup)) as file:
+    with archive.create_file(arguments.identity) as file:
         file.write(text.encode())
     print(f"Keep a copy of {arguments.identity} elsewhere: no backup opens without it. Public key:", file=sys.stderr)
     print(public_key)

@@ -64,7 +64,7 @@ def port() -> Schema:
 def reference(group: str | None = None, kind: str | None = None, **more: Schema) -> Schema:
     """Returns the fields of a reference to an object. `group` and `kind` are the defaults, if there are any."""
     return {
-        "group": text(253, f"^$|^{DOMAIN}$", **({} if group is None else {"default": group})),
+        "group": text(253, f"^$|^{DOMAIN}$", None, **({} if group is None else {"default": group})),
         "kind": text(63, r"^[a-zA-Z]([-a-zA-Z0-9]*[a-zA-Z0-9])?$", 1, **({} if kind is None else {"default": kind})),
         "name": name(),
         **more,
@@ -101,7 +101,7 @@ def conditions(*waiting: str, least: int | None = None) -> Schema:
         status=choice("True", "False", "Unknown"),
         type=text(316, rf"^({DOMAIN}/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$"),
     )
-    more = {"default": wait_for_controller(waiting)} if waiting else {}
+    more: Schema = {"default": wait_for_controller(waiting)} if waiting else {}
     return items(condition, 8, least, key="type", **more)
 
 
