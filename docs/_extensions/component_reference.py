@@ -9,8 +9,6 @@ import argparse
 import ast
 import importlib
 import inspect
-import json
-import pkgutil
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
@@ -23,15 +21,16 @@ from pydantic_core import PydanticUndefined
 from sphinx.application import Sphinx
 from sphinx.util.docutils import SphinxDirective
 
-from k8sfromscratch import components, roles
+from k8sfromscratch import components, deploy, tasks
 from k8sfromscratch.cli.main import COMMANDS, build_parser
 from k8sfromscratch.client import component_metrics
 from k8sfromscratch.component_base.flags import Flags
 from k8sfromscratch.lab.spec import ClusterSpec
+from k8sfromscratch.provisioning.cluster.deployment import Procedure
+from k8sfromscratch.provisioning.cluster.host_data import HostData
 from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines
 from k8sfromscratch.provisioning.cluster.sections.addons import Addons
 from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
-from k8sfromscratch.roles.lib.host_data import DERIVED
 
 COMPONENTS = Path(components.__path__[0])
 METRIC_TYPES = ("counter", "gauge", "histogram")
@@ -196,18 +195,24 @@ def _settings_table(fields: Mapping[str, FieldInfo], has_variables: bool) -> str
 
 
 def roles_markdown() -> str:
-    """Each role with its docstring and its `data_defaults`."""
-    text = ""
-    for package in sorted(each.name for each in pkgutil.iter_modules(roles.__path__) if each.ispkg):
-        module = importlib.import_module(f"{roles.__name__}.{package}")
-        for name, role in vars(module).items():
-            if hasattr(role, "deploy_name") and role.__module__ == module.__name__ and not name.startswith("_"):
-                rows = [
-                    [_code(key), DERIVED.get(key) or _code(json.dumps(value))]
-                    for key, value in getattr(role, "deploy_data", {}).items()
-                ]
-                text += f"## {name}\n\n`from {module.__name__} import {name}`\n\n{inspect.getdoc(role) or ''}\n\n"
-                text += _table(("data", "default"), rows) if rows else ""
+    """The derived host data, and the roles, procedures and tasks with their docstrings."""
+    derived = [[_code(name), field.description] for name, field in HostData.model_fields.items() if field.description]
+    text = "## Data that the roles find out\n\n" + _table(("data", "default"), derived) + "## Roles\n\n"
+    for name, role in vars(deploy).items():
+        if hasattr(role, "deploy_name"):
+            text += f"### {name}\n\n`from {role.__module__} import {name}`\n\n{inspect.getdoc(role)}\n\n"
+    steps = [
+        [_code(name), _escape(each.title.rpartition(" | ")[2])]
+        for name, each in vars(deploy).items()
+        if isinstance(each, Procedure)
+    ]
+    text += "## Procedures\n\n" + _table(("procedure", "step"), steps) + "## Tasks\n\n"
+    for name, task in inspect.getmembers(tasks, inspect.isfunction):
+        if task.__module__ == tasks.__name__ and not name.startswith("_"):
+            arguments = "".join(f" {each}=…" for each in inspect.signature(task).parameters)
+            text += (
+                f"### {name}\n\n`pyinfra INVENTORY {tasks.__name__}.{name}{arguments}`\n\n{inspect.getdoc(task)}\n\n"
+            )
     return text
 
 

@@ -1,1 +1,1 @@
-"""Creates and renews the certificates and keys of a cluster. The role `roles.pki` runs this program."""
+"""Creates and renews the certificates and keys of a cluster. Deployments use it on the control host."""

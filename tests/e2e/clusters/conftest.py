@@ -155,14 +155,17 @@ class Cluster:
 
     def ssh(self, machine: str, command: str, **options: Any) -> str:
         """Runs a shell command as root, and returns its output."""
-        if self.machines is not None:
-            return self.machines.ssh(machine, command, **options)
-        if self.values["provider"] != "nspawn":
+        if self.machines is None and self.values["provider"] != "nspawn":
             return self.kfs("ssh", machine, command, **options).stdout
+        return run(self.access(machine).argv(command), **options).stdout
+
+    def access(self, machine: str) -> Access:
+        """Returns the way to a bare machine, or to one of an nspawn lab."""
+        if self.machines is not None:
+            return self.machines.access(machine)
         role, _, number = machine.partition("-")
         address = IPv4Network(self.values["machine_cidr"])[int(number) + (10 if role == "master" else 100)]
-        keys = self.directory / "ssh"
-        return run(Access(str(address), keys / "id_ed25519", keys / "known_hosts").argv(command), **options).stdout
+        return Access(str(address), self.directory / "ssh" / "id_ed25519", self.directory / "ssh" / "known_hosts")
 
 
 class Clusters:

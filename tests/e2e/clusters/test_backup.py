@@ -37,7 +37,8 @@ ExecStart=sh -c 'cd /etc/kubernetes; cat pki/sa.key admin.conf encryption.yaml /
 """A component that logs secrets."""
 KILLED_RESTORE = """
 import os
-from k8sfromscratch.roles.backup import restore
+from k8sfromscratch import tasks
+from k8sfromscratch.provisioning.procedures import restore
 
 class Steps(tuple):
     def __iter__(self):
@@ -47,7 +48,7 @@ class Steps(tuple):
                 os._exit(9)
 
 restore.STEPS = Steps(restore.STEPS[:])
-restore.restore(file="first.age", identity="backup.key")
+tasks.restore(file="first.age", identity="backup.key")
 """
 
 

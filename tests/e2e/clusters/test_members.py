@@ -1,12 +1,13 @@
 """Masters join, are replaced and leave, and machines change their names and addresses. Each test is one cluster's life,
-because a deployment takes many seconds. `tests/roles/members` kills the steps, and `tests/core/lifecycle` combines them.
+because a deployment takes many seconds. `tests/provisioning/procedures` kills the steps, and `tests/core/lifecycle` combines them.
 """
 
 import json
 from ipaddress import IPv4Address
 from typing import Any
 
-from k8sfromscratch.roles.lib.etcd_members import build_member_command, parse_status
+from k8sfromscratch.provisioning.connections.remote import Remote
+from k8sfromscratch.provisioning.connections.shell import Shell, SshCommand
 from tests.e2e.clusters.conftest import Cluster, Clusters
 
 MASTER = "node-role.kubernetes.io/control-plane"
@@ -15,7 +16,7 @@ NEEDS_CONFIRMATION = 3
 
 def read_members(cluster: Cluster, machine: str) -> dict[str, Any]:
     """Returns the members by name. All must be healthy voters."""
-    etcd = parse_status(cluster.ssh(machine, build_member_command(5, "status")).splitlines())[1]
+    etcd = Remote(Shell(machine, SshCommand(machine, cluster.access(machine).argv), 5)).read_members()
     assert etcd is not None and all(member.is_healthy and not member.is_learner for member in etcd.members), etcd
     return {member.name: member for member in etcd.members}
 

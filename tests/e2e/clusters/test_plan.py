@@ -30,7 +30,7 @@ def in_file(**fields: Any) -> Step:
 
 CHANGES: dict[str, list[Step]] = {
     "edited file": [on_master(f"echo '# mine' >> {SYSCTLS}")],
-    "deleted program": [on_master("rm /usr/local/lib/k8sfromscratch/probe.py")],
+    "deleted file": [on_master("rm /etc/sysusers.d/k8sfromscratch.conf")],
     "readable key": [on_master("chmod 644 /etc/kubernetes/pki/sa.key")],
     "other owner": [on_master(f"chown nobody {KUBECONFIG}")],
     "kernel setting": [on_master("sysctl net.ipv4.ip_forward=0")],
@@ -144,7 +144,9 @@ def test_a_plan_for_a_new_lab_creates_nothing(clusters: Clusters) -> None:
 def test_a_second_deployment_is_refused_until_the_first_one_is_killed(cluster: Cluster, tmp_path: Path) -> None:
     holding = tmp_path / "holding.py"
     holding.write_text(
-        "from k8sfromscratch.roles.lib.lock import hold_lock\nhold_lock()\nprint('locked', flush=True)\ninput()\n"
+        "from k8sfromscratch.provisioning.operations.session import get_machine\n"
+        "from k8sfromscratch.provisioning.procedures.lock import hold_lock\n"
+        "hold_lock(get_machine().deployment)\nprint('locked', flush=True)\ninput()\n"
     )
     command, options = build_pyinfra(cluster, str(holding), "-y")
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, **options) as first:

@@ -28,6 +28,8 @@ from k8sfromscratch.lab.providers.table import provider_for
 from k8sfromscratch.lab.spec import load_spec
 from k8sfromscratch.provisioning import kubectl
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.connections.remote import Remote
+from k8sfromscratch.provisioning.connections.shell import Shell, SshCommand
 from tests.conftest import skip_or_fail
 
 collect_ignore = [] if load_spec().masters > 1 else ["test_lab_masters.py"]
@@ -136,6 +138,12 @@ class Lab:
     def ssh_argv(self, machine: str, command: str) -> list[str]:
         """Runs a command as root on a machine."""
         return self.provider.access(self.spec.machine(machine)).argv(command)
+
+    def remote(self, machine: str) -> Remote:
+        """Returns the calls that procedures make on a machine."""
+        return Remote(
+            Shell(machine, SshCommand(machine, lambda command: self.ssh_argv(machine, command)), self.patience)
+        )
 
     def ssh(self, machine: str, command: str, *, timeout_s: float = 60) -> str:
         argv = self.ssh_argv(machine, command)

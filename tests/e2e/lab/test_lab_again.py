@@ -56,5 +56,3 @@ def test_kfs_cluster_manages_the_lab(lab: Lab, tmp_path: Path) -> None:
 
     name = f"--name={lab.spec.name}"
     assert "coredns" in kfs("kubectl", name, "-n", "kube-system", "get", "pods")
-    kfs("backup", "create", name, "lab.age", "--recipient", kfs("backup", "keygen", "key"))
-    assert (tmp_path / "lab.age").stat().st_size

@@ -1,6 +1,6 @@
 """Every refusal of the roles, on real machines: the lab's cluster, and spare machines without our software.
 
-Each deployment takes seconds. `tests/roles/test_guards.py` therefore tests the further combinations, with facts that
+Each deployment takes seconds. `tests/provisioning/procedures` therefore tests the further combinations, with facts that
 were recorded on such machines.
 """
 
@@ -12,7 +12,7 @@ import pytest
 
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
-from k8sfromscratch.roles.pki.identity import IDENTITY
+from k8sfromscratch.provisioning.fingerprints import IDENTITY
 from tests.e2e.lab.conftest import Lab
 from tests.e2e.lab.guarded import UNREACHABLE, Checkout, Spare, hash_files, run_python, start_spares
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from k8sfromscratch.roles.lib.component import WATCHDOG_S
+from k8sfromscratch.provisioning.operations.units import WATCHDOG_S
 from tests.e2e.lab.conftest import Lab
 from tests.e2e.lab.test_lab_faults import apiserver_is_ready
 

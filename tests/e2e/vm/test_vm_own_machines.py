@@ -182,7 +182,7 @@ def test_an_unreachable_host_is_reported_with_the_reason_and_the_others_finish(o
 def test_a_range_that_a_machine_uses_is_rejected_before_any_change(own: Own) -> None:
     own.ssh("worker-1", "sudo ip address add 10.96.5.5/32 dev lo")
     try:
-        done = own.deploy(None, "--fail-percent=0")
+        done = own.deploy(None)
     finally:
         own.ssh("worker-1", "sudo ip address del 10.96.5.5/32 dev lo")
     assert done.returncode != 0

@@ -11,8 +11,8 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from k8sfromscratch.lab.providers.libvirt.box import Box
-from k8sfromscratch.roles.base import MODULES, SYSCTLS
-from k8sfromscratch.roles.lib.component import PYTHON
+from k8sfromscratch.machine_tool.layout import PYTHON
+from k8sfromscratch.provisioning.system import MODULES, SYSCTLS
 from tests.e2e.vm import qemu
 from tests.e2e.vm.qemu import VirtualMachine
 

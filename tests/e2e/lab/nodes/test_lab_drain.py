@@ -1,21 +1,23 @@
 """Drains a worker as a deployment does before it removes a machine. Here the machine remains."""
 
-import shlex
 from collections.abc import Iterator
 
 import pytest
 
-from k8sfromscratch.roles.lib.component import PYTHON
-from k8sfromscratch.roles.lib.node_program import CORDONED
-from k8sfromscratch.roles.lib.nodes import DRAIN_TIMEOUT_S, PROGRAM
+from k8sfromscratch.machine_tool.nodes import CORDONED
+from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.procedures.drain import DRAIN_TIMEOUT_S
 from tests.e2e.lab.conftest import Lab, Namespace
 from tests.e2e.lab.workloads import web
 
 
 def drain(lab: Lab, name: str, timeout_s: float) -> str:
     """Returns the reason if it fails."""
-    command = shlex.join((PYTHON, "-I", "-c", PROGRAM, "drain", str(timeout_s), name))
-    return lab.ssh(lab.masters[0], f"{command} 2>&1 || true", timeout_s=timeout_s + 120)
+    try:
+        lab.remote(lab.masters[0]).drain([name], timeout_s)
+    except StepFailed as error:
+        return str(error)
+    return ""
 
 
 @pytest.fixture
