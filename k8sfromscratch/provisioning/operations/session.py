@@ -96,7 +96,8 @@ class Session(BaseStateCallback):
     def host_disconnect(self, state: State, host: Host) -> None:  # type: ignore[override]
         """Writes the last lines when the last host disconnects. pyinfra has no later event."""
         self._disconnected.add(host)
-        if self.has_failed or host not in state.activated_hosts or not state.activated_hosts <= self._disconnected:
+        is_last = host in state.activated_hosts and state.activated_hosts <= self._disconnected
+        if self.has_failed or not (is_last and self.machines):
             return
         deployment, data = self.deployment, self.deployment.data
         if data.plan_file:
