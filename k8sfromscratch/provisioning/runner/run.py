@@ -81,7 +81,7 @@ class Pyinfra:
     def build_command(self, words: Sequence[str], data: Mapping[str, Any]) -> list[str]:
         """Returns the command line. -P keeps modules in the working directory from hiding those of Python."""
         assignments = [f"--data={name}={json.dumps(value, default=_encode_path)}" for name, value in data.items()]
-        return [sys.executable, "-P", *_find_program(), str(self.inventory), *words, *self.options, *assignments]
+        return [sys.executable, "-P", str(FILES / "start.py"), str(self.inventory), *words, *self.options, *assignments]
 
     def build_environment(self) -> dict[str, str]:
         """Returns pyinfra's variables. It must import this copy of the package, also if another one is installed."""
@@ -195,16 +195,6 @@ class Pyinfra:
 def build_call(function: str, arguments: Mapping[str, Any]) -> list[str]:
     """Returns pyinfra's words for a deploy function. As JSON, the arguments keep their types."""
     return [function, json.dumps([[], dict(arguments)], default=_encode_path)]
-
-
-def _find_program() -> list[str]:
-    """Returns Python's arguments that start pyinfra. Only in a virtual environment is the place of its script known.
-
-    The script is faster: pyinfra 3.10 looks for the source of all frames for each operation. `-m` adds two frames
-    without a source, and each search for them visits all modules.
-    """
-    script = Path(sys.executable).with_name("pyinfra")
-    return [str(script)] if script.is_file() and sys.prefix != sys.base_prefix else ["-m", "pyinfra"]
 
 
 def _encode_path(path: Path) -> str:

@@ -1,1 +1,1 @@
-"""Files that pyinfra executes. They are not meant for imports."""
+"""Files that pyinfra's process executes. They are not meant for imports."""
