@@ -59,9 +59,21 @@ def find_other_file(file: ClusterFile) -> Path | None:
     """
     if (name := read_name(file)) not in list_names():
         return None
-    other, home = find_by_name(name).path.resolve(), ClusterHome.find(name)
-    is_gone = home.is_in_state_directory and other == home.applied_file.resolve()  # a checkout's lab has only the copy
-    return None if is_gone or other == file.original.resolve() else other
+    found = find_by_name(name)
+    is_gone = found.path.resolve() != found.original.resolve()
+    # A deployment with plain pyinfra may have read this file, and recorded another one.
+    is_recorded = found.path.resolve() == ClusterHome.find(name).applied_file.resolve()
+    has_same_masters = is_recorded and _list_addresses(found) & _list_addresses(file)
+    return (
+        None if is_gone or has_same_masters or found.path.resolve() == file.original.resolve() else found.path.resolve()
+    )
+
+
+def _list_addresses(file: ClusterFile) -> set[str]:
+    """Returns the addresses of the masters that the file lists. The file may be invalid."""
+    masters = file.values.get("masters")
+    listed = masters if isinstance(masters, list) else []
+    return {str(each.get("address")) for each in listed if isinstance(each, dict)}
 
 
 def refuse_namesake(file: ClusterFile) -> None:

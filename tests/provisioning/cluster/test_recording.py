@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from pyinfra.api import Config, Inventory, State
 
-from k8sfromscratch.cli.cluster import selection
+from k8sfromscratch.cli.cluster import selection, sources
 from k8sfromscratch.lab.providers.table import provider_for
 from k8sfromscratch.lab.providers.vagrant.provider import VagrantProvider
 from k8sfromscratch.lab.spec import ClusterSpec
@@ -105,6 +105,15 @@ def test_only_a_recorded_file_is_replaced(tmp_path: Path, notices: list[str]) ->
     ClusterFile(tmp_path / "cluster.yaml", USERS_FILE).save(copy)
     record_plain()
     assert (copy.read_text(), notices) == (USERS_FILE, [])
+
+
+@pytest.mark.parametrize(("address", "is_other"), [("192.0.2.1", False), ("192.0.2.9", True)])
+def test_only_a_file_with_its_masters_selects_a_recorded_cluster(tmp_path: Path, address: str, is_other: bool) -> None:
+    record_plain()
+    file = ClusterFile(
+        tmp_path / "cluster.yaml", values={"name": "mine", "masters": [{"name": "m", "address": address}]}
+    )
+    assert sources.find_other_file(file) == (ClusterHome.find("mine").applied_file if is_other else None)
 
 
 def test_the_name_of_another_cluster_stays_with_it(tmp_path: Path, notices: list[str]) -> None:
