@@ -82,7 +82,7 @@ def _find_keys(home: ClusterHome) -> Path | None:
     if directory := file.values.get("directory"):
         found = file.original.parent / Path(directory).expanduser()
         return found if (found / "pki").exists() else None
-    is_used = any((home.path / name).exists() for name in ("pki", "record.json", "vagrant", "process.lock"))
+    is_used = any((home.path / name).exists() for name in ("pki", "record.json", "up.lock", "process.lock"))
     return home.path if is_used else None
 
 
