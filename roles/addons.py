@@ -82,7 +82,25 @@ def render_addons(machine: Machine) -> dict[str, str]:
         "kubeadm": _render_kubeadm(machine),
     }
     switches = {name.replace("_", "-"): is_on for name, is_on in settings.addons} | {"kubeadm": settings.kubeadm_join}
+    switches["metrics"] = _has_metrics(machine)
     return {name: text if switches.get(name, True) else build_removal(text) for name, text in texts.items()}
+
+
+def _has_metrics(machine: Machine) -> bool:
+    """Upstream's apiserver would forward the requests for metrics to itself, and this unavailable API would prevent the
+    deletion of all namespaces.
+    """
+    deployment = machine.deployment
+    if not machine.settings.addons.metrics or not any(
+        each.find_program("kube-apiserver") for each in deployment.masters
+    ):
+        return machine.settings.addons.metrics
+    if machine is deployment.masters[0]:
+        deployment.report.notify(
+            "The add-on `metrics` is off, because it is a part of our apiserver. For `kubectl top` and autoscalers with"
+            " upstream's apiserver, install metrics-server. `addons: {metrics: false}` ends this notice."
+        )
+    return False
 
 
 @cache
