@@ -1,5 +1,6 @@
 """Errors of the control host in `deploy.py` are reported as a message, in pyinfra and in `make lab`."""
 
+from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
@@ -7,14 +8,13 @@ import pytest
 from paramiko import AuthenticationException, BadHostKeyException
 from pyinfra.api.exceptions import ConnectError, PyinfraError
 from pyinfra.connectors.ssh import SSHConnector
-from pyinfra.context import ctx_host
 
 from k8sfromscratch.lab.connector import LabConnector
 from k8sfromscratch.lab.spec import ClusterSpec
-from k8sfromscratch.provisioning.artifacts import build as artifacts
 from k8sfromscratch.provisioning.errors import CommandFailed, MissingTool
 from k8sfromscratch.provisioning.runner.events import CONNECT_REMEDY, find_remedy
-from k8sfromscratch.roles.lib.artifacts import get_artifacts
+from k8sfromscratch.roles.base import base
+from tests.support.deploys.run import build_hosts, cluster_data, run_deploy
 
 FULL = OSError(28, "No space left on device", "/var/cache/wheels")
 
@@ -23,16 +23,14 @@ FULL = OSError(28, "No space left on device", "/var/cache/wheels")
     "error",
     [MissingTool("the program 'mmdebstrap' is not installed"), CommandFailed("pip ended with 1: no network"), FULL],
 )
-def test_errors_of_this_host_have_no_traceback(monkeypatch: pytest.MonkeyPatch, error: Exception) -> None:
+def test_errors_of_this_host_have_no_traceback(tmp_path: Path, error: Exception) -> None:
     """pyinfra prints a traceback for all other exceptions in a deploy file."""
 
     def fails(*_system: str, **_: Any) -> Any:
         raise error
 
-    monkeypatch.setattr(artifacts, "ensure", fails)
-    machine = SimpleNamespace(data=SimpleNamespace(os_release="debian 12", machine_architecture="x86_64"))
-    with ctx_host.use(machine), pytest.raises(PyinfraError) as raised:
-        get_artifacts()
+    with pytest.raises(PyinfraError) as raised:
+        run_deploy(base, build_hosts(cluster_data(tmp_path)), artifacts=fails)
     assert str(raised.value) == f"this host cannot build the files for the machines: {error}"
 
 

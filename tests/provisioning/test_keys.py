@@ -21,6 +21,7 @@ from k8sfromscratch.components.pki.app import ensure
 from k8sfromscratch.components.pki.config import PkiSpec
 from k8sfromscratch.core.lifecycle import rotation
 from k8sfromscratch.core.lifecycle.keys import AUTHORITIES, PARTS, KeySet, is_outdated, join_trusted
+from k8sfromscratch.provisioning.fingerprints import fingerprint_certificates, list_rotated_fingerprints
 from k8sfromscratch.provisioning.keys import (
     create_successors,
     install_key_set,
@@ -29,7 +30,6 @@ from k8sfromscratch.provisioning.keys import (
     record_changes,
     retire_certificate,
 )
-from k8sfromscratch.roles.pki.identity import fingerprint_certificates, list_rotated_fingerprints
 
 SPEC = {
     "authorities": [{"name": name, "common_name": common_name} for name, common_name in AUTHORITIES.items()],

@@ -12,7 +12,7 @@ from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.native_runtime.images import ImageError
 from k8sfromscratch.native_runtime.registry_servers import find_servers
 from k8sfromscratch.provisioning.cluster.registries import check_registries, convert_for_docker, read_registries
-from k8sfromscratch.roles.runtime import configuration
+from k8sfromscratch.provisioning.files import render
 
 MIRROR = """
 server = "https://registry-1.docker.io"
@@ -130,6 +130,7 @@ def test_invalid_settings_are_rejected_before_a_machine_is_changed(
 
 def test_containerd_reads_the_directories(needs: Callable[..., None], tmp_path: Path) -> None:
     needs("containerd")
-    (tmp_path / "config.toml").write_text(configuration(1, "/a:/b"))
+    values = {"pause_image": "pause", "patience": 1, "cgroup_driver": "cgroupfs", "plugins": "/usr/lib/cni"}
+    (tmp_path / "config.toml").write_text(render("containerd/config.toml.j2", registries="/a:/b", **values))
     command = ["containerd", "--config", tmp_path / "config.toml", "config", "dump"]
     assert 'config_path = "/a:/b"' in subprocess.run(command, capture_output=True, text=True, check=True).stdout

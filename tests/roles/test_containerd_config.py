@@ -6,7 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.roles.runtime import configuration
+from k8sfromscratch.roles.runtime import runtime
+from tests.support.deploys.run import build_hosts, cluster_data, run_role
 
 
 @pytest.mark.parametrize(("patience", "load", "state"), [(1, "5s", "2s"), (1.5, "7.5s", "3s"), (6, "30s", "12s")])
@@ -15,7 +16,9 @@ def test_on_a_slow_machine_shims_have_more_time_to_respond(
 ) -> None:
     needs("containerd")
     file = tmp_path / "config.toml"
-    file.write_text(configuration(patience))
+    (master,) = build_hosts(cluster_data(tmp_path) | {"patience": patience}, workers=0)
+    run_role(runtime, master)
+    file.write_bytes(master.contents["/etc/containerd/config.toml"])
     read = subprocess.run(
         ["containerd", "--config", file, "config", "dump"], capture_output=True, text=True, check=True
     ).stdout

@@ -8,7 +8,7 @@ import yaml
 from k8sfromscratch.core.apiserver.audit.policy import Policy
 from k8sfromscratch.core.apiserver.authz.types import Attributes, UserInfo
 from k8sfromscratch.core.apiserver.encryption.configuration import EncryptionConfiguration
-from k8sfromscratch.roles.lib.files import render
+from k8sfromscratch.provisioning.files import render
 
 POLICY = Path(__file__).resolve().parents[2] / "templates" / "audit-policy.yaml"
 

@@ -1,35 +1,33 @@
 """The configuration of Prometheus, and the addresses at which the components serve their metrics."""
 
-from types import SimpleNamespace
+from pathlib import Path
 from typing import Any
 
 import pytest
 import yaml
-from pyinfra.context import ctx_host
 
-from k8sfromscratch.roles.addons import build_monitoring
-from k8sfromscratch.roles.addons.apply import REMOVED, method_for
+from k8sfromscratch.machine_tool.objects import REMOVED, method_for
+from k8sfromscratch.roles.addons import render_addons
 from tests.support.checks.metric_series import load_series
+from tests.support.deploys.run import build_hosts, cluster_data, describe_machines
 
-IMAGE = "docker.io/k8sfromscratch/prometheus:1"
 
-
-def build(image: str = IMAGE, **data: Any) -> dict[str, Any]:
+def build(folder: Path, **settings: Any) -> dict[str, Any]:
     """Returns the objects by their kinds."""
-    with ctx_host.use(SimpleNamespace(data=SimpleNamespace(**data))):
-        return {manifest["kind"]: manifest for manifest in yaml.safe_load_all(build_monitoring(image))}
+    (master,) = describe_machines(build_hosts(cluster_data(folder, **{"monitoring": True} | settings), workers=0))
+    return {manifest["kind"]: manifest for manifest in yaml.safe_load_all(render_addons(master)["monitoring"])}
 
 
-def test_the_jobs_have_the_names_that_published_alerts_select() -> None:
-    configuration = yaml.safe_load(build()["ConfigMap"]["data"]["prometheus.yml"])
+def test_the_jobs_have_the_names_that_published_alerts_select(tmp_path: Path) -> None:
+    configuration = yaml.safe_load(build(tmp_path)["ConfigMap"]["data"]["prometheus.yml"])
     jobs = {job["job_name"] for job in configuration["scrape_configs"]}
     assert set(load_series()["components"]) < jobs
     assert jobs - set(load_series()["components"]) == {"kubernetes-pods", "kubernetes-services"}
 
 
 @pytest.mark.parametrize(("disk_gb", "volume"), [(0, "emptyDir"), (8, "persistentVolumeClaim")])
-def test_the_volume_is_persistent_if_it_has_a_size(disk_gb: int, volume: str) -> None:
-    objects = build(monitoring_disk_gb=disk_gb)
+def test_the_volume_is_persistent_if_it_has_a_size(disk_gb: int, volume: str, tmp_path: Path) -> None:
+    objects = build(tmp_path, monitoring_disk_gb=disk_gb)
     pod = objects["Deployment"]["spec"]["template"]["spec"]
     assert next(item for item in pod["volumes"] if item["name"] == "data").keys() == {"name", volume}
     assert ("PersistentVolumeClaim" in objects) == bool(disk_gb)
@@ -37,8 +35,8 @@ def test_the_volume_is_persistent_if_it_has_a_size(disk_gb: int, volume: str) ->
     assert sizes == (["--storage.tsdb.retention.size=6144MB"] if disk_gb else [])
 
 
-def test_the_objects_are_removed_when_monitoring_is_turned_off() -> None:
-    present, removed = build(), build("")
+def test_the_objects_are_removed_when_monitoring_is_turned_off(tmp_path: Path) -> None:
+    present, removed = build(tmp_path), build(tmp_path, monitoring=False)
     assert set(removed) == {"Namespace", "ClusterRole", "ClusterRoleBinding"}
     for kind, manifest in removed.items():
         assert manifest["metadata"]["name"] == present[kind]["metadata"]["name"]

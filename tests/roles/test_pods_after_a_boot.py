@@ -9,9 +9,7 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from k8sfromscratch.core.network.policies.tables import PolicyTables
-from k8sfromscratch.roles.lib.component import component_unit
-
-pytestmark = pytest.mark.usefixtures("in_a_role")
+from tests.support.deploys.units import render_unit
 
 NAMESPACE = f"kfs-test-boot-{os.getpid()}"
 
@@ -33,7 +31,7 @@ def inside(needs: Callable[..., None]) -> Iterator[Callable[..., str]]:
 
 def start(inside: Callable[..., str]) -> str:
     """Runs the unit's commands before its start. Returns the rules."""
-    unit = component_unit("flanneld", "flannel", argv=[], reads=[], description="").replace("\\\n", " ")
+    unit = render_unit("flanneld").replace("\\\n", " ")
     commands = re.findall(r"^ExecStartPre=-(.*)$", unit, re.MULTILINE)
     assert len(commands) == 2
     for command in commands:

@@ -12,36 +12,28 @@ from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.roles import addons, control_plane, etcd, node
-from tests.roles.machine import Machine, cluster_data, run_role
+from tests.support.deploys.run import build_hosts, cluster_data, run_role
+from tests.support.deploys.simulated_host import SimulatedHost
 
-WHEEL = "wheel-1"
 MASTERS = ("192.0.2.11", "192.0.2.12", "192.0.2.13")
 
 
-@pytest.fixture(scope="module")
-def pki_directory(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Certificates for all tests, because creating keys takes most of the time."""
-    return tmp_path_factory.mktemp("pki")
-
-
 @pytest.fixture
-def machines(tmp_path: Path, pki_directory: Path) -> list[Machine]:
+def machines(tmp_path: Path) -> list[SimulatedHost]:
     """master-1, master-2, master-3, worker-1."""
-    data = cluster_data(pki_directory, tmp_path / "admin.kubeconfig")
-    masters = [Machine(f"master-{number}", address, ["masters"], data) for number, address in enumerate(MASTERS, 1)]
-    return [*masters, Machine("worker-1", "192.0.2.101", ["workers"], data)]
+    return build_hosts(cluster_data(tmp_path), masters=3)
 
 
-def run(machines: list[Machine], place: int, module: Any, role: Any, **arguments: Any) -> Machine:
+def run(machines: list[SimulatedHost], place: int, role: Any) -> SimulatedHost:
     """Runs a role on one of the machines twice. The second run must have no effect."""
     machine = machines[place]
     others = [other for other in machines if other is not machine]
-    run_role(module, role, machine, others, **arguments)
-    assert run_role(module, role, machine, others, **arguments) == []
+    run_role(role, machine, others)
+    assert run_role(role, machine, others) == []
     return machine
 
 
-def flags(machine: Machine, unit: str) -> dict[str, str]:
+def flags(machine: SimulatedHost, unit: str) -> dict[str, str]:
     lines = machine.contents[f"/etc/systemd/system/{unit}.service"].decode().splitlines()
     pairs = [
         line.strip().removesuffix(" \\").removeprefix("--").partition("=")
@@ -51,39 +43,41 @@ def flags(machine: Machine, unit: str) -> dict[str, str]:
     return {name: value for name, _, value in pairs}
 
 
-def server_of(machine: Machine, kubeconfig: str) -> str:
+def server_of(machine: SimulatedHost, kubeconfig: str) -> str:
     (cluster,) = yaml.safe_load(machine.contents[f"/etc/kubernetes/{kubeconfig}"])["clusters"]
     return str(cluster["cluster"]["server"])
 
 
-def certificate(machine: Machine, file: str) -> x509.Certificate:
+def certificate(machine: SimulatedHost, file: str) -> x509.Certificate:
     return x509.load_pem_x509_certificate(machine.contents[f"/etc/kubernetes/pki/{file}"])
 
 
-def alternative_names(machine: Machine, file: str) -> set[str]:
+def alternative_names(machine: SimulatedHost, file: str) -> set[str]:
     names = certificate(machine, file).extensions.get_extension_for_class(x509.SubjectAlternativeName).value
     return {str(name.value) for name in names}
 
 
 @pytest.mark.parametrize("place", [0, 1, 2])
-def test_each_apiserver_uses_the_local_etcd_first_and_knows_the_others(machines: list[Machine], place: int) -> None:
-    master = run(machines, place, control_plane, control_plane.control_plane, wheel=WHEEL)
+def test_each_apiserver_uses_the_local_etcd_first_and_knows_the_others(
+    machines: list[SimulatedHost], place: int
+) -> None:
+    master = run(machines, place, control_plane.control_plane)
     servers = flags(master, "kube-apiserver")["etcd-servers"].split(",")
     others = [address for address in MASTERS if address != MASTERS[place]]
     assert servers == [f"https://{address}:2379" for address in ("127.0.0.1", *others)]
     assert flags(master, "kube-apiserver")["advertise-address"] == MASTERS[place]
 
 
-def test_a_masters_components_use_its_own_apiserver(machines: list[Machine]) -> None:
-    master = run(machines, 1, control_plane, control_plane.control_plane, wheel=WHEEL)
-    run(machines, 1, node, node.node, wheel=WHEEL)
+def test_a_masters_components_use_its_own_apiserver(machines: list[SimulatedHost]) -> None:
+    master = run(machines, 1, control_plane.control_plane)
+    run(machines, 1, node.node)
     configs = ("controller-manager.kubeconfig", "scheduler.kubeconfig", "kubelet.kubeconfig", "kube-proxy.kubeconfig")
     assert {server_of(master, config) for config in configs} == {"https://192.0.2.12:6443"}
     assert "apiserver-balancer.service" not in master.units
 
 
-def test_a_workers_components_use_its_balancer(machines: list[Machine]) -> None:
-    worker = run(machines, 3, node, node.node, wheel=WHEEL)
+def test_a_workers_components_use_its_balancer(machines: list[SimulatedHost]) -> None:
+    worker = run(machines, 3, node.node)
     assert {server_of(worker, f"{name}.kubeconfig") for name in ("kubelet", "kube-proxy")} == {"https://127.0.0.1:6444"}
     assert flags(worker, "apiserver-balancer")["backends"] == ",".join(f"{address}:6443" for address in MASTERS)
     assert worker.units["apiserver-balancer.service"].starts == 1
@@ -92,24 +86,24 @@ def test_a_workers_components_use_its_balancer(machines: list[Machine]) -> None:
     )
 
 
-def test_an_external_balancer_is_used_instead(machines: list[Machine], tmp_path: Path) -> None:
+def test_an_external_balancer_is_used_instead(machines: list[SimulatedHost]) -> None:
     for machine in machines:
-        machine.data.update(api_address="192.0.2.5", pki_directory=str(tmp_path / "pki"))
-    worker = run(machines, 3, node, node.node, wheel=WHEEL)
+        machine.data.update(api_address="192.0.2.5")
+    worker = run(machines, 3, node.node)
     assert server_of(worker, "kubelet.kubeconfig") == "https://192.0.2.5:6443"
     assert "apiserver-balancer.service" not in worker.units
-    master = run(machines, 1, control_plane, control_plane.control_plane, wheel=WHEEL)
+    master = run(machines, 1, control_plane.control_plane)
     assert "192.0.2.5" in alternative_names(master, "apiserver.crt")
 
 
-def test_an_apiservers_certificate_contains_all_its_addresses(machines: list[Machine]) -> None:
-    master = run(machines, 2, control_plane, control_plane.control_plane, wheel=WHEEL)
+def test_an_apiservers_certificate_contains_all_its_addresses(machines: list[SimulatedHost]) -> None:
+    master = run(machines, 2, control_plane.control_plane)
     wanted = {"127.0.0.1", "192.0.2.13", "192.0.2.11", "10.96.0.1", "kubernetes.default.svc.cluster.local"}
     assert wanted <= alternative_names(master, "apiserver.crt")
 
 
-def test_shared_keys_are_the_same_on_all_masters(machines: list[Machine]) -> None:
-    ran = [run(machines, place, control_plane, control_plane.control_plane, wheel=WHEEL) for place in range(3)]
+def test_shared_keys_are_the_same_on_all_masters(machines: list[SimulatedHost]) -> None:
+    ran = [run(machines, place, control_plane.control_plane) for place in range(3)]
     for shared in (
         "sa.key",
         "sa.pub",
@@ -123,18 +117,17 @@ def test_shared_keys_are_the_same_on_all_masters(machines: list[Machine]) -> Non
     assert len({master.contents["/etc/kubernetes/pki/apiserver.key"] for master in ran}) == 3
 
 
-def test_only_the_first_master_applies_the_add_ons(machines: list[Machine]) -> None:
+def test_only_the_first_master_applies_the_add_ons(machines: list[SimulatedHost]) -> None:
     """Otherwise all masters would create the same objects at the same time."""
-    image = "docker.io/k8sfromscratch/addons:1"
-    first = run(machines, 0, addons, addons.addons, image=image)
-    second = run(machines, 1, addons, addons.addons, image=image)
-    assert first.applied and not second.applied
+    first = run(machines, 0, addons.addons)
+    second = run(machines, 1, addons.addons)
+    assert first.objects and not second.objects
     assert first.contents["/etc/kubernetes/manifests.d/masters.yaml"].count(b"NoSchedule") == 3
     assert server_of(second, "admin.conf") == "https://192.0.2.12:6443"
 
 
-def test_the_administrators_kubeconfig_names_the_cluster_and_each_master(machines: list[Machine]) -> None:
-    master = run(machines, 0, addons, addons.addons, image="docker.io/k8sfromscratch/addons:1")
+def test_the_administrators_kubeconfig_names_the_cluster_and_each_master(machines: list[SimulatedHost]) -> None:
+    master = run(machines, 0, addons.addons)
     config = yaml.safe_load(Path(master.data["admin_kubeconfig"]).read_text())
     assert config["current-context"] == "kubernetes-admin@test"
     assert {cluster["name"]: cluster["cluster"]["server"] for cluster in config["clusters"]} == {
@@ -153,16 +146,16 @@ def test_kubeconfigs_contain_a_stored_pkcs8_key_as_sec1(tmp_path: Path) -> None:
     key, file, kubeconfig = pki.make_key(), tmp_path / "pki/admin.key", tmp_path / "admin.kubeconfig"
     stored = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
     pki.write(file, stored, pki.KEY_MODE)
-    master = Machine("master-1", MASTERS[0], ["masters"], cluster_data(file.parent, kubeconfig))
-    run([master], 0, addons, addons.addons, image="docker.io/k8sfromscratch/addons:1")
+    master = SimulatedHost("master-1", MASTERS[0], ["masters"], cluster_data(tmp_path))
+    run([master], 0, addons.addons)
     for text in (kubeconfig.read_bytes(), master.contents["/etc/kubernetes/admin.conf"]):
         written = base64.b64decode(yaml.safe_load(text)["users"][0]["user"]["client-key-data"])
         assert written.startswith(b"-----BEGIN EC PRIVATE KEY-----") and written == pki.key_pem(key)
     assert file.read_bytes() == stored
 
 
-def test_the_unit_of_a_member_names_no_other_member(machines: list[Machine]) -> None:
-    ran = [run(machines, place, etcd, etcd.etcd, wheel=WHEEL) for place in range(3)]
+def test_the_unit_of_a_member_names_no_other_member(machines: list[SimulatedHost]) -> None:
+    ran = [run(machines, place, etcd.etcd) for place in range(3)]
     assert MASTERS[0] not in ran[1].contents["/etc/systemd/system/etcd.service"].decode()
     assert [flags(master, "etcd")["name"] for master in ran] == ["master-1", "master-2", "master-3"]
     peer = certificate(ran[1], "etcd/peer.crt")

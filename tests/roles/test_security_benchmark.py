@@ -14,8 +14,8 @@ from k8sfromscratch.components.flannel.config import FlannelFlags
 from k8sfromscratch.components.kubelet.config import KubeletFlags
 from k8sfromscratch.components.proxy.config import ProxyFlags
 from k8sfromscratch.components.scheduler.config import SchedulerFlags
-from k8sfromscratch.roles import addons, control_plane, etcd, node, pki
-from tests.roles.machine import SYSTEMD, Machine, cluster_data, run_role
+from tests.support.deploys.run import cluster_data, run_cluster
+from tests.support.deploys.simulated_host import SYSTEMD, SimulatedHost
 
 PAGE = Path(__file__).resolve().parents[2] / "docs" / "security.md"
 PROGRAMS: dict[str, type[Flags]] = {
@@ -41,15 +41,12 @@ SETTING = re.compile(r"`([\w-]+\.service) (\w+=[^`]+)`")
 
 
 @pytest.fixture(scope="module")
-def machine(tmp_path_factory: pytest.TempPathFactory) -> Machine:
+def machine(tmp_path_factory: pytest.TempPathFactory) -> SimulatedHost:
     """A master after all roles have run."""
     directory = tmp_path_factory.mktemp("lab")
-    data = cluster_data(directory / "pki", directory / "admin.kubeconfig")
-    master = Machine("master-1", "192.0.2.11", ["masters"], data)
-    run_role(pki, pki.pki, master)
-    for module, role in ((etcd, etcd.etcd), (control_plane, control_plane.control_plane), (node, node.node)):
-        run_role(module, role, master, wheel="wheel-1")
-    run_role(addons, addons.addons, master, image="docker.io/k8sfromscratch/addons:1")
+    data = cluster_data(directory)
+    master = SimulatedHost("master-1", "192.0.2.11", ["masters"], data)
+    run_cluster([master])
     return master
 
 
@@ -58,7 +55,7 @@ def rows() -> list[tuple[str, str, str]]:
     return ROW.findall(PAGE.read_text())
 
 
-def unit(machine: Machine, name: str) -> list[str]:
+def unit(machine: SimulatedHost, name: str) -> list[str]:
     return [line.strip().removesuffix(" \\") for line in machine.contents[SYSTEMD + name].decode().splitlines()]
 
 
@@ -75,7 +72,7 @@ def test_a_control_that_is_met_refers_to_something_that_is_checked() -> None:
         assert state != "met" or checked or "](../" in how, controls
 
 
-def test_programs_run_with_the_flags_of_the_table(machine: Machine) -> None:
+def test_programs_run_with_the_flags_of_the_table(machine: SimulatedHost) -> None:
     """Compares parsed flags, so the table can also state defaults."""
     found = [flag for _, _, how in rows() for flag in FLAG.findall(how)]
     assert len(found) > 40
@@ -87,21 +84,21 @@ def test_programs_run_with_the_flags_of_the_table(machine: Machine) -> None:
         )
 
 
-def test_files_have_the_modes_and_owners_of_the_table(machine: Machine) -> None:
+def test_files_have_the_modes_and_owners_of_the_table(machine: SimulatedHost) -> None:
     found = [file for _, _, how in rows() for file in FILE.findall(how)]
     assert len(found) > 15
     for mode, owner, group, path in found:
         assert machine.modes[path] == (mode, owner, group), path
 
 
-def test_units_have_the_settings_of_the_table(machine: Machine) -> None:
+def test_units_have_the_settings_of_the_table(machine: SimulatedHost) -> None:
     found = [setting for _, _, how in rows() for setting in SETTING.findall(how)]
     assert found
     for name, setting in found:
         assert setting in unit(machine, name), f"{name} has no line {setting}"
 
 
-def test_only_administrators_have_administrator_permissions(machine: Machine) -> None:
+def test_only_administrators_have_administrator_permissions(machine: SimulatedHost) -> None:
     """No component's certificate contains a group with the role cluster-admin (control 5.1.1)."""
     groups = {}
     for path, content in machine.contents.items():
@@ -112,7 +109,7 @@ def test_only_administrators_have_administrator_permissions(machine: Machine) ->
     assert {path for path, names in groups.items() if names & {"kubeadm:cluster-admins", "system:masters"}} == set()
 
 
-def test_only_the_owner_can_read_private_keys_and_kubeconfigs(machine: Machine) -> None:
+def test_only_the_owner_can_read_private_keys_and_kubeconfigs(machine: SimulatedHost) -> None:
     secret = {
         path
         for path, content in machine.contents.items()

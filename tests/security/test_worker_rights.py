@@ -28,11 +28,13 @@ from k8sfromscratch.components.apiserver.server import ApiServer
 from k8sfromscratch.core.apiserver.authz.chain import AuthorizerChain
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK, Attributes, UserInfo
 from k8sfromscratch.core.lifecycle.renewal import find_certificate
+from k8sfromscratch.machine_tool.api import read_manifests
+from k8sfromscratch.machine_tool.objects import is_removed
+from k8sfromscratch.provisioning.files import render
 from k8sfromscratch.roles import addons, node, pki
-from k8sfromscratch.roles.addons.apply import is_removed, read_manifests
-from k8sfromscratch.roles.lib.files import render
 from k8sfromscratch.storage.local import LocalStorage
-from tests.roles.machine import Machine, cluster_data, run_role
+from tests.support.deploys.run import cluster_data, run_role
+from tests.support.deploys.simulated_host import SimulatedHost
 from tests.support.faults.virtual import run_virtual
 
 PAGE = Path(__file__).resolve().parents[2] / "docs" / "security.md"
@@ -44,20 +46,20 @@ ANYONE = UserInfo("anyone", ("system:authenticated", "system:serviceaccounts"))
 
 
 @pytest.fixture(scope="module")
-def machines(tmp_path_factory: pytest.TempPathFactory) -> tuple[Machine, Machine]:
+def machines(tmp_path_factory: pytest.TempPathFactory) -> tuple[SimulatedHost, SimulatedHost]:
     directory = tmp_path_factory.mktemp("lab")
-    data = cluster_data(directory / "pki", directory / "admin.kubeconfig")
+    data = cluster_data(directory)
     master, worker = (
-        Machine("master-1", "192.0.2.11", ["masters"], data),
-        Machine(WORKER, "192.0.2.21", ["workers"], data),
+        SimulatedHost("master-1", "192.0.2.11", ["masters"], data),
+        SimulatedHost(WORKER, "192.0.2.21", ["workers"], data),
     )
-    run_role(pki, pki.pki, worker, [master])
-    run_role(node, node.node, worker, [master], wheel="wheel-1")
-    run_role(addons, addons.addons, master, [worker], image="addons:1")
+    run_role(pki.pki, worker, [master])
+    run_role(node.node, worker, [master])
+    run_role(addons.addons, master, [worker])
     return master, worker
 
 
-def list_certificates(machine: Machine, usage: x509.ObjectIdentifier) -> Iterator[x509.Certificate]:
+def list_certificates(machine: SimulatedHost, usage: x509.ObjectIdentifier) -> Iterator[x509.Certificate]:
     """Yields the certificates with this usage whose key is on the machine."""
     for path, content in machine.contents.items():
         if b"PRIVATE KEY" in content or b"client-key-data" in content:
@@ -67,7 +69,7 @@ def list_certificates(machine: Machine, usage: x509.ObjectIdentifier) -> Iterato
                 yield certificate
 
 
-def list_users(worker: Machine, manifests: list[Object]) -> Iterator[UserInfo]:
+def list_users(worker: SimulatedHost, manifests: list[Object]) -> Iterator[UserInfo]:
     for certificate in list_certificates(worker, ExtendedKeyUsageOID.CLIENT_AUTH):
         (name,), groups = (
             [str(each.value) for each in certificate.subject.get_attributes_for_oid(oid)]
@@ -209,14 +211,14 @@ def describe(requests: list[Attributes]) -> str:
     return ", ".join(sorted(everywhere | limited)) or "nothing"
 
 
-def test_a_worker_has_only_the_rights_of_the_list(machines: tuple[Machine, Machine]) -> None:
+def test_a_worker_has_only_the_rights_of_the_list(machines: tuple[SimulatedHost, SimulatedHost]) -> None:
     master, worker = machines
     texts = [
         text.decode()
         for path, text in master.contents.items()
         if path.startswith(addons.DIRECTORY) and "gateway-api" not in path
     ]
-    texts.append(render("manifests/monitoring.yaml.j2", image="i", configuration="", configuration_hash="", disk_gb=0))
+    texts.append(render("manifests/monitoring.yaml.j2", configuration="", configuration_hash="", disk_gb=0))
     manifests = [manifest for text in texts for manifest in read_manifests(text) if not is_removed(manifest)]
 
     async def main(env: Env) -> list[str]:
@@ -236,7 +238,7 @@ def test_a_worker_has_only_the_rights_of_the_list(machines: tuple[Machine, Machi
     assert rows == re.findall(r"^\| `system:.*", PAGE.read_text(), re.MULTILINE), "\n".join(rows)
 
 
-def test_a_worker_can_serve_only_under_its_own_name_and_address(machines: tuple[Machine, Machine]) -> None:
+def test_a_worker_can_serve_only_under_its_own_name_and_address(machines: tuple[SimulatedHost, SimulatedHost]) -> None:
     (certificate,) = list_certificates(machines[1], ExtendedKeyUsageOID.SERVER_AUTH)
     names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
     assert {str(name.value) for name in names} == {WORKER, "192.0.2.21"}

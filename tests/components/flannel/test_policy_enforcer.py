@@ -29,7 +29,7 @@ from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.components.flannel.policies import PolicyEnforcer, PolicyMetrics
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK, UserInfo
-from k8sfromscratch.roles.lib.files import render
+from k8sfromscratch.provisioning.files import render
 from k8sfromscratch.storage.local import LocalStorage
 from tests.support.runtimes.pod_networks import Attempt, Place, Servers, built, entered, find_wrong_results, run_in
 

@@ -16,7 +16,7 @@ from k8sfromscratch.lab.snapshots.operations import build_target, move_kubeconfi
 from k8sfromscratch.lab.spec import ClusterSpec
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import LabError
-from k8sfromscratch.roles.lib.files import render
+from k8sfromscratch.provisioning.files import render
 
 DISK = random.Random(1).randbytes(100_000)
 

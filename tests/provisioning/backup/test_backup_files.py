@@ -26,10 +26,10 @@ from k8sfromscratch.components.backup.__main__ import main as back_up_now
 from k8sfromscratch.components.backup.app import back_up
 from k8sfromscratch.components.etcd.restore import main as restore_snapshot
 from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.machine_tool import cluster_state
 from k8sfromscratch.provisioning.backup.opening import PASSPHRASE, open_backup, select_cipher
 from k8sfromscratch.provisioning.backup.restored_data import build_members
 from k8sfromscratch.provisioning.errors import LabError
-from k8sfromscratch.roles.support import cluster_state
 from k8sfromscratch.storage.disk.lmdb_backend import read_identity
 from k8sfromscratch.storage.remote import RemoteStorage
 from tests.provisioning.backup.conftest import ENCRYPTION, PASSWORD, Source

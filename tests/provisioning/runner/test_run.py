@@ -91,10 +91,20 @@ def test_a_run_that_tolerates_unreachable_hosts_succeeds_only_if_the_others_fini
 
 def test_a_failed_step_for_all_hosts_is_reported_once_and_ends_the_run(tmp_path: Path) -> None:
     text = """
-    from k8sfromscratch.roles.lib.remote import StepFailed, once
-    def fail():
+    from pyinfra import host
+    from k8sfromscratch.provisioning.cluster.deployment import Procedure
+    from k8sfromscratch.provisioning.errors import StepFailed
+    from k8sfromscratch.provisioning.operations.decorators import procedure
+    from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
+    from pathlib import Path
+    for number, each in enumerate(host.inventory, 1):
+        each.groups.append("masters")
+        data = ClusterSettings().build_host_data("test", "192.0.2.1", Path.cwd())
+        for name, value in (data | {"node_name": f"m{number}", "node_address": f"192.0.2.{number}"}).items():
+            setattr(each.data, name, value)
+    def fail(deployment):
         raise StepFailed("no quorum")
-    deploy("Members")(lambda: once(name="step", function=fail))()
+    procedure(Procedure("Members | step", fail))
     role("Node", "touch changed")
     """
     outcome, _ = deploy(tmp_path, text, ("a", "b", "c"))

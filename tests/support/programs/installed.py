@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from k8sfromscratch.roles import control_plane, pki
-from tests.roles.machine import Machine, cluster_data, run_role
+from tests.support.deploys.run import build_hosts, cluster_data, run_role
 
 _PATH = re.compile(r"^/(?=etc/|var/)")
 
@@ -46,10 +46,9 @@ class Master:
 
 def install_master(root: Path) -> Master:
     """Writes the files of a master with the default settings, and with one unit for each part of the control plane."""
-    data = cluster_data(root / "pki", root / "admin.kubeconfig") | {"control_plane": "separate"}
-    machine = Machine("master-1", "192.0.2.11", ["masters"], data)
-    run_role(pki, pki.pki, machine)
-    run_role(control_plane, control_plane.control_plane, machine, wheel="wheel")
+    (machine,) = build_hosts(cluster_data(root), workers=0)
+    run_role(pki.pki, machine)
+    run_role(control_plane.control_plane, machine)
     for path, content in machine.contents.items():
         file = root / path.lstrip("/")
         file.parent.mkdir(parents=True, exist_ok=True)

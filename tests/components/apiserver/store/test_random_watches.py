@@ -17,7 +17,7 @@ from k8sfromscratch.api.registry import CUSTOM_RESOURCE_DEFINITIONS, SECRETS
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client import Client
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.roles.lib.files import render
+from k8sfromscratch.provisioning.files import render
 from tests.components.apiserver.conftest import Api, ServeApi
 from tests.support.faults.virtual import run_virtual
 

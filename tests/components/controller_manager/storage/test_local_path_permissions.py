@@ -16,7 +16,7 @@ from k8sfromscratch.components.local_volumes.provisioner import Provisioner
 from k8sfromscratch.core.apiserver.authz.impersonation import NODE_NAME_EXTRA
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from k8sfromscratch.core.volumes.provisioning import build_node_affinity, build_volume, volume_name
-from k8sfromscratch.roles.lib.files import render
+from k8sfromscratch.provisioning.files import render
 from tests.components.controller_manager.storage.test_local_path_provisioner import (
     apply_pod,
     claim_spec,

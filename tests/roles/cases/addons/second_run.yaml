@@ -1,6 +1,0 @@
-about: all objects match their manifests
-groups: [masters]
-facts:
-  Files: {all: as wanted}
-  UnappliedObjects: []
-operations: []

@@ -1,6 +1,0 @@
-about: the timer runs
-groups: [masters]
-facts:
-  Files: {all: as wanted}
-  Units: {all: as wanted}
-operations: []

@@ -1,0 +1,1 @@
+"""Runs deploys with pyinfra's API on simulated hosts."""

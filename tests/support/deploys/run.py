@@ -1,0 +1,243 @@
+"""Runs roles, procedures and deploy.py with the real pyinfra on simulated hosts.
+
+    master = SimulatedHost("master-1", "192.0.2.11", ["masters"], cluster_data(folder))
+    run_role(etcd, master)        one role on one host; returns its commands
+    run_cluster([master])         all roles of deploy.py
+    run_deploy(function, hosts)   any deploy
+
+Only the connection to each host and the control host's artifacts are replaced.
+"""
+
+import sys
+import time
+from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import ExitStack
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+from unittest.mock import patch
+
+import gevent
+import pyinfra
+from pyinfra.api import Config, Inventory, State
+from pyinfra.api.connect import connect_all, disconnect_all
+from pyinfra.api.exceptions import ConnectError
+from pyinfra.api.operations import run_ops
+from pyinfra.api.state import StateStage
+from pyinfra.connectors.base import BaseConnector
+from pyinfra.connectors.util import CommandOutput, OutputLine
+from pyinfra.context import ctx_config, ctx_host, ctx_inventory, ctx_state
+
+from k8sfromscratch import deploy
+from k8sfromscratch.provisioning.artifacts import build, mirror
+from k8sfromscratch.provisioning.artifacts.environment import Environment
+from k8sfromscratch.provisioning.artifacts.images import Image
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure
+from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
+from k8sfromscratch.provisioning.connections.installation import Installation
+from k8sfromscratch.provisioning.connections.machine_facts import MachineFacts
+from k8sfromscratch.provisioning.connections.remote import Check, Remote
+from k8sfromscratch.provisioning.connections.shell import Presence, Shell
+from k8sfromscratch.provisioning.errors import StepFailed, Unreachable
+from k8sfromscratch.provisioning.operations import session
+from k8sfromscratch.provisioning.operations.decorators import procedure
+from k8sfromscratch.provisioning.procedures.rollout import roll_out
+from tests.support.deploys.simulated_host import SimulatedHost
+
+
+def build_artifacts(
+    project: str = "p1", dependencies: str = "d1", *, image: str = "1", python: str = "3.11", is_compiled: bool = True
+) -> build.Artifacts:
+    """The arguments are the hashes of the parts. `image` is the digest of the add-ons' image."""
+    archives = Path(f"dependencies-{dependencies}.tar.gz"), Path(f"project-{project}.tar.gz")
+    images = tuple(
+        Image(name, f"docker.io/k8sfromscratch/{name}:1", Path(f"{name}@{digest}.tar"), digest)
+        for name, digest in {"addons": image, "prometheus": "2"}.items()
+    )
+    return build.Artifacts(Environment(python, archives[0], dependencies, archives[1], project, is_compiled), images)
+
+
+ARTIFACTS = build_artifacts()
+
+
+def cluster_data(directory: Path, **settings: Any) -> dict[str, Any]:
+    """Returns the data that a complete inventory has for each host. The keys are in `directory`."""
+    return ClusterSettings.model_validate(settings).build_host_data("test", "192.0.2.11", directory)
+
+
+def build_hosts(data: dict[str, Any], masters: int = 1, workers: int = 1) -> list[SimulatedHost]:
+    """Returns the masters, and then the workers. They share `data`."""
+    return [
+        SimulatedHost(f"{kind}-{number}", f"192.0.2.{first + number}", [f"{kind}s"], data)
+        for kind, first, count in (("master", 10, masters), ("worker", 100, workers))
+        for number in range(1, count + 1)
+    ]
+
+
+class _Connector(BaseConnector):
+    simulated: SimulatedHost
+
+    @staticmethod
+    def make_names_data(name: str) -> Any:
+        raise NotImplementedError
+
+    def connect(self) -> None:
+        if not self.simulated.is_reachable:
+            raise ConnectError("no route to it")
+
+    def run_shell_command(self, command: Any, *_: Any, **__: Any) -> tuple[bool, CommandOutput]:
+        if str(command).endswith(">&2; exit 1"):
+            self.simulated.ran.append(f"fail: {command}")
+            return False, CommandOutput([OutputLine("stderr", str(command))])
+        self.simulated.execute(command)
+        return True, CommandOutput([])
+
+    def put_file(self, filename_or_io: Any, remote_filename: str, *_: Any, **__: Any) -> bool:
+        self.simulated.upload(filename_or_io, remote_filename)
+        return True
+
+    def get_file(self, *_: Any, **__: Any) -> bool:
+        raise NotImplementedError
+
+
+class _Remote(Remote):
+    """Answers the calls of the roles and of the preflight."""
+
+    def __init__(self, shell: Shell, simulated: SimulatedHost) -> None:
+        super().__init__(shell)
+        self.simulated = simulated
+
+    def is_root(self) -> bool:
+        return self.simulated.has_sudo
+
+    def lock(self, holder: str) -> None:
+        return None
+
+    def probe_ports(self, *_: Any) -> list[tuple[str, int, str]]:
+        return []
+
+    def read_facts(self, *_: Any) -> MachineFacts:
+        addresses = ((self.simulated.address, "eth0"),)
+        facts = MachineFacts("debian 12", "x86_64", 0, "systemd", 2000, clock_s=time.time(), addresses=addresses)
+        return replace(facts, **self.simulated.facts)
+
+    def read_installation(self, **_: Any) -> Installation:
+        if self.presence is Presence.UNREACHABLE:
+            raise Unreachable(self.simulated.name, "no route to it")
+        if not self.simulated.has_sudo:
+            raise StepFailed("a password is required")
+        return Installation(release=self.simulated.read_release())
+
+    def test_health(self, checks: Sequence[Check], within_s: float = 0) -> list[bool]:
+        return [False] * len(checks)
+
+    def wait_until_healthy(self, checks: Sequence[Check], *, crashes_max: int = 0) -> None:
+        self.simulated.waited += checks
+
+    def apply_objects(self, manifests: Sequence[Any], absent: Sequence[str], *, is_dry: bool) -> list[str]:
+        if self.simulated.failing == "the objects":
+            raise StepFailed("the apiserver does not respond")
+        if self.simulated.objects == manifests:
+            return []
+        if not is_dry:
+            self.simulated.objects = list(manifests)
+            self.simulated.ran.append("apply the objects")
+        return ["update the objects"]
+
+
+def _build_state(hosts: Sequence[SimulatedHost], limit: Collection[str]) -> State:
+    names = [(each.name, {"node_name": each.name, "node_address": each.address, **each.data}) for each in hosts]
+    groups = {name: ([each.name for each in hosts if name in each.groups], {}) for name in ("masters", "workers")}
+    inventory = Inventory((names, {}), **groups)
+    state = State(inventory, Config(), check_for_changes=False)
+    state.limit_hosts = [each for each in inventory if each.name in limit] or None
+    for host, simulated in zip(inventory, hosts, strict=True):
+        simulated.ran, simulated.waited, simulated.round_trips = [], [], 0
+        host.connector = _Connector(state, host)
+        host.connector.simulated, host.get_fact = simulated, simulated.get_fact
+    return state
+
+
+def run_deploy(
+    function: Callable[[], object],
+    hosts: Sequence[SimulatedHost],
+    *,
+    limit: Collection[str] = (),
+    is_dry: bool = False,
+    artifacts: build.Artifacts | Callable[..., build.Artifacts] = ARTIFACTS,
+) -> Deployment:
+    """Does what pyinfra's command does with a deploy file. Raises PyinfraError if the run ends early."""
+    state, by_name = _build_state(hosts, limit), {each.name: each for each in hosts}
+
+    def prepare(host: Any) -> Exception | None:
+        try:
+            with ctx_config.use(state.config.copy()), ctx_host.use(host):
+                function()
+        except Exception as error:
+            return error
+        return None
+
+    with ExitStack() as stack:
+        for context in (
+            # Only pyinfra's command matches the operations of different hosts by their places in the code.
+            patch.object(pyinfra, "is_cli", True),
+            patch.object(sys, "argv", ["pyinfra", "--dry" if is_dry else "--yes"]),
+            patch.object(session, "Remote", lambda shell: _Remote(shell, by_name[shell.name])),
+            patch.object(build, "ensure", artifacts if callable(artifacts) else lambda *_, **__: artifacts),
+            patch.object(mirror, "offer_sources", lambda _: None),
+            patch.object(Image, "config_digest", property(lambda image: image.digest)),
+            ctx_state.use(state),
+            ctx_inventory.use(state.inventory),
+        ):
+            stack.enter_context(context)
+        state.set_stage(StateStage.Connect)
+        connect_all(state)
+        state.set_stage(StateStage.Prepare)
+        preparing = [gevent.spawn(prepare, host) for host in state.inventory.get_active_hosts()]
+        for error in filter(None, [greenlet.get() for greenlet in preparing]):
+            raise error
+        if not is_dry:
+            state.set_stage(StateStage.Execute)
+            run_ops(state)
+        disconnect_all(state)
+        return session.get_session().deployment
+
+
+def _switch(deployment: Deployment) -> None:
+    for machine in deployment.active:
+        assert isinstance(machine.remote, _Remote)
+        machine.remote.simulated.switch(machine.pending.units, has_code=machine.pending.has_code)
+    deployment.forget_pending()
+
+
+RESTART = Procedure("Restart", _switch)
+"""Replaces the rollout, which has its own tests."""
+
+
+def run_role(
+    role: Callable[[], object], host: SimulatedHost, others: Sequence[SimulatedHost] = (), **options: Any
+) -> list[str]:
+    """Runs a role on one host of a cluster, and then its pending restarts. Returns the host's changes."""
+
+    def run() -> None:
+        if session.get_machine().name == host.name:
+            role()
+            procedure(RESTART)
+
+    run_deploy(run, sorted([host, *others], key=lambda each: each.name), **options)
+    return host.ran
+
+
+def run_cluster(hosts: Sequence[SimulatedHost], **options: Any) -> Deployment:
+    """Runs deploy.py without its procedures."""
+    with patch.object(deploy, "procedure", lambda step: procedure(RESTART) if step is roll_out else None):
+        return run_deploy(deploy.cluster, hosts, **options)
+
+
+def describe_machines(hosts: Sequence[SimulatedHost]) -> Iterator[Machine]:
+    """Yields the objects that the roles would get for these hosts."""
+
+    def load() -> object:
+        return session.get_machine().artifacts
+
+    yield from run_deploy(load, hosts).machines
