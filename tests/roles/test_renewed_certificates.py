@@ -39,10 +39,11 @@ def test_a_renewal_is_no_drift_even_if_the_control_host_has_renewed_too(worker: 
     for path in (SERVING, PROXY):
         worker.contents[path] = renew(worker, worker.contents[path].decode(), 300)
     assert deploy(worker) == []
+    keys = read_key_set(Path(worker.data["pki_directory"]))
     own = Path(worker.data["pki_directory"], "kube-proxy.crt")
     own.write_bytes(expiring := renew(worker, own.read_text(), 1))
     assert deploy(worker) == []
-    assert own.read_bytes() != expiring
+    assert own.read_bytes() != expiring and read_key_set(Path(worker.data["pki_directory"])) == keys
 
 
 def test_other_changes_are_repaired_without_a_restart(worker: SimulatedHost) -> None:

@@ -1,0 +1,19 @@
+"""A machine's `patience` multiplies the time limits of its health checks."""
+
+import json
+from unittest.mock import Mock
+
+import pytest
+
+from k8sfromscratch.provisioning.connections.remote import Check, Remote
+from k8sfromscratch.provisioning.connections.shell import Result, Shell
+
+
+@pytest.mark.parametrize(("patience", "within_s", "every_s"), [(1, 60, 0.1), (5, 300, 0.5)])
+def test_a_slow_machine_gets_more_time_and_fewer_checks(patience: int, within_s: int, every_s: float) -> None:
+    connection = Mock(**{"run.return_value": Result(True, "null", "")})
+    Remote(Shell("master-1", connection, patience)).wait_until_healthy([Check("etcd.service", "run true", 60)])
+    _, stdin, limit_s = connection.run.call_args.args
+    sent = json.loads(stdin)
+    assert (sent["within_s"], sent["every_s"], sent["patience"]) == (within_s, every_s, patience)
+    assert limit_s > within_s
