@@ -93,10 +93,15 @@ def rehearsal() -> Iterator[None]:
     session.deployment.is_before_restore = True
     state.check_for_changes = False  # the operations of hooks must not read a cluster that may be broken
     session.rehearsing.add(host)
+    first = len(host.op_hash_order)
     try:
         yield
     finally:
         session.rehearsing.remove(host)
+        # The hooks have added their operations. `local.include` passes no `_if` to them.
+        for op_hash in host.op_hash_order[first:]:
+            state.ops[host].pop(op_hash, None)
+        del host.op_hash_order[first:]
 
 
 def _get_elevation() -> dict[str, Any]:
@@ -109,14 +114,12 @@ def _enter(name: str, work: Callable[[Machine], object]) -> None:
     is_rehearsal = ctx_host.get() in session.rehearsing
     if machine.is_absent or (machine.problems and (is_rehearsal or not session.deployment.is_before_restore)):
         return
-    include: Any = deploy("Hook")(local.include) if is_rehearsal else local.include
-    skipping = {"_if": lambda: False} if is_rehearsal else {}
     for hook in (each for each in machine.settings.hooks if each.before == name):
-        include(hook.deploy, **skipping)
+        local.include(hook.deploy)
     with session.ending_on_errors():
         work(machine)
     for hook in (each for each in machine.settings.hooks if each.after == name):
-        include(hook.deploy, **skipping)
+        local.include(hook.deploy)
 
 
 def _declare(name: str, commands: Callable[[], Commands], arguments: dict[str, Any]) -> None:
