@@ -76,7 +76,9 @@ def tree(tmp_path: Path) -> Tree:
 
 
 def assert_old(tree: Tree) -> None:
-    assert tree.status() == Installed(tree.status().current, units=("a.service", "b.service"), has_checkpoint=True)
+    assert tree.status() == Installed(
+        tree.status().current, units=("a.service", "b.service"), has_checkpoint=True, is_committed=True
+    )
     assert tree.status().current.identity == "d p1" and tree.read("opt/k8sfromscratch/bin/python") == "d"
     assert tree.read(f"{UNITS}/a.service") == tree.read(f"{UNITS}/b.service") == unit("old")
     assert (tree.read(CONFIG), tree.read(KEY)) == ("old", "new"), "keys never go back"

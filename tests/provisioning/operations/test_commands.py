@@ -1,7 +1,6 @@
 """Effect of `Steps` on a machine, tested with this machine's shell and tar."""
 
 import getpass
-import grp
 import os
 import subprocess
 from pathlib import Path
@@ -10,13 +9,12 @@ from k8sfromscratch.provisioning.files import File
 from k8sfromscratch.provisioning.operations.files import Steps
 
 ME = getpass.getuser()
-MINE = grp.getgrgid(os.getgid()).gr_name
 ARCHIVE_RECORD_AND_PIPE = 10_240 + 65_536
 """Maximum size of the data that tar and its pipe buffer before writing to disk."""
 
 
 def own(path: Path, content: str, mode: str = "644") -> File:
-    return File(str(path), content, mode=mode, owner=ME, group=MINE)
+    return File(str(path), content, mode=mode, owner=ME)
 
 
 def carry_out(steps: Steps) -> subprocess.CompletedProcess[str]:

@@ -1,6 +1,9 @@
 """Roles and procedures in a run of pyinfra: their order, their hooks, their failures, and the end of the run."""
 
+import runpy
+import sys
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from pyinfra.api.exceptions import PyinfraError
@@ -30,6 +33,12 @@ def mark(machine: Machine) -> None:
 @pytest.fixture
 def hosts(tmp_path: Path) -> list[SimulatedHost]:
     return build_hosts(cluster_data(tmp_path), workers=2)
+
+
+@pytest.fixture(autouse=True)
+def without_pyinfras_command(monkeypatch: pytest.MonkeyPatch) -> None:
+    """`local.include` imports this module, whose package would patch the threads and sockets of all later tests."""
+    monkeypatch.setitem(sys.modules, "pyinfra_cli.util", SimpleNamespace(exec_file=runpy.run_path))
 
 
 def add_hooks(host: SimulatedHost, folder: Path, name: str) -> None:

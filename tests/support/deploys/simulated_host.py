@@ -18,6 +18,7 @@ from k8sfromscratch.provisioning import system
 from k8sfromscratch.provisioning.connections.installation import Installed
 from k8sfromscratch.provisioning.operations.facts import FileState, UnitState
 from k8sfromscratch.provisioning.operations.files import Steps
+from k8sfromscratch.provisioning.operations.identity import Login
 from k8sfromscratch.provisioning.operations.packages import FINISH_DPKG, UPDATE
 from k8sfromscratch.provisioning.operations.units import Service
 
@@ -81,6 +82,8 @@ class SimulatedHost:
             "Packages": lambda: self.packages & {*items},
             "DebPackages": lambda: {package: {"1"} for package in self.packages},
             "DebPackage": lambda: None,
+            "Hostname": lambda: self.name,
+            "ReadLogin": lambda: Login(0, self.address, "eth0", ((self.address, "eth0"),)),
             "WritableSysctls": lambda: {key: self.sysctls[key] for key in items if key in self.sysctls},
             "Sysctl": lambda: dict(self.sysctls),
             "MissingUsers": lambda: [user for user in items if user not in self.users],
