@@ -29,6 +29,7 @@ from k8sfromscratch.core.apiserver.authz.chain import AuthorizerChain
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK, Attributes, UserInfo
 from k8sfromscratch.core.lifecycle.renewal import find_certificate
 from k8sfromscratch.machine_tool.api import read_manifests
+from k8sfromscratch.machine_tool.layout import MANIFESTS
 from k8sfromscratch.machine_tool.objects import is_removed
 from k8sfromscratch.provisioning.files import render
 from k8sfromscratch.roles import addons, node, pki
@@ -216,7 +217,7 @@ def test_a_worker_has_only_the_rights_of_the_list(machines: tuple[SimulatedHost,
     texts = [
         text.decode()
         for path, text in master.contents.items()
-        if path.startswith(addons.DIRECTORY) and "gateway-api" not in path
+        if path.startswith(MANIFESTS) and "gateway-api" not in path
     ]
     texts.append(render("manifests/monitoring.yaml.j2", configuration="", configuration_hash="", disk_gb=0))
     manifests = [manifest for text in texts for manifest in read_manifests(text) if not is_removed(manifest)]
