@@ -21,7 +21,6 @@ from pyinfra.context import host, inventory, state
 
 from k8sfromscratch import KUBERNETES_VERSION
 from k8sfromscratch.components.dns.config import build_corefile
-from k8sfromscratch.provisioning.notices import notify
 from k8sfromscratch.roles.addons.apply import KUBECONFIG, REMOVED, build_node_patch, is_removed, read_manifests
 from k8sfromscratch.roles.addons.gateway_api import build_definitions
 from k8sfromscratch.roles.lib.artifacts import get_artifacts
@@ -86,13 +85,13 @@ def addons() -> None:
         ),
         "gateway-api": _dump_definitions(),
         "ingress": render("manifests/ingress.yaml.j2", image=image),
-        "metrics": render("manifests/metrics.yaml.j2"),
+        "metrics": _build_metrics(image),
         "service-sla": render("manifests/service-sla.yaml"),
         "monitoring": build_monitoring(prometheus),
         "agent": render("manifests/agent.yaml.j2", image=image, python=PYTHON),
         "kubeadm": _build_kubeadm(),
     }
-    for switch, is_on in _read_switches().items():
+    for switch, is_on in read_setting("addons"):
         if not is_on:
             texts[switch.replace("_", "-")] = build_removal(texts[switch.replace("_", "-")])
     manifests = [File(f"{DIRECTORY}/{name}.yaml", text, has_secrets=False) for name, text in texts.items()]
@@ -110,20 +109,13 @@ def addons() -> None:
         control_host_file(name="The administrator's kubeconfig", wanted=administrators_kubeconfig())
 
 
-def _read_switches() -> dict[str, bool]:
-    """Returns whether each add-on is on. Upstream's apiserver would forward the requests for metrics to itself, and this
-    unavailable API would prevent the deletion of all namespaces.
-    """
-    switches = dict(read_setting("addons"))
-    if switches["metrics"] and any(
-        find_program("kube-apiserver", each) for each in inventory if "masters" in each.groups
-    ):
-        switches["metrics"] = False
-        notify(
-            "The add-on `metrics` is off, because it is a part of our apiserver. For `kubectl top` and autoscalers with"
-            " upstream's apiserver, install metrics-server. `addons: {metrics: false}` ends this notice."
-        )
-    return switches
+def _build_metrics(image: str) -> str:
+    """Returns the objects of the metrics API. Our apiserver answers it itself; with upstream's, a pod does."""
+    has_pod = any(find_program("kube-apiserver", each) for each in inventory if "masters" in each.groups)
+    server = render("manifests/metrics-server.yaml.j2", image=image)
+    return (
+        render("manifests/metrics.yaml.j2", has_pod=has_pod) + "---\n" + (server if has_pod else build_removal(server))
+    )
 
 
 @cache

@@ -41,7 +41,7 @@ def test_a_removed_object_is_deleted_and_a_users_object_remains(
 
 
 def test_a_user_can_replace_the_metrics_api() -> None:
-    manifests = list(yaml.safe_load_all(render("manifests/metrics.yaml.j2")))
+    manifests = list(yaml.safe_load_all(render("manifests/metrics.yaml.j2", has_pod=False)))
     names = ["v1.metrics.k8s.io", "v1beta1.metrics.k8s.io", "system:aggregated-metrics-reader"]
     assert [manifest["metadata"]["name"] for manifest in manifests] == names
     assert [method_for(manifests[0], DIGEST, there) for there in (None, OURS, OLDER, A_USERS)] == [
@@ -73,7 +73,7 @@ def test_an_edited_corefile_remains(manager: str, method: str | None) -> None:
 
 
 def test_an_addon_that_is_turned_off_is_deleted_unless_a_user_has_replaced_it() -> None:
-    removals = list(yaml.safe_load_all(build_removal(render("manifests/metrics.yaml.j2"))))
+    removals = list(yaml.safe_load_all(build_removal(render("manifests/metrics.yaml.j2", has_pod=False))))
     assert [manifest["kind"] for manifest in removals] == ["ClusterRole", "APIService", "APIService"]
     replaced = live(**{ANNOTATION: "older", LAST_APPLIED: "{}"})
     assert [method_for(removals[0], DIGEST, there) for there in (OLDER, None, replaced)] == ["DELETE", None, None]

@@ -4,8 +4,8 @@
         service default/kubernetes      `MetricsApi` in this process
         another Service                 the metrics server that the user has installed, unless its pods are simulated
 
-The usage comes from the kubelets (`node_usage`), or is computed for simulated nodes. A separate server would need 45 MB,
-and its own cache of pods and connections to the kubelets.
+The usage comes from the kubelets (`node_usage`), or is computed for simulated nodes. A separate server needs 45 MB,
+and its own cache of pods and connections to the kubelets. So only clusters with upstream's apiserver run `metrics_server`.
 """
 
 from collections.abc import Awaitable, Callable

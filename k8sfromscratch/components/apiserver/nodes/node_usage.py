@@ -10,6 +10,7 @@ A cluster without autoscalers therefore has no cost. Only the last two readings 
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Mapping
+from pathlib import Path
 
 import aiohttp
 from yarl import URL
@@ -39,9 +40,17 @@ CHUNK_BYTES = 64 * 1024
 
 class NodeUsage:
     def __init__(
-        self, kubelets: Kubelets, view: View, env: Env, start: Callable[[Callable[[], Awaitable[None]]], object]
+        self,
+        kubelets: Kubelets,
+        view: View,
+        env: Env,
+        start: Callable[[Callable[[], Awaitable[None]]], object],
+        token_file: Path | None = None,
     ) -> None:
-        """`start` runs a function in the background for as long as the apiserver runs."""
+        """`start` runs a function in the background for as long as the server runs. `token_file` contains a bearer token
+        for the kubelets, if `kubelets` has no client certificate.
+        """
+        self._token_file = token_file
         self._kubelets, self._view, self._env, self._start = kubelets, view, env, start
         self._readings: dict[str, NodeReading] = {}
         self._usage = ClusterUsage({}, {})
@@ -101,10 +110,12 @@ class NodeUsage:
         """Returns None if the kubelet does not answer."""
         try:
             endpoint = self._kubelets.endpoint(name, self._view)
+            headers = {"Authorization": f"Bearer {self._token_file.read_text().strip()}"} if self._token_file else {}
             async with (
                 asyncio.timeout(REQUEST_TIMEOUT_S),
                 session.get(
                     URL(f"{endpoint.url}/metrics/resource"),
+                    headers=headers,
                     ssl=endpoint.context or False,
                     server_hostname=endpoint.server_name or None,
                     allow_redirects=False,

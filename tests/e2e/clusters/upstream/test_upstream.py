@@ -50,6 +50,27 @@ FOR_ADDONS = """---
 {apiVersion: k8sfromscratch.io/v1alpha1, kind: ServiceSLA, metadata: {name: web},
  spec: {selector: {matchLabels: {app: web}}, agreement: {success: "1"}, probe: {port: 80, intervalSeconds: 1}}}
 """
+AUTOSCALED = """---
+{apiVersion: apps/v1, kind: Deployment, metadata: {name: scaled}, spec: {selector: {matchLabels: {app: scaled}},
+ template: {metadata: {labels: {app: scaled}}, spec: {terminationGracePeriodSeconds: 1,
+  containers: [{name: c, image: busybox, imagePullPolicy: Never, command: [sleep, "9999"]}]}}}}
+---
+{apiVersion: autoscaling/v2, kind: HorizontalPodAutoscaler, metadata: {name: scaled},
+ spec: {scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: scaled}, maxReplicas: 2,
+  metrics: [{type: Resource, resource: {name: memory, target: {type: AverageValue, averageValue: 1Ki}}}]}}
+"""
+NESTED = """
+apiVersion: v1
+kind: Pod
+metadata: {{name: {name}}}
+spec:
+  nodeName: {node}
+  restartPolicy: Never
+  containers:
+  - {{name: c, image: busybox, imagePullPolicy: Never, command: [touch, /app/{inner}/file],
+     volumeMounts: [{{name: outer, mountPath: /app, subPath: "{sub_path}"}}, {{name: inner, mountPath: /app/{inner}}}]}}
+  volumes: [{{name: outer, configMap: {{name: outer, items: [{{key: a, path: conf/old/a}}]}}}}, {{name: inner, emptyDir: {{}}}}]
+"""
 
 
 @dataclass
@@ -100,6 +121,26 @@ class Lab:
 
         wait_until(lambda: fetch("ingress-nginx-controller") == fetch(selector) == namespace)
         call("wait", "apiservices", "--all", "--for=condition=Available", "--timeout=120s")
+        wait_until(lambda: "web" in call("top", "pod", status=None))
+        wait_until(lambda: call("top", "node", status=None).count("Mi") == len(self.machines.addresses))
+
+    def check_autoscaler(self, namespace: str) -> None:
+        """Each process needs more memory than the target, so the autoscaler adds a replica."""
+        call = partial(self.cluster.kubectl, f"--namespace={namespace}")
+        call("apply", "--filename=-", stdin=AUTOSCALED)
+        call("wait", "deployment/scaled", "--for=jsonpath={.spec.replicas}=2", "--timeout=300s")
+
+    def check_mounts_below_sub_paths(self, namespace: str) -> None:
+        """All kubelets start the same pods. Only the whole volume gets a missing mount point."""
+        call = partial(self.cluster.kubectl, f"--namespace={namespace}")
+        call("create", "configmap", "outer", "--from-literal=a=1")
+        expected = {("conf", "new"): "StartError", ("conf", "old"): "Completed", (".", "new"): "Completed"}
+        for node in self.machines.addresses:
+            for number, ((sub_path, inner), reason) in enumerate(expected.items()):
+                name = f"{node}-{number}"
+                call("apply", "--filename=-", stdin=NESTED.format(name=name, node=node, sub_path=sub_path, inner=inner))
+                field = "{.status.containerStatuses[0].state.terminated.reason}"
+                call("wait", f"pod/{name}", f"--for=jsonpath={field}={reason}", "--timeout=300s")
 
 
 def build_workloads(text: str) -> list[dict[str, object]]:
@@ -163,10 +204,11 @@ def test_our_components_and_addons_work_with_upstreams_apiserver(clusters: Clust
     lab = prepare_lab(clusters)
     cluster = lab.cluster
     cluster.write(programs={"kube-apiserver": str(lab.programs / "kube-apiserver")})
-    assert any("install metrics-server" in notice for notice in cluster.apply()["notices"])
+    cluster.apply()
     assert '"v1.34.3' in cluster.kubectl("get", "--raw=/version")
     lab.check_workloads("mixed")
     lab.check_addons("mixed")
+    lab.check_autoscaler("mixed")
     cluster.kubectl("wait", "-n", "mixed", "--for=condition=AgreementMet", "servicesla/web", "--timeout=300s")
     cluster.kubectl("delete", "namespace", "mixed", "--timeout=300s")
     restarts = cluster.ssh("master-1", f"systemctl show --value --property=NRestarts {' '.join(FLAG_SETTINGS)}")
@@ -198,6 +240,7 @@ def test_upstreams_programs_replace_our_components_and_ours_return(clusters: Clu
     assert "--v=2" in cluster.ssh("master-1", "systemctl cat kube-scheduler")
     lab.check_workloads("theirs")
     lab.check_addons("theirs")
+    lab.check_mounts_below_sub_paths("theirs")
     cluster.kubectl("create", "secret", "generic", "theirs", "--from-literal=key=value")
     assert cluster.apply()["changes"] == []
 
@@ -207,5 +250,5 @@ def test_upstreams_programs_replace_our_components_and_ours_return(clusters: Clu
     assert list_programs("master-1") == list_programs("worker-1") == set()
     lab.check_workloads("ours")
     lab.check_addons("ours")
-    wait_until(lambda: "web" in cluster.kubectl("top", "pod", "--namespace=ours", status=None))
+    assert "metrics-api" not in cluster.kubectl("get", "deployments,services", "--namespace=kube-system")
     assert [cluster.get("secret", name)["data"] for name in ("ours", "theirs")] == [{"key": "dmFsdWU="}] * 2
