@@ -29,7 +29,8 @@ class MountPoint(NamedTuple):
 
 def find_mount_points(pod: Object) -> Iterator[MountPoint]:
     """Yields the mount points of all containers. It omits those below a subPath, whose directory an update replaces,
-    and those that begin with `..`, like the kubelet's own files.
+    and those that begin with `..`, like the kubelet's own files. Upstream's kubelet creates no mount point in a subPath
+    either, so such a container starts only if the volume's own paths contain the mount point.
     """
     volumes = pod["spec"].get("volumes") or ()
     written = {volume["name"] for volume in volumes if any(volume.get(kind) is not None for kind in FROM_OBJECTS)}
@@ -43,7 +44,7 @@ def find_mount_points(pod: Object) -> Iterator[MountPoint]:
             if above:
                 outer_path, outer = above[-1]
                 relative = path[len(outer_path) : -1]
-                is_whole = not (outer.get("subPath") or outer.get("subPathExpr"))
+                is_whole = posixpath.normpath(outer.get("subPath") or outer.get("subPathExpr") or ".") == "."
                 if outer["name"] in written and is_whole and relative and not relative.startswith(".."):
                     yield MountPoint(outer["name"], relative, position)
             above.append((path, mounts[position]))

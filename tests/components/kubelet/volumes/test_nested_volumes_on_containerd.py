@@ -45,6 +45,25 @@ def test_mounts_below_a_read_only_volume_survive_its_update(run_story, monkeypat
     run_story(story)
 
 
+def test_a_mount_below_a_sub_path_needs_the_whole_volume_or_a_directory_of_it(run_story):
+    items = [{"key": "a", "path": path} for path in ("conf/a", "conf/extra/hidden")]
+    volumes = [{"name": "outer", "configMap": {"name": "cfg", "items": items}}, {"name": "inner", "emptyDir": {}}]
+    mounts = [
+        {"name": "outer", "mountPath": "/whole", "subPath": "./"},
+        {"name": "inner", "mountPath": "/whole/new"},
+        {"name": "outer", "mountPath": "/part", "subPath": "conf"},
+        {"name": "inner", "mountPath": "/part/extra"},
+    ]
+
+    async def story(cluster):
+        await cluster.client.create(CONFIG_MAPS, config_map(a="1"))
+        await cluster.create("pod", {"name": "app", "volumeMounts": mounts}, volumes=volumes)
+        await cluster.running("pod")
+        assert await cluster.exec("pod", "sh", "-c", "cp /part/a /whole/new/b; cat /part/extra/b") == "1"
+
+    run_story(story)
+
+
 def test_too_many_directories_for_mount_points_are_reported(run_story):
     async def story(cluster):
         mounts = [{"name": "v", "mountPath": path} for path in ("/v", "/v" * 1002)]
