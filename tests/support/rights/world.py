@@ -25,7 +25,7 @@ _SELECTOR = {"matchLabels": {"app": "a"}}
 _ACCESS = {"accessModes": ["ReadWriteOnce"]}
 CONTENTS: Mapping[Resource, Object] = {
     registry.NAMESPACES: {},
-    # Admission adds this taint. Upstream rejects the status of a node without it, and ours ignores the sent spec.
+    # Admission adds this taint, and rejects a node's update of its status without it.
     registry.NODES: {"spec": {"taints": [{"key": "node.kubernetes.io/not-ready", "effect": "NoSchedule"}]}},
     registry.CLUSTER_ROLES: {},
     registry.PERSISTENT_VOLUMES: {"spec": {**_ACCESS, "capacity": {"storage": "1"}, "hostPath": {"path": "/none"}}},

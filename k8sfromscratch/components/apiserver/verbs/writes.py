@@ -14,7 +14,7 @@ from functools import partial
 import orjson
 
 from k8sfromscratch.api import errors
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, spec_of
 from k8sfromscratch.api.registry import NAMESPACES, PODS, SERVICE_ACCOUNTS
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.component_base.clock import Env
@@ -289,7 +289,7 @@ class Writes:
             is_gone = old is None
             if old is None:
                 raise errors.not_found(served.resource.plural, call.info.name, served.resource.group)
-            obj = await call.run(self._prepare_change, call, mutate, old)
+            obj, sent_spec = await call.run(self._prepare_change, call, mutate, old)
             request = AdmissionRequest(
                 "UPDATE",
                 served.stored,
@@ -304,6 +304,7 @@ class Writes:
                 call.audit_annotations,
             )
             self._set_review_fields(request, call)
+            request.sent_spec = sent_spec
             await self._admission.mutate(request)
             obj = _get_admitted_object(request)
             await call.run(self._finish_change, call, obj, old, owners)
@@ -328,12 +329,13 @@ class Writes:
                 # Another client has deleted it, and the cache did not know yet: create it.
         return await call.objects.update(key, step, dry_run=call.dry_run)
 
-    def _prepare_change(self, call: Call, mutate: Mutate, old: Object) -> Object:
+    def _prepare_change(self, call: Call, mutate: Mutate, old: Object) -> tuple[Object, Object]:
+        """Returns the changed object, and the spec that it had before the strategy restored any fields."""
         obj = self._decoder.convert_to_stored(call, mutate(self._decoder.convert_to_served(call, old)))
         check_identity(call, obj, old)
-        now = format_time(self._env.clock.now())
+        now, sent_spec = format_time(self._env.clock.now()), spec_of(obj)
         strategies.prepare_for_update(call.served.stored, obj, old, call.info.subresource, now)
-        return obj
+        return obj, sent_spec
 
     def _finish_change(self, call: Call, obj: Object, old: Object, owners: OwnersAfter | None) -> None:
         if not call.info.subresource:  # admission may have changed the spec, or restored it

@@ -28,7 +28,8 @@ class AdmissionRequest:
     `verb` is that of the client's request, such as `update` or `patch`, if the operation is UPDATE.
     `requested` is the client's version if it differs from the stored one. `options` builds the CreateOptions,
     UpdateOptions or DeleteOptions. `retype` converts an object that a webhook has patched into a stored object with
-    types and defaults. `size_bytes` estimates the size of the objects.
+    types and defaults. `size_bytes` estimates the size of the objects. `sent_spec` is the client's spec in an UPDATE. For
+    the subresource `status`, `obj` has the stored spec instead.
     """
 
     operation: Literal["CREATE", "UPDATE", "DELETE", "CONNECT"]
@@ -47,6 +48,7 @@ class AdmissionRequest:
     options: Callable[[], Object] = dict
     retype: Callable[[Object], Object] | None = None
     size_bytes: int = 0
+    sent_spec: Object | None = None
 
     def forbidden(self, reason: str) -> errors.Forbidden:
         """Builds the error for a plugin to raise: `pods "x" is forbidden: REASON`."""

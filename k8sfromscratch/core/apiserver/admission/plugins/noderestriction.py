@@ -192,7 +192,8 @@ def _check_node(request: AdmissionRequest, node: str) -> None:
         raise request.forbidden(f'node "{node}" is not allowed to {what}: {", ".join(forbidden_labels)}')
     if old is None:
         return
-    if (spec_of(new).get("taints") or []) != (spec_of(old).get("taints") or []):
+    specs = [spec_of(new)] if request.sent_spec is None else [spec_of(new), request.sent_spec]
+    if any((spec.get("taints") or []) != (spec_of(old).get("taints") or []) for spec in specs):
         raise request.forbidden(f'node "{node}" is not allowed to modify taints')
     if (new["metadata"].get("ownerReferences") or []) != (old["metadata"].get("ownerReferences") or []):
         raise request.forbidden(f'node "{node}" is not allowed to modify ownerReferences')
