@@ -29,6 +29,7 @@ from k8sfromscratch.component_base.http.server import serve
 from k8sfromscratch.component_base.tls.contexts import TlsError
 from k8sfromscratch.components.etcd import bootstrap, corruption
 from k8sfromscratch.components.etcd.auth import AuthServices
+from k8sfromscratch.components.etcd.budget import PortBudget
 from k8sfromscratch.components.etcd.certificates import Certificates, ClientTls
 from k8sfromscratch.components.etcd.cluster import ClusterServices
 from k8sfromscratch.components.etcd.compactor import run_compactions
@@ -189,16 +190,19 @@ class _Server:
         self._connections: set[ClientConnection] = set()
         request_max = flags.max_request_bytes + ENVELOPE_BYTES
         peer_unary, peer_streams = service.unary(), service.streams()
+        of_clients, of_members = PortBudget(), PortBudget()
         self._clients = _Listening(
             flags.listen_client_urls,
-            lambda: ClientConnection(unary, streams, self._pages.get, self._connections, request_max, calls),
+            lambda: ClientConnection(
+                unary, streams, self._pages.get, self._connections, of_clients, request_max, calls
+            ),
             tls.client_server,
             "clients",
         )
         self._members = _Listening(
             flags.listen_peer_urls,
             lambda: ClientConnection(
-                peer_unary, peer_streams, self._pages.peers_get, self._connections, MESSAGE_MAX_BYTES
+                peer_unary, peer_streams, self._pages.peers_get, self._connections, of_members, MESSAGE_MAX_BYTES
             ),
             tls.peer_server,
             "peers",

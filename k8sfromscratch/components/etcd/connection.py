@@ -3,7 +3,7 @@ and /metrics.
 
 data_received ─► core.protocols.rpc.grpc ─► events ─► method ─► Call.reply, at once or after the write is durable
 
-All responses of one turn of the event loop are written together.
+All responses of one turn of the event loop are written together. What a connection holds counts in its port's `budget`.
 """
 
 import asyncio
@@ -11,6 +11,7 @@ import logging
 from collections.abc import Callable, Mapping
 from typing import Protocol, cast
 
+from k8sfromscratch.components.etcd.budget import PortBudget
 from k8sfromscratch.components.etcd.rpc_metrics import RpcStats
 from k8sfromscratch.core.protocols.rpc import grpc, http2
 from k8sfromscratch.core.protocols.rpc.headers import Headers
@@ -25,6 +26,10 @@ STREAM_PENDING_MAX_BYTES = 256 * 1024 * 1024
 """
 MESSAGE_MAX_BYTES = 2 * 1024 * 1024
 """The default size limit of a request: etcd's --max-request-bytes and half a MiB for its encoding."""
+CONNECTION_BYTES, CALL_BYTES = 64 * 1024, 1024
+"""The charges for the state of a connection, and for the state of an open call."""
+BATCH_MAX_BYTES = 4 * 1024 * 1024
+"""Output that is written before the end of the turn. Otherwise, the budget would learn too late of large responses."""
 
 
 class Call:
@@ -47,8 +52,7 @@ class Call:
 
     def reply(self, message: bytes) -> None:
         self._connection.stats.end(self.method, grpc.OK)
-        self._connection.rpc.reply(self.stream, message)
-        self._connection.flush_soon()
+        self._connection.reply(self.stream, message)
 
     def send(self, message: bytes) -> None:
         self._connection.send(self.stream, message)
@@ -91,6 +95,7 @@ class ClientConnection(asyncio.Protocol):
         streams: Mapping[str, OpenStream],
         page: Page,
         connections: "set[ClientConnection]",
+        budget: PortBudget,
         message_max_bytes: int = MESSAGE_MAX_BYTES,
         stats: RpcStats | None = None,
     ) -> None:
@@ -102,20 +107,23 @@ class ClientConnection(asyncio.Protocol):
         """Number of each open streaming call -> its method and handler."""
         self._speaks: str = ""
         self._head = b""
-        self._flushing = False
+        self._flushing = self._is_evicted = False
+        self._budget, self._batch_bytes = budget, 0
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast("asyncio.Transport", transport)
         self._connections.add(self)
+        self._budget.update(self)
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._connections.discard(self)
+        self._budget.forget(self)
         self._transport = None
         for number in list(self._streams):
             self._cancel(number, grpc.CANCELLED)
 
     def data_received(self, data: bytes) -> None:
-        if self._speaks == "http/1":
+        if self._speaks == "http/1" or self._is_evicted:
             return  # an HTTP/1 connection gets one response and is then closed
         if self._speaks != "h2":
             self._head += data
@@ -154,12 +162,37 @@ class ClientConnection(asyncio.Protocol):
         subject = certificate.get("subject", ()) if certificate else ()
         return next((value for names in subject for key, value in names if key == "commonName"), "")
 
+    def find_owner(self) -> str:
+        """Returns the name in the client's certificate, or its address without one."""
+        peer = self._transport.get_extra_info("peername") if self._transport is not None else None
+        return self.common_name() or (str(peer[0]) if peer else "")
+
+    def measure_bytes(self) -> int:
+        http = self.rpc.http
+        unsent_bytes = http.unsent_bytes + (0 if self._transport is None else self._transport.get_write_buffer_size())
+        unfinished_bytes = http.unfinished_bytes + self.rpc.unfinished_bytes
+        return CONNECTION_BYTES + CALL_BYTES * http.open_streams + unsent_bytes + unfinished_bytes
+
+    def evict(self) -> None:
+        log.warning("closing a connection of %s, because too many bytes wait for this client", self.find_owner())
+        self._is_evicted = True
+        self._budget.forget(self)
+        if self._transport is not None:
+            self._transport.abort()
+
     def forget(self, stream: int) -> None:
         self._streams.pop(stream, None)
 
+    def reply(self, number: int, message: bytes) -> None:
+        if not self._is_evicted:
+            self.rpc.reply(number, message)
+            self._add_to_batch(len(message))
+
     def send(self, number: int, message: bytes) -> None:
+        if self._is_evicted:
+            return
         self.rpc.send(number, message)
-        self.flush_soon()
+        self._add_to_batch(len(message))
         if self.rpc.http.pending_bytes(number) > STREAM_PENDING_MAX_BYTES:
             log.warning("resetting a stream because its client does not read it")
             self.rpc.reset(number, http2.ENHANCE_YOUR_CALM)
@@ -197,15 +230,24 @@ class ClientConnection(asyncio.Protocol):
             self.stats.end(method, code)
             stream.closed()
 
+    def _add_to_batch(self, size_bytes: int) -> None:
+        self._batch_bytes += size_bytes
+        if self._batch_bytes > BATCH_MAX_BYTES:
+            self._flush()
+        else:
+            self.flush_soon()
+
     def _flush(self) -> None:
-        self._flushing = False
+        self._flushing, self._batch_bytes = False, 0
         data = self.rpc.http.take_output() if self._speaks == "h2" else b""
-        if data and self._transport is not None:
+        if self._transport is None or self._is_evicted:
+            return
+        if data:
             self.stats.sent_bytes += len(data)
             self._transport.write(data)
             if self._transport.get_write_buffer_size() > WRITE_HIGH_BYTES:
-                log.warning("closing the connection of a client that does not read its responses")
-                self._transport.abort()
+                return self.evict()
+        self._budget.update(self)
 
     def _recognise(self) -> bool:
         """Detects the protocol and returns whether it is HTTP/2. Answers an HTTP/1 request and closes the connection."""

@@ -141,6 +141,10 @@ class _MessageReader:
         return found
 
     @property
+    def size_bytes(self) -> int:
+        return len(self._buffer)
+
+    @property
     def is_incomplete(self) -> bool:
         return bool(self._buffer)
 
@@ -180,6 +184,8 @@ class GrpcServer:
         """Message readers of streaming calls, and of unary calls that arrive in several frames."""
         self._answered: set[int] = set()
         """Streams whose response headers are sent."""
+        self.unfinished_bytes = 0
+        """The bytes of all messages whose end has not arrived."""
 
     def receive(self, data: bytes) -> list[ServerEvent]:
         events: list[ServerEvent] = []
@@ -280,8 +286,12 @@ class GrpcServer:
         parts = self._parts.get(stream)
         if parts is None:
             parts = self._parts[stream] = _MessageReader(self._message_max_bytes)
+        before_bytes = parts.size_bytes
         try:
-            messages = parts.feed(chunk)
+            try:
+                messages = parts.feed(chunk)
+            finally:
+                self.unfinished_bytes += parts.size_bytes - before_bytes
         except ValueError as error:
             self.finish(stream, RESOURCE_EXHAUSTED if isinstance(error, TooLarge) else UNIMPLEMENTED, f"grpc: {error}")
             events.append(Cancelled(stream))
@@ -306,7 +316,8 @@ class GrpcServer:
 
     def _forget(self, stream: int) -> bool:
         self._answered.discard(stream)
-        self._parts.pop(stream, None)
+        if (parts := self._parts.pop(stream, None)) is not None:
+            self.unfinished_bytes -= parts.size_bytes
         return self._calls.pop(stream, None) is not None
 
 

@@ -147,6 +147,8 @@ class Http2Connection:
         """An incomplete header block: stream, flags, bytes."""
         self._blocked: dict[int, None] = {}
         """Streams with unsent data, in the order in which they began to wait."""
+        self.unsent_bytes = 0
+        """The data of all streams that waits for the peer's flow-control windows. Only a server's value is exact."""
         self.closed = False
         self._out: list[bytes | memoryview] = [PREFACE] if client else []
         self._out.append(
@@ -246,6 +248,7 @@ class Http2Connection:
         if data:
             unsent.chunks.append(memoryview(data))
             unsent.size += size
+            self.unsent_bytes += size
         unsent.end_after = end
         self._blocked[stream] = None
         self._drain(stream, state)
@@ -256,6 +259,7 @@ class Http2Connection:
         return state.unsent.size if state is not None and state.unsent is not None else 0
 
     def reset(self, stream: int, code: int = CANCEL) -> None:
+        self.unsent_bytes -= self.pending_bytes(stream)
         if self._streams.pop(stream, None) is not None:
             self._blocked.pop(stream, None)
             self._out.append(frame(RST_STREAM, 0, stream, struct.pack("!L", code)))
@@ -269,6 +273,11 @@ class Http2Connection:
     @property
     def open_streams(self) -> int:
         return len(self._streams)
+
+    @property
+    def unfinished_bytes(self) -> int:
+        """The received part of the next frame."""
+        return len(self._buffer)
 
     def _send_block(self, stream: int, block: bytes, flags: int) -> None:
         """Sends a header block. If it exceeds the peer's frame size, the rest follows in CONTINUATION frames."""
@@ -423,6 +432,7 @@ class Http2Connection:
         elif kind == RST_STREAM:
             if len(payload) != 4 or stream == 0:
                 raise _ConnectionError(PROTOCOL_ERROR, "RST_STREAM is malformed")
+            self.unsent_bytes -= self.pending_bytes(stream)
             self._blocked.pop(stream, None)
             if self._streams.pop(stream, None) is not None:
                 events.append(StreamReset(stream, struct.unpack("!L", payload)[0]))
@@ -493,6 +503,7 @@ class Http2Connection:
             else:
                 chunks[0] = head[size:]
             unsent.size -= size
+            self.unsent_bytes -= size
             last = unsent.end_after and not chunks
             state.send_window -= size
             self._send_window -= size
