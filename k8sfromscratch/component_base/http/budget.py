@@ -4,6 +4,7 @@ Each connection has an `Account`, which belongs to an owner: a user, or the addr
 
     reserve   before the server reads or builds a large body     without room, the request waits, and then gets 429
     charge    for buffers that wait for the client               without room, the largest owner loses a connection
+    stream    before an upgrade, for its idle buffers            without room, the request gets 429
 
 An owner can reserve only less than what then stays free. With 64 MiB, the first owner gets up to 32, the next 16, and
 so on. Small bodies need no reservation, so leases and most other requests never wait. Each `Party` has a budget of its
@@ -27,6 +28,8 @@ RESERVED_MAX_BYTES = 64 * 1024**2
 """Lets one user send nine bodies of the largest size at the same time."""
 CHARGED_MAX_BYTES = 48 * 1024**2
 """Enough for the buffers of about 250 clients that do not read."""
+UPGRADES_MAX = 1000
+"""An upgraded connection keeps the buffers of TLS on two sides. One user gets half of them, such as a runner of CI jobs."""
 PARTS_MIN = 4
 """One connection counts as at most a quarter of a limit, because a list can be larger than the whole budget."""
 WAIT_S = 15.0
@@ -76,6 +79,8 @@ class Budget:
 
     def __init__(self) -> None:
         self.reserved, self.charged = _Ledger(RESERVED_MAX_BYTES), _Ledger(CHARGED_MAX_BYTES)
+        self.upgrades = _Ledger(UPGRADES_MAX)
+        """Counts connections instead of bytes."""
         self.waiting: dict[str, dict[Account, tuple[int, asyncio.Future[None]]]] = {}
         """The requests of each owner, the oldest first."""
 
@@ -114,6 +119,7 @@ class Account:
         if owner != self.owner or self._budget is not self._budgets[party]:
             charged = self.charged
             self.charge(0)
+            self._budget.upgrades.enter(self, 0)
             self.owner, self._budget, self.is_stranger = owner, self._budgets[party], False
             self.charge(charged)
 
@@ -153,6 +159,13 @@ class Account:
                 del budget.waiting[self.owner]
             budget.grant()
 
+    def require_upgrade(self) -> None:
+        """Counts the connection as upgraded until it is closed. Raises TooManyRequests if its owner has too many."""
+        if not self._budget.upgrades.has_room(self.owner, 1):
+            raise TooManyRequests("Too many streams are open, please try again later.", retry_after_s=1)
+        if self._abort is not None:
+            self._budget.upgrades.enter(self, 1)
+
     def set_reserved(self, size_bytes: int) -> None:
         self.reserved = size_bytes
         self._budget.reserved.enter(self, size_bytes)
@@ -184,4 +197,5 @@ class Account:
     def close(self) -> None:
         """Ends all charges."""
         self.charge(0)
+        self._budget.upgrades.enter(self, 0)
         self._abort = None

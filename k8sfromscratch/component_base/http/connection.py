@@ -328,7 +328,7 @@ class HttpConnection(asyncio.Protocol):
         unread = request.body + (self._upgrade_input or b"")
         self._drop_state()
         try:
-            await upgrade.hand_over(self._transport, unread, response, request.raw_path)
+            await upgrade.hand_over(self._transport, unread, response, request.raw_path, self._account)
         finally:
             self._shared.forget(self)
             self._account.close()

@@ -144,7 +144,7 @@ class RequestHandler:
             self.access.authorize(request, info, user)
             await request.read_body()
         if is_long_running(info):
-            self.streams.check(user)
+            self.streams.check(request, user)
             self.revoked_streams.follow(request, user)
             response = await self._dispatch(request, info, user)
             if info.verb == "watch":

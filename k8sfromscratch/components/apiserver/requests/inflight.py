@@ -3,7 +3,7 @@
 These requests take no seats of `flow_control`, because they run for a long time.
 """
 
-from k8sfromscratch.component_base.http.messages import Connection, Upgrade
+from k8sfromscratch.component_base.http.messages import Connection, Request, Upgrade
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
 from k8sfromscratch.components.apiserver.requests.metrics import Metrics
 from k8sfromscratch.components.apiserver.requests.request_metrics import build_kind
@@ -28,11 +28,13 @@ class Streams:
         self._metrics = metrics
         self._open: dict[str, int] = {}
 
-    def check(self, user: UserInfo) -> None:
-        """Raises Overloaded if the user has reached the limit. Members of system:masters have no limit."""
+    def check(self, request: Request, user: UserInfo) -> None:
+        """Raises TooManyRequests if the user has reached a limit. Members of system:masters have one only for upgrades."""
         if self._open.get(user.name, 0) >= STREAMS_PER_USER_MAX and _EXEMPT not in user.groups:
             self._metrics.count_rejected("longRunning")
             raise Overloaded()
+        if request.account is not None and "upgrade" in request.headers:
+            request.account.require_upgrade()
 
     def add(self, user: UserInfo, info: RequestInfo) -> None:
         """Counts a stream that has begun."""

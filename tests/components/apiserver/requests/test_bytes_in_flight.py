@@ -5,6 +5,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from typing import cast
 
 import pytest
 
@@ -38,6 +39,12 @@ class Peer(Wire):
         self.connection.connection_made(self)
         self.connection.data_received(sent.encode())
 
+    def set_protocol(self, protocol: asyncio.BaseProtocol) -> None:
+        self.protocol = cast("asyncio.Protocol", protocol)
+
+    def is_closing(self) -> bool:
+        return self.closed
+
     def write(self, data: bytes | bytearray | memoryview) -> None:
         super().write(data)
         if not self.reads and len(self.sent) > 2000:
@@ -67,6 +74,7 @@ def play(api_server: ServeApi, monkeypatch: pytest.MonkeyPatch) -> Callable[...,
                     vars(peers.pop()).pop("connection").connection_lost(None)
                 await asyncio.sleep(1)
             assert not cycles.keys() & {"Request", "Response", "HttpConnection"}
+            assert not any(each.upgrades.sums for each in shared.budgets.values())
             assert not any(each.reserved.sums or each.charged.sums or each.waiting for each in shared.budgets.values())
 
     return lambda story: run_virtual(lambda env: main(env, story))
@@ -123,5 +131,29 @@ def test_strangers_with_unfinished_heads_displace_only_each_other(play, monkeypa
         await asyncio.sleep(1)
         strangers = [connect("", "GET /", "Long: " + "x" * 50_000) for _ in range(10)]
         assert [peer.aborted for peer in strangers] == [True] * 6 + [False] * 4 and not user.aborted
+
+    play(story)
+
+
+WEBSOCKET = "Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Key: a2V5\r\n\r\n"
+
+
+def test_a_user_gets_half_of_the_upgraded_connections_and_again_after_closing_one(play, monkeypatch):
+    monkeypatch.setattr(budget, "UPGRADES_MAX", 12)
+
+    async def story(connect):
+        async def open_watches(user: str, count: int) -> list[Peer]:
+            peers = [connect(user, "GET /api/v1/nodes?watch=1", WEBSOCKET) for _ in range(count)]
+            await asyncio.sleep(1)
+            return peers
+
+        opened = [await open_watches(user, 8) for user in ("a", "b", "system:node:a")]
+        assert [sum(peer.sent.startswith(b"HTTP/1.1 101") for peer in peers) for peers in opened] == [5, 3, 5]
+        assert opened[0][-1].sent.startswith(b"HTTP/1.1 429")
+        for peer in opened[1][:3]:
+            peer.protocol.eof_received()
+        await asyncio.sleep(1)
+        assert (await open_watches("a", 1))[0].sent.startswith(b"HTTP/1.1 429")
+        assert (await open_watches("b", 1))[0].sent.startswith(b"HTTP/1.1 101")
 
     play(story)
