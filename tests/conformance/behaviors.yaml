@@ -200,7 +200,7 @@ added:
     - Services should serve endpoints on same port and different protocols
   tests/components/controller_manager/controllers/test_cluster_controllers.py::test_endpoints_of_users_are_mirrored_into_slices:
     - EndpointSliceMirroring should mirror a custom Endpoints resource through create update and delete
-  tests/components/apiserver/nodes/test_streaming_requests.py::test_the_proxy_forwards_requests_to_pods_and_services:
+  tests/components/apiserver/nodes/test_proxy_requests.py::test_the_proxy_forwards_requests_to_pods_and_services:
     - Proxy version v1 A set of valid responses are returned for both pod and service Proxy
     - Proxy version v1 A set of valid responses are returned for both pod and service ProxyWithPath
   tests/core/kubelet/containers/test_pod_environment.py::test_the_downward_api:
