@@ -13,7 +13,7 @@ import sys
 from collections.abc import Callable, Coroutine, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TypeVar
+from typing import Any, TypeVar
 from unittest.mock import patch
 
 import uvloop
@@ -22,7 +22,8 @@ from prometheus_client import CollectorRegistry
 
 from k8sfromscratch.api.objects import Object, key_of, status_of
 from k8sfromscratch.api.registry import PODS, SERVICES
-from k8sfromscratch.client import Client, Informers, client_from_kubeconfig, rate_limit
+from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.client import Client, Informer, Informers, client_from_kubeconfig, rate_limit
 from k8sfromscratch.component_base import logs, memory
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Request, Response, Upgrade
@@ -98,6 +99,8 @@ class Process:
     kubelet_port: int
     patience: float
     """The factor for the times after which leaders and nodes lose their leases, and for the second tenant's periods."""
+    pids: Mapping[str, int]
+    """The components that have started before this one."""
     env: Env = field(default_factory=Env)
     meter: Meter = field(default_factory=Meter)
     commands: dict[str, Command] = field(default_factory=dict)
@@ -199,8 +202,19 @@ async def _run_proxy(process: Process) -> None:
         await Proxy(process.connect(), process.env, flags, CollectorRegistry()).run()
 
 
+class _WithoutNeighbor(Informers):
+    """Omits the second tenant's pods. Each of them costs as much as the node's policies, so a longer step would seem to
+    grow faster.
+    """
+
+    def get(self, res: Resource, **options: Any) -> Informer:
+        if res is PODS:
+            options["field_selector"] = f"metadata.namespace!={NEIGHBOR.name}"
+        return super().get(res, **options)
+
+
 async def _run_policies(process: Process) -> None:
-    informers, results = Informers(process.connect(), process.env), process.folder / "results"
+    informers, results = _WithoutNeighbor(process.connect(), process.env), process.folder / "results"
     metrics = policies.PolicyMetrics(CollectorRegistry())
     enforcer = policies.PolicyEnforcer(informers, process.env, metrics, node_name=NODE, resync_s=30, results=results)
 
@@ -257,7 +271,7 @@ async def _run_ingress(process: Process) -> None:
 
 
 async def _run_neighbor(process: Process) -> None:
-    neighbor = Neighbor(process.connect("neighbor"))
+    neighbor = Neighbor(process.connect("neighbor"), process.pids)
     process.commands["waits"] = neighbor.take_waits
     await neighbor.run(process.patience)
 

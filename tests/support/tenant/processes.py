@@ -72,10 +72,11 @@ class Cluster:
     def start(self, name: str, *, is_measured: bool = True) -> None:
         """Forks a process. It needs no time for imports."""
         ours, theirs = socket.socketpair()
+        pids = {other: process.pid for other, process in self._processes.items() if process.pid is not None}
 
         def run() -> None:
             ours.close()
-            run_component(name, Process(self._folder, *self._ports, self._patience), theirs)
+            run_component(name, Process(self._folder, *self._ports, self._patience, pids), theirs)
 
         process = self._processes[name] = multiprocessing.get_context("fork").Process(target=run, name=name)
         with theirs:
