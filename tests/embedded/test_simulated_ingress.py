@@ -6,8 +6,8 @@ import pytest
 
 from k8sfromscratch import Cluster
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.embedded.python_api import BlockingCluster
 from k8sfromscratch.core.network.gateway.definitions import build_definitions
+from k8sfromscratch.embedded.python_api import BlockingCluster
 
 TIMEOUT_S = 120
 GATEWAY_API = "gateway.networking.k8s.io/v1"

@@ -23,6 +23,7 @@ RECORDS = Path(__file__).with_name("installed")
 MASKS = {
     r"(?s)-----BEGIN ([A-Z ]+)-----.*?-----END \1-----": r"<\1>",
     r"(-data: |secret: |KFS_INPUTS=)\S+": r"\1<masked>",
+    r"registries-[0-9a-f]{12}": "registries-<hash>",
     r"(?m)^\s*(#.*)?\n": "",
     re.escape(KUBERNETES_VERSION): "<version>",
 }
@@ -36,7 +37,10 @@ def install(name: str, folder: Path) -> Cluster:
     run_cluster(hosts)
     cluster = {
         host.name: {
-            path: [" ".join(host.modes.get(path, ["program"])), *mask("" if path == KEYS else content.decode())]
+            mask(path)[0]: [
+                " ".join(host.modes.get(path, ["program"])),
+                *mask("" if path == KEYS else content.decode()),
+            ]
             for path, content in sorted(host.contents.items())
             if not path.startswith("/opt")
         }

@@ -14,9 +14,9 @@ from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.components.ingress import secrets
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
+from k8sfromscratch.core.network.gateway.definitions import build_definitions
 from k8sfromscratch.core.network.gateway.references import GATEWAYS, GRANTS, GROUP
 from k8sfromscratch.core.network.gateway.secret_names import AUTH_SECRET, list_ingress_secrets
-from k8sfromscratch.core.network.gateway.definitions import build_definitions
 from k8sfromscratch.storage.local import LocalStorage
 from tests.components.ingress.permissions import connect_controller
 from tests.support.faults.virtual import run_virtual

@@ -79,7 +79,7 @@ class _Connector(BaseConnector):
 
     @staticmethod
     def make_names_data(name: str) -> Any:
-        raise NotImplementedError
+        raise AssertionError("the inventory lists the simulated hosts")
 
     def connect(self) -> None:
         if not self.simulated.is_reachable:
@@ -97,7 +97,7 @@ class _Connector(BaseConnector):
         return True
 
     def get_file(self, *_: Any, **__: Any) -> bool:
-        raise NotImplementedError
+        raise AssertionError("no role downloads a file")
 
 
 class _Remote(Remote):

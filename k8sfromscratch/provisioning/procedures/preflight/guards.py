@@ -1,6 +1,6 @@
 """Decides whether a deployment would damage an existing cluster. Each problem states what is wrong and its remedy.
 
-    store      no restore is unfinished, and the data are where the settings expect them
+    store      no restore is unfinished, and the data are in the etcd that the settings name
     keys       the control host has the keys that the machines use
     settings   address ranges and the domain stay the same
     data       no empty cluster replaces one that has worked

@@ -5,13 +5,13 @@ from typing import Any
 
 import pytest
 
+from k8sfromscratch.core.network.gateway.definitions import build_definitions
 from k8sfromscratch.core.network.gateway.listeners import Sources
 from k8sfromscratch.core.network.gateway.nginx_servers import build_extension
 from k8sfromscratch.core.network.gateway.routing import CONTROLLER, build_gateway_routing
 from k8sfromscratch.core.network.gateway.services import plan_services
 from k8sfromscratch.core.network.gateway.statuses import build_class_status, build_gateway_status, build_route_status
 from k8sfromscratch.core.network.ingress.cluster import ObjectLookup
-from k8sfromscratch.core.network.gateway.definitions import build_definitions
 
 Table = dict[str, Any]
 NOW = "2026-01-01T00:00:00Z"
