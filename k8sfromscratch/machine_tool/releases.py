@@ -38,6 +38,7 @@ SETTINGS = (
     "etc/docker/registry/config.yml",
     "etc/kubernetes/audit-policy.yaml",
     "etc/kubernetes/authentication.yaml",
+    "etc/kubernetes/kubelet.yaml",
     "etc/kubernetes/proxy.env",
     "etc/kubernetes/scheduler.yaml",
     f"{MANIFESTS}/*.yaml",

@@ -133,12 +133,12 @@ def test_each_file_of_the_roles_goes_back_in_a_rollback_or_has_a_reason_to_stay(
     keys = ("etc/kubernetes/pki/*", "*.kubeconfig", "*admin.conf", "*/keys.json", "*/encryption.yaml")
     staying = (*keys, f"{releases.UNITS}/*", "etc/*.d/*k8sfromscratch*", "etc/kubernetes/backup/*", "*/external-etcd/*")
     masters = []
-    for name in ("three_masters", "docker", "external_etcd"):
+    for name in ("three_masters", "docker", "external_etcd", "upstream_programs"):
         hosts = configure(name, tmp_path / name)
         run_cluster(hosts)
         masters.append(hosts[0])
     written = [path[1:] for master in masters for path in master.contents if path.startswith(("/etc", "/usr"))]
-    # The name of a directory of registries is a hash of its content, so the earlier one remains.
-    known = (*releases.SETTINGS, *staying, "etc/containerd/registries-*", "etc/docker/certs.d/*")
+    # The name of a directory of registries or of a program is a hash of its content, so the earlier one remains.
+    known = (*releases.SETTINGS, *staying, "etc/containerd/registries-*", "etc/docker/certs.d/*", "usr/*/programs/*")
     assert [path for path in written if not any(fnmatch(path, pattern) for pattern in known)] == []
     assert [pattern for pattern in releases.SETTINGS if not any(fnmatch(path, pattern) for path in written)] == []
