@@ -109,7 +109,7 @@ def _describe_cluster(hosts: Sequence[Host], first: Host) -> dict[str, Any]:
 
 def _read_data(host: Host) -> dict[str, Any]:
     """An inventory is Python, so it can contain paths."""
-    data = host.data.dict()  # type: ignore[no-untyped-call]
+    data = host.data.dict()
     return {name: str(value) if isinstance(value, Path) else value for name, value in data.items()}
 
 

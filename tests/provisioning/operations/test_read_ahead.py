@@ -14,7 +14,7 @@ def test_files_are_read_once_until_an_operation_changes_something(tmp_path: Path
         for name in "abc":
             files(name, [File(f"/{name}", name)])
             if name == "a" and commands:
-                server.shell(commands)
+                server.shell(commands=list(commands))
 
     (host,) = hosts = build_hosts(cluster_data(tmp_path), workers=0)
     run_deploy(deploy, hosts)

@@ -147,14 +147,18 @@ class _Remote(Remote):
 
 def _build_state(hosts: Sequence[SimulatedHost], limit: Collection[str]) -> State:
     names = [(each.name, {"node_name": each.name, "node_address": each.address, **each.data}) for each in hosts]
-    groups = {name: ([each.name for each in hosts if name in each.groups], {}) for name in ("masters", "workers")}
+    groups: dict[str, Any] = {
+        name: ([each.name for each in hosts if name in each.groups], {}) for name in ("masters", "workers")
+    }
     inventory = Inventory((names, {}), **groups)
     state = State(inventory, Config(), check_for_changes=False)
-    state.limit_hosts = [each for each in inventory if each.name in limit] or None
+    if limit:
+        state.limit_hosts = [each for each in inventory if each.name in limit]
     for host, simulated in zip(inventory, hosts, strict=True):
         simulated.ran, simulated.waited, simulated.round_trips = [], [], 0
         host.connector = _Connector(state, host)
-        host.connector.simulated, host.get_fact = simulated, simulated.get_fact
+        host.connector.simulated = simulated
+        host.get_fact = simulated.get_fact  # type: ignore[method-assign, assignment]
     return state
 
 
