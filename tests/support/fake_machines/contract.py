@@ -1,0 +1,158 @@
+"""What procedures rely on in `Remote`. The same tests run against fake machines and against those of the lab.
+
+A subclass of `RemoteContract` provides the fixture `machines`, a healthy cluster. The tests leave it as it was.
+"""
+
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+
+from k8sfromscratch import DATA_FORMAT, __version__
+from k8sfromscratch.core.lifecycle.keys import list_encryption_keys
+from k8sfromscratch.core.lifecycle.rollout import APISERVER, ETCD, KUBELET
+from k8sfromscratch.machine_tool import layout
+from k8sfromscratch.provisioning.connections.installation import Installed
+from k8sfromscratch.provisioning.connections.remote import Check, Remote
+from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.fingerprints import fingerprint_certificates
+from k8sfromscratch.storage.engine.snapshot import read_revision
+
+UNKNOWN = "no-such-name"
+CLOSED_PORT = 9
+CREDENTIALS = f"{layout.PKI}/etcd/ca.crt {layout.PKI}/etcd/peer.crt {layout.PKI}/etcd/peer.key"
+WORKING = Check(KUBELET, "http http://127.0.0.1:10248/healthz")
+BROKEN = Check(f"{UNKNOWN}.service", f"http http://127.0.0.1:{CLOSED_PORT}/healthz", 0)
+
+
+@dataclass(frozen=True)
+class Machines:
+    master: Remote
+    master_name: str
+    master_address: str
+    worker: Remote
+    worker_name: str
+
+
+class RemoteContract:
+    def test_a_master_shows_its_member_and_the_nodes(self, machines: Machines) -> None:
+        found = machines.master.read_installation()
+        assert (found.uid, found.node_name) == (0, machines.master_name) and machines.master_address in found.addresses
+        assert found.has_control_plane and found.has_etcd_data and found.is_etcd_started and found.is_serving
+        assert found.has_joined and found.has_python and found.is_remembered
+        assert not found.is_restore_unfinished and not found.has_external_etcd
+        assert found.units >= {"etcd", "kube-apiserver", "kubelet"} and "https://127.0.0.1:2379" in found.etcd_servers
+        assert found.settings.keys() == {"cni", "pod_cidr", "service_cidr", "dns_address", "cluster_domain"}
+        assert found.etcd and found.etcd.cluster_id == found.etcd_data.cluster_id
+        (own,) = (each for each in found.etcd.members if each.id == found.etcd_data.member_id)
+        assert (own.name, own.address) == (machines.master_name, machines.master_address)
+        assert own.is_healthy and not own.is_learner and sum(each.is_leader for each in found.etcd.members) == 1
+        assert found.api is not None
+        nodes = {each.name: (each.is_master, each.is_drained) for each in found.api.nodes}
+        assert (nodes[machines.master_name], nodes[machines.worker_name]) == ((True, False), (False, False))
+
+    def test_a_worker_has_only_the_clusters_authority(self, machines: Machines) -> None:
+        found, keys = machines.worker.read_installation(with_release=False), machines.master.read_keys()
+        assert keys and found.keys == {"ca.crt": fingerprint_certificates(keys.files["ca.crt"])}
+        assert (found.etcd, found.api, found.has_control_plane, found.release) == (None, None, False, Installed())
+        assert machines.worker.read_keys() is None and machines.worker.read_members() is None
+        assert machines.worker.read_text(f"{layout.PKI}/ca.crt") == keys.files["ca.crt"].removesuffix("\n")
+
+    def test_a_deployment_leaves_a_committed_release_and_no_lock(self, machines: Machines) -> None:
+        found = machines.master.read_release()
+        assert found.current and (found.current.version, found.current.data_format) == (__version__, DATA_FORMAT)
+        assert found.is_in_use and found.has_checkpoint and found.unfinished is None and found.next is None
+        assert {ETCD, APISERVER, KUBELET, "renew-certificates.service"} <= {*found.units}
+        assert machines.master.is_root() and machines.master.lock("") is None
+
+    def test_the_steps_of_a_release_change_nothing_without_a_journal(self, machines: Machines) -> None:
+        before = machines.worker.read_release()
+        machines.worker.checkpoint()
+        assert machines.worker.undo() == [] and machines.worker.read_release() == before
+
+    def test_a_switch_is_unfinished_until_its_commit(self, machines: Machines) -> None:
+        before = machines.worker.read_release()
+        try:
+            machines.worker.switch({}, [], [], has_code=False, is_drained=False)
+            found = machines.worker.read_release()
+            assert (found.unfinished, found.is_committed, found.earlier) == ((), False, None)
+            assert machines.worker.undo() == [] and machines.worker.read_release().unfinished == ()
+        finally:
+            machines.worker.commit()
+        found = machines.worker.read_release()
+        assert (found.unfinished, found.is_committed, found.earlier) == (None, True, before.earlier)
+
+    def test_missing_files_are_empty(self, machines: Machines, tmp_path: Path) -> None:
+        assert machines.worker.read_text(f"/{UNKNOWN}") == "" and machines.worker.list_files(f"/{UNKNOWN}") == {}
+        with (tmp_path / "copy").open("wb") as output:
+            machines.worker.download(f"{layout.PKI}/ca.crt", output)
+            with pytest.raises(StepFailed, match="No such file"):
+                machines.worker.download(f"/{UNKNOWN}", output)
+        assert machines.worker.list_files(layout.PKI)["ca.crt"] == (tmp_path / "copy").stat().st_size > 0
+
+    def test_written_keys_are_read_again(self, machines: Machines) -> None:
+        keys = machines.master.read_keys()
+        assert keys is not None
+        machines.master.write_keys(keys)
+        assert machines.master.read_keys() == keys
+
+    def test_checks_show_what_is_healthy(self, machines: Machines) -> None:
+        member = Check(ETCD, f"http https://{machines.master_address}:2379/health {CREDENTIALS}")
+        node = Check(KUBELET, f"node {machines.master_name}")
+        assert machines.master.test_health([WORKING, BROKEN, member, node]) == [True, False, True, True]
+        with pytest.raises(StepFailed, match=rf"{UNKNOWN}.service is not healthy after 0 s .*; end of its log:"):
+            machines.master.wait_until_healthy([BROKEN])
+
+    def test_only_open_ports_are_listed(self, machines: Machines) -> None:
+        found = machines.worker.probe_ports([machines.master_address], [CLOSED_PORT, layout.API_PORT], 5)
+        assert found == [(machines.master_address, layout.API_PORT, "open")]
+
+    def test_unknown_services_are_skipped_but_do_not_restart(self, machines: Machines) -> None:
+        machines.worker.stop_services([UNKNOWN])
+        machines.worker.remove_services([UNKNOWN], stopped=[UNKNOWN])
+        assert not machines.worker.has_failed(UNKNOWN)
+        with pytest.raises(StepFailed, match="not found"):
+            machines.worker.restart_service(UNKNOWN)
+
+    def test_finished_changes_of_members_can_be_repeated(self, machines: Machines) -> None:
+        before = machines.master.read_members()
+        assert before is not None
+        machines.master.promote_member(before.members[0].id)
+        machines.master.remove_member(max(each.id for each in before.members) ^ 0xFFFF)
+        machines.master.wait_for_member()
+        after = machines.master.read_members()
+        assert after and [(each.id, each.is_learner) for each in after.members] == [
+            (each.id, False) for each in before.members
+        ]
+
+    def test_a_snapshot_comes_with_its_encryption_key(self, machines: Machines, tmp_path: Path) -> None:
+        member, keys = machines.master.select_store_member(), machines.master.read_keys()
+        with (tmp_path / "snapshot").open("wb") as output:
+            encryption = machines.master.download_snapshot(member.endpoint, output)
+        assert member.has_quorum and read_revision(tmp_path / "snapshot") >= member.revision > 1
+        assert keys and list_encryption_keys(keys.files)[0][1] in encryption
+        content = machines.master.read_store_content()
+        assert content["objects"] > 0 and keys.files["ca.crt"].strip() in content["authority"]
+
+    def test_an_unfinished_restore_is_visible(self, machines: Machines) -> None:
+        try:
+            machines.master.block_deployments()
+            assert machines.master.read_installation(with_nodes=False, with_release=False).is_restore_unfinished
+        finally:
+            machines.master.allow_deployments()
+        with pytest.raises(StepFailed, match="No such file"):
+            machines.master.allow_deployments()
+
+    def test_steps_for_a_deleted_node_can_be_repeated(self, machines: Machines) -> None:
+        master = machines.master
+        master.drain([UNKNOWN], 5)
+        master.uncordon(UNKNOWN)
+        master.demote_node(UNKNOWN)
+        master.delete_node(UNKNOWN)
+        assert master.list_unmanaged_pods(UNKNOWN) == [] and master.admit_node(UNKNOWN, "0123") == ""
+        assert [master.has_object(f"/api/v1/nodes/{name}") for name in (UNKNOWN, machines.worker_name)] == [False, True]
+
+    def test_workloads_come_with_the_nodes(self, machines: Machines) -> None:
+        found = machines.master.list_workloads(["kube-system"])
+        assert found.keys() == {"nodes", "deployments", "daemonsets", "pods", "persistentvolumeclaims"}
+        assert machines.worker_name in [each["metadata"]["name"] for each in found["nodes"]]

@@ -1,0 +1,85 @@
+"""Lets thousands of runs use the real code for the control host's keys, which takes most of the time of a run.
+
+The same files and the same specification get the same certificates again, and nothing waits for the disk.
+"""
+
+import os
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from datetime import datetime
+from functools import cache
+from pathlib import Path
+from unittest.mock import patch
+
+from k8sfromscratch.component_base.tls import pki
+from k8sfromscratch.components.pki.app import Change, ensure
+from k8sfromscratch.components.pki.config import PkiSpec
+from k8sfromscratch.core.lifecycle.keys import SPEC, KeySet
+from k8sfromscratch.provisioning import keys
+from k8sfromscratch.provisioning.procedures import rotation
+
+
+def read_tree(directory: Path | str, prefix: str = "") -> dict[str, bytes]:
+    """Returns the content of all files by their relative paths. `pathlib` takes five times as long."""
+    found = {}
+    with os.scandir(directory) as entries:
+        for entry in entries:
+            if entry.is_dir():
+                found |= read_tree(entry.path, f"{prefix}{entry.name}/")
+            else:
+                handle = os.open(entry.path, os.O_RDONLY)
+                found[prefix + entry.name] = os.read(handle, entry.stat().st_size)
+                os.close(handle)
+    return found
+
+
+def write_tree(directory: Path, wanted: Mapping[str, bytes], present: Mapping[str, bytes]) -> None:
+    for name in present.keys() - wanted.keys():
+        (directory / name).unlink()
+    for name, content in wanted.items() - present.items():
+        (directory / name).parent.mkdir(parents=True, exist_ok=True)
+        (directory / name).write_bytes(content)
+
+
+class FastKeys:
+    def __init__(self) -> None:
+        self._issued: dict[object, tuple[dict[str, bytes], list[Change]]] = {}
+        self._successors: dict[tuple[int, str], dict[str, str]] = {}
+        self._parse_key = cache(pki.parse_key)
+
+    @contextmanager
+    def use(self) -> Iterator[None]:
+        with (
+            patch.multiple(keys, ensure=self._ensure, _read_files=_read_files),
+            patch.object(rotation, "create_successors", self._create_successors),
+            patch.object(pki, "parse_key", lambda data, path: self._parse_key(data, Path(path).name)),
+            patch.object(os, "fsync", lambda _handle: None),
+        ):
+            yield
+
+    def _ensure(self, directory: Path, spec: PkiSpec, now: datetime) -> list[Change]:
+        directory.mkdir(parents=True, exist_ok=True)
+        present = _read_keys(directory)
+        known = (spec.model_dump_json(), frozenset(present.items()))
+        if known not in self._issued:
+            changes = ensure(directory, spec, now)
+            self._issued[known] = (_read_keys(directory), changes)
+            return changes
+        write_tree(directory, self._issued[known][0], present)
+        return self._issued[known][1]
+
+    def _create_successors(self, present: KeySet, now: datetime) -> dict[str, str]:
+        known = (present.step, present.files["ca.key"])
+        if known not in self._successors:
+            self._successors[known] = keys.create_successors(present, now)
+        return self._successors[known]
+
+
+def _read_keys(directory: Path) -> dict[str, bytes]:
+    return {name: content for name, content in read_tree(directory).items() if name not in (SPEC, keys.STATE)}
+
+
+def _read_files(directory: Path) -> dict[str, str]:
+    return {
+        name: text.decode() for name, text in read_tree(directory).items() if name not in (keys.STATE, keys.JOURNAL)
+    }

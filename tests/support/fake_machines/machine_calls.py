@@ -1,0 +1,338 @@
+"""The calls of `Remote` that concern one machine: its state, files, services and releases."""
+
+import hashlib
+import re
+from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext, suppress
+from dataclasses import replace
+from functools import lru_cache, wraps
+from typing import IO, Any, TypeVar, cast
+
+from k8sfromscratch.core.lifecycle.keys import KeySet, format_key_set, parse_key_set
+from k8sfromscratch.core.lifecycle.rollout import APISERVER, ETCD, KUBELET
+from k8sfromscratch.core.lifecycle.topology import Etcd, EtcdData, Member, Node
+from k8sfromscratch.machine_tool import layout
+from k8sfromscratch.provisioning import fingerprints
+from k8sfromscratch.provisioning.connections.installation import ApiState, Installation, Installed
+from k8sfromscratch.provisioning.connections.machine_facts import MachineFacts
+from k8sfromscratch.provisioning.connections.remote import Check, Remote
+from k8sfromscratch.provisioning.connections.shell import Presence
+from k8sfromscratch.provisioning.errors import StepFailed
+from tests.support.fake_machines.host import Host, Unit
+from tests.support.fake_machines.network import Network
+from tests.support.fake_machines.world import BALANCER
+
+F = TypeVar("F", bound=Callable[..., Any])
+PORTS = {2379: ETCD, 2380: ETCD, 6443: APISERVER, 10250: KUBELET}
+MASTERS_FILES = (
+    *(layout.KEYS, layout.ENCRYPTION, layout.EXTERNAL_ETCD),
+    *(f"{layout.PKI}/{name}" for name in ("etcd/", "front-proxy-", "sa.", "signer-ca.")),
+)
+DAMAGE = ("is_on", "hangs", "is_root", "facts", "free_bytes", "blocked_ports", "crashes", "lock")
+"""The fields of a machine that a reset keeps."""
+
+
+def _recorded(method: F, *, changes: bool) -> F:
+    @wraps(method)
+    def call(self: "MachineCalls", *arguments: object, **keywords: object) -> object:
+        with self._call(method.__name__, (*arguments, *keywords.values()), changes=changes):
+            return method(self, *arguments, **keywords)
+
+    return cast(F, call)
+
+
+def reading(method: F) -> F:
+    return _recorded(method, changes=False)
+
+
+def changing(method: F) -> F:
+    return _recorded(method, changes=True)
+
+
+_fingerprint_certificates = lru_cache(maxsize=256)(fingerprints.fingerprint_certificates)
+
+
+class MachineCalls(Remote):
+    def __init__(self, network: Network, name: str, address: str, presence: Presence = Presence.ACTIVE) -> None:
+        self._network, self._world, self._name, self._presence = network, network.world, name, presence
+        self._address, self._found = address, network.world.find_host(address)
+
+    @property
+    def _host(self) -> Host:
+        assert self._found is not None
+        return self._found
+
+    def _call(self, method: str, arguments: tuple[object, ...] = (), *, changes: bool) -> AbstractContextManager[None]:
+        return self._network.call(self._name, self._found, method, arguments, changes=changes)
+
+    def _fail(self, problem: str) -> StepFailed:
+        return StepFailed(f"{self._name}: {problem}")
+
+    @property
+    def presence(self) -> Presence:
+        return self._presence
+
+    def forward_port(self, port: int) -> AbstractContextManager[int | None]:
+        return nullcontext()
+
+    # The machine
+
+    def is_root(self) -> bool:
+        with suppress(StepFailed), self._call("is_root", changes=False):
+            return True
+        return False
+
+    @reading
+    def lock(self, holder: str) -> tuple[str, str] | None:
+        if self._host.lock is None and holder:
+            self._host.lock = ("", holder)
+        return self._host.lock if self._host.lock and self._host.lock[0] else None
+
+    @reading
+    def read_facts(self, modules: Sequence[str], packages: Sequence[str]) -> MachineFacts:
+        host, now_s = self._host, self._network.clock.now().timestamp()
+        addresses = tuple((address, "eth0") for address in host.addresses)
+        usual = MachineFacts(
+            "debian 12", "x86_64", 0, "systemd", 2048, {"/opt": 9000}, bool(host.code), now_s, addresses=addresses
+        )
+        return replace(usual, **host.facts)
+
+    @reading
+    def read_installation(self, *, with_nodes: bool = True, with_release: bool = True) -> Installation:
+        host = self._host
+        kubelet, apiserver, balancer = (host.find_unit(name) or Unit() for name in (KUBELET, APISERVER, BALANCER))
+        urls = (each if "://" in each else f"https://{each}:2379" for each in apiserver.servers)
+        shown = (ETCD, APISERVER, KUBELET, BALANCER, "kube-proxy.service", "flanneld.service")
+        return Installation(
+            addresses=host.addresses,
+            keys=self._read_fingerprints(),
+            settings={**kubelet.settings, **apiserver.settings},
+            node_name=kubelet.node,
+            node_ips=frozenset(filter(None, [kubelet.address])),
+            has_joined=host.has_joined and KUBELET in host.config,
+            has_etcd_data=host.data is not None,
+            etcd_data=host.data if host.data and host.code else EtcdData(0, 0),
+            is_etcd_started=ETCD in host.running,
+            etcd=self._describe_members(),
+            units=frozenset(name.removesuffix(".service") for name in shown if name in host.config),
+            api=self._describe_api() if with_nodes else None,
+            release=host.describe_release() if with_release else Installed(),
+            has_python=host.code is not None,
+            has_pods=host.has_joined,
+            is_remembered=host.is_remembered,
+            is_serving=APISERVER in host.running or (APISERVER in host.config and APISERVER not in host.disabled),
+            is_restore_unfinished=host.is_restore_unfinished,
+            has_external_etcd=layout.EXTERNAL_ETCD in host.files,
+            etcd_servers=frozenset(urls),
+            balanced_addresses=frozenset(balancer.servers),
+        )
+
+    def _read_fingerprints(self) -> dict[str, str]:
+        files = {path.removeprefix(f"{layout.PKI}/"): text for path, text in self._host.files.items()}
+        secrets = {name: files[name] for name in fingerprints.SHIPPED_KEYS if name in files}
+        if layout.ENCRYPTION in files:
+            secrets[fingerprints.ENCRYPTION_KEY] = "".join(re.findall(r"secret: (\S+)", files[layout.ENCRYPTION]))
+        found = {name: _fingerprint_certificates(files[name]) for name in fingerprints.CERTIFICATES if name in files}
+        return found | {
+            name: hashlib.sha256("".join(each.split()).encode()).hexdigest() for name, each in secrets.items()
+        }
+
+    def _describe_members(self) -> Etcd | None:
+        if (store := self._world.find_local_store(self._host)) is None:
+            return None
+        members = []
+        for number, each in store.members.items():
+            is_healthy = self._world.find_member_host(store, number) is not None
+            members.append(Member(number, each.name, each.address, each.is_learner, is_healthy, number == store.leader))
+        return Etcd(store.id, tuple(members))
+
+    def _describe_api(self) -> ApiState | None:
+        if (store := self._world.find_api(self._host)) is None:
+            return None
+        nodes = tuple(
+            Node(name, frozenset(each.addresses), each.is_master, each.cordoned_by == "deployment")
+            for name, each in store.nodes.items()
+        )
+        return ApiState(
+            nodes, {name: each.volumes for name, each in store.nodes.items() if each.volumes}, {**store.revoked}
+        )
+
+    @reading
+    def probe_ports(
+        self, addresses: Collection[str], ports: Sequence[int], timeout_s: float
+    ) -> list[tuple[str, int, str]]:
+        found = []
+        for address in addresses:
+            host = self._world.find_host(address)
+            for port in ports:
+                if host is None or not host.is_on or port in host.blocked_ports:
+                    found.append((address, port, "blocked"))
+                elif PORTS.get(port) in host.running:
+                    found.append((address, port, "open"))
+        return sorted(found)
+
+    @changing
+    def remember_state(self) -> None:
+        self._host.is_remembered = True
+
+    @changing
+    def reset(self, *, keeps_volumes: bool = False) -> list[str]:
+        host = self._host
+        fresh = Host(host.name, host.addresses, has_volumes=host.has_volumes and keeps_volumes)
+        vars(host).update({name: value for name, value in vars(fresh).items() if name not in DAMAGE})
+        return [f"{layout.STATE}/volumes, because it has files of volumes"] if host.has_volumes else []
+
+    @reading
+    def read_diagnostics(self) -> dict[str, str]:
+        """The files in /var/log are the logs, and the file `secrets` has the machine's own secret values."""
+        files = self._host.files
+        logs = {path.removeprefix("/var/log/"): text for path, text in files.items() if path.startswith("/var/log/")}
+        return logs | {"units.txt": "\n".join(self._host.running), "secrets": files.get("secrets", "")}
+
+    # Files
+
+    @reading
+    def read_text(self, path: str) -> str:
+        return self._host.files.get(path, "").removesuffix("\n")
+
+    @reading
+    def read_apt_sources(self) -> str:
+        return ""
+
+    @reading
+    def read_keys(self) -> KeySet | None:
+        with suppress(ValueError):
+            return parse_key_set(self._host.files.get(layout.KEYS, ""))
+        return None
+
+    @changing
+    def write_keys(self, keys: KeySet) -> None:
+        self._host.files[layout.KEYS] = format_key_set(keys)
+
+    @reading
+    def list_files(self, directory: str) -> dict[str, int]:
+        parts = ((*path.rpartition("/"), text) for path, text in self._host.files.items())
+        return {name: len(text.encode()) for folder, _, name, text in parts if folder == directory}
+
+    @reading
+    def download(self, path: str, output: IO[bytes]) -> None:
+        if path not in self._host.files:
+            raise self._fail(f"{path}: No such file or directory")
+        output.write(self._host.files[path].encode())
+
+    # Services
+
+    @changing
+    def stop_services(self, names: Sequence[str]) -> None:
+        for name in names:
+            self._host.stop(f"{name}.service")
+
+    def _require_unit(self, name: str) -> str:
+        if f"{name}.service" not in self._host.config:
+            raise self._fail(f"Unit {name}.service not found.")
+        return f"{name}.service"
+
+    @changing
+    def disable_service(self, name: str) -> None:
+        self._host.stop(unit := self._require_unit(name))
+        self._host.disabled = tuple(sorted({*self._host.disabled, unit}))
+
+    @changing
+    def restart_service(self, name: str) -> None:
+        self._host.start(self._require_unit(name))
+        self._host.has_stale_tokens &= name != "kubelet"
+
+    @changing
+    def remove_services(self, names: Sequence[str], *, stopped: Sequence[str] = ()) -> None:
+        for name in stopped:
+            self._host.stop(f"{name}.service")
+        for name in names:
+            self._host.remove(f"{name}.service")
+
+    @changing
+    def remove_control_plane(self, names: Sequence[str]) -> None:
+        for name in names:
+            self._host.remove(f"{name}.service")
+        self._host.delete_files(MASTERS_FILES)
+        self._host.data, self._host.data_aside = None, ()
+
+    @changing
+    def forget_kubelet_certificates(self) -> None:
+        self._host.delete_files(["/var/lib/kubelet/pki/"])
+
+    def has_failed(self, name: str) -> bool:
+        with suppress(StepFailed), self._call("has_failed", (name,), changes=False):
+            return f"{name}.service" in self._host.crashes
+        return False
+
+    def _passes(self, check: Check) -> bool:
+        """`machine_tool.probe` has the kinds of checks. Only the client port of etcd belongs to another machine."""
+        world, (kind, subject, *_) = self._world, check.words.split()
+        if kind == "node":
+            store = world.find_nodes_api(self._host)
+            return store is not None and world.is_ready(store, subject)
+        if member := re.fullmatch(rf"https://(.+):{layout.ETCD_CLIENT_PORT}/health", subject):
+            return world.find_local_store(world.find_host(member[1])) is not None
+        return world.is_healthy(self._host, check.unit)
+
+    @reading
+    def wait_until_healthy(self, checks: Sequence[Check], *, crashes_max: int = 0) -> None:
+        self._network.clock.sleep(1)
+        for check in checks:
+            if crashes_max and self._host.is_crashing(check.unit):
+                raise self._fail(f"{check.unit} has ended {crashes_max} times; end of its log:\nTraceback")
+            if not self._passes(check):
+                self._network.clock.sleep(within_s := max(each.timeout_s for each in checks))
+                raise self._fail(f"{check.unit} is not healthy after {within_s} s (refused); end of its log:\nStarted")
+
+    @reading
+    def test_health(self, checks: Sequence[Check], within_s: float = 0) -> list[bool]:
+        if within_s and not all(map(self._passes, checks)):
+            self._network.clock.sleep(within_s)
+        return list(map(self._passes, checks))
+
+    # Releases
+
+    @reading
+    def read_release(self) -> Installed:
+        return self._host.describe_release()
+
+    @changing
+    def checkpoint(self) -> None:
+        self._host.checkpoint()
+
+    @changing
+    def switch(
+        self,
+        units: Mapping[str, str],
+        drop_ins: Sequence[str],
+        checks: Sequence[Check],
+        *,
+        has_code: bool,
+        is_drained: bool,
+    ) -> None:
+        if is_drained and units:
+            self._stop_containers()
+        self._host.switch(units, checks, has_code=has_code, is_drained=is_drained)
+
+    def _stop_containers(self) -> None:
+        name = (self._host.find_unit(KUBELET) or Unit()).node
+        for store in filter(self._world.has_quorum, self._world.stores.values()):
+            if name in store.nodes and store.nodes[name].pods and self._world.is_ready(store, name):
+                self._network.violations.append(f"{name}: pods were killed without a drain")
+
+    @changing
+    def undo(self) -> list[Check]:
+        return self._host.undo()
+
+    @changing
+    def reopen(self) -> None:
+        self._host.reopen()
+
+    @changing
+    def commit(self) -> None:
+        self._host.commit()
+
+    @changing
+    def forget_releases(self) -> None:
+        self._host.forget_releases()

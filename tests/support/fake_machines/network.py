@@ -1,0 +1,68 @@
+"""The way from the control host to the fake machines during one run. It records the calls, and injects the faults."""
+
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import NamedTuple
+
+from k8sfromscratch.provisioning.errors import StepFailed, Unreachable
+from tests.support.fake_machines import invariants
+from tests.support.fake_machines.host import Host
+from tests.support.fake_machines.world import VirtualClock, World
+
+HANG_S = 300
+"""The usual time limit of a command."""
+
+
+class Call(NamedTuple):
+    machine: str
+    method: str
+    """A method of `Remote`, or `role NAME`."""
+    arguments: tuple[object, ...]
+    changes: bool
+
+    def __str__(self) -> str:
+        return f"{self.machine} {self.method}"
+
+
+@dataclass
+class Network:
+    world: World
+    clock: VirtualClock
+    pki_directory: Path
+    fails_at: int = 0
+    """The number of the call that fails, from 1. It has no effect on its machine."""
+    failing: tuple[str, ...] = ()
+    """Calls that always fail, such as `worker-1 switch`."""
+    after: Mapping[str, Callable[[], object]] = field(default_factory=dict)
+    """What happens after a call, such as `worker-1 switch`. The key `*` stands for each call that changes something."""
+    calls: list[Call] = field(default_factory=list)
+    violations: list[str] = field(default_factory=list)
+
+    @contextmanager
+    def call(
+        self, name: str, host: Host | None, method: str, arguments: tuple[object, ...] = (), *, changes: bool
+    ) -> Iterator[None]:
+        """Surrounds the work of one call. Raises StepFailed instead if the machine is dead or the call must fail."""
+        self.calls.append(call := Call(name, method, arguments, changes))
+        if host is None or not host.is_on:
+            raise Unreachable(name, "it could not be reached")
+        if host.hangs:
+            self.clock.sleep(HANG_S)
+            raise Unreachable(name, f"the machine does not respond within {HANG_S} s")
+        if len(self.calls) == self.fails_at or str(call) in self.failing:
+            raise StepFailed(f"{name}: {method} has failed")
+        if not host.is_root:
+            raise StepFailed(f"{name}: sudo: a password is required")
+        before = invariants.observe(self.world, host) if changes else None
+        try:
+            yield
+        finally:
+            if before:
+                found = invariants.check(self.world, host, method, before, self.pki_directory)
+                self.violations += [f"call {len(self.calls)}, {call}: {each}" for each in found]
+                self.world.settle()
+        for key in (str(call), "*" if changes else ""):
+            if key in self.after:
+                self.after[key]()

@@ -1,0 +1,233 @@
+"""A control host with its cluster file and its fake machines. Tests change the file or a machine, and run a command.
+
+site.list_machines("master-1", "worker-1")      # creates the machines that do not exist
+site.apply()                                    # raises StepFailed with the message for the user
+site.release = NEXT_RELEASE
+site.apply(failing=("worker-1 switch",))
+site.run(tasks.rollback)
+site.require_health()
+"""
+
+import pickle
+from collections.abc import Callable, Collection, Mapping
+from dataclasses import dataclass, field, replace
+from functools import lru_cache
+from pathlib import Path
+from typing import Any
+
+from k8sfromscratch import DATA_FORMAT, __version__, deploy
+from k8sfromscratch.core.lifecycle.keys import list_encryption_keys, parse_key_set
+from k8sfromscratch.core.lifecycle.rollout import APISERVER, ETCD, KUBELET, Release
+from k8sfromscratch.machine_tool import layout
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine
+from k8sfromscratch.provisioning.cluster.host_data import HostData
+from k8sfromscratch.provisioning.cluster.known_machines import KnownMachine
+from k8sfromscratch.provisioning.cluster.load import load_settings
+from k8sfromscratch.provisioning.connections.shell import Presence
+from k8sfromscratch.provisioning.keys import read_key_set
+from tests.support.fake_machines.executor import Executor
+from tests.support.fake_machines.fast_keys import read_tree, write_tree
+from tests.support.fake_machines.host import Host
+from tests.support.fake_machines.network import Network
+from tests.support.fake_machines.remote import FakeRemote
+from tests.support.fake_machines.roles import Roles
+from tests.support.fake_machines.store import Store
+from tests.support.fake_machines.world import VirtualClock, World
+
+PAUSE_S = 60
+"""The time between two commands."""
+
+
+def build_release(minors_later: int = 0, data_format: int = DATA_FORMAT) -> Release:
+    major, minor, *_ = __version__.split(".")
+    version = f"{major}.{int(minor) + minors_later}.0" if minors_later else __version__
+    return Release(version, data_format, f"code of {version} in format {data_format}")
+
+
+RELEASE, NEXT_RELEASE = build_release(), build_release(1)
+
+
+@dataclass(frozen=True)
+class Listed:
+    """A machine in the cluster file."""
+
+    address: str
+    is_master: bool
+
+
+@dataclass(frozen=True)
+class Saved:
+    """All state of a site. Equal states behave equally."""
+
+    description: str
+    fields: bytes = field(compare=False)
+    files: tuple[tuple[str, bytes], ...]
+    elapsed_s: float = field(compare=False)
+
+
+class _Machine(Machine):
+    release: Release
+
+    @property
+    def wanted_release(self) -> Release:
+        return self.release
+
+
+class Site:
+    def __init__(self, directory: Path) -> None:
+        self.directory, self.pki_directory, self.elapsed_s = directory, directory / "pki", 0.0
+        self.world, self.release, self.name = World(), RELEASE, "shop"
+        self.listed: dict[str, Listed] = {}
+        self.settings: dict[str, Any] = {}
+        self.flags: dict[str, tuple[str, ...]] = {}
+        """The user's flags of each unit."""
+        self.network = Network(self.world, VirtualClock(self.world), self.pki_directory)
+        """Of the last run, as are `deployment` and `executor`."""
+
+    # The cluster file
+
+    def list_machines(self, *names: str) -> None:
+        """Lists exactly these machines. `master-N` has the address 192.0.2.1N, and `worker-N` has 192.0.2.10N."""
+        for name in (name for name in names if name not in self.listed):
+            role, _, number = name.partition("-")
+            self.listed[name] = Listed(f"192.0.2.{int(number) + (10 if role == 'master' else 100)}", role == "master")
+            self.world.hosts.setdefault(name, Host(name, (self.listed[name].address,)))
+        self.listed = {name: self.listed[name] for name in names}
+
+    def change(self, name: str, **fields: Any) -> None:
+        self.listed[name] = replace(self.listed[name], **fields)
+
+    def reinstall(self, name: str) -> None:
+        self.world.hosts[name] = Host(name, self[name].addresses)
+
+    # Commands
+
+    def apply(self, **options: Any) -> None:
+        self.run(deploy.cluster, **options)
+
+    def run(
+        self,
+        task: Callable[[], None],
+        *,
+        without: Collection[str] = (),
+        is_dry: bool = False,
+        fails_at: int = 0,
+        failing: tuple[str, ...] = (),
+        after: Mapping[str, Callable[[], object]] | None = None,
+        **data: Any,
+    ) -> None:
+        """Runs a function of `deploy.py` or `tasks.py`. Raises LabError, or AssertionError if an invariant is violated.
+
+        `without` are the machines that `--limit` excludes, `data` are host data such as `prune`, and `Network` describes
+        the faults.
+        """
+        clock = VirtualClock(self.world, self.elapsed_s)
+        clock.sleep(PAUSE_S)
+        self.world.settle()
+        self.network = network = Network(self.world, clock, self.pki_directory, fails_at, failing, after or {})
+        self.deployment = Deployment(
+            lambda known: FakeRemote(network, known.name, known.address),
+            lambda: None,
+            clock,
+            is_dry=is_dry,
+            is_limited=bool(without),
+        )
+        self.deployment.machines = [self._build_machine(name, name in without, data) for name in self.listed]
+        hosts = {machine: self.world.find_host(machine.address) for machine in self.deployment.machines}
+        roles = {machine: Roles(machine, host, network, self.flags) for machine, host in hosts.items() if host}
+        self.executor = Executor(self.deployment, roles)
+        try:
+            self.executor.run(task)
+        finally:
+            self.elapsed_s = clock.elapsed_s
+            self.release_locks()
+            assert not network.violations, "\n".join((*network.violations, *map(str, network.calls)))
+
+    def _build_machine(self, name: str, is_excluded: bool, options: Mapping[str, Any]) -> Machine:
+        listed, settings = self.listed[name], load_settings(self.settings)
+        first = next(each.address for each in self.listed.values() if each.is_master)
+        data = _build_data(pickle.dumps(self.settings), self.name, first, self.directory)
+        data = data | {"node_name": name, "node_address": listed.address, **options}
+        host = self.world.find_host(listed.address)
+        presence = (
+            Presence.EXCLUDED if is_excluded else Presence.ACTIVE if host and host.is_on else Presence.UNREACHABLE
+        )
+        remote = FakeRemote(self.network, name, listed.address, presence)
+        login = KnownMachine(name, listed.address, listed.is_master)
+        machine = _Machine(self.deployment, HostData.model_validate(data), settings, remote, login)
+        machine.release = self.release
+        return machine
+
+    def release_locks(self) -> None:
+        """Does what the end of the run's connections does."""
+        for host in self.world.hosts.values():
+            host.lock = host.lock if host.lock and host.lock[0] else None
+
+    def connect(self, name: str) -> FakeRemote:
+        return FakeRemote(self.network, name, self.listed[name].address)
+
+    # Results
+
+    def __getitem__(self, name: str) -> Host:
+        return self.world.hosts[name]
+
+    @property
+    def store(self) -> Store:
+        """The objects that an apiserver of the listed masters serves."""
+        self.world.finish_starts()
+        stores = (self.world.find_api(self.world.find_host(each.address)) for each in self.listed.values())
+        store = next(filter(None, stores), None)
+        assert store is not None, "no apiserver responds"
+        return store
+
+    @property
+    def notes(self) -> str:
+        return "\n".join(self.deployment.report.notes)
+
+    def list_calls(self, *methods: str) -> list[str]:
+        """Returns the last run's calls of these methods, by default all that change something: `master-1 switch`."""
+        return [str(call) for call in self.network.calls if (call.method in methods if methods else call.changes)]
+
+    def require_health(self, release: Release | None = None) -> None:
+        """Checks that exactly the listed machines form a working cluster, with this host's keys and `release`."""
+        store, world, keys = self.store, self.world, read_key_set(self.pki_directory)
+        masters = {each.address for each in self.listed.values() if each.is_master}
+        assert keys is not None and store.secret_key in dict(list_encryption_keys(keys.files)).values()
+        assert store.addons == (release or self.release).version
+        assert store.nodes.keys() == self.listed.keys()
+        if "external_etcd" not in self.settings:
+            assert sorted((each.address, each.is_learner) for each in store.members.values()) == [
+                (address, False) for address in sorted(masters)
+            ]
+        for name, listed in self.listed.items():
+            host, node = world.find_host(listed.address), store.nodes[name]
+            assert host is not None and world.is_ready(store, name), name
+            assert (node.addresses, node.is_master) == ((listed.address,), listed.is_master), name
+            assert node.cordoned_by != "deployment" and host.journal is None and not host.is_restore_unfinished, name
+            assert (APISERVER in host.config, layout.KEYS in host.files) == (listed.is_master,) * 2, name
+            assert {KUBELET, *([APISERVER] * listed.is_master), *([ETCD] * bool(host.data))} <= host.running.keys(), (
+                name
+            )
+            for unit, process in host.running.items():
+                assert world.is_healthy(host, unit), (name, unit)
+                assert process == (host.config[unit], release or self.release), (name, unit)
+            assert not listed.is_master or parse_key_set(host.files[layout.KEYS]) == keys, name
+
+    # Copies
+
+    def save(self) -> Saved:
+        fields = {name: getattr(self, name) for name in ("world", "release", "name", "listed", "settings", "flags")}
+        return Saved(
+            repr(fields), pickle.dumps(fields), tuple(sorted(read_tree(self.directory).items())), self.elapsed_s
+        )
+
+    def load(self, saved: Saved) -> None:
+        vars(self).update(pickle.loads(saved.fields), elapsed_s=saved.elapsed_s)
+        self.network = Network(self.world, VirtualClock(self.world, self.elapsed_s), self.pki_directory)
+        self.release_locks()
+        write_tree(self.directory, dict(saved.files), read_tree(self.directory))
+
+
+@lru_cache(maxsize=16)
+def _build_data(settings: bytes, name: str, first_master: str, directory: Path) -> dict[str, Any]:
+    return load_settings(pickle.loads(settings)).build_host_data(name, first_master, directory)

@@ -1,0 +1,160 @@
+"""All fake machines and etcd's clusters, and what their services do by themselves: start, elect, register nodes.
+
+A service that has just started is not healthy. It is as soon as any time has passed on the virtual clock. A procedure
+that does not wait therefore finds the previous machine still down.
+"""
+
+from dataclasses import dataclass, field
+from datetime import UTC, datetime, timedelta
+
+from k8sfromscratch.core.apiserver.authn.revocation import is_covered
+from k8sfromscratch.core.lifecycle.rollout import APISERVER, ETCD, KUBELET
+from k8sfromscratch.provisioning.cluster.clock import Clock
+from tests.support.fake_machines.host import Host
+from tests.support.fake_machines.store import FakeNode, Store
+
+BALANCER = "apiserver-balancer.service"
+
+
+@dataclass
+class World:
+    hosts: dict[str, Host] = field(default_factory=dict)
+    stores: dict[int, Store] = field(default_factory=dict)
+    external: dict[str, int] = field(default_factory=dict)
+    """The URL of an external etcd → the ID of its store."""
+    broken_addons: str = ""
+    """The version of the add-ons whose pods never start."""
+    rotation_obstacles: tuple[str, ...] = ()
+    last_id: int = 0
+
+    def create_id(self) -> int:
+        self.last_id += 1
+        return self.last_id
+
+    def find_host(self, address: str) -> Host | None:
+        """Prefers a machine that runs, because a new one can have the address of a dead one."""
+        return max((each for each in self.hosts.values() if address in each.addresses), key=_is_on, default=None)
+
+    # etcd
+
+    def find_member_host(self, store: Store, number: int, *, may_be_starting: bool = False) -> Host | None:
+        """Returns the machine on which the member runs, if the other members reach it."""
+        address = store.members[number].address
+        for host in self.hosts.values():
+            if host.data and host.data.member_id == number and host.data.cluster_id == store.id:
+                is_starting = may_be_starting and ETCD in host.starting and host.responds
+                unit = host.running[ETCD].unit if is_starting else host.find_working(ETCD)
+                if unit and ((unit.address == address and address in host.addresses) or store.voters == [number]):
+                    return host
+        return None
+
+    def has_quorum(self, store: Store, *, may_be_starting: bool = False) -> bool:
+        voters = store.voters
+        running = [each for each in voters if self.find_member_host(store, each, may_be_starting=may_be_starting)]
+        return not store.members or len(running) > len(voters) // 2
+
+    def find_local_store(self, host: Host | None) -> Store | None:
+        """Returns the cluster of the machine's member, if that runs and has a leader."""
+        if host is None or host.data is None:
+            return None
+        store, number = self.stores[host.data.cluster_id], host.data.member_id
+        is_running = number in store.members and self.find_member_host(store, number) is host
+        return store if is_running and self.has_quorum(store) else None
+
+    def find_store(self, host: Host, server: str) -> Store | None:
+        """Returns what an apiserver of this machine reaches at one of its `servers`."""
+        if "://" in server:
+            return self.stores.get(self.external.get(server, 0))
+        return self.find_local_store(host if server == "127.0.0.1" else self.find_host(server))
+
+    # The API
+
+    def find_api(self, host: Host | None) -> Store | None:
+        """Returns the objects that the machine's apiserver serves, if it is ready."""
+        if host is None or (unit := host.find_working(APISERVER)) is None:
+            return None
+        store = next(filter(None, (self.find_store(host, server) for server in unit.servers)), None)
+        return store if store and store.secret_key in ("", *unit.inputs["secret_keys"]) else None
+
+    def find_nodes_api(self, host: Host, service: str = KUBELET) -> Store | None:
+        """Returns the objects that the machine's kubelet or balancer reaches."""
+        if (unit := host.find_working(service)) is None:
+            return None
+        if unit.servers:
+            return next(filter(None, (self.find_api(self.find_host(each)) for each in unit.servers)), None)
+        return self.find_nodes_api(host, BALANCER)
+
+    def is_accepted(self, host: Host, store: Store) -> bool:
+        unit = host.running[KUBELET].unit
+        entry, (issued, fingerprint) = store.revoked.get(unit.node), unit.inputs["certificate"]
+        return not (entry and is_covered(entry, datetime.fromisoformat(issued), fingerprint))
+
+    def is_ready(self, store: Store, name: str) -> bool:
+        return name in store.nodes and any(
+            host.running[KUBELET].unit.node == name and self.find_nodes_api(host) is store
+            for host in self.hosts.values()
+            if KUBELET in host.running and self.is_accepted(host, store)
+        )
+
+    def is_healthy(self, host: Host, service: str) -> bool:
+        if service == ETCD:
+            return self.find_local_store(host) is not None
+        if service == APISERVER:
+            return self.find_api(host) is not None
+        return (self.find_nodes_api(host, BALANCER) if service == BALANCER else host.find_working(service)) is not None
+
+    # What happens without a call
+
+    def settle(self) -> None:
+        for store in self.stores.values():
+            running = [each for each in store.voters if self.find_member_host(store, each)]
+            if running and store.leader not in running:
+                store.leader = running[0]
+        is_new = not all(store.secret_key for store in self.stores.values())
+        for host in self.hosts.values():
+            if is_new and (served := self.find_api(host)) and not served.secret_key:
+                inputs = host.running[APISERVER].unit.inputs
+                served.secret_key, served.authority = inputs["secret_keys"][0], inputs["authority"]
+        for host in self.hosts.values():
+            if (
+                self._is_unregistered(host)
+                and (reached := self.find_nodes_api(host))
+                and self.is_accepted(host, reached)
+            ):
+                unit = host.running[KUBELET].unit
+                reached.nodes.setdefault(unit.node, FakeNode()).addresses = (unit.address,)
+                host.has_joined = True
+
+    def _is_unregistered(self, host: Host) -> bool:
+        if KUBELET not in host.running:
+            return False
+        unit, stores = host.running[KUBELET].unit, self.stores.values()
+        nodes = [store.nodes.get(unit.node) for store in stores]
+        return not (host.has_joined and all(node and node.addresses == (unit.address,) for node in nodes))
+
+    def finish_starts(self) -> None:
+        if any(host.starting for host in self.hosts.values()):
+            for host in self.hosts.values():
+                host.starting = ()
+            self.settle()
+
+
+def _is_on(host: Host) -> bool:
+    return host.is_on
+
+
+class VirtualClock(Clock):
+    """It starts at the real time, because the certificates are issued with that."""
+
+    def __init__(self, world: World, elapsed_s: float = 0) -> None:
+        self._world, self._start, self.elapsed_s = world, datetime.now(UTC), elapsed_s
+
+    def now(self) -> datetime:
+        return self._start + timedelta(seconds=self.elapsed_s)
+
+    def monotonic(self) -> float:
+        return self.elapsed_s
+
+    def sleep(self, duration_s: float) -> None:
+        self.elapsed_s += duration_s
+        self._world.finish_starts()
