@@ -7,3 +7,7 @@
 The fake does single steps, and decides nothing. `network` records each call, injects faults, and checks the
 `invariants` after it. `contract` has the tests that run against a fake machine and against a real one.
 """
+
+import pytest
+
+pytest.register_assert_rewrite(f"{__name__}.contract", f"{__name__}.site")

@@ -19,9 +19,7 @@ from k8sfromscratch.provisioning.connections.shell import Presence
 from k8sfromscratch.provisioning.errors import LabError, StepFailed
 from tests.support.fake_machines.roles import Roles
 
-ROLES = tuple(
-    name for name, value in vars(deploy).items() if getattr(value, "__module__", "").startswith("k8sfromscratch.roles")
-)
+ROLES = {name: value for name, value in vars(deploy).items() if ".roles." in getattr(value, "__module__", "")}
 
 
 class Executor:
@@ -51,7 +49,9 @@ class Executor:
         assert not waiting, f"services on {waiting} have not restarted with their changes"
 
     def _list_replacements(self, names: Mapping[str, object]) -> dict[str, object]:
-        replacements: dict[str, object] = {name: partial(self._declare, name) for name in ROLES}
+        replacements: dict[str, object] = {
+            name: partial(self._declare, name) for name in ROLES if names.get(name) is ROLES[name]
+        }
         replacements |= {"procedure": self._declare, "rehearsal": self._rehearse, "inventory": []}
         replacements |= {"get_machine": lambda: self._machine, "name_kubeconfig_at_end": lambda: None}
         return {name: value for name, value in replacements.items() if name in names}

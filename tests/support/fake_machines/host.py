@@ -224,9 +224,9 @@ class Host:
         if self.undo_code and self.undo_code != self.code and self.good is not None and self.journal:
             after = {name: text for name, text in self.config.items() if name != ETCD or ETCD in self.good}
             self.upgrade = Upgrade(self.good, after, self.journal, self.undo_code)
-        if (upgrade := self.upgrade) and ADDONS in self.config:
-            if upgrade.before.get(ADDONS) == upgrade.after.get(ADDONS):  # they follow an upgrade with --limit
-                self.upgrade = replace(upgrade, after={**upgrade.after, ADDONS: self.config[ADDONS]})
+        upgrade = self.upgrade  # after one with --limit, the add-ons follow later
+        if upgrade and ADDONS in self.config and upgrade.before.get(ADDONS) == upgrade.after.get(ADDONS):
+            self.upgrade = replace(upgrade, after={**upgrade.after, ADDONS: self.config[ADDONS]})
         self.undo_code = self.next_code = self.journal = None
         self.good, self.is_restored = dict(self.config), False
 

@@ -80,10 +80,10 @@ def _check_keys(world: World, pki_directory: Path) -> Iterator[str]:
 
 
 def _check_versions(world: World, changed: Host) -> Iterator[str]:
-    """After a failed deployment, the broken machine goes back first, also if it is a master."""
+    """Compares the machines of this run. After a failed deployment, the broken one goes back first, also a master."""
 
     def list_minors(unit: str) -> dict[str, int]:
-        codes = {each.name: each.running[unit].code for each in _all(world) if unit in each.running and each.is_on}
+        codes = {each.name: each.running[unit].code for each in _all(world) if unit in each.running and each.lock}
         return {name: code.minor for name, code in codes.items() if code}
 
     masters, nodes, journal = list_minors(APISERVER), list_minors(KUBELET), changed.journal

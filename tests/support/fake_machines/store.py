@@ -71,7 +71,7 @@ class Store:
         with tempfile.TemporaryDirectory() as folder, Path(folder, "snapshot").open("w+b") as file:
             backend = LmdbBackend(Path(folder, "db"), QUOTA_BYTES, sync=False)
             for place, (key, value) in enumerate(values.items()):
-                backend.put((2, place), KeyValue(key, json.dumps(value).encode(), 2, 2, 1))
+                backend.put((self.revision, place), KeyValue(key, json.dumps(value).encode(), 2, self.revision, 1))
             backend.begin_commit()
             backend.commit(Meta(1, self.revision, 0), {})
             backend.end_commit()

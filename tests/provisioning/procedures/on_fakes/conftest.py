@@ -72,6 +72,7 @@ def require_data(site: Site, *release) -> None:
 def refuse(site: Site, problem: str, command: Callable[..., None] | None = None, **options) -> str:
     """Requires that the command, by default a deployment, fails and changes nothing. Returns its message."""
     site.world.finish_starts()
+    site.world.settle()
     before = site.save()
     with pytest.raises(LabError, match=problem) as raised:
         (command or site.apply)(**options)

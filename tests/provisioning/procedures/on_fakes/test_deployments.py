@@ -210,7 +210,7 @@ def test_a_deployment_starts_stopped_services(site: Site, names: tuple[str, ...]
 def test_a_service_that_never_works_fails_the_first_deployment(empty: Site) -> None:
     empty.list_machines("master-1")
     empty["master-1"].crashes[APISERVER] = ""
-    with pytest.raises(StepFailed, match="kube-apiserver.service is not healthy"):
+    with pytest.raises(StepFailed, match=r"kube-apiserver\.service is not healthy"):
         empty.apply()
     empty["master-1"].crashes.clear()
     empty.apply()

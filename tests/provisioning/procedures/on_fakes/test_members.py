@@ -170,7 +170,7 @@ def test_a_master_gets_another_address(site: Site) -> None:
     member = site["master-1"].data
     move(site, "master-1", "192.0.2.50")
     site.apply()
-    assert site["master-1"].data == member and [each.is_moving for each in site.deployment.masters][0]
+    assert site["master-1"].data == member and site.deployment.masters[0].is_moving
     assert [call.partition(" ")[2] for call in site.list_calls(*MEMBER_STEPS)] == ["start_member", "move_member"]
     assert ETCD not in next(call.arguments[0] for call in site.network.calls if str(call) == "master-1 switch")
     require_data(site)

@@ -178,7 +178,7 @@ def test_a_broken_upgrade_goes_back(three: Site, broken: str, unit: str, order: 
 @both_shapes
 def test_broken_addons_take_the_whole_upgrade_back(site: Site) -> None:
     site.world.broken_addons = NEXT_RELEASE.version
-    with pytest.raises(StepFailed, match="(?s)add-ons' pods are not available.*has gone back"):
+    with pytest.raises(StepFailed, match=r"(?s)add-ons' pods are not available.*has gone back"):
         upgrade(site)
     assert site.list_calls("undo")[0] == "master-1 undo"
     require_data(site, RELEASE)
