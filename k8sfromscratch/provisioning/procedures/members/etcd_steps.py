@@ -23,13 +23,16 @@ ROTATE = (
 )
 
 
-def converge(survey: Survey, *, with_removals: bool) -> None:
-    """Does the steps that are necessary. `with_removals` includes those of working members. Raises StepFailed."""
+def converge(survey: Survey, *, with_removals: bool) -> Survey:
+    """Does the steps that are necessary, and returns the last observation. Raises StepFailed.
+
+    `with_removals` includes the steps of working members.
+    """
     done: Counter[tuple[Action, str]] = Counter()
     while True:
         present, steps = _wait_for_plan(survey, with_removals)
         if not steps:
-            return
+            return present
         step = steps[0]
         done[step.action, step.name] += 1
         if done[step.action, step.name] > REPEATS_MAX:
@@ -40,7 +43,7 @@ def converge(survey: Survey, *, with_removals: bool) -> None:
         _perform(present, step, is_last=len(steps) == 1)
         report_step(survey.deployment, step)
         if len(steps) == 1 and step.action is Action.FOUND:
-            return  # the apiserver loads while the only member starts
+            return present  # the apiserver loads while the only member starts
 
 
 def report_step(deployment: Deployment, step: Step) -> None:

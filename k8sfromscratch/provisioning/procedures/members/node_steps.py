@@ -32,10 +32,19 @@ def perform(survey: Survey, steps: Sequence[Step]) -> None:
     drained = [step.name for step in steps if step.action is Action.DRAIN]
     for step in steps:
         if step.action in (Action.LEAD, Action.REMOVE_MEMBER):
-            converge(survey, with_removals=True)
+            _require_removal(converge(survey, with_removals=True), step)
         else:
             _perform(survey, step, drained)
             report_step(survey.deployment, step)
+
+
+def _require_removal(survey: Survey, step: Step) -> None:
+    """A member stays if its machine was not read. The next steps would delete the data of a voter."""
+    etcd = survey.topology.etcd
+    if step.action is Action.REMOVE_MEMBER and (
+        etcd is None or any(each.id == step.member_id for each in etcd.members)
+    ):
+        raise StepFailed(f"{step.name} is still a member of etcd: check `ssh` to it, and run the command again")
 
 
 def _get_api(survey: Survey) -> Remote:
