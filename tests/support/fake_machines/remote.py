@@ -231,7 +231,8 @@ class FakeRemote(MachineCalls):
             "spec": {"selector": {}, "template": {}},
             "status": {"observedGeneration": 1, "desiredNumberScheduled": store.addons == self._world.broken_addons},
         }
-        nodes = [{"metadata": {"name": name}} for name in store.nodes]
+        states = {name: {"type": "Ready", "status": str(self._world.is_ready(store, name))} for name in store.nodes}
+        nodes = [{"metadata": {"name": name}, "status": {"conditions": [state]}} for name, state in states.items()]
         daemon_sets = [addon] if store.addons else []
         return {"nodes": nodes, "daemonsets": daemon_sets, "deployments": [], "pods": [], "persistentvolumeclaims": []}
 

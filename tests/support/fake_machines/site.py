@@ -211,7 +211,9 @@ class Site:
             for unit, process in host.running.items():
                 assert world.is_healthy(host, unit), (name, unit)
                 assert process == (host.config[unit], release or self.release), (name, unit)
-            assert not listed.is_master or parse_key_set(host.files[layout.KEYS]) == keys, name
+            if listed.is_master:  # in a rotation, only the next run copies the keys of new certificates
+                copy = parse_key_set(host.files[layout.KEYS])
+                assert copy.step == keys.step if keys.rotation else copy == keys, name
 
     # Copies
 

@@ -177,7 +177,7 @@ def replace_a_running_worker(site: Site) -> None:
     [
         (lambda site: setattr(site["master-2"], "is_on", False), "the master master-2 is not reached"),
         (lambda site: setattr(site["master-2"], "free_bytes", 2**28), "master-2 has 256 MiB for etcd's data"),
-        (lambda site: site["worker-1"].facts.update(swap=True), "worker-1: swap is on"),
+        (lambda site: site["worker-1"].facts.update(memory_mb=64), "worker-1: memory is 64 MB"),
         (leave_out_a_master, "the earlier master 192.0.2.13 still serves"),
         (replace_a_running_worker, "which still runs: start the listed machines"),
         (use_external_etcd, "the cluster has `external_etcd`"),

@@ -109,7 +109,7 @@ def test_a_dry_run_names_the_lock_and_takes_none(site: Site) -> None:
         ({"is_on": False}, "it could not be reached"),
         ({"hangs": True}, "the machine does not respond"),
         ({"is_root": False}, "root's commands fail"),
-        ({"facts": {"swap": True}}, "swap is on"),
+        ({"facts": {"memory_mb": 64}}, "memory is 64 MB"),
         ({"facts": {"clock_s": 0}}, "the clock differs"),
         ({"facts": {"ports": {10250: "nginx"}}}, "port 10250 for the kubelet is in use by nginx"),
     ],

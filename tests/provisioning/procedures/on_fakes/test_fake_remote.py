@@ -82,6 +82,7 @@ def change_without_lock(site: Site) -> None:
     ],
 )
 def test_each_invariant_notices_its_violation(three: Site, damage, violation: str) -> None:
-    three.connect("master-1").lock("a test")
+    for name in THREE:
+        three.connect(name).lock("a test")
     damage(three)
     assert violation in "\n".join(three.network.violations)
