@@ -117,6 +117,15 @@ _SLOW_TESTS = (
         {"KFS_KILL_SEEDS": "20"},
     ),
     Group(
+        "procedures",
+        "The provisioner's procedures on fake machines",
+        (
+            run_pytest("interruptions of all shapes", 1800, "tests/provisioning/procedures", "--timeout=900"),
+            Step("mutants", (sys.executable, "-m", "tests.runners.mutants", "--tests-s=60"), 14400),
+        ),
+        {"KFS_INTERRUPTIONS": "all"},
+    ),
+    Group(
         "clusters",
         "The commands of kfs cluster",
         (run_pytest("clusters of their own", 14400, "tests/e2e/clusters"),),

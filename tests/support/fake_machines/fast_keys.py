@@ -1,14 +1,17 @@
 """Lets thousands of runs use the real code for the control host's keys, which takes most of the time of a run.
 
-The same files and the same specification get the same certificates again, and nothing waits for the disk.
+The same files and the same specification get the same certificates again, and nothing waits for the disk. The
+specification is not indented, which only Python's slow encoder can do.
 """
 
+import json
 import os
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from datetime import datetime
 from functools import cache
 from pathlib import Path
+from types import SimpleNamespace
 from unittest.mock import patch
 
 from k8sfromscratch.component_base.tls import pki
@@ -16,6 +19,7 @@ from k8sfromscratch.components.pki.app import Change, ensure
 from k8sfromscratch.components.pki.config import PkiSpec
 from k8sfromscratch.core.lifecycle.keys import SPEC, KeySet
 from k8sfromscratch.provisioning import keys
+from k8sfromscratch.provisioning.cluster import pki as certificates
 from k8sfromscratch.provisioning.procedures import rotation
 
 
@@ -53,6 +57,7 @@ class FastKeys:
             patch.multiple(keys, ensure=self._ensure, _read_files=_read_files),
             patch.object(rotation, "create_successors", self._create_successors),
             patch.object(pki, "parse_key", lambda data, path: self._parse_key(data, Path(path).name)),
+            patch.object(certificates, "json", SimpleNamespace(dumps=lambda spec, indent: json.dumps(spec))),
             patch.object(os, "fsync", lambda _handle: None),
         ):
             yield

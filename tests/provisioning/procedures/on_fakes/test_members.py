@@ -323,3 +323,13 @@ def test_only_the_cordon_of_a_deployment_is_lifted(site: Site) -> None:
     site.store.nodes["worker-1"].cordoned_by, site.store.nodes["master-1"].cordoned_by = "deployment", "user"
     site.apply()
     assert [site.store.nodes[name].cordoned_by for name in ONE] == ["user", ""]
+
+
+def test_a_voter_keeps_its_data_if_it_was_not_read_before_its_removal(three: Site) -> None:
+    def fail_reads() -> None:
+        three.network.failing = ("master-3 read_installation",)
+
+    three.change("master-3", is_master=False)
+    with pytest.raises(StepFailed, match="master-3 is still a member of etcd"):
+        three.apply(prune=True, after={"master-3 stop_services": fail_reads})
+    assert three["master-3"].data.member_id in three.store.voters

@@ -1,12 +1,16 @@
 """Upgrades and changed settings: one machine at a time, with the quorum check and drains, and back after a failure."""
 
+import shlex
 from functools import partial
+from types import SimpleNamespace
 
 import pytest
 
 from k8sfromscratch import tasks
 from k8sfromscratch.core.lifecycle.rollout import APISERVER, ETCD, KUBELET
 from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.files import render
+from k8sfromscratch.roles import addons
 from tests.provisioning.procedures.on_fakes.conftest import ONE, THREE, both_shapes, refuse, require_data
 from tests.support.fake_machines.host import ADDONS
 from tests.support.fake_machines.site import NEXT_RELEASE, RELEASE, Site, build_release
@@ -103,6 +107,22 @@ def test_an_upgrade_continues_without_an_excluded_machine(site: Site) -> None:
     require_data(site)
     site.run(tasks.rollback)
     require_data(site, RELEASE)
+
+
+@pytest.mark.parametrize(
+    ("code", "image", "is_partial"),
+    [(RELEASE, "addons:1", True), (NEXT_RELEASE, "addons:0", True), (NEXT_RELEASE, "addons:1", False)],
+)
+def test_the_addons_wait_for_all_machines(site: Site, monkeypatch, code, image: str, is_partial: bool) -> None:
+    """This is the real role's decision. The master has the `code`, and manifests with the `image`."""
+    manifest = render("manifests/agent.yaml.j2", image=image, python="python")
+    monkeypatch.setattr(addons, "host", SimpleNamespace(get_fact=lambda _, check: shlex.split(check)[-2] in manifest))
+    site.release, site["master-1"].code = NEXT_RELEASE, code
+    for without, expected in (([], False), (["worker-1"], is_partial)):
+        site.apply(is_dry=True, without=without)
+        master = site.deployment.masters[0]
+        master.artifacts = SimpleNamespace(image=lambda name: SimpleNamespace(reference="addons:1"))
+        assert addons._is_partial_upgrade(master) == expected
 
 
 def test_a_limited_upgrade_does_not_go_back_for_its_last_check(site: Site) -> None:

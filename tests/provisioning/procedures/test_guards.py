@@ -1,6 +1,6 @@
-"""The guards against deployments that would damage a cluster, with facts that were recorded on real machines.
+"""The guards against deployments that would damage a cluster, with many combinations of what the preflight can read.
 
-`tests/e2e/lab/test_lab_guards.py` runs each guard on real machines. These tests combine the facts in more ways.
+`on_fakes` runs them in whole deployments, and `tests/e2e/lab/test_lab_guards.py` on real machines.
 """
 
 from dataclasses import replace
@@ -8,52 +8,94 @@ from typing import Any
 
 import pytest
 
+from k8sfromscratch.core.lifecycle import topology
 from k8sfromscratch.core.lifecycle.departures import plan_changes
-from k8sfromscratch.roles.lib.cluster import Node
-from k8sfromscratch.roles.pki.identity import IDENTITY
-from k8sfromscratch.roles.preflight.guards import ControlHost, find_problems
-from k8sfromscratch.roles.preflight.installation import Installation, parse
-from k8sfromscratch.roles.preflight.observed import Machine
-from tests.roles.recorded import read_lines
+from k8sfromscratch.core.lifecycle.topology import Etcd, EtcdData, Member
+from k8sfromscratch.provisioning.cluster.host_data import Node
+from k8sfromscratch.provisioning.connections.installation import ApiState, Installation, parse_installation
+from k8sfromscratch.provisioning.fingerprints import CERTIFICATES, ENCRYPTION_KEY, IDENTITY, SHIPPED_KEYS
+from k8sfromscratch.provisioning.procedures.preflight.guards import ControlHost, find_problems
+from k8sfromscratch.provisioning.procedures.preflight.observed import Observation
 
-MASTER, WORKER, OTHER_WORKER, FRESH = (
-    parse(read_lines(f"installation-{name}")) for name in ("master-1", "worker-1", "worker-2", "fresh")
-)
-SILENT = replace(MASTER, nodes=None)
+KEYS = {name: f"fingerprint of {name}" for name in (*CERTIFICATES, *SHIPPED_KEYS, ENCRYPTION_KEY)}
+SETTINGS = {
+    "cni": "flannel",
+    "pod_cidr": "10.244.0.0/16",
+    "dns_address": "10.96.0.10",
+    "cluster_domain": "cluster.local",
+}
+NODES = {"master-1": {"192.0.2.11"}, "worker-1": {"192.0.2.101"}, "worker-2": {"192.0.2.102"}}
+
+
+def install_node(name: str, address: str) -> Installation:
+    keys, ips, units = {"ca.crt": KEYS["ca.crt"]}, frozenset({address}), frozenset({"kubelet"})
+    return Installation(0, (address,), keys, SETTINGS, name, ips, has_joined=True, units=units)
+
+
+def install_master(number: int, masters: int) -> Installation:
+    """The last master is the leader."""
+    members = [Member(n, f"master-{n}", f"192.0.2.1{n}", False, True, n == masters) for n in range(1, masters + 1)]
+    nodes = NODES | {each.name: {each.address} for each in members}
+    return replace(
+        install_node(f"master-{number}", f"192.0.2.1{number}"),
+        keys=KEYS,
+        settings=SETTINGS | {"service_cidr": "10.96.0.0/16"},
+        units=frozenset({"etcd", "kube-apiserver", "kubelet"}),
+        has_etcd_data=True,
+        etcd_data=EtcdData(7, number),
+        etcd=Etcd(7, tuple(members)) if masters > 1 else None,
+        is_etcd_started=masters > 1,
+        api=ApiState(tuple(topology.Node(name, frozenset(ips)) for name, ips in nodes.items())),
+    )
+
+
+MASTER, FRESH = install_master(1, masters=1), Installation()
+WORKER, OTHER_WORKER = install_node("worker-1", "192.0.2.101"), install_node("worker-2", "192.0.2.102")
+SILENT = replace(MASTER, api=None)
 """A master whose apiserver does not respond."""
 OFF = "the host could not be reached"
 HERE = ControlHost(
     "pki",
-    dict.fromkeys(IDENTITY, "only on the control host") | dict(MASTER.keys),
+    dict.fromkeys(IDENTITY, "only on the control host") | KEYS,
     MASTER.settings,
     frozenset({"master-1"}),
-    MASTER.nodes or {},
+    NODES,
     has_kubeconfig=True,
 )
-THREE = [parse(read_lines(f"installation-three-master-{number}")) for number in (1, 2, 3)]
+THREE = [install_master(number, masters=3) for number in (1, 2, 3)]
 SECOND_CHECKOUT = replace(HERE, keys={}, masters=frozenset(), nodes={}, has_kubeconfig=False)
 
 
-def master(found: Installation | str = MASTER, name: str = "master-1", number: int = 11, **more: Any) -> Machine:
+def master(found: Installation | str = MASTER, name: str = "master-1", number: int = 11, **more: Any) -> Observation:
     address = f"192.0.2.{number}"
     found = replace(FRESH, addresses=(address,)) if found is FRESH else found
-    return Machine(Node(name, address, (address,)), True, found, **more)
+    return Observation(Node(name, address, (address,), is_master=True), found, **more)
 
 
-def worker(found: Installation | str = WORKER, name: str = "worker-1", number: int = 101) -> Machine:
-    return replace(master(found, name, number), is_master=False)
+def worker(found: Installation | str = WORKER, name: str = "worker-1", number: int = 101) -> Observation:
+    machine = master(found, name, number)
+    return replace(machine, node=replace(machine.node, is_master=False))
 
 
-def judge(*machines: Machine, here: ControlHost = HERE) -> str:
+def judge(*machines: Observation, here: ControlHost = HERE) -> str:
     return "\n".join(find_problems(machines, here))
 
 
-def test_the_recorded_facts_are_parsed() -> None:
-    assert MASTER.has_etcd_data and MASTER.has_joined and MASTER.has_control_plane
-    assert MASTER.nodes == {"master-1": {"192.0.2.11"}, "worker-1": {"192.0.2.101"}, "worker-2": {"192.0.2.102"}}
-    assert (WORKER.node_name, WORKER.node_ips, WORKER.nodes) == ("worker-1", {"192.0.2.101"}, None)
-    assert WORKER.keys == {"ca.crt": MASTER.keys["ca.crt"]} and len(set(MASTER.keys.values())) == 7
-    assert replace(FRESH, addresses=()) == Installation()
+def test_the_output_of_a_machine_is_parsed() -> None:
+    lines = """uid=0
+address=192.0.2.101
+unit=kubelet.service:Environment=KFS_INPUTS=0123
+unit=kubelet.service:    --cluster-dns=10.96.0.10 \\
+unit=kube-proxy.service:Environment=KFS_INPUTS=4567
+unit=flanneld.service:Environment=KFS_INPUTS=89ab
+unit=flanneld.service:    --node-name=worker-1 \\
+unit=flanneld.service:    --public-ip=192.0.2.101
+unit=kube-apiserver.service:    --etcd-servers=https://192.0.2.9:2379
+overlay=yes
+key=sa.key cdef  -""".splitlines()
+    units = frozenset({"kubelet", "kube-proxy", "flanneld"})
+    assert parse_installation(lines, {}) == replace(WORKER, keys={"sa.key": "cdef"}, units=units)
+    assert parse_installation(["uid=0"], {}) == FRESH
 
 
 @pytest.mark.parametrize(
@@ -70,7 +112,7 @@ def test_the_recorded_facts_are_parsed() -> None:
         pytest.param([master(FRESH), worker(replace(WORKER, has_joined=False))], id="an interrupted first run"),
     ],
 )
-def test_ordinary_deployments_pass(machines: list[Machine]) -> None:
+def test_ordinary_deployments_pass(machines: list[Observation]) -> None:
     assert judge(*machines) == ""
 
 
@@ -103,11 +145,13 @@ def test_a_single_master_without_data_starts_no_empty_cluster() -> None:
     assert "may still run on other machines" in judge(master(FRESH, number=12))
 
 
-def former(machine: Machine) -> Machine:
-    return replace(machine, is_master=False, is_former=True, was_master=machine.is_master)
+def former(machine: Observation) -> Observation:
+    return replace(
+        machine, node=replace(machine.node, is_master=False), is_former=True, was_master=machine.node.is_master
+    )
 
 
-def list_steps(*machines: Machine) -> list[str]:
+def list_steps(*machines: Observation) -> list[str]:
     plan = plan_changes(HERE.build_topology(machines))
     assert plan.problems == ()
     return [f"{step.action.name} {step.name}" for step in (*plan.joins, *plan.replacements)]
@@ -148,10 +192,9 @@ def test_the_members_of_three_masters_are_recognized() -> None:
     assert list_steps(first, second, third, *new)[:2] == ["JOIN master-4", "PROMOTE master-4"]
 
     # The other members still reach master-3, so the empty machine is another one with the same address.
-    here = replace(HERE, keys={**HERE.keys, **THREE[0].keys})
-    assert "the member master-3 still uses 192.0.2.13" in judge(first, second, master(FRESH, "master-3", 13), here=here)
+    assert "the member master-3 still uses 192.0.2.13" in judge(first, second, master(FRESH, "master-3", 13))
 
-    leaving = plan_changes(replace(here, may_prune=True).build_topology([former(first), second, former(third)]))
+    leaving = plan_changes(replace(HERE, may_prune=True).build_topology([former(first), second, former(third)]))
     assert {step.name for step in leaving.removals if step.action.name == "REMOVE_MEMBER"} == {"master-1", "master-3"}
 
 
@@ -168,7 +211,7 @@ def test_the_api_address_does_not_stay_with_a_former_master() -> None:
 
 
 @pytest.mark.parametrize("first", [master(), master(SILENT)], ids=["apiserver", "no apiserver"])
-def test_a_node_makes_way_for_another_name_or_machine(first: Machine) -> None:
+def test_a_node_makes_way_for_another_name_or_machine(first: Observation) -> None:
     assert "DELETE_NODE worker-1" in list_steps(first, worker(name="renamed"))
     swapped = list_steps(first, worker(name="worker-2"), worker(OTHER_WORKER, "worker-1", 102))
     assert {"DELETE_NODE worker-1", "DELETE_NODE worker-2"} < set(swapped)
