@@ -19,6 +19,7 @@ import time
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 from types import CodeType, FrameType, FunctionType
 from typing import Any
@@ -26,10 +27,21 @@ from typing import Any
 import pytest
 from _pytest.runner import runtestprotocol
 
+from k8sfromscratch import deploy, tasks
 from k8sfromscratch.provisioning import procedures
 from k8sfromscratch.provisioning.paths import ROOT
 
 SOURCES, TESTS = Path(procedures.__file__).parent, ROOT / "tests/provisioning/procedures"
+FILES = {
+    **{
+        str(each.relative_to(SOURCES)): each
+        for each in sorted(SOURCES.rglob("*.py"))
+        if "manifests" not in each.parts[-2:]
+    },
+    "deploy.py": Path(deploy.__file__),
+    "tasks.py": Path(tasks.__file__),
+}
+PATHS = frozenset(map(str, FILES.values()))
 KILLED_MIN = 0.85
 """Most other mutants change only a message or a plan, or save a call."""
 HANG_FACTOR, HANG_S = 5, 5
@@ -46,10 +58,10 @@ class Mutant:
     """The changed function or method."""
 
     def __str__(self) -> str:
-        return f"{self.file.relative_to(SOURCES)}:{self.line}: {self.description}"
+        return f"{self.file.name}:{self.line}: {self.description}"
 
 
-def _list_changes(node: ast.AST) -> Iterator[tuple[str, ast.Expr | ast.stmt | ast.expr, ast.AST]]:
+def _list_changes(node: ast.AST) -> Iterator[tuple[str, ast.stmt | ast.expr, ast.AST]]:
     """Yields the verb, a part of the node, and its replacement. The part stays in the code, so that closures keep their
     variables.
     """
@@ -79,7 +91,12 @@ class _Replacer(ast.NodeTransformer):
         return ast.copy_location(self._new, node) if node is self._old else self.generic_visit(node)
 
 
-def list_mutants(file: Path) -> Iterator[Mutant]:
+@cache
+def list_mutants(file: Path) -> list[Mutant]:
+    return list(_generate_mutants(file))
+
+
+def _generate_mutants(file: Path) -> Iterator[Mutant]:
     body = ast.parse(file.read_text()).body
     definitions = [each for node in body for each in (node.body if isinstance(node, ast.ClassDef) else [node])]
     for function in (each for each in definitions if isinstance(each, ast.FunctionDef)):
@@ -130,10 +147,12 @@ class Runner:
     def pytest_runtestloop(self, session: pytest.Session) -> bool:
         for item in session.items:
             if not self._measure(item):
-                pytest.exit(f"{item.nodeid} fails without a mutant", 1)
+                print(f"{item.nodeid} fails without a mutant", flush=True)
+                session.testsfailed += 1
+                del self._lines[item]
         gc.unfreeze()
         functions = [each for each in gc.get_objects() if isinstance(each, FunctionType)]
-        functions = [each for each in functions if each.__code__.co_filename.startswith(str(SOURCES))]
+        functions = [each for each in functions if each.__code__.co_filename in PATHS]
         gc.freeze()
         for mutant in self._mutants:
             result = self._judge(mutant, functions)
@@ -142,10 +161,10 @@ class Runner:
         return True
 
     def _measure(self, item: pytest.Item) -> bool:
-        lines, prefix = defaultdict[str, set[int]](set), str(SOURCES)
+        lines = defaultdict[str, set[int]](set)
 
         def trace(frame: FrameType, event: str, _argument: object) -> Any:
-            if not frame.f_code.co_filename.startswith(prefix):
+            if frame.f_code.co_filename not in PATHS:
                 return None
             lines[frame.f_code.co_filename].add(frame.f_lineno)
             return trace
@@ -187,6 +206,7 @@ class Runner:
                 return 2
             signal.setitimer(signal.ITIMER_PROF, HANG_S + HANG_FACTOR * self._durations_s[item])
             if not _passes(item):
+                print(f"{item.name} fails:", flush=True)
                 return 1
         return 0
 
@@ -201,13 +221,13 @@ def main(argv: Sequence[str]) -> int:
     parser.add_argument("--tests-s", type=float, default=float("inf"), help="processor time for each mutant")
     parser.add_argument("-k", default="", help="selects tests, as in pytest")
     options = parser.parse_args(argv)
-    files = (each for each in sorted(SOURCES.rglob("*.py")) if each.parent.name != "manifests")
     mutants = [
         mutant
-        for name, _, line in (str(each).partition(":") for each in options.modules or files)
-        for mutant in list_mutants(SOURCES / name)
+        for name, _, line in (each.partition(":") for each in options.modules or FILES)
+        for mutant in list_mutants(FILES[name])
         if line in ("", str(mutant.line))
     ]
+    mutants = list(dict.fromkeys(mutants))
     runner = Runner(mutants, options.tests_s)
     selection = [str(TESTS), f"--ignore={TESTS / 'test_user_manifests.py'}", "-k", options.k, "-m", "not e2e"]
     if code := pytest.main([*selection, "-qq", "--tb=no", "--capture=no", "-p", "no:cacheprovider"], [runner]):
