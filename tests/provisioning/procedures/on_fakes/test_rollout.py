@@ -262,6 +262,21 @@ def test_the_next_run_checks_what_a_killed_one_has_restarted(site: Site) -> None
     require_data(site, RELEASE)
 
 
+def test_no_other_master_restarts_before_that_of_a_killed_run_is_healthy(three: Site) -> None:
+    interrupt_upgrade(three, "master-1 switch")
+    three["master-1"].crashes[APISERVER] = NEXT_RELEASE.version
+    with pytest.raises(StepFailed, match="has gone back on master-1,"):
+        three.apply()
+    assert three.list_calls("switch") == ["master-1 switch"]
+
+
+def test_the_node_of_a_killed_run_accepts_pods_before_the_next_drain(site: Site) -> None:
+    site.settings["cgroup_driver"] = "systemd"
+    interrupt_upgrade(site, "master-1 switch")
+    site.apply()
+    assert site.list_calls("uncordon", "drain")[:2] == ["master-1 uncordon", "master-1 drain"]
+
+
 # Rollbacks
 
 
