@@ -11,6 +11,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial
+from typing import Any
 from unittest.mock import patch
 
 from k8sfromscratch import deploy, tasks
@@ -48,7 +49,7 @@ class Executor:
         waiting = [each.name for each in deployment.active if each.pending.has_work]
         assert not waiting, f"services on {waiting} have not restarted with their changes"
 
-    def _list_replacements(self, names: Mapping[str, object]) -> dict[str, object]:
+    def _list_replacements(self, names: Mapping[str, object]) -> dict[str, Any]:
         replacements: dict[str, object] = {
             name: partial(self._declare, name) for name in ROLES if names.get(name) is ROLES[name]
         }

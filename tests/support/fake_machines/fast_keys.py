@@ -25,7 +25,7 @@ from k8sfromscratch.provisioning.procedures import rotation
 
 def read_tree(directory: Path | str, prefix: str = "") -> dict[str, bytes]:
     """Returns the content of all files by their relative paths. `pathlib` takes five times as long."""
-    found = {}
+    found: dict[str, bytes] = {}
     with os.scandir(directory) as entries:
         for entry in entries:
             if entry.is_dir():

@@ -5,7 +5,7 @@ import json
 import tempfile
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import IO
+from typing import IO, Any
 
 from k8sfromscratch.core.etcd.mvcc.types import KeyValue
 from k8sfromscratch.core.lifecycle.topology import EtcdData
@@ -91,11 +91,11 @@ def read_database(compressed: Path) -> tuple[EtcdData, Store]:
         backend.close()
     assert identity is not None
     nodes = {
-        key.removeprefix(NODES).decode(): FakeNode(
-            **{name: tuple(each) if isinstance(each, list) else each for name, each in value.items()}
-        )
-        for key, value in values.items()
-        if key.startswith(NODES)
+        key.removeprefix(NODES).decode(): _read_node(each) for key, each in values.items() if key.startswith(NODES)
     }
     store = Store(identity.cluster_id, nodes=nodes, revoked=values[REVOKED]["data"], **values[CONTENT])
     return EtcdData(identity.cluster_id, identity.member_id), store
+
+
+def _read_node(found: dict[str, Any]) -> FakeNode:
+    return FakeNode(**found | {name: tuple(each) for name, each in found.items() if isinstance(each, list)})

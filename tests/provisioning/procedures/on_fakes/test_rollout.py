@@ -167,6 +167,8 @@ def test_going_back_drains_all_nodes_but_the_broken_one(site: Site) -> None:
     site["worker-1"].crashes[KUBELET] = "--cgroup-driver=systemd"
     with pytest.raises(StepFailed, match="has gone back on master-1, worker-1"):
         site.apply()
+    drained = [call.arguments[0] for call in site.network.calls if call.method == "drain"]
+    assert drained == [("master-1",), ("worker-1",), ("master-1",)]
     assert list_steps(site, "undo") == [
         *("worker-1 undo", "worker-1 wait_until_healthy", "master-1 uncordon"),
         *("master-1 drain", "master-1 undo", "master-1 wait_until_healthy", "master-1 uncordon"),
