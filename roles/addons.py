@@ -75,32 +75,24 @@ def render_addons(machine: Machine) -> dict[str, str]:
         "load-balancer": render("manifests/load-balancer.yaml.j2", addresses=settings.load_balancer_ranges.split(",")),
         "gateway-api": _dump_definitions(),
         "ingress": render("manifests/ingress.yaml.j2", image=image),
-        "metrics": render("manifests/metrics.yaml.j2"),
+        "metrics": _render_metrics(machine, image),
         "service-sla": render("manifests/service-sla.yaml"),
         "monitoring": _render_monitoring(machine),
         "agent": render("manifests/agent.yaml.j2", image=image, python=PYTHON),
         "kubeadm": _render_kubeadm(machine),
     }
     switches = {name.replace("_", "-"): is_on for name, is_on in settings.addons} | {"kubeadm": settings.kubeadm_join}
-    switches["metrics"] = _has_metrics(machine)
     return {name: text if switches.get(name, True) else build_removal(text) for name, text in texts.items()}
 
 
-def _has_metrics(machine: Machine) -> bool:
-    """Upstream's apiserver would forward the requests for metrics to itself, and this unavailable API would prevent the
-    deletion of all namespaces.
-    """
-    deployment = machine.deployment
-    if not machine.settings.addons.metrics or not any(
-        each.find_program("kube-apiserver") for each in deployment.masters
-    ):
-        return machine.settings.addons.metrics
-    if machine is deployment.masters[0]:
-        deployment.report.notify(
-            "The add-on `metrics` is off, because it is a part of our apiserver. For `kubectl top` and autoscalers with"
-            " upstream's apiserver, install metrics-server. `addons: {metrics: false}` ends this notice."
-        )
-    return False
+def _render_metrics(machine: Machine, image: str) -> str:
+    """Returns the objects of the metrics API. Our apiserver answers it itself; with upstream's, a pod does."""
+    has_pod = any(each.find_program("kube-apiserver") for each in machine.deployment.masters)
+    api, server = (
+        render("manifests/metrics.yaml.j2", has_pod=has_pod),
+        render("manifests/metrics-server.yaml.j2", image=image),
+    )
+    return f"{api}---\n{server if has_pod else build_removal(server)}"
 
 
 @cache
