@@ -98,4 +98,5 @@ def read_database(compressed: Path) -> tuple[EtcdData, Store]:
 
 
 def _read_node(found: dict[str, Any]) -> FakeNode:
-    return FakeNode(**found | {name: tuple(each) for name, each in found.items() if isinstance(each, list)})
+    tuples: dict[str, Any] = {name: tuple(each) for name, each in found.items() if isinstance(each, list)}
+    return FakeNode(**found | tuples)
