@@ -22,7 +22,7 @@ from typing import Any, cast
 import uvloop
 
 from k8sfromscratch.core.etcd.rpc.messages import messages as m
-from k8sfromscratch.core.protocols.rpc import http2
+from k8sfromscratch.core.protocols.rpc import frames
 from k8sfromscratch.core.protocols.rpc.grpc import frame_message
 from k8sfromscratch.core.protocols.rpc.headers import encode_headers
 from k8sfromscratch.storage.channel import Channel
@@ -64,9 +64,9 @@ class Watching(asyncio.Protocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         settings = struct.pack("!HLHL", 0x4, WINDOW_BYTES, 0x5, 2**24 - 1)
         out = [
-            http2.PREFACE,
-            http2.frame(http2.SETTINGS, 0, 0, settings),
-            http2.frame(http2.WINDOW_UPDATE, 0, 0, struct.pack("!L", WINDOW_BYTES - 65535)),
+            frames.PREFACE,
+            frames.frame(frames.SETTINGS, 0, 0, settings),
+            frames.frame(frames.WINDOW_UPDATE, 0, 0, struct.pack("!L", WINDOW_BYTES - 65535)),
         ]
         path = [
             (":method", "POST"),
@@ -76,10 +76,10 @@ class Watching(asyncio.Protocol):
         ]
         block = encode_headers([*path, ("content-type", "application/grpc"), ("te", "trailers")])
         for number, watch in enumerate(self._watches):
-            out.append(http2.frame(http2.HEADERS, http2.END_HEADERS, 2 * number + 1, block))
+            out.append(frames.frame(frames.HEADERS, frames.END_HEADERS, 2 * number + 1, block))
             out.append(
-                http2.frame(
-                    http2.DATA,
+                frames.frame(
+                    frames.DATA,
                     0,
                     2 * number + 1,
                     frame_message(m.WatchRequest(create_request=watch).SerializeToString()),
@@ -95,7 +95,7 @@ class Watching(asyncio.Protocol):
             behind = at + 9 + size
             if behind > end:
                 break
-            if size and data[at + 3] == http2.DATA:
+            if size and data[at + 3] == frames.DATA:
                 stream = data[at + 5 : at + 9]
                 payload = self._cut.pop(stream, b"") + data[at + 9 : behind]
                 found += payload.count(MARK)

@@ -14,7 +14,7 @@ from k8sfromscratch.api.records import record
 from k8sfromscratch.client import Client, DirectTransport
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Handler
-from k8sfromscratch.component_base.http.server import Server, serve
+from k8sfromscratch.component_base.http.server import HTTP2_STREAMS_MAX, Server, serve
 from k8sfromscratch.component_base.long_work import has_long_work
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.component_base.tls.contexts import client_context
@@ -152,7 +152,14 @@ async def _cluster(settings: Settings, env: Env) -> AsyncIterator[Running]:
 
 async def _listen(api_port: ApiPort, settings: Settings, keys: Keys) -> Server:
     """Serves on the port of the settings. Without one, uses that of the cluster's previous start, or a free one."""
-    start = partial(serve, api_port.handle, host=settings.host, tls=keys.server, client_ca_file=keys.ca_files.cert_file)
+    start = partial(
+        serve,
+        api_port.handle,
+        host=settings.host,
+        tls=keys.server,
+        client_ca_file=keys.ca_files.cert_file,
+        http2_streams_max=HTTP2_STREAMS_MAX,
+    )
     previous = read_previous_access(settings.data_dir) if settings.durable and not settings.port else None
     if previous is not None:
         try:

@@ -22,6 +22,7 @@ WORKERS = (
 PAUSE_S = 0.005
 """Pause after each of WORKERS, in which the apiserver answers requests."""
 MODULES = (
+    "k8sfromscratch.component_base.http.http2_connection",
     "k8sfromscratch.components.apiserver.verbs.connect",  # logs, exec, port-forward, proxy
     "k8sfromscratch.components.apiserver.admission.webhooks",
     "k8sfromscratch.components.apiserver.admission.policies",

@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable
 import pytest
 
 from k8sfromscratch.core.protocols.rpc import grpc
-from k8sfromscratch.core.protocols.rpc.http2 import STREAM_NUMBER_MAX
+from k8sfromscratch.core.protocols.rpc.frames import STREAM_NUMBER_MAX
 from k8sfromscratch.storage import channel as channel_module
 from k8sfromscratch.storage.channel import Channel
 from k8sfromscratch.storage.interface import Unavailable

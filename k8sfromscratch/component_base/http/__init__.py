@@ -1,5 +1,5 @@
-"""The HTTP/1.1 server of all components.
+"""The HTTP server of all components. Only the apiserver also offers HTTP/2.
 
-`server` accepts connections, `connection` parses them, and `answer` calls the handler. `messages` defines requests and
-responses.
+`server` accepts connections, `connection` or `http2_connection` parses them, and `answer` calls the handler. `messages`
+defines requests and responses.
 """

@@ -1,6 +1,7 @@
 """Limits the bytes that a server holds for its clients, in both directions, and shares them fairly between users.
 
-Each connection has an `Account`, which belongs to an owner: a user, or the address of a client without credentials.
+Each connection, and each stream of HTTP/2, has an `Account`. It belongs to an owner: a user, or the address of a client
+without credentials.
 
     reserve   before the server reads or builds a large body     without room, the request waits, and then gets 429
     charge    for buffers that wait for the client               without room, the largest owner loses a connection
@@ -98,10 +99,15 @@ class Budget:
 
 
 class Account:
-    """The bytes that a server holds for one connection. `abort` closes the connection."""
+    """The bytes that a server holds for one connection, or for one stream of HTTP/2, which `abort` closes.
 
-    def __init__(self, budgets: dict[Party, Budget], address: str, abort: Callable[[], None]) -> None:
-        self._budgets, self._budget = budgets, budgets["strangers"]
+    The `parent` of a stream is the account of its connection. It moves to the same owner.
+    """
+
+    def __init__(
+        self, budgets: dict[Party, Budget], address: str, abort: Callable[[], None], parent: "Account | None" = None
+    ) -> None:
+        self._budgets, self._budget, self._parent = budgets, budgets["strangers"], parent
         self._abort: Callable[[], None] | None = abort
         self.owner, self.is_stranger = address, True
         self.reserved = self.charged = 0
@@ -116,6 +122,8 @@ class Account:
             self.charge(0)
             self.owner, self._budget, self.is_stranger = owner, self._budgets[party], False
             self.charge(charged)
+            if self._parent is not None:
+                self._parent.identify(owner, party)
 
     def require(self, size_bytes: int) -> None:
         """Reserves bytes until the response is sent, or raises NoRoom at once.
@@ -178,7 +186,7 @@ class Account:
         abort = self._abort
         self.close()
         if abort is not None:
-            log.info("closing a connection of %s: %s", self.owner, reason)
+            log.info("closing a connection or stream of %s: %s", self.owner, reason)
             abort()
 
     def close(self) -> None:

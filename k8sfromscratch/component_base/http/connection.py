@@ -18,79 +18,36 @@ import asyncio
 import logging
 from collections import deque
 from contextlib import suppress
-from dataclasses import field
-from email.utils import formatdate
-from typing import cast, get_args
+from typing import cast
 
 from k8sfromscratch.api.errors import ApiError, Timeout, from_status
-from k8sfromscratch.api.records import mutable_record
 from k8sfromscratch.component_base.http import head as http_head
 from k8sfromscratch.component_base.http import upgrade
 from k8sfromscratch.component_base.http.answer import answer, error_response
-from k8sfromscratch.component_base.http.budget import SMALL_BYTES, Account, Budget, Party
+from k8sfromscratch.component_base.http.budget import SMALL_BYTES, Account
 from k8sfromscratch.component_base.http.listening import read_client_address
-from k8sfromscratch.component_base.http.messages import Handler, Request, Upgrade
+from k8sfromscratch.component_base.http.messages import Request, Upgrade
 from k8sfromscratch.component_base.http.reader import Exchange, RequestReader
+from k8sfromscratch.component_base.http.shared import (
+    BODY_READ_S,
+    EXCHANGE_BYTES,
+    IDLE_S,
+    LINGER_S,
+    PARSED_FACTOR,
+    STALL_MAX_S,
+    STRANGER_BYTES,
+    UNREAD_BYTES,
+    UNSENT_BYTES,
+    Shared,
+)
 from k8sfromscratch.component_base.http.sockets import limit_buffers, watch_peer
 from k8sfromscratch.component_base.http.writer import ResponseWriter
 from k8sfromscratch.component_base.long_work import Pace
-from k8sfromscratch.component_base.memory import release_free_pages
 
 log = logging.getLogger(__name__)
 
-BODY_READ_S = 30.0
-"""Time limit for sending a request's body."""
-IDLE_S = 75.0
-"""A connection without a complete request head for this time is closed. The time is longer than the idle timeout of
-clients, so that they close first.
-"""
-STALL_MAX_S = 300.0
-"""A client that reads no data for this time is disconnected. A person may pause `kubectl logs -f` for a while, but a
-watcher that hangs must not stay connected.
-"""
-LINGER_S = 1.0
-"""Time for a client to read the last error response after it has stopped sending. Closing a connection that has unread
-input would reset it, and the client would lose the response.
-"""
 PIPELINED_MAX = 16
 """Number of pipelined requests that may wait for their response. The server then pauses reading."""
-RELEASE_EVERY = 100
-"""So many closed connections leave up to 40 MB of free pages between the buffers of others."""
-STRANGER_BYTES = 24 * 1024
-"""The charge for a connection without an authenticated request. A server keeps about 2,000 of them."""
-UNREAD_BYTES, UNSENT_BYTES = 384 * 1024, 192 * 1024
-"""The charges for the full buffers of TLS and of the transport, in each direction."""
-EXCHANGE_BYTES, PARSED_FACTOR = 1024, 4
-"""Estimates of the memory of a parsed request: a fixed part, and a multiple of its size."""
-
-
-@mutable_record
-class Shared:
-    """State that all connections of a server share."""
-
-    handler: Handler
-    body_max_bytes: int
-    open: "set[HttpConnection]" = field(default_factory=set)
-    budgets: dict[Party, Budget] = field(default_factory=lambda: {party: Budget() for party in get_args(Party)})
-    draining: bool = False
-    empty: asyncio.Event = field(default_factory=asyncio.Event)
-    """Set when the last connection of a draining server is closed."""
-    _closed: int = 0
-    _date: tuple[int, bytes] = (-1, b"")
-
-    def forget(self, connection: "HttpConnection") -> None:
-        self.open.discard(connection)
-        self._closed += 1
-        if self._closed % RELEASE_EVERY == 0:
-            release_free_pages()
-        if self.draining and not self.open:
-            self.empty.set()
-
-    def date(self, now_s: float) -> bytes:
-        """Returns the Date header line. It is formatted once a second."""
-        if int(now_s) != self._date[0]:
-            self._date = (int(now_s), f"Date: {formatdate(usegmt=True)}\r\n".encode())
-        return self._date[1]
 
 
 class HttpConnection(asyncio.Protocol):
@@ -365,6 +322,9 @@ class HttpConnection(asyncio.Protocol):
             if not self._has_dropped_input:
                 return
             await Pace().pause()  # hundreds of refused clients can send at full speed
+
+    def list_tasks(self, *, only_busy: bool) -> list[asyncio.Task[None]]:
+        return [self.task] if self.task is not None and (self.is_busy or not only_busy) else []
 
     def close_idle(self) -> None:
         """Closes the connection if no request is being answered."""

@@ -1,6 +1,6 @@
 """Request and response types that are independent of the transport.
 
-A server component is a `Handler`: `async (Request) -> Response`. `component_base.http.server` serves it with HTTP/1.1 and TLS.
+A server component is a `Handler`: `async (Request) -> Response`. `component_base.http.server` serves it with HTTP and TLS.
 `client.transport.DirectTransport` calls it in the same process. Protocol upgrades (exec, attach, port-forward) need a
 socket: the handler returns an `Upgrade`, which only `component_base.http.server` can run.
 """

@@ -77,7 +77,7 @@ class RequestReader:
         elif self.in_body:
             is_large = max(self.announced_bytes, self.fed_bytes, len(self._body)) > SMALL_BYTES
             if self.fed_bytes > HEAD_MAX_BYTES + FRAMING_MAX * self._body_max_bytes:
-                raise _body_too_large(self._body_max_bytes)
+                raise build_body_error(self._body_max_bytes)
             self.fed_bytes += len(data)
             if is_large and self.early is None:
                 self.early = self._build_exchange(b"")
@@ -147,7 +147,7 @@ class RequestReader:
         if self._head_bytes > HEAD_MAX_BYTES:
             raise _head_too_large()
         if max(self.announced_bytes, len(self._body)) > self._body_max_bytes:
-            raise _body_too_large(self._body_max_bytes)
+            raise build_body_error(self._body_max_bytes)
 
     def _build_exchange(self, body: bytes) -> Exchange:
         parser, method = self._parser, self._parser.get_method().decode("latin-1")
@@ -172,7 +172,7 @@ class RequestReader:
         return Exchange(request, parser.should_keep_alive(), is_http11, method == "HEAD", self._head_bytes + len(body))
 
 
-def _body_too_large(body_max_bytes: int) -> RequestEntityTooLarge:
+def build_body_error(body_max_bytes: int) -> RequestEntityTooLarge:
     return RequestEntityTooLarge(f"Request entity too large: limit is {body_max_bytes}")
 
 

@@ -1,16 +1,19 @@
 """HTTP server for one Handler: listens, reloads its certificate, and closes its connections when it stops.
 
-`connection` parses requests and writes responses.
+`connection` and `http2_connection` parse requests and write responses.
 """
 
 import asyncio
 import contextlib
 import logging
 import socket
+from collections.abc import Callable
+from functools import partial
 
-from k8sfromscratch.component_base.http.connection import HttpConnection, Shared
+from k8sfromscratch.component_base.http.connection import HttpConnection
 from k8sfromscratch.component_base.http.listening import create_server
 from k8sfromscratch.component_base.http.messages import Handler
+from k8sfromscratch.component_base.http.shared import Shared
 from k8sfromscratch.component_base.tls.contexts import (
     RELOAD_EVERY_S,
     CertificateReload,
@@ -24,6 +27,8 @@ log = logging.getLogger(__name__)
 
 BODY_MAX_BYTES = 3 * 1024 * 1024
 """Upstream's limit for a request's body."""
+HTTP2_STREAMS_MAX = 100
+"""Upstream's limit for the concurrent requests of a connection. Clients in Go open another connection for more."""
 FLUSH_S = 1.0
 """Time for clients to read the last responses when the server stops."""
 
@@ -76,11 +81,25 @@ class Server:
         await self._listener.wait_closed()
 
     def _tasks(self, *, only_busy: bool = False) -> list[asyncio.Task[None]]:
-        return [
-            connection.task
-            for connection in self._shared.open
-            if connection.task is not None and (connection.is_busy or not only_busy)
-        ]
+        return [task for connection in self._shared.open for task in connection.list_tasks(only_busy=only_busy)]
+
+
+class _Negotiation(asyncio.Protocol):
+    """Passes a connection to the protocol that the client has chosen in the TLS handshake (ALPN)."""
+
+    def __init__(self, shared: Shared, streams_max: int) -> None:
+        self._shared, self._streams_max = shared, streams_max
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        connection: asyncio.Protocol
+        if transport.get_extra_info("ssl_object").selected_alpn_protocol() == "h2":
+            from k8sfromscratch.component_base.http.http2_connection import Http2ServerConnection
+
+            connection = Http2ServerConnection(self._shared, self._streams_max)
+        else:
+            connection = HttpConnection(self._shared)
+        transport.set_protocol(connection)
+        connection.connection_made(transport)
 
 
 async def serve(
@@ -93,14 +112,22 @@ async def serve(
     body_max_bytes: int = BODY_MAX_BYTES,
     protocol: TlsProtocol = TlsProtocol(),
     opened: socket.socket | None = None,
+    http2_streams_max: int = 0,
 ) -> Server:
     """Starts a server. With port 0, the system chooses a free port. The hosts `0.0.0.0` and `::` stand for all addresses
     of both IP families. A socket that is already `opened` replaces the host and the port. Changed certificate files are
     reloaded. Raises OSError if the address is not available, and TlsError if the certificate cannot be used.
+
+    With `tls` and `http2_streams_max`, the server also offers HTTP/2.
     """
-    context = server_context(tls, client_ca_file=client_ca_file, protocol=protocol) if tls is not None else None
-    shared = Shared(handler, body_max_bytes)
-    listener = await create_server(lambda: HttpConnection(shared), host, port, context, opened)
+    shared, context = Shared(handler, body_max_bytes), None
+    accept: Callable[[], asyncio.Protocol] = partial(HttpConnection, shared)
+    if tls is not None:
+        alpn = ("h2", "http/1.1") if http2_streams_max else ("http/1.1",)
+        context = server_context(tls, client_ca_file=client_ca_file, alpn=alpn, protocol=protocol)
+        if http2_streams_max:
+            accept = partial(_Negotiation, shared, http2_streams_max)
+    listener = await create_server(accept, host, port, context, opened)
     renewing = (
         asyncio.create_task(_renew(CertificateReload(context, tls)), name="certificate")
         if context is not None and tls is not None

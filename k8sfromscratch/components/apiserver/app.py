@@ -22,7 +22,7 @@ from k8sfromscratch.component_base import memory
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.configuration_file import decode_yaml, read_content
 from k8sfromscratch.component_base.errors import StartError
-from k8sfromscratch.component_base.http.server import Server, serve
+from k8sfromscratch.component_base.http.server import HTTP2_STREAMS_MAX, Server, serve
 from k8sfromscratch.component_base.telemetry.profiling import Profiling
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.component_base.tls.contexts import TlsError, TlsFiles, reloading_client_context
@@ -117,7 +117,7 @@ async def serving(
         )
     if simulated_pods is not None:
         options.simulated_pods, options.components = simulated_pods, component_statuses.SAME_PROCESS
-    storage = _create_storage(flags)
+    storage, streams_max = _create_storage(flags), flags.http2_max_streams_per_connection or HTTP2_STREAMS_MAX
     try:
         server = ApiServer(storage, env, options)
     except ConfigurationError as error:
@@ -132,6 +132,7 @@ async def serving(
                 client_ca_file=client_ca_file,
                 protocol=protocol_of(flags.tls_min_version, flags.tls_cipher_suites),
                 opened=opened,
+                http2_streams_max=0 if flags.disable_http2_serving else streams_max,
             )
     except TlsError as error:
         await storage.close()

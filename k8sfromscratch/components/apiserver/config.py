@@ -52,6 +52,11 @@ class ApiServerFlags(Flags):
         description="cipher suites by upstream's names; by default those without CBC that have forward secrecy",
     )
 
+    disable_http2_serving: bool = Field(False, description="offer only HTTP/1.1")
+    http2_max_streams_per_connection: int = Field(
+        0, ge=0, le=10_000, description="largest number of concurrent requests on one HTTP/2 connection; 0 means 100"
+    )
+
     client_ca_file: str = Field("", description="CA of client certificates: CN is the user, O are the groups")
     token_auth_file: str = Field("", description='CSV of static tokens: token,user,uid,"group1,group2"')
     enable_bootstrap_token_auth: bool = Field(

@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping
 from typing import Protocol, cast
 
 from k8sfromscratch.components.etcd.rpc_metrics import RpcStats
-from k8sfromscratch.core.protocols.rpc import grpc, http2
+from k8sfromscratch.core.protocols.rpc import frames, grpc
 from k8sfromscratch.core.protocols.rpc.headers import Headers
 
 log = logging.getLogger(__name__)
@@ -162,7 +162,7 @@ class ClientConnection(asyncio.Protocol):
         self.flush_soon()
         if self.rpc.http.pending_bytes(number) > STREAM_PENDING_MAX_BYTES:
             log.warning("resetting a stream because its client does not read it")
-            self.rpc.reset(number, http2.ENHANCE_YOUR_CALM)
+            self.rpc.reset(number, frames.ENHANCE_YOUR_CALM)
             self._cancel(number, grpc.RESOURCE_EXHAUSTED)
 
     def flush_soon(self) -> None:
@@ -209,8 +209,8 @@ class ClientConnection(asyncio.Protocol):
 
     def _recognise(self) -> bool:
         """Detects the protocol and returns whether it is HTTP/2. Answers an HTTP/1 request and closes the connection."""
-        if http2.PREFACE.startswith(self._head[: len(http2.PREFACE)]):
-            self._speaks = "h2" if len(self._head) >= len(http2.PREFACE) else ""
+        if frames.PREFACE.startswith(self._head[: len(frames.PREFACE)]):
+            self._speaks = "h2" if len(self._head) >= len(frames.PREFACE) else ""
             return self._speaks == "h2"
         if b"\r\n\r\n" not in self._head:
             if len(self._head) > HEAD_MAX_BYTES:

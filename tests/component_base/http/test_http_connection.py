@@ -12,8 +12,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from k8sfromscratch.component_base.http import head as http_head
-from k8sfromscratch.component_base.http.connection import PIPELINED_MAX, HttpConnection, Shared
+from k8sfromscratch.component_base.http.connection import PIPELINED_MAX, HttpConnection
 from k8sfromscratch.component_base.http.messages import Request, Response
+from k8sfromscratch.component_base.http.shared import Shared
 
 BODY_MAX_BYTES = 1000
 TURNS = 200

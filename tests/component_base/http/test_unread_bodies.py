@@ -5,8 +5,9 @@ import sys
 
 import pytest
 
-from k8sfromscratch.component_base.http.connection import HttpConnection, Shared
+from k8sfromscratch.component_base.http.connection import HttpConnection
 from k8sfromscratch.component_base.http.messages import Request, Response
+from k8sfromscratch.component_base.http.shared import Shared
 from tests.component_base.http.test_http_connection import Wire
 from tests.support.faults.virtual import run_virtual
 from tests.support.growth.cycles import find_cycles

@@ -1,4 +1,4 @@
-"""gRPC over HTTP/2, and protobuf messages. Both sides work without sockets.
+"""HTTP/2, gRPC and protobuf messages. Both sides work without sockets.
 
-The server in `components.etcd` and the client in `storage.channel` send and receive the bytes.
+The servers in `components.etcd` and `component_base.http`, and the client in `storage.channel` send and receive the bytes.
 """

@@ -16,8 +16,8 @@ from collections.abc import Container, Sequence
 from dataclasses import dataclass
 from urllib.parse import quote, unquote
 
-from k8sfromscratch.core.protocols.rpc import http2
-from k8sfromscratch.core.protocols.rpc.headers import Headers, encode_headers, header
+from k8sfromscratch.core.protocols.rpc import frames, http2
+from k8sfromscratch.core.protocols.rpc.headers import MALFORMED, Headers, encode_headers, header
 
 OK, CANCELLED, UNKNOWN, INVALID_ARGUMENT, DEADLINE_EXCEEDED, NOT_FOUND = 0, 1, 2, 3, 4, 5
 PERMISSION_DENIED, RESOURCE_EXHAUSTED, FAILED_PRECONDITION, ABORTED, OUT_OF_RANGE = 7, 8, 9, 10, 11
@@ -314,7 +314,7 @@ def _read_path(headers: Headers) -> str:
     """Returns the path of a gRPC call, or "" for any other request."""
     if header(headers, ":method") != "POST" or not header(headers, "content-type").startswith("application/grpc"):
         return ""
-    return header(headers, ":path")
+    return "" if MALFORMED in headers else header(headers, ":path")
 
 
 ClientEvent = Message | Finished | Disconnected
@@ -370,7 +370,7 @@ class GrpcClient:
                 self._on_headers(event.stream, event.headers, event.ended, events)
             elif isinstance(event, http2.StreamReset):
                 if self._calls.pop(event.stream, None) is not None:
-                    code = UNAVAILABLE if event.code == http2.REFUSED_STREAM else INTERNAL
+                    code = UNAVAILABLE if event.code == frames.REFUSED_STREAM else INTERNAL
                     events.append(Finished(event.stream, code, f"the stream was reset with code {event.code}"))
             elif isinstance(event, http2.ConnectionClosed):
                 events.append(Disconnected(event.last_stream, event.code != 0 or self.http.closed, event.reason))

@@ -1,9 +1,9 @@
-"""HTTP/2 connections (RFC 9113) for gRPC, without sockets: received bytes become events, calls become bytes to send.
+"""HTTP/2 connections (RFC 9113) without sockets: received bytes become events, calls become bytes to send.
 
     receive(bytes) ─► frames ─► events          send_…() ─► output buffer ─► take_output() ─► bytes to write
 
-Features that gRPC does not use are rejected or ignored: server push, priorities and upgrades from HTTP/1. The module
-`headers` decodes and encodes header blocks.
+gRPC and the apiserver use them. Server push, priorities and upgrades from HTTP/1 are rejected or ignored. The module
+`headers` decodes and encodes header blocks, and `sending` contains the methods that send.
 
 Events are mutable dataclasses. Every call creates several, and creating a frozen one takes four times as long.
 
@@ -12,43 +12,36 @@ stream.
 """
 
 import struct
-from collections import deque
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
+from k8sfromscratch.api.records import record
+from k8sfromscratch.core.protocols.rpc import frames
+from k8sfromscratch.core.protocols.rpc.frames import DATA, END_HEADERS, END_STREAM, HEAD, HEADERS, frame
 from k8sfromscratch.core.protocols.rpc.headers import HeaderError, HeaderReader, Headers
+from k8sfromscratch.core.protocols.rpc.sending import Sender, Stream
 
-PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-
-DATA, HEADERS, PRIORITY, RST_STREAM, SETTINGS, PUSH_PROMISE, PING, GOAWAY, WINDOW_UPDATE, CONTINUATION = range(10)
-END_STREAM, ACK, END_HEADERS, PADDED, PRIORITY_FLAG = 0x1, 0x1, 0x4, 0x8, 0x20
-
-NO_ERROR, PROTOCOL_ERROR, INTERNAL_ERROR, FLOW_CONTROL_ERROR = 0x0, 0x1, 0x2, 0x3
-STREAM_CLOSED, FRAME_SIZE_ERROR, REFUSED_STREAM, CANCEL, COMPRESSION_ERROR, ENHANCE_YOUR_CALM = (
-    0x5,
-    0x6,
-    0x7,
-    0x8,
-    0x9,
-    0xB,
-)
-
-FRAME_MAX_BYTES = 2**20
-"""The largest frame that we accept."""
 WINDOW_BYTES = 2**24
-"""The flow-control window that we grant per stream and per connection. It does not limit a fast link, and it limits
-the memory for received data.
-"""
-HEADER_BLOCK_MAX_BYTES = 2**16
-STREAMS_MAX = 2**16
-"""The number of concurrent streams that we accept. Each watch of our own clients uses one. Further streams are
-refused, and the client may retry them.
-"""
-STREAM_NUMBER_MAX = 2**31 - 1
+"""The flow-control window that we grant to a connection. It does not limit a fast link."""
 
-
-_HEAD = struct.Struct("!HBBBL")
-_PLAIN = END_HEADERS | PADDED | PRIORITY_FLAG
+_PLAIN = END_HEADERS | frames.PADDED | frames.PRIORITY_FLAG
 """A header block whose flags include only END_HEADERS of these is complete, without padding or priority."""
+
+
+@record
+class Limits:
+    """What a connection accepts from its peer. The defaults are those of gRPC."""
+
+    streams: int = 2**16
+    """Further concurrent streams are refused, and the client may retry them. Each watch of etcd's clients uses one."""
+    frame_bytes: int = 2**20
+    header_bytes: int = 2**16
+    stream_window_bytes: int = WINDOW_BYTES
+    is_refilled: bool = True
+    """If false, only `open_window` lets a stream receive more than its first window."""
+    is_lingering: bool = False
+    """If true, a stream whose response ends before its request stays open until the server calls `reset`."""
+    cached_blocks: int = 256
+    """The number of header blocks whose decoded form is kept."""
 
 
 @dataclass(slots=True)
@@ -58,6 +51,9 @@ class HeadersReceived:
     stream: int
     headers: Headers
     ended: bool
+    size_bytes: int
+    is_first: bool
+    """Whether the headers have opened the stream."""
 
 
 @dataclass(slots=True)
@@ -92,197 +88,50 @@ class PingAcknowledged:
 Event = HeadersReceived | DataReceived | StreamReset | ConnectionClosed | PingAcknowledged
 
 
-@dataclass(slots=True)
-class _Unsent:
-    """Data that waits for the peer's flow-control window (`size` bytes), followed by the end of the stream or by
-    `end_block`, the trailers.
-    """
-
-    chunks: deque[memoryview] = field(default_factory=deque)
-    size: int = 0
-    end_after: bool = False
-    end_block: bytes | None = None
-
-
-class _Stream:
-    """The state of one stream. Most streams need no queue, so `unsent` is created on demand."""
-
-    __slots__ = ("is_closed_here", "is_closed_there", "received", "send_window", "unsent")
-
-    def __init__(self, send_window: int) -> None:
-        self.send_window, self.received = send_window, 0
-        self.unsent: _Unsent | None = None
-        self.is_closed_here = self.is_closed_there = False
-
-
 class _ConnectionError(Exception):
     def __init__(self, code: int, reason: str) -> None:
         super().__init__(reason)
         self.code = code
 
 
-def frame(kind: int, flags: int, stream: int, payload: bytes = b"") -> bytes:
-    size = len(payload)
-    return _HEAD.pack(size >> 8, size & 0xFF, kind, flags, stream) + payload
-
-
-class Http2Connection:
+class Http2Connection(Sender):
     """One side of an HTTP/2 connection. Clients open streams, which have odd numbers. Servers only respond."""
 
-    def __init__(self, *, client: bool) -> None:
-        self._client = client
+    def __init__(self, *, client: bool, limits: Limits = Limits()) -> None:
+        super().__init__(client=client, stream_window=limits.stream_window_bytes, is_lingering=limits.is_lingering)
+        self._limits = limits
         self._buffer = bytearray()
         self._needed = 0
         """The buffer size from which on the first frame in it may be complete."""
         self._preface_missing = not client
-        self._headers = HeaderReader(HEADER_BLOCK_MAX_BYTES)
-        self._streams: dict[int, _Stream] = {}
-        self._next_stream = 1
-        self._last_peer_stream = 0
-        self._send_window = 65535
-        self._initial_send_window = 65535
-        self._peer_frame_max = 16384
+        self._headers = HeaderReader(limits.header_bytes, limits.cached_blocks)
         self._received = 0
         self._block: tuple[int, int, bytearray] | None = None
         """An incomplete header block: stream, flags, bytes."""
-        self._blocked: dict[int, None] = {}
-        """Streams with unsent data, in the order in which they began to wait."""
         self.closed = False
-        self._out: list[bytes | memoryview] = [PREFACE] if client else []
-        self._out.append(
-            frame(SETTINGS, 0, 0, struct.pack("!HLHLHL", 0x4, WINDOW_BYTES, 0x5, FRAME_MAX_BYTES, 0x3, STREAMS_MAX))
-        )
-        self._out.append(frame(WINDOW_UPDATE, 0, 0, struct.pack("!L", WINDOW_BYTES - 65535)))
+        self.overhead = 0
+        """The number of received frames that no request needs, such as pings, empty frames and refused streams."""
+        settings = {
+            frames.INITIAL_WINDOW_SIZE: limits.stream_window_bytes,
+            frames.MAX_FRAME_SIZE: limits.frame_bytes,
+            frames.MAX_CONCURRENT_STREAMS: limits.streams,
+            frames.MAX_HEADER_LIST_SIZE: limits.header_bytes,
+        }
+        self._out.append(frame(frames.SETTINGS, 0, 0, b"".join(struct.pack("!HL", *each) for each in settings.items())))
+        increment = WINDOW_BYTES - frames.DEFAULT_WINDOW_BYTES
+        self._out.append(frame(frames.WINDOW_UPDATE, 0, 0, struct.pack("!L", increment)))
 
-    # Sending
-
-    def take_output(self) -> bytes:
-        """Returns and clears the output buffer. Empty if there is nothing to write."""
-        if not self._out:
-            return b""
-        data = b"".join(self._out)
-        self._out.clear()
-        return data
+    def open_window(self, stream: int, size_bytes: int) -> None:
+        """Lets the peer send `size_bytes` from now on. Does nothing if the stream has ended, or if its window is larger."""
+        state = self._streams.get(stream)
+        if state is not None and not state.is_closed_there and size_bytes > state.receive_window:
+            increment, state.receive_window = size_bytes - state.receive_window, size_bytes
+            self._out.append(frame(frames.WINDOW_UPDATE, 0, stream, struct.pack("!L", increment)))
 
     @property
-    def has_output(self) -> bool:
-        return bool(self._out)
-
-    def open_stream(self, block: bytes, *, end: bool = False) -> int:
-        """Client: opens a stream with this header block and returns its number."""
-        stream = self._next_stream
-        self._next_stream += 2
-        self._streams[stream] = _Stream(self._initial_send_window)
-        self._send_block(stream, block, END_STREAM if end else 0)
-        return stream
-
-    @property
-    def is_exhausted(self) -> bool:
-        """Client: whether all stream numbers are used (RFC 9113 §5.1.1), so that a new connection is needed."""
-        return self._next_stream > STREAM_NUMBER_MAX
-
-    def respond(self, stream: int, block: bytes, data: bytes, trailers: bytes) -> None:
-        """Sends a complete response. If the flow-control windows allow it, its three frames are written at once."""
-        state, size = self._streams.get(stream), len(data)
-        if state is None or state.is_closed_here:
-            return
-        if (
-            state.unsent is not None
-            or size > state.send_window
-            or size > self._send_window
-            or size > self._peer_frame_max
-        ):
-            self.send_headers(stream, block)
-            self.send_data(stream, data)
-            self.send_headers(stream, trailers, end=True)
-            return
-        self._send_window -= size
-        self._out += (
-            _HEAD.pack(0, len(block), HEADERS, END_HEADERS, stream),
-            block,
-            _HEAD.pack(size >> 8, size & 0xFF, DATA, 0, stream),
-            data,
-            _HEAD.pack(0, len(trailers), HEADERS, END_HEADERS | END_STREAM, stream),
-            trailers,
-        )
-        if state.is_closed_there:
-            del self._streams[stream]
-        else:
-            self._close_here(stream, state)
-
-    def send_headers(self, stream: int, block: bytes, *, end: bool = False) -> None:
-        """Sends headers or trailers. Trailers wait for unsent data. Does nothing if the stream is closed."""
-        state = self._streams.get(stream)
-        if state is None or state.is_closed_here:
-            return
-        if end and state.unsent is not None:
-            state.unsent.end_block = block
-            return
-        self._send_block(stream, block, END_STREAM if end else 0)
-        if end:
-            self._close_here(stream, state)
-
-    def send_data(self, stream: int, data: bytes, *, end: bool = False) -> None:
-        state = self._streams.get(stream)
-        if state is None or state.is_closed_here:
-            return
-        size = len(data)
-        if (
-            state.unsent is None
-            and size <= state.send_window
-            and size <= self._send_window
-            and size <= self._peer_frame_max
-        ):
-            state.send_window -= size
-            self._send_window -= size
-            self._out.append(_HEAD.pack(size >> 8, size & 0xFF, DATA, END_STREAM if end else 0, stream))
-            self._out.append(data)
-            if end:
-                self._close_here(stream, state)
-            return
-        unsent = state.unsent
-        if unsent is None:
-            unsent = state.unsent = _Unsent()
-        if data:
-            unsent.chunks.append(memoryview(data))
-            unsent.size += size
-        unsent.end_after = end
-        self._blocked[stream] = None
-        self._drain(stream, state)
-
-    def pending_bytes(self, stream: int) -> int:
-        """Returns how many bytes wait for the peer's flow-control window. Producers use it to slow down."""
-        state = self._streams.get(stream)
-        return state.unsent.size if state is not None and state.unsent is not None else 0
-
-    def reset(self, stream: int, code: int = CANCEL) -> None:
-        if self._streams.pop(stream, None) is not None:
-            self._blocked.pop(stream, None)
-            self._out.append(frame(RST_STREAM, 0, stream, struct.pack("!L", code)))
-
-    def ping(self, payload: bytes) -> None:
-        self._out.append(frame(PING, 0, 0, payload))
-
-    def go_away(self, code: int = NO_ERROR, reason: str = "") -> None:
-        self._out.append(frame(GOAWAY, 0, 0, struct.pack("!LL", self._last_peer_stream, code) + reason.encode()))
-
-    @property
-    def open_streams(self) -> int:
-        return len(self._streams)
-
-    def _send_block(self, stream: int, block: bytes, flags: int) -> None:
-        """Sends a header block. If it exceeds the peer's frame size, the rest follows in CONTINUATION frames."""
-        most = self._peer_frame_max
-        if len(block) <= most:
-            self._out.append(frame(HEADERS, END_HEADERS | flags, stream, block))
-            return
-        self._out.append(frame(HEADERS, flags, stream, block[:most]))
-        for at in range(most, len(block), most):
-            self._out.append(
-                frame(CONTINUATION, END_HEADERS if at + most >= len(block) else 0, stream, block[at : at + most])
-            )
-
-    # Receiving
+    def buffered_bytes(self) -> int:
+        """The size of the incomplete frame and of the incomplete header block."""
+        return len(self._buffer) + (0 if self._block is None else len(self._block[2]))
 
     def receive(self, data: bytes) -> list[Event]:
         """Processes received bytes and returns the events that they complete, in order."""
@@ -307,19 +156,19 @@ class Http2Connection:
         """Processes all complete frames and returns how many bytes they have."""
         at, length = 0, len(data)
         if self._preface_missing:
-            if not data.startswith(PREFACE[:length]):
-                raise _ConnectionError(PROTOCOL_ERROR, "the client does not use HTTP/2")
-            self._needed = len(PREFACE)
-            if length < len(PREFACE):
+            if not data.startswith(frames.PREFACE[:length]):
+                raise _ConnectionError(frames.PROTOCOL_ERROR, "the client does not use HTTP/2")
+            self._needed = len(frames.PREFACE)
+            if length < len(frames.PREFACE):
                 return 0
             self._preface_missing = False
-            at = len(PREFACE)
+            at = len(frames.PREFACE)
         self._needed = 9
         while length - at >= 9:
-            high, low, kind, flags, stream = _HEAD.unpack_from(data, at)
+            high, low, kind, flags, stream = HEAD.unpack_from(data, at)
             size = (high << 8) | low
-            if size > FRAME_MAX_BYTES:
-                raise _ConnectionError(FRAME_SIZE_ERROR, f"the frame is too large: {size} bytes")
+            if size > self._limits.frame_bytes:
+                raise _ConnectionError(frames.FRAME_SIZE_ERROR, f"the frame is too large: {size} bytes")
             end = at + 9 + size
             if length < end:
                 self._needed = 9 + size
@@ -327,8 +176,8 @@ class Http2Connection:
             payload = data[at + 9 : end]
             at = end
             stream &= 0x7FFFFFFF
-            if self._block is not None and (kind != CONTINUATION or stream != self._block[0]):
-                raise _ConnectionError(PROTOCOL_ERROR, "another frame interrupts a header block")
+            if self._block is not None and (kind != frames.CONTINUATION or stream != self._block[0]):
+                raise _ConnectionError(frames.PROTOCOL_ERROR, "another frame interrupts a header block")
             if kind == DATA:
                 self._on_data(stream, flags, payload, events)
             elif kind == HEADERS and flags & _PLAIN == END_HEADERS:
@@ -343,29 +192,32 @@ class Http2Connection:
         size = len(payload)
         self._received += size
         if self._received >= WINDOW_BYTES // 2:
-            self._out.append(frame(WINDOW_UPDATE, 0, 0, struct.pack("!L", self._received)))
+            self._out.append(frame(frames.WINDOW_UPDATE, 0, 0, struct.pack("!L", self._received)))
             self._received = 0
         state = self._streams.get(stream)
         if state is None or state.is_closed_there:
             if stream == 0 or (stream > self._last_peer_stream if not self._client else stream >= self._next_stream):
-                raise _ConnectionError(PROTOCOL_ERROR, f"data on the idle stream {stream}")
+                raise _ConnectionError(frames.PROTOCOL_ERROR, f"data on the idle stream {stream}")
+            self.overhead += not size
             return  # we closed the stream before the peer knew
         ended = bool(flags & END_STREAM)
+        state.receive_window -= size
+        if state.receive_window < 0:
+            return self._fail_stream(stream, frames.FLOW_CONTROL_ERROR, events)
         if not ended:
-            state.received += size
-            if state.received >= WINDOW_BYTES // 2:
-                self._out.append(frame(WINDOW_UPDATE, 0, stream, struct.pack("!L", state.received)))
-                state.received = 0
-        events.append(DataReceived(stream, _remove_padding(payload) if flags & PADDED else payload, ended))
+            self.overhead += not size
+            if self._limits.is_refilled and state.receive_window <= self._stream_window // 2:
+                self.open_window(stream, self._stream_window)
+        events.append(DataReceived(stream, _remove_padding(payload) if flags & frames.PADDED else payload, ended))
         if ended:
             self._close_there(stream, state)
 
     def _on_headers(self, stream: int, flags: int, payload: bytes, events: list[Event]) -> None:
-        if flags & PADDED:
+        if flags & frames.PADDED:
             payload = _remove_padding(payload)
-        if flags & PRIORITY_FLAG:
+        if flags & frames.PRIORITY_FLAG:
             if len(payload) < 5:
-                raise _ConnectionError(FRAME_SIZE_ERROR, "the headers lack their priority fields")
+                raise _ConnectionError(frames.FRAME_SIZE_ERROR, "the headers lack their priority fields")
             payload = payload[5:]
         if flags & END_HEADERS:
             self._on_header_block(stream, flags, payload, events)
@@ -374,151 +226,114 @@ class Http2Connection:
 
     def _on_header_block(self, stream: int, flags: int, block: bytes, events: list[Event]) -> None:
         try:
-            headers = self._headers.read(block)
+            headers, size_bytes = self._headers.read(block)
         except HeaderError as error:
-            raise _ConnectionError(COMPRESSION_ERROR, str(error)) from error
+            raise _ConnectionError(frames.COMPRESSION_ERROR, str(error)) from error
         state = self._streams.get(stream)
-        ended = bool(flags & END_STREAM)
+        ended, is_first = bool(flags & END_STREAM), state is None
         if state is None:
             if self._client:
                 return  # we have canceled the stream
             if stream % 2 == 0 or stream <= self._last_peer_stream:
                 if stream % 2 and stream:
+                    self.overhead += 1
                     return
-                raise _ConnectionError(PROTOCOL_ERROR, f"a request on the invalid stream {stream}")
+                raise _ConnectionError(frames.PROTOCOL_ERROR, f"a request on the invalid stream {stream}")
             self._last_peer_stream = stream
-            if len(self._streams) >= STREAMS_MAX:
-                self._out.append(frame(RST_STREAM, 0, stream, struct.pack("!L", REFUSED_STREAM)))
+            if len(self._streams) >= self._limits.streams or self._last_accepted is not None:
+                self.overhead += 1
+                self._out.append(frame(frames.RST_STREAM, 0, stream, struct.pack("!L", frames.REFUSED_STREAM)))
                 return
-            state = self._streams[stream] = _Stream(self._initial_send_window)
-        events.append(HeadersReceived(stream, headers, ended))
+            state = self._streams[stream] = Stream(self._initial_send_window, self._stream_window)
+        elif state.is_closed_there:
+            return self._fail_stream(stream, frames.STREAM_CLOSED, events)
+        events.append(HeadersReceived(stream, headers, ended, size_bytes, is_first))
         if ended:
             self._close_there(stream, state)
 
     def _on_other(self, kind: int, stream: int, flags: int, payload: bytes, events: list[Event]) -> None:
-        if kind == CONTINUATION:
+        if kind != frames.WINDOW_UPDATE and kind != frames.RST_STREAM:
+            self.overhead += 1
+        if kind == frames.CONTINUATION:
             if self._block is None:
-                raise _ConnectionError(PROTOCOL_ERROR, "CONTINUATION without a header block")
+                raise _ConnectionError(frames.PROTOCOL_ERROR, "CONTINUATION without a header block")
             self._block[2].extend(payload)
-            if len(self._block[2]) > HEADER_BLOCK_MAX_BYTES:
-                raise _ConnectionError(ENHANCE_YOUR_CALM, "the header block is too large")
+            if len(self._block[2]) > self._limits.header_bytes:
+                raise _ConnectionError(frames.ENHANCE_YOUR_CALM, "the header block is too large")
             if flags & END_HEADERS:
                 started, first_flags, block = self._block
                 self._block = None
                 self._on_header_block(started, first_flags, bytes(block), events)
-        elif kind in (SETTINGS, PING, GOAWAY) and stream:
-            raise _ConnectionError(PROTOCOL_ERROR, "SETTINGS, PING or GOAWAY on a stream")
-        elif kind == SETTINGS:
-            if not flags & ACK:
+        elif kind in (frames.SETTINGS, frames.PING, frames.GOAWAY) and stream:
+            raise _ConnectionError(frames.PROTOCOL_ERROR, "frames.SETTINGS, PING or GOAWAY on a stream")
+        elif kind == frames.SETTINGS:
+            if not flags & frames.ACK:
                 self._on_settings(payload)
-        elif kind == WINDOW_UPDATE:
-            self._on_window(stream, payload)
-        elif kind == PING:
+        elif kind == frames.WINDOW_UPDATE:
+            self._on_window(stream, payload, events)
+        elif kind == frames.PING:
             if len(payload) != 8:
-                raise _ConnectionError(FRAME_SIZE_ERROR, "PING must have 8 bytes")
-            if flags & ACK:
+                raise _ConnectionError(frames.FRAME_SIZE_ERROR, "PING must have 8 bytes")
+            if flags & frames.ACK:
                 events.append(PingAcknowledged(payload))
             else:
-                self._out.append(frame(PING, ACK, 0, payload))
-        elif kind == RST_STREAM:
+                self._out.append(frame(frames.PING, frames.ACK, 0, payload))
+        elif kind == frames.RST_STREAM:
             if len(payload) != 4 or stream == 0:
-                raise _ConnectionError(PROTOCOL_ERROR, "RST_STREAM is malformed")
+                raise _ConnectionError(frames.PROTOCOL_ERROR, "RST_STREAM is malformed")
             self._blocked.pop(stream, None)
             if self._streams.pop(stream, None) is not None:
                 events.append(StreamReset(stream, struct.unpack("!L", payload)[0]))
-        elif kind == GOAWAY:
+        elif kind == frames.GOAWAY:
             if len(payload) < 8:
-                raise _ConnectionError(FRAME_SIZE_ERROR, "GOAWAY must have at least 8 bytes")
+                raise _ConnectionError(frames.FRAME_SIZE_ERROR, "GOAWAY must have at least 8 bytes")
             last, code = struct.unpack_from("!LL", payload)
             events.append(ConnectionClosed(code, last & 0x7FFFFFFF, payload[8:200].decode(errors="replace")))
-        elif kind == PUSH_PROMISE:
-            raise _ConnectionError(PROTOCOL_ERROR, "server push is not supported")
+        elif kind == frames.PUSH_PROMISE:
+            raise _ConnectionError(frames.PROTOCOL_ERROR, "server push is not supported")
 
     def _on_settings(self, payload: bytes) -> None:
         if len(payload) % 6:
-            raise _ConnectionError(FRAME_SIZE_ERROR, "each setting must have 6 bytes")
-        for name, value in struct.iter_unpack("!HL", payload):
-            if name == 0x4:
-                if value > 0x7FFFFFFF:
-                    raise _ConnectionError(FLOW_CONTROL_ERROR, "the initial window size is too large")
+            raise _ConnectionError(frames.FRAME_SIZE_ERROR, "each setting must have 6 bytes")
+        for name, value in dict(struct.iter_unpack("!HL", payload)).items():  # a repeated setting counts once
+            if name == frames.INITIAL_WINDOW_SIZE:
+                if value > frames.WINDOW_MAX_BYTES:
+                    raise _ConnectionError(frames.FLOW_CONTROL_ERROR, "the initial window size is too large")
                 for state in self._streams.values():
                     state.send_window += value - self._initial_send_window
                 self._initial_send_window = value
-            elif name == 0x5:
-                if not 16384 <= value <= 16777215:
-                    raise _ConnectionError(PROTOCOL_ERROR, "the maximum frame size is out of range")
+            elif name == frames.MAX_FRAME_SIZE:
+                if not frames.DEFAULT_FRAME_BYTES <= value <= 16777215:
+                    raise _ConnectionError(frames.PROTOCOL_ERROR, "the maximum frame size is out of range")
                 self._peer_frame_max = value
-        self._out.append(frame(SETTINGS, ACK, 0))
+        self._out.append(frame(frames.SETTINGS, frames.ACK, 0))
         self._drain_all()
 
-    def _on_window(self, stream: int, payload: bytes) -> None:
+    def _on_window(self, stream: int, payload: bytes, events: list[Event]) -> None:
         if len(payload) != 4:
-            raise _ConnectionError(FRAME_SIZE_ERROR, "WINDOW_UPDATE must have 4 bytes")
+            raise _ConnectionError(frames.FRAME_SIZE_ERROR, "WINDOW_UPDATE must have 4 bytes")
         increment = struct.unpack("!L", payload)[0] & 0x7FFFFFFF
         if stream == 0:
             self._send_window += increment
-            if increment == 0 or self._send_window > 0x7FFFFFFF:
-                raise _ConnectionError(FLOW_CONTROL_ERROR, "the window update is out of range")
+            if increment == 0 or self._send_window > frames.WINDOW_MAX_BYTES:
+                raise _ConnectionError(frames.FLOW_CONTROL_ERROR, "the window update is out of range")
             if self._blocked:
                 self._drain_all()
             return
         state = self._streams.get(stream)
         if state is not None:
             state.send_window += increment
-            if state.unsent is not None:
+            if increment == 0 or state.send_window > frames.WINDOW_MAX_BYTES:
+                self._fail_stream(stream, frames.FLOW_CONTROL_ERROR if increment else frames.PROTOCOL_ERROR, events)
+            elif state.unsent is not None:
                 self._drain(stream, state)
 
-    def _drain_all(self) -> None:
-        for stream in list(self._blocked):
-            state = self._streams.get(stream)
-            if state is None:
-                self._blocked.pop(stream, None)
-            else:
-                self._drain(stream, state)
+    def _fail_stream(self, stream: int, code: int, events: list[Event]) -> None:
+        self.overhead += 1
+        self.reset(stream, code)
+        events.append(StreamReset(stream, code))
 
-    def _drain(self, stream: int, state: _Stream) -> None:
-        """Sends as much of the waiting data as the flow-control windows allow."""
-        unsent = state.unsent
-        if unsent is None:
-            self._blocked.pop(stream, None)
-            return
-        chunks = unsent.chunks
-        while chunks:
-            head = chunks[0]
-            size = min(len(head), state.send_window, self._send_window, self._peer_frame_max)
-            if size <= 0:
-                return
-            if size == len(head):
-                chunks.popleft()
-            else:
-                chunks[0] = head[size:]
-            unsent.size -= size
-            last = unsent.end_after and not chunks
-            state.send_window -= size
-            self._send_window -= size
-            self._out.append(_HEAD.pack(size >> 8, size & 0xFF, DATA, END_STREAM if last else 0, stream))
-            self._out.append(head[:size])
-            if last:
-                self._close_here(stream, state)
-        self._blocked.pop(stream, None)
-        state.unsent = None
-        if unsent.end_after and not state.is_closed_here:
-            self._out.append(frame(DATA, END_STREAM, stream))
-            self._close_here(stream, state)
-        elif unsent.end_block is not None and not state.is_closed_here:
-            self._send_block(stream, unsent.end_block, END_STREAM)
-            self._close_here(stream, state)
-
-    def _close_here(self, stream: int, state: _Stream) -> None:
-        state.is_closed_here = True
-        if state.is_closed_there:
-            self._streams.pop(stream, None)
-        elif not self._client:
-            # The response is complete, but the request is not: we do not need the rest (RFC 9113 §8.1).
-            self._streams.pop(stream, None)
-            self._out.append(frame(RST_STREAM, 0, stream, struct.pack("!L", NO_ERROR)))
-
-    def _close_there(self, stream: int, state: _Stream) -> None:
+    def _close_there(self, stream: int, state: Stream) -> None:
         state.is_closed_there = True
         if state.is_closed_here or self._client:
             self._streams.pop(stream, None)
@@ -527,5 +342,5 @@ class Http2Connection:
 def _remove_padding(payload: bytes) -> bytes:
     padding = payload[0] if payload else 0
     if padding >= len(payload):
-        raise _ConnectionError(PROTOCOL_ERROR, "the padding is longer than the payload")
+        raise _ConnectionError(frames.PROTOCOL_ERROR, "the padding is longer than the payload")
     return payload[1 : len(payload) - padding]

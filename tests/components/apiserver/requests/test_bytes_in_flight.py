@@ -9,7 +9,8 @@ from collections.abc import Awaitable, Callable
 import pytest
 
 from k8sfromscratch.component_base.http import budget
-from k8sfromscratch.component_base.http.connection import HttpConnection, Shared
+from k8sfromscratch.component_base.http.connection import HttpConnection
+from k8sfromscratch.component_base.http.shared import Shared
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from tests.component_base.http.test_http_connection import Wire
 from tests.components.apiserver.conftest import ServeApi

@@ -7,23 +7,24 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from k8sfromscratch.core.protocols.rpc import grpc, http2
+from k8sfromscratch.core.protocols.rpc import frames, grpc, http2
+from k8sfromscratch.core.protocols.rpc.frames import PREFACE, frame
 from k8sfromscratch.core.protocols.rpc.headers import encode_headers, header
-from k8sfromscratch.core.protocols.rpc.http2 import PREFACE, Http2Connection, frame
+from k8sfromscratch.core.protocols.rpc.http2 import Http2Connection, Limits
 
 REQUEST = encode_headers(
     [(":method", "POST"), (":path", "/s/M"), (":scheme", "http"), ("content-type", "application/grpc")]
 )
 
 
-def server() -> Http2Connection:
-    connection = Http2Connection(client=False)
-    connection.receive(PREFACE + frame(http2.SETTINGS, 0, 0))
+def server(limits: Limits = Limits()) -> Http2Connection:
+    connection = Http2Connection(client=False, limits=limits)
+    connection.receive(PREFACE + frame(frames.SETTINGS, 0, 0))
     connection.take_output()
     return connection
 
 
-def frames(data: bytes) -> list[tuple[int, int, int, bytes]]:
+def read_frames(data: bytes) -> list[tuple[int, int, int, bytes]]:
     found, at = [], 0
     while at < len(data):
         high, low, kind, flags, stream = struct.unpack_from("!HBBBL", data, at)
@@ -36,9 +37,9 @@ def frames(data: bytes) -> list[tuple[int, int, int, bytes]]:
 def test_received_bytes_may_be_split_anywhere() -> None:
     data = (
         PREFACE
-        + frame(http2.SETTINGS, 0, 0)
-        + frame(http2.HEADERS, http2.END_HEADERS, 1, REQUEST)
-        + frame(http2.DATA, http2.END_STREAM, 1, b"xyz")
+        + frame(frames.SETTINGS, 0, 0)
+        + frame(frames.HEADERS, frames.END_HEADERS, 1, REQUEST)
+        + frame(frames.DATA, frames.END_STREAM, 1, b"xyz")
     )
     whole = Http2Connection(client=False).receive(data)
     one = Http2Connection(client=False)
@@ -59,7 +60,7 @@ def test_header_block_that_changes_the_table_is_not_cached() -> None:
         for value in ("one", "two"):
             headers = [(":method", "POST"), (":path", "/m"), ("x", value)]
             events = connection.receive(
-                frame(http2.HEADERS, http2.END_HEADERS | http2.END_STREAM, stream, encoder.encode(headers))
+                frame(frames.HEADERS, frames.END_HEADERS | frames.END_STREAM, stream, encoder.encode(headers))
             )
             assert header(events[0].headers, "x") == value
             stream += 2
@@ -69,57 +70,56 @@ def test_headers_with_continuation_padding_and_priority() -> None:
     connection = server()
     padded = bytes([3]) + b"\0" * 5 + REQUEST[:10] + b"\0\0\0"
     events = connection.receive(
-        frame(http2.HEADERS, http2.PADDED | http2.PRIORITY_FLAG, 1, padded)
-        + frame(http2.CONTINUATION, http2.END_HEADERS, 1, REQUEST[10:])
+        frame(frames.HEADERS, frames.PADDED | frames.PRIORITY_FLAG, 1, padded)
+        + frame(frames.CONTINUATION, frames.END_HEADERS, 1, REQUEST[10:])
     )
     assert header(events[0].headers, ":path") == "/s/M"
 
 
 def test_data_and_trailers_wait_for_the_peers_flow_control_window() -> None:
     connection = server()
-    connection.receive(frame(http2.SETTINGS, 0, 0, struct.pack("!HL", 4, 10)))
-    connection.receive(frame(http2.HEADERS, http2.END_HEADERS | http2.END_STREAM, 1, REQUEST))
+    connection.receive(frame(frames.SETTINGS, 0, 0, struct.pack("!HL", 4, 10)))
+    connection.receive(frame(frames.HEADERS, frames.END_HEADERS | frames.END_STREAM, 1, REQUEST))
     connection.take_output()
     connection.send_data(1, b"0123456789abcdef")
     connection.send_headers(1, b"", end=True)
-    sent = frames(connection.take_output())
-    assert [(kind, body) for kind, _, _, body in sent] == [(http2.DATA, b"0123456789")]
+    sent = read_frames(connection.take_output())
+    assert [(kind, body) for kind, _, _, body in sent] == [(frames.DATA, b"0123456789")]
     assert connection.pending_bytes(1) == 6
-    connection.receive(frame(http2.WINDOW_UPDATE, 0, 1, struct.pack("!L", 100)))
-    rest = frames(connection.take_output())
-    assert [(kind, body) for kind, _, _, body in rest] == [(http2.DATA, b"abcdef"), (http2.HEADERS, b"")]
+    connection.receive(frame(frames.WINDOW_UPDATE, 0, 1, struct.pack("!L", 100)))
+    rest = read_frames(connection.take_output())
+    assert [(kind, body) for kind, _, _, body in rest] == [(frames.DATA, b"abcdef"), (frames.HEADERS, b"")]
 
 
 def test_long_header_block_is_split_into_continuation_frames() -> None:
     connection = server()
-    connection.receive(frame(http2.HEADERS, http2.END_HEADERS | http2.END_STREAM, 1, REQUEST))
+    connection.receive(frame(frames.HEADERS, frames.END_HEADERS | frames.END_STREAM, 1, REQUEST))
     connection.take_output()
     block = encode_headers([("grpc-message", "x" * 40_000)])
     connection.send_headers(1, block, end=True)
-    sent = frames(connection.take_output())
+    sent = read_frames(connection.take_output())
     assert [(kind, flags) for kind, flags, _, _ in sent] == [
-        (http2.HEADERS, http2.END_STREAM),
-        (http2.CONTINUATION, 0),
-        (http2.CONTINUATION, http2.END_HEADERS),
+        (frames.HEADERS, frames.END_STREAM),
+        (frames.CONTINUATION, 0),
+        (frames.CONTINUATION, frames.END_HEADERS),
     ]
     assert b"".join(body for *_, body in sent) == block and max(len(body) for *_, body in sent) == 16384
 
 
-def test_too_many_streams_are_refused_and_the_connection_remains_open(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    monkeypatch.setattr(http2, "STREAMS_MAX", 2)
-    connection = server()
+def test_too_many_streams_are_refused_and_the_connection_remains_open() -> None:
+    connection = server(Limits(streams=2))
     for stream in (1, 3, 5):
-        connection.receive(frame(http2.HEADERS, http2.END_HEADERS, stream, REQUEST))
-    assert frames(connection.take_output()) == [(http2.RST_STREAM, 0, 5, struct.pack("!L", http2.REFUSED_STREAM))]
+        connection.receive(frame(frames.HEADERS, frames.END_HEADERS, stream, REQUEST))
+    assert read_frames(connection.take_output()) == [
+        (frames.RST_STREAM, 0, 5, struct.pack("!L", frames.REFUSED_STREAM))
+    ]
     connection.reset(1)
-    assert connection.receive(frame(http2.HEADERS, http2.END_HEADERS, 7, REQUEST))
+    assert connection.receive(frame(frames.HEADERS, frames.END_HEADERS, 7, REQUEST))
 
 
 def test_client_detects_that_all_stream_numbers_are_used() -> None:
     client = Http2Connection(client=True)
-    client._next_stream = http2.STREAM_NUMBER_MAX
+    client._next_stream = frames.STREAM_NUMBER_MAX
     assert not client.is_exhausted
     client.open_stream(REQUEST)
     assert client.is_exhausted
@@ -127,44 +127,44 @@ def test_client_detects_that_all_stream_numbers_are_used() -> None:
 
 def test_received_data_leads_to_window_updates() -> None:
     connection = server()
-    connection.receive(frame(http2.HEADERS, http2.END_HEADERS, 1, REQUEST))
+    connection.receive(frame(frames.HEADERS, frames.END_HEADERS, 1, REQUEST))
     chunk = b"x" * 2**20
     for _ in range(9):
-        connection.receive(frame(http2.DATA, 0, 1, chunk))
-    updates = {stream for kind, _, stream, _ in frames(connection.take_output()) if kind == http2.WINDOW_UPDATE}
+        connection.receive(frame(frames.DATA, 0, 1, chunk))
+    updates = {stream for kind, _, stream, _ in read_frames(connection.take_output()) if kind == frames.WINDOW_UPDATE}
     assert updates == {0, 1}
 
 
 def test_ping_is_acknowledged() -> None:
     connection = server()
-    connection.receive(frame(http2.PING, 0, 0, b"12345678"))
-    assert frames(connection.take_output()) == [(http2.PING, http2.ACK, 0, b"12345678")]
+    connection.receive(frame(frames.PING, 0, 0, b"12345678"))
+    assert read_frames(connection.take_output()) == [(frames.PING, frames.ACK, 0, b"12345678")]
 
 
 @pytest.mark.parametrize(
     ("data", "code"),
     [
-        (frame(http2.DATA, 0, 5, b"x"), http2.PROTOCOL_ERROR),
-        (frame(http2.HEADERS, http2.END_HEADERS, 2, REQUEST), http2.PROTOCOL_ERROR),
-        (frame(http2.CONTINUATION, 0, 1, b""), http2.PROTOCOL_ERROR),
-        (frame(http2.HEADERS, 0, 1, REQUEST) + frame(http2.PING, 0, 0, b"12345678"), http2.PROTOCOL_ERROR),
-        (frame(http2.SETTINGS, 0, 0, b"12345"), http2.FRAME_SIZE_ERROR),
-        (frame(http2.PING, 0, 0, b"123"), http2.FRAME_SIZE_ERROR),
-        (frame(http2.WINDOW_UPDATE, 0, 0, struct.pack("!L", 0)), http2.FLOW_CONTROL_ERROR),
-        (frame(http2.PUSH_PROMISE, 0, 1, b""), http2.PROTOCOL_ERROR),
-        (frame(http2.SETTINGS, 0, 1), http2.PROTOCOL_ERROR),
-        (frame(http2.HEADERS, http2.END_HEADERS | http2.PRIORITY_FLAG, 1, b"\0"), http2.FRAME_SIZE_ERROR),
-        (frame(http2.HEADERS, http2.END_HEADERS, 1, b"\xff\xff\xff\xff\xff"), http2.COMPRESSION_ERROR),
-        (struct.pack("!HBBBL", 0xFFFF, 0xFF, 0, 0, 1), http2.FRAME_SIZE_ERROR),
+        (frame(frames.DATA, 0, 5, b"x"), frames.PROTOCOL_ERROR),
+        (frame(frames.HEADERS, frames.END_HEADERS, 2, REQUEST), frames.PROTOCOL_ERROR),
+        (frame(frames.CONTINUATION, 0, 1, b""), frames.PROTOCOL_ERROR),
+        (frame(frames.HEADERS, 0, 1, REQUEST) + frame(frames.PING, 0, 0, b"12345678"), frames.PROTOCOL_ERROR),
+        (frame(frames.SETTINGS, 0, 0, b"12345"), frames.FRAME_SIZE_ERROR),
+        (frame(frames.PING, 0, 0, b"123"), frames.FRAME_SIZE_ERROR),
+        (frame(frames.WINDOW_UPDATE, 0, 0, struct.pack("!L", 0)), frames.FLOW_CONTROL_ERROR),
+        (frame(frames.PUSH_PROMISE, 0, 1, b""), frames.PROTOCOL_ERROR),
+        (frame(frames.SETTINGS, 0, 1), frames.PROTOCOL_ERROR),
+        (frame(frames.HEADERS, frames.END_HEADERS | frames.PRIORITY_FLAG, 1, b"\0"), frames.FRAME_SIZE_ERROR),
+        (frame(frames.HEADERS, frames.END_HEADERS, 1, b"\xff\xff\xff\xff\xff"), frames.COMPRESSION_ERROR),
+        (struct.pack("!HBBBL", 0xFFFF, 0xFF, 0, 0, 1), frames.FRAME_SIZE_ERROR),
     ],
 )
 def test_protocol_error_sends_goaway_and_closes_the_connection(data: bytes, code: int) -> None:
     connection = server()
     closed = connection.receive(data)[-1]
     assert isinstance(closed, http2.ConnectionClosed) and closed.code == code
-    kind, _, _, body = frames(connection.take_output())[-1]
-    assert kind == http2.GOAWAY and struct.unpack_from("!LL", body)[1] == code
-    assert connection.receive(frame(http2.PING, 0, 0, b"12345678")) == []
+    kind, _, _, body = read_frames(connection.take_output())[-1]
+    assert kind == frames.GOAWAY and struct.unpack_from("!LL", body)[1] == code
+    assert connection.receive(frame(frames.PING, 0, 0, b"12345678")) == []
 
 
 @given(st.binary(max_size=400))

@@ -1,0 +1,263 @@
+"""HTTP/2 connection of a server: an asyncio protocol that answers many requests at the same time.
+
+    bytes ─► core.protocols.rpc.http2 ─► events ─► one `Responder` for each open stream ─► frames ─► bytes
+
+Clients in Go choose it with ALPN. They then share one connection, and notice by pings if the server is gone. Upgrades
+(exec, attach, port-forward) exist only in HTTP/1.1, for which the clients open another connection.
+
+A stream sends only what its flow-control window and the transport accept. The other bytes stay with its responder, so a
+client that does not read one watch delays no other stream. Blocked streams take turns.
+
+The connection's account in the `budget` has the bytes that all streams share: incomplete frames and unsent output.
+"""
+
+import asyncio
+import logging
+from typing import cast
+
+from k8sfromscratch.component_base.http.budget import Account
+from k8sfromscratch.component_base.http.http2_responder import Responder
+from k8sfromscratch.component_base.http.listening import read_client_address
+from k8sfromscratch.component_base.http.reader import HEAD_MAX_BYTES
+from k8sfromscratch.component_base.http.shared import (
+    IDLE_S,
+    LINGER_S,
+    STALL_MAX_S,
+    STRANGER_BYTES,
+    UNSENT_BYTES,
+    Shared,
+)
+from k8sfromscratch.component_base.http.sockets import limit_buffers, watch_peer
+from k8sfromscratch.component_base.http.writer import SLICE_BYTES
+from k8sfromscratch.core.protocols.rpc import frames, http2
+
+log = logging.getLogger(__name__)
+
+OVERHEAD_MAX, OVERHEAD_PER_S = 1000, 200
+"""Limits the frames that no request needs, and the requests that are reset before their response (CVE-2023-44487). A
+client that stops cancels each of its streams once, and sends a ping for each.
+"""
+IDLE_RESPONDERS_MAX = 32
+"""Responders that wait for the next stream. Starting a task costs a quarter of a GET."""
+BACKLOG_MAX_BYTES = 256 * 1024
+"""Limits the output for a client that does not read. Streams wait then, so it consists of answers to pings and the like."""
+
+
+class Http2ServerConnection(asyncio.Protocol):
+    def __init__(self, shared: Shared, streams_max: int) -> None:
+        self.shared, self.loop = shared, asyncio.get_running_loop()
+        limits = http2.Limits(
+            streams=streams_max,
+            frame_bytes=frames.DEFAULT_FRAME_BYTES,
+            header_bytes=HEAD_MAX_BYTES,
+            stream_window_bytes=frames.DEFAULT_WINDOW_BYTES,
+            is_refilled=False,
+            is_lingering=True,
+            cached_blocks=0,
+        )
+        self.http = http2.Http2Connection(client=False, limits=limits)
+        self.is_paused = False
+        """Whether the transport's buffer is full."""
+        self.blocked: dict[Responder, None] = {}
+        """The responders that wait until they can send, in the order of their turns."""
+        self._responders: set[Responder] = set()
+        """All whose task has not ended."""
+        self._streams: dict[int, Responder] = {}
+        self._idle: list[Responder] = []
+        self._is_flush_due = self._is_going_away = self._is_lost = False
+        self._unflushed_bytes = self._backlog_bytes = 0
+        self._overhead = 0.0
+        self._overhead_at_s = self._idle_since_s = self.loop.time()
+        self._timer: asyncio.TimerHandle | None = None
+
+    # -- calls of the transport
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        peer, tls, sock = (transport.get_extra_info(name) for name in ("peername", "ssl_object", "socket"))
+        self._transport = cast("asyncio.Transport", transport)
+        self.remote = read_client_address(str(peer[0])) if peer else ""
+        self.certificate = tls.getpeercert(binary_form=True) if tls is not None else None
+        self.account = Account(self.shared.budgets, self.remote, self.abort)
+        if sock is not None:
+            watch_peer(sock, stall_max_s=STALL_MAX_S)
+            limit_buffers(sock, self._transport)
+        self.shared.open.add(self)
+        self._set_timer(IDLE_S)
+        self.flush()
+        self._charge()
+
+    def connection_lost(self, error: Exception | None) -> None:
+        self.shared.forget(self)
+        self.account.close()
+        self._end_streams()
+
+    def data_received(self, data: bytes) -> None:
+        if self._is_lost:
+            return
+        http = self.http
+        for event in http.receive(data):
+            if isinstance(event, http2.HeadersReceived):
+                self._on_headers(event)
+            elif isinstance(event, http2.ConnectionClosed):
+                if http.closed:
+                    return self._fail(event.reason)
+            elif not isinstance(event, http2.PingAcknowledged) and (responder := self._streams.get(event.stream)):
+                if isinstance(event, http2.DataReceived):
+                    responder.add_data(event.data, event.ended)
+                else:
+                    http.overhead += not responder.has_responded
+                    responder.abort()
+            if http.overhead and not self._count_overhead():
+                return None
+        if http.overhead and not self._count_overhead():
+            return None
+        if http.has_output:
+            self.flush()
+        if self.blocked:
+            self.wake_next()
+        if self.account.charged or http.buffered_bytes:
+            self._charge()
+        return None
+
+    def pause_writing(self) -> None:
+        self.is_paused = True
+
+    def resume_writing(self) -> None:
+        self.is_paused, self._backlog_bytes = False, 0
+        self._charge()
+        self.wake_next()
+
+    # -- receiving
+
+    def _on_headers(self, event: http2.HeadersReceived) -> None:
+        responder = self._streams.get(event.stream)
+        if responder is not None:  # trailers, which no handler reads
+            self.http.overhead += 1
+            return responder.add_data(b"", event.ended)
+        if event.is_first and not self._is_lost:
+            if self._idle:
+                responder = self._idle.pop()
+            else:
+                self._responders.add(responder := Responder(self))
+            self._streams[event.stream] = responder
+            responder.begin(event)
+        return None
+
+    def _count_overhead(self) -> bool:
+        """Adds the new overhead. Closes the connection and returns false if it exceeds the limit."""
+        now_s = self.loop.time()
+        self._overhead = max(self._overhead - (now_s - self._overhead_at_s) * OVERHEAD_PER_S, 0) + self.http.overhead
+        self._overhead_at_s, self.http.overhead = now_s, 0
+        if self._overhead <= OVERHEAD_MAX:
+            return True
+        reason = "too many resets, pings or other frames without a request"
+        self.http.go_away(frames.ENHANCE_YOUR_CALM, reason)
+        self._fail(reason)
+        return False
+
+    def _charge(self) -> None:
+        size_bytes = self.http.buffered_bytes + (STRANGER_BYTES if self.account.is_stranger else 0)
+        self.account.charge(size_bytes + (UNSENT_BYTES + self._backlog_bytes if self.is_paused else 0))
+
+    # -- calls of the responders
+
+    def send_soon(self, size_bytes: int = 0) -> None:
+        """Writes the output, which has grown by `size_bytes`. Small outputs of several streams share one write."""
+        self._unflushed_bytes += size_bytes
+        if len(self._streams) <= 1 or self._unflushed_bytes >= SLICE_BYTES:
+            self.flush()
+        elif not self._is_flush_due:
+            self._is_flush_due = True
+            self.loop.call_soon(self.flush)
+
+    def flush(self) -> None:
+        self._is_flush_due, self._unflushed_bytes = False, 0
+        data = self.http.take_output()
+        if not data or self._is_lost:
+            return
+        if self.is_paused:
+            self._backlog_bytes += len(data)
+        self._transport.write(data)
+        if self._backlog_bytes > BACKLOG_MAX_BYTES:
+            self.account.evict("it sends frames but does not read the answers")
+        elif self.is_paused:
+            self._charge()
+
+    def wake_next(self) -> None:
+        """Continues the first blocked responder that can send. That one calls this method again."""
+        if not self.is_paused:
+            for responder in self.blocked:
+                if responder.can_send():
+                    return responder.wake()
+        return None
+
+    def end_stream(self, stream: int) -> None:
+        if self._streams.pop(stream, None) is not None and not self._streams:
+            self._idle_since_s = self.loop.time()
+            if self._is_going_away:
+                self._set_timer(LINGER_S)
+
+    def keep(self, responder: Responder) -> bool:
+        """Returns true if the responder must wait for a further stream."""
+        if self._is_going_away or len(self._idle) >= IDLE_RESPONDERS_MAX:
+            return False
+        self._idle.append(responder)
+        return True
+
+    def dismiss(self, responder: Responder) -> None:
+        """Passes no further stream to the responder."""
+        if responder in self._idle:
+            self._idle.remove(responder)
+
+    def forget(self, responder: Responder) -> None:
+        self._responders.discard(responder)
+
+    # -- idle time and closing
+
+    def list_tasks(self, *, only_busy: bool) -> list[asyncio.Task[None]]:
+        return [responder.task for responder in (self._streams.values() if only_busy else self._responders)]
+
+    def close_idle(self) -> None:
+        """Sends GOAWAY, so that the client sends its next requests on another connection. The open streams continue.
+
+        Then waits for the client to close. Closing a connection with unread input would reset it.
+        """
+        if not self._is_going_away:
+            self._is_going_away = True
+            self.http.go_away()
+            self.flush()
+            self._set_timer(LINGER_S)
+            while self._idle:
+                self._idle[-1].abort()
+
+    def abort(self) -> None:
+        self._end_streams()
+        self._transport.abort()
+
+    def _fail(self, reason: str) -> None:
+        """Sends the GOAWAY of a connection error, and closes the connection."""
+        log.debug("closing the HTTP/2 connection of %s: %s", self.remote, reason)
+        self.flush()
+        self._end_streams()
+        self._transport.close()
+
+    def _set_timer(self, delay_s: float) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+        self._timer = None if self._is_lost else self.loop.call_later(delay_s, self._close_if_idle)
+
+    def _close_if_idle(self) -> None:
+        left_s = IDLE_S if self._streams else self._idle_since_s + IDLE_S - self.loop.time()
+        if self._is_going_away and not self._streams:
+            self._end_streams()
+            self._transport.close()
+        elif left_s <= 0:
+            self.close_idle()
+        else:
+            self._set_timer(left_s)
+
+    def _end_streams(self) -> None:
+        self._is_lost = True
+        self._set_timer(0)
+        for responder in list(self._responders):
+            responder.abort()

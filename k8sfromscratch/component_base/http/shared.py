@@ -1,0 +1,81 @@
+"""The limits and the state that all connections of a server share, with HTTP/1.1 and with HTTP/2."""
+
+import asyncio
+from dataclasses import field
+from email.utils import formatdate
+from typing import Protocol, get_args
+
+from k8sfromscratch.api.records import mutable_record
+from k8sfromscratch.component_base.http.budget import Budget, Party
+from k8sfromscratch.component_base.http.messages import Handler
+from k8sfromscratch.component_base.memory import release_free_pages
+
+BODY_READ_S = 30.0
+"""Time limit for sending a request's body."""
+IDLE_S = 75.0
+"""A connection without a complete request head for this time is closed. The time is longer than the idle timeout of
+clients, so that they close first.
+"""
+STALL_MAX_S = 300.0
+"""A client that reads no data for this time is disconnected. A person may pause `kubectl logs -f` for a while, but a
+watcher that hangs must not stay connected.
+"""
+LINGER_S = 1.0
+"""Time for a client to read the last error response after it has stopped sending. Closing a connection that has unread
+input would reset it, and the client would lose the response.
+"""
+RELEASE_EVERY = 100
+"""So many closed connections leave up to 40 MB of free pages between the buffers of others."""
+STRANGER_BYTES = 24 * 1024
+"""The charge for a connection without an authenticated request. A server keeps about 2,000 of them."""
+UNREAD_BYTES, UNSENT_BYTES = 384 * 1024, 192 * 1024
+"""The charges for the full buffers of TLS and of the transport, in each direction."""
+EXCHANGE_BYTES, PARSED_FACTOR = 1024, 4
+"""Estimates of the memory of a parsed request: a fixed part, and a multiple of its size."""
+
+
+class OpenConnection(Protocol):
+    """The methods with which a server ends a connection."""
+
+    def list_tasks(self, *, only_busy: bool) -> list[asyncio.Task[None]]: ...
+
+    def close_idle(self) -> None:
+        """Closes the connection now, or after the requests that are being answered."""
+
+    def abort(self) -> None: ...
+
+
+@mutable_record
+class Shared:
+    """State that all connections of a server share."""
+
+    handler: Handler
+    body_max_bytes: int
+    open: set[OpenConnection] = field(default_factory=set)
+    budgets: dict[Party, Budget] = field(default_factory=lambda: {party: Budget() for party in get_args(Party)})
+    draining: bool = False
+    empty: asyncio.Event = field(default_factory=asyncio.Event)
+    """Set when the last connection of a draining server is closed."""
+    _closed: int = 0
+    _date: tuple[int, bytes, str] = (-1, b"", "")
+
+    def forget(self, connection: OpenConnection) -> None:
+        self.open.discard(connection)
+        self._closed += 1
+        if self._closed % RELEASE_EVERY == 0:
+            release_free_pages()
+        if self.draining and not self.open:
+            self.empty.set()
+
+    def date(self, now_s: float) -> bytes:
+        """Returns the Date header line. It is formatted once a second."""
+        if int(now_s) != self._date[0]:
+            text = formatdate(usegmt=True)
+            self._date = (int(now_s), f"Date: {text}\r\n".encode(), text)
+        return self._date[1]
+
+    def date_text(self, now_s: float) -> str:
+        """Returns the value of the Date header."""
+        if int(now_s) != self._date[0]:
+            self.date(now_s)
+        return self._date[2]
