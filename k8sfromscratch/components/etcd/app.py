@@ -19,6 +19,7 @@ import logging
 import ssl
 from collections.abc import AsyncIterator, Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -35,6 +36,7 @@ from k8sfromscratch.components.etcd.compactor import run_compactions
 from k8sfromscratch.components.etcd.config import EtcdFlags
 from k8sfromscratch.components.etcd.connection import ClientConnection
 from k8sfromscratch.components.etcd.gate import Gate
+from k8sfromscratch.components.etcd.gateway import Gateway
 from k8sfromscratch.components.etcd.leasing import Leasing
 from k8sfromscratch.components.etcd.maintenance import MaintenanceServices
 from k8sfromscratch.components.etcd.member import Member
@@ -189,9 +191,11 @@ class _Server:
         self._connections: set[ClientConnection] = set()
         request_max = flags.max_request_bytes + ENVELOPE_BYTES
         peer_unary, peer_streams = service.unary(), service.streams()
+        connect = partial(ClientConnection, unary, streams, self._pages.get, self._connections, request_max, calls)
+        self._gateway = Gateway(connect, self._pages.handle, request_max)
         self._clients = _Listening(
             flags.listen_client_urls,
-            lambda: ClientConnection(unary, streams, self._pages.get, self._connections, request_max, calls),
+            partial(connect, gateway=self._gateway.accept if flags.enable_grpc_gateway else None),
             tls.client_server,
             "clients",
         )
@@ -243,6 +247,7 @@ class _Server:
         self._gate.close()
         for connection in list(self._connections):
             connection.go_away()
+        self._gateway.close()
         await self._member.close()
         self._auth.close()
 

@@ -71,6 +71,7 @@ class EtcdFlags(Flags):
     strict_reconfig_check: bool = Field(
         True, description="reject a change of members that would leave the cluster without a quorum"
     )
+    enable_grpc_gateway: bool = Field(True, description="also serve the API as JSON below /v3/, with HTTP/1.1")
     pre_vote: bool = Field(True, description="before a member starts an election, it checks whether it can win")
     auto_compaction_mode: Literal["periodic", "revision"] = Field(
         "periodic", description="unit of --auto-compaction-retention: periodic (time) or revision"

@@ -1,5 +1,5 @@
 """A client's connection to etcd: gRPC over HTTP/2. The same port also answers HTTP/1 requests for /health, /version
-and /metrics.
+and /metrics, and passes connections with requests for /v3/ to the `gateway`.
 
 data_received ─► core.protocols.rpc.grpc ─► events ─► method ─► Call.reply, at once or after the write is durable
 
@@ -93,10 +93,11 @@ class ClientConnection(asyncio.Protocol):
         connections: "set[ClientConnection]",
         message_max_bytes: int = MESSAGE_MAX_BYTES,
         stats: RpcStats | None = None,
+        gateway: Callable[[], asyncio.Protocol] | None = None,
     ) -> None:
         self.rpc = grpc.GrpcServer(message_max_bytes, unary)
         self._unary, self._open_stream, self._page, self._connections = unary, streams, page, connections
-        self.stats = stats or RpcStats()
+        self.stats, self._gateway = stats or RpcStats(), gateway
         self._transport: asyncio.Transport | None = None
         self._streams: dict[int, tuple[str, Stream]] = {}
         """Number of each open streaming call -> its method and handler."""
@@ -216,12 +217,23 @@ class ClientConnection(asyncio.Protocol):
             if len(self._head) > HEAD_MAX_BYTES:
                 self._close()
             return False
-        words, self._head, self._speaks = self._head.split(b"\r\n", 1)[0].split(b" "), b"", "http/1"
-        if len(words) == 3 and words[0] in (b"GET", b"HEAD"):
+        received, self._head, self._speaks = self._head, b"", "http/1"
+        words = received.split(b"\r\n", 1)[0].split(b" ")
+        if self._gateway is not None and len(words) == 3 and words[1].startswith(b"/v3"):
+            self._hand_over(self._gateway(), received)
+        elif len(words) == 3 and words[0] in (b"GET", b"HEAD"):
             self._page(words[1].decode("latin-1"), lambda *answer: self._answer(*answer, head=words[0] == b"HEAD"))
         else:
             self._answer(405, "text/plain", b"only GET is supported in HTTP/1\n")
         return False
+
+    def _hand_over(self, protocol: asyncio.Protocol, received: bytes) -> None:
+        transport = self._transport
+        assert transport is not None
+        self.connection_lost(None)
+        transport.set_protocol(protocol)
+        protocol.connection_made(transport)
+        protocol.data_received(received)
 
     def _answer(self, status: int, content_type: str, body: bytes, *, head: bool = False) -> None:
         phrase = "OK" if status == 200 else "Error"

@@ -95,8 +95,11 @@ messages = load_proto(
     }
     message HashKVRequest { int64 revision = 1; }
     message HashKVResponse { ResponseHeader header = 1; uint32 hash = 2; int64 compact_revision = 3; }
-    message AlarmRequest { int32 action = 1; uint64 memberID = 2; int32 alarm = 3; }
-    message AlarmMember { uint64 memberID = 1; int32 alarm = 2; }
+    message AlarmRequest {
+        enum AlarmAction { GET = 0; ACTIVATE = 1; DEACTIVATE = 2; }
+        AlarmAction action = 1; uint64 memberID = 2; AlarmMember.AlarmType alarm = 3;
+    }
+    message AlarmMember { enum AlarmType { NONE = 0; NOSPACE = 1; CORRUPT = 2; } uint64 memberID = 1; AlarmType alarm = 2; }
     message AlarmResponse { ResponseHeader header = 1; repeated AlarmMember alarms = 2; }
     message DefragmentRequest {}
     message DefragmentResponse { ResponseHeader header = 1; }
