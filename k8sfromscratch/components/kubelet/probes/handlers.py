@@ -13,6 +13,7 @@ from k8sfromscratch.api.pods.spec import port_number
 from k8sfromscratch.component_base.http.sockets import create_tenant_socket
 from k8sfromscratch.components.kubelet.probes.grpc_health import check_health
 from k8sfromscratch.components.kubelet.probes.http_get import NoResponse, describe_dial_error, fetch
+from k8sfromscratch.core.kubelet.lifecycle.probe_request import build_headers, build_target
 from k8sfromscratch.core.network.families import format_host
 from k8sfromscratch.node_interfaces.cri.interface import (
     NotInRuntime,
@@ -58,6 +59,7 @@ class Handlers:
             connector=aiohttp.TCPConnector(ssl=False, force_close=True, limit=0, socket_factory=create_tenant_socket),
             timeout=aiohttp.ClientTimeout(total=None),
             auto_decompress=False,
+            skip_auto_headers=("Accept", "Accept-Encoding", "User-Agent"),
             cookie_jar=aiohttp.DummyCookieJar(),  # all pods share this session
         )
 
@@ -107,9 +109,7 @@ class Handlers:
     async def _http_get(
         self, action: Mapping[str, Any], target: Target, timeout_s: float, *, is_hook: bool
     ) -> HandlerResult:
-        headers = {"User-Agent": HOOK_USER_AGENT if is_hook else USER_AGENT, "Accept": "*/*"} | {
-            h["name"]: str(h.get("value", "")) for h in action.get("httpHeaders") or []
-        }
+        headers = build_headers(action.get("httpHeaders") or (), HOOK_USER_AGENT if is_hook else USER_AGENT)
         try:
             response = await fetch(self._http, _url(action, target), headers, timeout_s)
         except (NoResponse, ValueError) as error:
@@ -145,6 +145,5 @@ class Handlers:
 
 def _url(action: Mapping[str, Any], target: Target) -> str:
     host = action.get("host") or target.pod_ip
-    bracketed = f"[{host}]" if ":" in host else host
-    path = action.get("path") or "/"
-    return f"{(action.get('scheme') or 'HTTP').lower()}://{bracketed}:{port_number(target.container, action['port'])}/{path.lstrip('/')}"
+    authority = format_host(host, port_number(target.container, action["port"]))
+    return f"{(action.get('scheme') or 'HTTP').lower()}://{authority}{build_target(action.get('path') or '')}"

@@ -91,6 +91,48 @@ async def ok(request: web.BaseRequest) -> web.StreamResponse:
     return web.Response(text="ok")
 
 
+def record_request(action: dict) -> list[str]:
+    """Returns the lines that a probe sends."""
+    lines: list[str] = []
+
+    async def handle(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        lines.extend((await reader.readuntil(b"\r\n\r\n")).decode().split("\r\n")[:-2])
+        writer.write(b"HTTP/1.1 204 No Content\r\n\r\n")
+        writer.close()
+
+    async def main() -> None:
+        async with await asyncio.start_server(handle, "127.0.0.1", 0) as server:
+            handlers, port = Handlers(Runtime()), server.sockets[0].getsockname()[1]
+            result = await handlers.run("httpGet", {"port": port, **action}, Target({}, "c1", "127.0.0.1"), 60)
+            await handlers.close()
+            assert result == HandlerResult(True)
+
+    asyncio.run(main())
+    return lines
+
+
+TARGETS = {
+    "": "/",
+    "health": "/health",
+    "?a": "/?a",
+    "/a?": "/a?",
+    "/api/%2F/x?vhost=%2F&a=%3d+b&c=é|": "/api/%2F/x?vhost=%2F&a=%3d+b&c=é|",
+    "/%7e%41/a:b/[c]/(d)": "/%7e%41/a:b/[c]/(d)",
+    "/a/../b/./c//d": "/a/../b/./c//d",
+    "/a b/é/%2F/(d)": "/a%20b/%C3%A9///%28d%29",
+    "/a?b#c": "/a?b",
+    "/100%?a": "/100%25%3Fa",
+    "/a?b=100%": "/a?b=100%",
+    "/a#%": "/a%23%25",
+    "/a\n": "/a%0A",
+    "//health/live": "/live",
+    "///health": "///health",
+    "http://other:1/a?b": "/a?b",
+    ":8080/health": "/:8080/health",
+}
+"""The path of a probe, and the target that the packages net/url and net/http of Go send for it."""
+
+
 def test_http_get_sends_the_kubelets_headers():
     answer, (request,) = over_http(
         {
@@ -106,6 +148,31 @@ def test_http_get_sends_the_kubelets_headers():
         "example.com",
         "b",
     ]
+
+
+@pytest.mark.parametrize(("path", "target"), TARGETS.items())
+def test_http_get_sends_the_path_as_go_does(path, target):
+    assert record_request({"path": path})[0] == f"GET {target} HTTP/1.1"
+
+
+@pytest.mark.parametrize(
+    ("listed", "lines"),
+    [
+        ([], ["User-Agent: AGENT", "Accept: */*"]),
+        ([("x-a", " 1"), ("X-A", "2"), ("accept", "a/b")], ["User-Agent: AGENT", "Accept: a/b", "X-A: 1", "X-A: 2"]),
+        ([("user-agent", "a"), ("User-Agent", "b"), ("Accept", "")], ["User-Agent: a"]),
+        ([("User-Agent", ""), ("Host", ""), ("Content-Length", "5"), ("X-B", "")], ["Accept: */*", "X-B: "]),
+    ],
+)
+def test_http_get_sends_the_headers_as_go_does(listed, lines):
+    _, host, *sent = record_request({"httpHeaders": [{"name": name, "value": value} for name, value in listed]})
+    assert host.startswith("Host: 127.0.0.1:")
+    assert sent == [*(line.replace("AGENT", USER_AGENT) for line in lines), "Connection: close"]
+
+
+def test_a_redirect_keeps_its_encoding_and_names_the_referer():
+    _, (first, last) = over_http({"path": "/a"}, redirect("/b%2Fc?next=%2Fa%3D"))
+    assert (last.raw_path, last.headers["Referer"]) == ("/b%2Fc?next=%2Fa%3D", f"http://{first.host}/a")
 
 
 @pytest.mark.parametrize(
