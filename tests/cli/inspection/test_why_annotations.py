@@ -54,8 +54,9 @@ def test_the_history_shows_changed_values_but_not_those_of_secrets(
     cluster: BlockingCluster, capsys: pytest.CaptureFixture[str]
 ) -> None:
     volumes = [{"name": "a", "configMap": {"name": "web"}}, {"name": "b", "secret": {"secretName": "web"}}]
-    cluster.apply(build("Deployment", "web", {CONFIG_HISTORY: "true"}, spec=workload(1, pod_spec={"volumes": volumes})))
-    cluster.advance(seconds=3)
+    for spec in (workload(1), workload(1, pod_spec={"volumes": volumes})):
+        cluster.apply(build("Deployment", "web", {CONFIG_HISTORY: "true"}, spec=spec))
+        cluster.advance(seconds=3)
     assert make_why(cluster, capsys)("deployment/web")[0] == (
         "Deployment web is not rolled out, because ConfigMap web does not exist."
     )

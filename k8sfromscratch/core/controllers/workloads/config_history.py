@@ -15,6 +15,9 @@ template, whose copies stay in effect: a source counts as changed only if it dif
     rollout undo          B            a, b (latest) a        applying the manifest with B again changes nothing
     a corrected value     C            a, b, c (l.)  c
 
+A missing source delays a revision, except the first one: its pods may create the source, for example in an init
+container. They read the original, and its creation counts as a change.
+
 Names and seals are computed from uids, versions and the template. They reveal nothing about the values of Secrets.
 """
 
@@ -169,7 +172,7 @@ def plan(resource: Resource, workload: Object, observed: Observed, unsettled_s: 
             done = Emit(workload, "Normal", "ConfigChanged", f"{change}, so the present values are rolled out.")
             return Plan((_annotate_template(resource, workload, {SEAL: None}, done),))
         steps, latest = _update_copies(resource, workload, present, copies, observed.revisions)
-        if earlier := [str(source) for source in latest if latest[source] != named.get(source)]:
+        if earlier := [str(source) for source in latest if latest[source] != named.get(source, latest[source])]:
             text = (
                 f"The pods use earlier values of {' and '.join(earlier)}. The next change rolls out the present ones."
             )
@@ -179,8 +182,9 @@ def plan(resource: Resource, workload: Object, observed: Observed, unsettled_s: 
         return Plan(requeue_after_s=SETTLE_S - unsettled_s)
     if not has_history(workload):
         return Plan((_annotate_template(resource, workload, {COPIES: None, SEAL: None}),))
-    if missing:
-        text = f"{missing[0]} does not exist."
+    own_revisions = [revision for revision in observed.revisions if objects.is_controlled_by(revision, workload)]
+    if awaited := [source for source in missing if not all(_lacks_copy(each, source) for each in own_revisions)]:
+        text = f"{awaited[0]} does not exist."
         return Plan((Emit(workload, "Warning", SOURCE_MISSING, text),), requeue_after_s=REPORT_S, is_routine=True)
     steps, latest = _update_copies(resource, workload, present, copies, observed.revisions)
     text = format_copies(latest)
@@ -197,7 +201,20 @@ def _find_change(named: Mapping[Source, str], present: Mapping[Source, Object], 
         latest = [read_values(copy) for copy in own if _is_latest(copy)]
         if latest and source in present and read_values(present[source]) not in latest:
             return f"{source} has changed"
+    for source, original in present.items():
+        if source not in named:
+            latest = [read_values(copy) for copy in copies if _read_source(copy) == source and _is_latest(copy)]
+            if read_values(original) not in latest:
+                return f"{source} has changed" if latest else f"{source} was created"
     return ""
+
+
+def _lacks_copy(revision: Object, source: Source) -> bool:
+    """Returns whether a revision has begun while this source was missing."""
+    template = read_template(revision)
+    references = list_config_references(spec_of(template))
+    is_used = any(Source(resource.kind, each.get(field, "")) == source for resource, each, field in references)
+    return is_used and COPIES in annotations_of(template) and source not in read_copies(template)
 
 
 def _update_copies(

@@ -210,12 +210,39 @@ def test_a_rollback_to_a_source_that_has_changed_meanwhile_stays(play):
     play(story)
 
 
+@ALL_KINDS
+def test_the_first_pods_can_create_their_own_secret(play, resource):
+    async def list_references(cluster: Cluster) -> set[str]:
+        specs = [pod["spec"] for pod in await cluster.every(PODS)]
+        return {spec["containers"][0]["envFrom"][1]["secretRef"]["name"] for spec in specs}
+
+    async def story(cluster):
+        await start(cluster, resource, reading({"configMapRef": {"name": "web"}}, {"secretRef": {"name": "own"}}))
+        assert await list_references(cluster) == {"own"} and await list_copies(cluster) == ["red"]
+        await change(cluster, resource, {"spec": {"template": {"metadata": {"labels": {"init": "corrected"}}}}})
+        assert len(await list_revisions(cluster, resource)) == 2
+        await cluster.apply(SECRETS, "own", data={"password": encode("a")})
+        await asyncio.sleep(10 * SETTLED_S)
+        (copy,) = await cluster.every(SECRETS, labels=COPY_FOR)
+        assert await list_references(cluster) == {copy["metadata"]["name"]}
+        await undo(cluster, resource)
+        assert await list_references(cluster) == {"own"}
+        assert "ConfigRolledBack" not in [event["reason"] for event in await cluster.every(EVENTS)]
+        await change(cluster, SECRETS, {"data": {"password": encode("b")}}, "own")
+        assert "own" not in await list_references(cluster) and await read_values(cluster) == {"red", encode("b")}
+
+    play(story)
+
+
 def test_missing_sources_and_deleted_copies(play):
     async def story(cluster):
-        await cluster.apply(DEPLOYMENTS, "web", reading(), metadata=ENABLED)
+        await cluster.apply(DEPLOYMENTS, "web", workload(), metadata=ENABLED)
+        await cluster.until(cluster.ready_pods)
+        await change(cluster, DEPLOYMENTS, {"spec": reading()})
         await wait_for_event(cluster, "ConfigMissing", "ConfigMap web does not exist.")
         await cluster.apply(CONFIG_MAPS, "web", data={"color": "red"})
-        (pod,) = await cluster.until(cluster.ready_pods)
+        await asyncio.sleep(SETTLED_S)
+        (pod,) = await cluster.ready_pods()
         (copy,) = await cluster.every(CONFIG_MAPS, labels=COPY_FOR)
         for name in (copy["metadata"]["name"], "web"):
             await cluster.client.delete(CONFIG_MAPS, name, "default")
