@@ -15,7 +15,7 @@ import json
 import posixpath
 import tarfile
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any
 
@@ -37,6 +37,11 @@ _CHUNK_BYTES = 1 << 20
 
 class InvalidArchive(Exception):
     """The archive is damaged, or has no image for the machines that need it. The message is for the user."""
+
+
+class UnnamedImage(InvalidArchive):
+    def __init__(self, path: Path) -> None:
+        super().__init__(f"{path} does not contain the name of its image")
 
 
 @dataclass(frozen=True)
@@ -94,13 +99,15 @@ class ArchivedImage:
 
 
 def read_images(path: Path, name: str = "", architecture: str = "amd64") -> list[ArchivedImage]:
-    """Returns the images in an archive. `name` replaces the name of the only image. Raises InvalidArchive.
+    """Returns the images in an archive. `name` is the name of the only image, or replaces it.
 
-    `architecture` is that of the machines that need the images, by default that of the lab's.
+    `architecture` is that of the machines that need the images, by default that of the lab's. Raises InvalidArchive, and
+    ValueError if `name` is not valid.
     """
+    name = name and str(parse_image_name(name))
     try:
         with tarfile.open(path) as archive:
-            images = list(_Reader(path, archive, architecture).images())
+            images = list(_Reader(path, archive, architecture, name).images())
     except (tarfile.TarError, EOFError, OSError, UnicodeDecodeError) as error:
         reason = str(error).partition(":\n")[0]  # without a line for each kind of compression
         raise InvalidArchive(f"{path} is not an archive of images: {reason}") from error
@@ -113,13 +120,13 @@ def read_images(path: Path, name: str = "", architecture: str = "amd64") -> list
     if name:
         if len({image.manifest.digest for image in images}) > 1:
             raise InvalidArchive(f"{path} contains several images, but one name was given: {name}")
-        return [replace(images[0], reference=str(parse_image_name(name)))]
+        return images[:1]
     return images
 
 
 class _Reader:
-    def __init__(self, path: Path, archive: tarfile.TarFile, architecture: str) -> None:
-        self._path, self._archive, self._architecture = path, archive, architecture
+    def __init__(self, path: Path, archive: tarfile.TarFile, architecture: str, name: str) -> None:
+        self._path, self._archive, self._architecture, self._name = path, archive, architecture, name
         self._members = {posixpath.normpath(member.name): member.name for member in archive.getmembers()}
 
     def images(self) -> Iterator[ArchivedImage]:
@@ -134,14 +141,12 @@ class _Reader:
     def _from_index(self, index: Any) -> Iterator[ArchivedImage]:
         for descriptor in index["manifests"]:
             names = descriptor.get("annotations") or {}
-            name = next((names[key] for key in _NAMES if names.get(key)), "")
+            name = self._name or next((names[key] for key in _NAMES if names.get(key)), "")
             manifest = self._find_manifest(descriptor)
             if manifest is None:
                 continue
-            if not name or ("/" not in name and ":" not in name):
-                raise self._error(
-                    "it does not contain the name of the image; load it with `docker load` and give the name"
-                )
+            if not self._name and "/" not in name and ":" not in name:  # Skopeo writes only a tag, or nothing
+                raise UnnamedImage(self._path)
             body = json.loads(manifest.content)
             parts = [
                 self._part(self._blob(part["digest"]), part["digest"]) for part in (body["config"], *body["layers"])
@@ -183,9 +188,10 @@ class _Reader:
             ],
         }
         manifest = Blob(_MANIFEST, json.dumps(body, sort_keys=True, separators=(",", ":")).encode())
-        if not entry.get("RepoTags"):
-            raise self._error("it does not contain the name of the image; save the image by its name, not by its id")
-        for name in entry["RepoTags"]:
+        names = [self._name] if self._name else entry.get("RepoTags")
+        if not names:
+            raise UnnamedImage(self._path)
+        for name in names:
             yield self._image(name, manifest, [config, *layers])
 
     def _image(self, name: str, manifest: Blob, parts: Sequence[Part]) -> ArchivedImage:

@@ -18,6 +18,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="NAME",
         help="an image of Docker or Podman, an archive (`docker save`, OCI layout), or - for the standard input",
     )
+    load.add_argument(
+        "--tag",
+        default="",
+        metavar="NAME:TAG",
+        help="name of the image on the nodes; needed if its archive has no name",
+    )
     for action in (load, actions.add_parser("list", help="list the images of all nodes")):
         selection.add_cluster_arguments(action)
 
@@ -41,7 +47,7 @@ def run(arguments: argparse.Namespace) -> int:
         nodes = targets.list_machines(cluster) if cluster else targets.find_targets(arguments.root)
         if arguments.action == "list":
             return commands.show_list(nodes, Console())
-        return commands.load(arguments.names, nodes, Console())
+        return commands.load(arguments.names, nodes, Console(), arguments.tag)
     except LabError as error:
         print(f"kfs: {error}", file=sys.stderr)
         return 1

@@ -17,10 +17,10 @@ from k8sfromscratch.native_runtime.image_archive import ArchivedImage
 from k8sfromscratch.provisioning.errors import LabError
 
 
-def load(names: list[str], nodes: Targets, console: Console) -> int:
+def load(names: list[str], nodes: Targets, console: Console, tag: str = "") -> int:
     """Copies images to all nodes. Returns the exit code. Raises LabError before anything is sent if one is not valid."""
     with tempfile.TemporaryDirectory(prefix="kfs-images-") as folder:
-        images = find_images(names, Path(folder), _select_architecture(nodes))
+        images = find_images(names, Path(folder), _select_architecture(nodes), tag)
         with _show_progress(list(nodes), console) as report, ThreadPoolExecutor(len(nodes)) as pool:
             results = {node: pool.submit(_send, target, images, report(node)) for node, target in nodes.items()}
     failed = False

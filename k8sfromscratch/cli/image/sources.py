@@ -10,7 +10,7 @@ import shutil
 import sys
 from pathlib import Path
 
-from k8sfromscratch.native_runtime.image_archive import ArchivedImage, InvalidArchive, read_images
+from k8sfromscratch.native_runtime.image_archive import ArchivedImage, InvalidArchive, UnnamedImage, read_images
 from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.provisioning.shell import attempt, is_installed, run
 
@@ -19,30 +19,34 @@ SAVE_TIMEOUT_S = 1800
 _GZIP = b"\x1f\x8b"
 
 
-def find_images(names: list[str], folder: Path, architecture: str = "amd64") -> list[ArchivedImage]:
+def find_images(names: list[str], folder: Path, architecture: str = "amd64", tag: str = "") -> list[ArchivedImage]:
     """Returns the images with these names. Writes archives to `folder`, which must exist until they are sent.
 
-    Raises LabError if an image does not exist or an archive is not valid.
+    `tag` is the name that the only image gets. Raises LabError if an image does not exist or an archive is not valid.
     """
+    if tag and len(names) > 1:
+        raise LabError("--tag names one image: load the others with another command")
     images: list[ArchivedImage] = []
     for number, name in enumerate(names):
         archive = folder / f"{number}.tar"
         if name == "-":
             with archive.open("wb") as stream:
                 shutil.copyfileobj(sys.stdin.buffer, stream)
-            images += _read(_decompress(archive, folder), "", architecture)
+            images += _read(_decompress(archive, folder), tag, architecture)
         elif Path(name).is_file():
-            images += _read(_decompress(Path(name), folder), "", architecture)
+            images += _read(_decompress(Path(name), folder), tag, architecture)
         else:
             _save(name, archive)
-            images += _read(archive, name, architecture)
+            images += _read(archive, tag or name, architecture)
     return images
 
 
 def _read(archive: Path, name: str, architecture: str) -> list[ArchivedImage]:
     try:
         return read_images(archive, name, architecture)
-    except InvalidArchive as error:
+    except UnnamedImage as error:
+        raise LabError(f"{error}: add a name, for example `kfs image load --tag app:1 …`") from error
+    except (InvalidArchive, ValueError) as error:  # the latter for an invalid name
         raise LabError(str(error)) from error
 
 

@@ -107,6 +107,22 @@ def test_damaged_archives(make_archive, change, problem):
         read_images(rewrite(make_archive("a"), change))
 
 
+@pytest.mark.parametrize("kind", ["no name", "only a tag", "docker"])
+def test_an_archive_without_a_name_needs_a_tag(make_archive, tmp_path, kind):
+    if kind == "docker":
+        archive = convert_to_docker(make_archive("a"))
+    else:
+        left = b"" if kind == "no name" else b"latest"
+        archive = rewrite(make_archive("a"), lambda name, content: content.replace(APP.encode(), left))
+    with pytest.raises(LabError, match="kfs image load --tag"):
+        find_images([str(archive)], tmp_path)
+    assert [image.reference for image in find_images([str(archive)], tmp_path, tag="app:1")] == [APP]
+    with pytest.raises(LabError, match="--tag names one image"):
+        find_images([str(archive)] * 2, tmp_path, tag="app:1")
+    with pytest.raises(LabError, match="No:such:name"):
+        find_images([str(archive)], tmp_path, tag="No:such:name")
+
+
 def test_an_image_for_another_architecture(make_archive):
     docker = convert_to_docker(make_archive("a"), "app:1")
 
