@@ -5,21 +5,27 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
 
+from k8sfromscratch.api.conditions import is_condition_true
+from k8sfromscratch.api.objects import Object, spec_of
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.temporary_folder import temporary_folder
+from k8sfromscratch.core.controllers.nodes.taints import NOT_READY, UNREACHABLE
 from k8sfromscratch.embedded.clock import AdjustableClock
 from k8sfromscratch.embedded.cluster import Settings, cluster
 from k8sfromscratch.embedded.python_api.hosted import Hosted
 from k8sfromscratch.embedded.python_api.operations import AsyncCluster
 from k8sfromscratch.embedded.python_api.threaded import BlockingCluster
 
+NODE_READY_S = 120.0
+"""On a slow machine, the nodes start long after the apiserver."""
+
 
 class Cluster:
     """A complete cluster in this process: apiserver, controllers, scheduler and simulated nodes.
 
     `async with Cluster()` runs it on the current event loop and returns an AsyncCluster. `with Cluster()` runs it in a
-    thread and returns a BlockingCluster. Both end with the block. A `Cluster` can be used for several blocks, one
-    after the other.
+    thread and returns a BlockingCluster. The block begins when all nodes accept pods, and the cluster ends with it. A
+    `Cluster` can be used for several blocks, one after the other.
 
     nodes       number of simulated nodes
     data_dir    keeps the cluster's data for the next start; by default the data is in memory
@@ -78,4 +84,20 @@ class Cluster:
                 nodes=self._nodes,
             )
             async with cluster(settings, Env(AdjustableClock())) as running:
-                yield AsyncCluster(running)
+                started = AsyncCluster(running)
+                await _wait_for_nodes(started, self._nodes)
+                yield started
+
+
+async def _wait_for_nodes(started: AsyncCluster, count: int) -> None:
+    """Returns when the scheduler can use all nodes. Raises NotInTime."""
+    from k8sfromscratch.components.kubelet.simulated.kubelet import simulated_node_names
+
+    for name in simulated_node_names(count):
+        await started.wait_for(f"node/{name}", _is_usable, timeout_s=NODE_READY_S)
+
+
+def _is_usable(node: Object) -> bool:
+    """A controller removes the taints of a new node some time after the node is ready."""
+    keys = {taint["key"] for taint in spec_of(node).get("taints") or ()}
+    return is_condition_true(node, "Ready") and keys.isdisjoint((NOT_READY, UNREACHABLE))

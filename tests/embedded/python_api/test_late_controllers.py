@@ -23,8 +23,13 @@ def test_a_pod_waits_for_its_default_service_account(monkeypatch: pytest.MonkeyP
     monkeypatch.setattr(AsyncCluster, "wait_for", start_and_wait)
 
     async def main() -> None:
-        async with Cluster() as cluster:
+        async with Cluster(nodes=0) as cluster:
             (pod,) = await cluster.apply({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "web"}, "spec": SPEC})
             assert pod["spec"]["serviceAccountName"] == "default"
 
     asyncio.run(main())
+
+
+def test_the_block_begins_when_all_nodes_accept_pods() -> None:
+    with Cluster(nodes=3) as cluster:
+        assert [node["spec"].get("taints") for node in cluster.list("nodes")] == [None] * 3
