@@ -58,15 +58,9 @@
 - why: "Choice: DaemonSets and their pods have no template generation, which only releases before 1.16 used"
   differs:
     - 'pod-template-generation|deprecated.daemonset.template.generation'
-- why: "Choice: a deleted object contains its grace period, even if it is 0"
-  differs:
-    - '.metadata.deletionGracePeriodSeconds: - \| 0'
 - why: "Choice: tolerationSeconds count from the taint's timeAdded, so a restart of the controller does not extend them"
   differs:
     - '^taint-with-old-time'
-- why: "Choice: nodes do not get the deprecated labels beta.kubernetes.io/os and beta.kubernetes.io/arch"
-  differs:
-    - '^node-old-labels .*beta.kubernetes.io'
 - why: "Choice: a new retention policy applies to the claims at once, also while a pod of the StatefulSet is unavailable"
   differs:
     - '^sts-retention-while-unready .*pvc/\S+ .metadata.ownerReferences'

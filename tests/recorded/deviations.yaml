@@ -223,13 +223,6 @@ deviations:
       - "~kept.status/authenticated*"
     in:
       - "access/reviews/wrong token"
-  - why: "Choice: a deleted object contains its grace period, even if it is 0"
-    differs:
-      - "+object.metadata.deletionGracePeriodSeconds"
-      - "~changes.0.3: * → 'metadata.deletionGracePeriodSeconds=0 metadata.deletionTimestamp status.phase'"
-    in:
-      - "writes/changes-of-namespaces/deleted"
-      - "cluster/namespaces/deleted"
   - why: "Choice: the answer to a DELETE shows the objects after its changes"
     differs:
       - "+kept.items/0/metadata.deletion*"

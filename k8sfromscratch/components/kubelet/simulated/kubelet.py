@@ -355,6 +355,8 @@ def node_object(name: str, ip: str, pod_cidr: str, now: datetime) -> Object:
         "kubernetes.io/hostname": name,
         "kubernetes.io/os": "linux",
         "kubernetes.io/arch": "amd64",
+        "beta.kubernetes.io/os": "linux",
+        "beta.kubernetes.io/arch": "amd64",
         "k8sfromscratch.io/simulated": "true",
     }
     info = {

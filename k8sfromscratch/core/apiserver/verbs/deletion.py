@@ -70,6 +70,7 @@ def prepare_deletion(resource: Resource, obj: Object, options: DeleteOptions, no
     if not is_marked:
         _mark(metadata, now, 0)
         if resource.group_resource == "namespaces":
+            del metadata["deletionGracePeriodSeconds"]
             obj.setdefault("status", {})["phase"] = "Terminating"
     return False
 

@@ -122,6 +122,8 @@ def plan(
             "spec": {"taints": wanted or None},
         }
         steps.append(Patch(NODES, None, objects.name(node), patch))
+    if labels := _find_beta_labels(node):
+        steps.append(Patch(NODES, None, objects.name(node), {"metadata": {"uid": objects.uid(node), "labels": labels}}))
     if ready is not None and ready["status"] == "Unknown":
         patches = tuple(_mark_not_ready(pod, now) for pod in pods if objects.is_pod_ready(pod))
         steps += [Together(patches)] if patches else []
@@ -134,6 +136,16 @@ def plan(
         requeue_after_s=earliest(period_s, stale_in_s if stale_in_s > 0 else None, waiting_to_evict),
         is_routine=not steps and (_is_ready(node) or evict is True),
     )
+
+
+def _find_beta_labels(node: Object) -> dict[str, str]:
+    """Returns the deprecated labels that are missing or differ from their successors. Old manifests select by them."""
+    labels = labels_of(node)
+    return {
+        f"beta.{key}": labels[key]
+        for key in ("kubernetes.io/os", "kubernetes.io/arch")
+        if key in labels and labels.get(f"beta.{key}") != labels[key]
+    }
 
 
 def _set_conditions_unknown(node: Object, now: datetime) -> tuple[Step, ...]:
