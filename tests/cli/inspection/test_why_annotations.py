@@ -54,12 +54,15 @@ def test_the_history_shows_changed_values_but_not_those_of_secrets(
     cluster: BlockingCluster, capsys: pytest.CaptureFixture[str]
 ) -> None:
     volumes = [{"name": "a", "configMap": {"name": "web"}}, {"name": "b", "secret": {"secretName": "web"}}]
-    for spec in (workload(1), workload(1, pod_spec={"volumes": volumes})):
-        cluster.apply(build("Deployment", "web", {CONFIG_HISTORY: "true"}, spec=spec))
+    reading = workload(1, pod_spec={"volumes": volumes})
+    for spec in (workload(1), reading):
+        cluster.apply(build("Deployment", "held", {CONFIG_HISTORY: "true"}, spec=spec))
         cluster.advance(seconds=3)
-    assert make_why(cluster, capsys)("deployment/web")[0] == (
-        "Deployment web is not rolled out, because ConfigMap web does not exist."
+    assert make_why(cluster, capsys)("deployment/held")[0] == (
+        "Deployment held is not rolled out, because ConfigMap web does not exist."
     )
+    cluster.delete("deployment/held")
+    cluster.apply(build("Deployment", "web", {CONFIG_HISTORY: "true"}, spec=reading))
     for number in (1, 2):
         data = {"web.conf": f"a = 1\nb = {number}\n", f"key{number}": "x"}
         cluster.apply(
