@@ -11,6 +11,11 @@ from tests.real_clients.kubectl.conftest import _TOKEN, Cluster
 from tests.support.programs.kubectl import Kubectl
 
 
+@pytest.fixture(autouse=True)
+def has_curl(needs) -> None:
+    needs("curl")
+
+
 def curl(cluster: Cluster, *words: str, token: str = _TOKEN) -> list[str]:
     """Returns the version, the status and the number of new connections of each request."""
     report = "%{stderr}%{http_version} %{response_code} %{num_connects}\n"

@@ -130,7 +130,7 @@ TARGETS = {
     "http://other:1/a?b": "/a?b",
     ":8080/health": "/:8080/health",
 }
-"""The path of a probe, and the target that the packages net/url and net/http of Go send for it."""
+"""The path of a probe, and its target by the rules of Go's package net/url."""
 
 
 def test_http_get_sends_the_kubelets_headers():
