@@ -12,7 +12,7 @@ import ssl
 import statistics
 import sys
 import tempfile
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial
 from pathlib import Path
@@ -150,7 +150,7 @@ async def measure_events(cluster: Cluster, version: str, *, is_shared: bool) -> 
         return (read_cpu_s(cluster) - before_s) / (CHANGES * WATCHES)
 
 
-CASES: dict[str, Callable[[Cluster, str], Awaitable[float]]] = {
+CASES: dict[str, Callable[[Cluster, str], Coroutine[None, None, float]]] = {
     "GET, one at a time": partial(measure_gets, concurrent=1),
     "GET, 16 at a time": partial(measure_gets, concurrent=16),
     f"watch event, {WATCHES} clients": partial(measure_events, is_shared=False),
