@@ -74,8 +74,7 @@ def _collect_system(version: str, architecture: str, images: list["Image"], more
     from k8sfromscratch.provisioning.artifacts import build
     from k8sfromscratch.provisioning.artifacts.bundle import Content
     from k8sfromscratch.provisioning.artifacts.debian import Archive
-    from k8sfromscratch.roles.all_packages import list_all_packages
-    from k8sfromscratch.roles.lib.releases import PYTHONS
+    from k8sfromscratch.provisioning.system import PYTHONS, list_all_packages
 
     release = f"debian {version}"
     print(f"Collecting the files for {release} {architecture}", file=sys.stderr)
@@ -92,8 +91,8 @@ def _collect_system(version: str, architecture: str, images: list["Image"], more
 
 def _collect_images(names: list[str], architectures: list[str], folder: Path) -> dict[str, list["Image"]]:
     """Returns the user's images by architecture, each in its own archive. An image must exist for at least one."""
-    from k8sfromscratch.cli.image.sources import find_images
-    from k8sfromscratch.cli.image.transfer import write_images
+    from k8sfromscratch.cli.image_transfer.sources import find_images
+    from k8sfromscratch.cli.image_transfer.transfer import write_images
     from k8sfromscratch.provisioning.artifacts.images import Image
 
     images: dict[str, list[Image]] = {architecture: [] for architecture in architectures}

@@ -13,7 +13,7 @@ from k8sfromscratch.provisioning.paths import SNAPSHOTS_DIR
 if TYPE_CHECKING:
     from k8sfromscratch.lab.snapshots.catalog import Catalog, Snapshot
     from k8sfromscratch.lab.spec import ClusterSpec
-    from k8sfromscratch.provisioning.cluster_file import ClusterFile
+    from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -43,7 +43,7 @@ def run(arguments: argparse.Namespace) -> int:
 
 def _save(arguments: argparse.Namespace) -> int:
     cluster = selection.select(arguments, as_applied=True)
-    from k8sfromscratch.cli.cluster.labs import LabCluster, find_machines
+    from k8sfromscratch.lab.cluster import LabCluster, find_machines
     from k8sfromscratch.lab.snapshots import operations
     from k8sfromscratch.lab.snapshots.catalog import Catalog, check_name
 
@@ -77,8 +77,8 @@ def _restore(arguments: argparse.Namespace) -> int:
     catalog, source = _find_catalog(arguments, description.settings.get("name", "") if description else "")
     cluster = catalog.directory.name
     from k8sfromscratch.cli.cluster import sources
-    from k8sfromscratch.cli.cluster.contexts import refresh_contexts
     from k8sfromscratch.lab.snapshots import operations
+    from k8sfromscratch.provisioning.managed.contexts import refresh_contexts
 
     # Another file can have the name of an existing cluster, whose keys the restore would replace.
     if any(each and each.lists_own_machines for each in (source, sources.read_copy(cluster))):
@@ -110,7 +110,7 @@ def _write_applied_file(snapshot: "Snapshot", spec: "ClusterSpec", source: "Clus
     """Writes the copy of the last applied file: the snapshot's file, with the settings that belong to this host."""
     from k8sfromscratch.lab.snapshots.catalog import STATE
     from k8sfromscratch.lab.snapshots.operations import CLUSTER_FILE, HOST_FIELDS
-    from k8sfromscratch.provisioning.cluster_file import ClusterFile
+    from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 
     values = dict(ClusterFile.read(snapshot.directory / STATE / CLUSTER_FILE).values)
     values |= {field: getattr(spec, field) for field in (*HOST_FIELDS, "masters", "workers")}
@@ -150,10 +150,7 @@ def _list(arguments: argparse.Namespace) -> int:
     elif not rows:
         print(f"The cluster {catalog.directory.name} has no snapshots.", file=sys.stderr)
     else:
-        table = [[title.upper() for title in rows[0]], *(list(row.values()) for row in rows)]
-        widths = [max(map(len, column)) for column in zip(*table, strict=True)]
-        for line in table:
-            print("   ".join(cell.ljust(width) for cell, width in zip(line, widths, strict=True)).rstrip())
+        selection.print_table(rows, list(rows[0]))
     return 0
 
 
@@ -179,7 +176,7 @@ def _find_cluster(arguments: argparse.Namespace, default: str) -> "tuple[str, Cl
     `default` is the name if there is neither a file nor `--name`.
     """
     from k8sfromscratch.cli.cluster import sources
-    from k8sfromscratch.provisioning.cluster_file import ClusterFile
+    from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 
     if not arguments.name and (arguments.file or not default or Path(selection.FILE_NAME).exists()):
         source = sources.read(arguments.file)

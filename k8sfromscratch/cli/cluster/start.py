@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from k8sfromscratch.cli.cluster import selection
 
-CHECKS = "k8sfromscratch.roles.checks.checks"
+CHECKS = "k8sfromscratch.tasks.wait_until_ready"
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -21,8 +21,8 @@ def run(arguments: argparse.Namespace) -> int:
         message = f"The cluster {process.name} is running.\nexport KUBECONFIG={process.kubeconfig}"
         return selection.report(arguments, message, name=process.name)
     cluster = selection.select(arguments, as_applied=True)
-    from k8sfromscratch.cli.cluster.labs import find_machines
-    from k8sfromscratch.lab.deployment.run import build_call
+    from k8sfromscratch.lab.cluster import find_machines
+    from k8sfromscratch.provisioning.runner.run import build_call
 
     provider, machines = find_machines(cluster, arguments.nodes)
     names, status = [machine.name for machine in machines], 0

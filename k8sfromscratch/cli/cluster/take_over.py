@@ -6,7 +6,7 @@ from pathlib import Path
 from k8sfromscratch.cli.cluster import selection
 from k8sfromscratch.cli.cluster.backup import add_identity, ask_passphrase
 
-TAKE_OVER = "k8sfromscratch.roles.backup.take_over.take_over"
+TAKE_OVER = "k8sfromscratch.tasks.take_over"
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -19,7 +19,7 @@ def run(arguments: argparse.Namespace) -> int:
     cluster = selection.select(arguments)
     cluster.require_machines()
     if arguments.backup:
-        ask_passphrase(arguments.backup)
+        cluster.variables |= ask_passphrase(arguments.backup)
     status = cluster.run_task(TAKE_OVER, backup=arguments.backup or "", identity=arguments.identity)
     if status == 0 and not cluster.home.applied_file.exists():
         cluster.source.save(cluster.home.applied_file)

@@ -115,7 +115,7 @@ class Http2ServerConnection(asyncio.Protocol):
             self.flush()
         if self.blocked:
             self.wake_next()
-        if self.account.charged or http.buffered_bytes:
+        if self.account.charged or http.unfinished_bytes:
             self._charge()
         return None
 
@@ -156,7 +156,7 @@ class Http2ServerConnection(asyncio.Protocol):
         return False
 
     def _charge(self) -> None:
-        size_bytes = self.http.buffered_bytes + (STRANGER_BYTES if self.account.is_stranger else 0)
+        size_bytes = self.http.unfinished_bytes + (STRANGER_BYTES if self.account.is_stranger else 0)
         self.account.charge(size_bytes + (UNSENT_BYTES + self._backlog_bytes if self.is_paused else 0))
 
     # -- calls of the responders

@@ -16,7 +16,7 @@ from typing import Any
 from pydantic import ValidationError
 
 from k8sfromscratch.api.bounded_cache import cached
-from k8sfromscratch.provisioning.settings import ClusterSettings, describe_problem
+from k8sfromscratch.provisioning.cluster.settings import ClusterSettings, describe_problem
 
 OWN_DATA = "own_data"
 """Lists the names of the user's data that only resemble a setting."""
@@ -29,8 +29,6 @@ def load_settings(data: Mapping[str, Any]) -> ClusterSettings:
     if typos := list(_find_typos(data)):
         raise ValueError("; ".join(typos))
     values = {name: data[name] for name in ClusterSettings.model_fields if data.get(name) is not None}
-    if earlier_spelling := data.get("container_runtime"):
-        values["runtime"] = earlier_spelling
     return _validate(json.dumps(_split_ranges(values), default=_encode))
 
 
@@ -45,6 +43,8 @@ def _find_typos(data: Mapping[str, Any]) -> Iterator[str]:
 
 @cached()
 def _find_similar(name: str) -> str:
+    if name == "container_runtime":
+        return "runtime"
     return "".join(get_close_matches(name.lower().replace("-", "_"), ClusterSettings.model_fields, 1, TYPO_SIMILARITY))
 
 

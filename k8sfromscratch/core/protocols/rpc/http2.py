@@ -129,7 +129,7 @@ class Http2Connection(Sender):
             self._out.append(frame(frames.WINDOW_UPDATE, 0, stream, struct.pack("!L", increment)))
 
     @property
-    def buffered_bytes(self) -> int:
+    def unfinished_bytes(self) -> int:
         """The size of the incomplete frame and of the incomplete header block."""
         return len(self._buffer) + (0 if self._block is None else len(self._block[2]))
 
@@ -282,6 +282,7 @@ class Http2Connection(Sender):
             if len(payload) != 4 or stream == 0:
                 raise _ConnectionError(frames.PROTOCOL_ERROR, "RST_STREAM is malformed")
             self._blocked.pop(stream, None)
+            self.unsent_bytes -= self.pending_bytes(stream)
             if self._streams.pop(stream, None) is not None:
                 events.append(StreamReset(stream, struct.unpack("!L", payload)[0]))
         elif kind == frames.GOAWAY:

@@ -64,6 +64,8 @@ class Sender:
         self._peer_frame_max = DEFAULT_FRAME_BYTES
         self._blocked: dict[int, None] = {}
         """Streams with unsent data, in the order in which they began to wait."""
+        self.unsent_bytes = 0
+        """The data of all streams that waits for the peer's flow-control windows. Only a server's value is exact."""
         self._out: list[bytes | memoryview] = [PREFACE] if client else []
 
     def take_output(self) -> bytes:
@@ -156,6 +158,7 @@ class Sender:
         if data:
             unsent.chunks.append(memoryview(data))
             unsent.size += size
+            self.unsent_bytes += size
         unsent.end_after = end
         self._blocked[stream] = None
         self._drain(stream, state)
@@ -173,6 +176,7 @@ class Sender:
         return state.unsent.size if state is not None and state.unsent is not None else 0
 
     def reset(self, stream: int, code: int = CANCEL) -> None:
+        self.unsent_bytes -= self.pending_bytes(stream)
         if self._streams.pop(stream, None) is not None:
             self._blocked.pop(stream, None)
             self._out.append(frame(RST_STREAM, 0, stream, struct.pack("!L", code)))
@@ -227,6 +231,7 @@ class Sender:
             else:
                 chunks[0] = head[size:]
             unsent.size -= size
+            self.unsent_bytes -= size
             last = unsent.end_after and not chunks
             state.send_window -= size
             self._send_window -= size

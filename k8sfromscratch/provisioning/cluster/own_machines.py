@@ -1,0 +1,249 @@
+"""Reads and validates the file that lists the user's machines, and converts it to pyinfra hosts with all data that the
+roles read.
+
+    masters:
+      - {name: master-1, address: 192.0.2.11}
+    workers:
+      - {name: worker-1, address: 192.0.2.21}
+    ssh: {user: admin, key: ~/.ssh/id_ed25519}
+
+The machines use `address` to reach each other. This host uses it, too, unless `ssh` contains another one. `ssh` at the
+top level applies to all machines, and a machine's own `ssh` overrides it. An invalid value is reported with its
+position in the file before any machine is changed.
+"""
+
+import os
+from collections.abc import Iterable, Mapping
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
+from pathlib import Path
+from typing import Annotated, Any, Literal
+
+from pydantic import (
+    AfterValidator,
+    AliasChoices,
+    BaseModel,
+    ConfigDict,
+    Field,
+    ValidationError,
+    WithJsonSchema,
+    model_validator,
+)
+
+from k8sfromscratch.provisioning import paths
+from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.cluster.home import MACHINES_VARIABLE
+from k8sfromscratch.provisioning.cluster.ip_families import select_versions
+from k8sfromscratch.provisioning.cluster.sections.addresses import Host, is_ip, resolve_machine
+from k8sfromscratch.provisioning.cluster.sections.flags import COMPONENTS
+from k8sfromscratch.provisioning.cluster.sections.nodes import NodeSettings
+from k8sfromscratch.provisioning.cluster.settings import (
+    NODE_MONITOR_GRACE_PERIOD_S,
+    ClusterSettings,
+    check_odd,
+    describe_problem,
+)
+from k8sfromscratch.provisioning.errors import SpecError
+from k8sfromscratch.provisioning.paths import paths_relative_to, resolve_path
+
+PASSWORD_VARIABLE = "KFS_SUDO_PASSWORD"
+"""Read from the environment and not from the file, because it is a secret."""
+
+Name = Annotated[str, Field(pattern=r"^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$")]
+
+
+class Ssh(BaseModel):
+    """SSH access to a machine. OpenSSH's configuration applies to all missing values: its agent, keys, ~/.ssh/config
+    and ~/.ssh/known_hosts.
+    """
+
+    model_config = ConfigDict(extra="forbid", frozen=True)
+
+    host: str = ""
+    """Address for SSH, if it differs from the machine's address."""
+    port: Annotated[int, Field(ge=1, le=65535)] | None = None
+    user: str = ""
+    """If OpenSSH's configuration names no user either, root logs in."""
+    key: str = ""
+    known_hosts: str = ""
+    config: str = ""
+    """A file that replaces ~/.ssh/config, as with `ssh -F`."""
+    sudo: bool | None = None
+    """By default, sudo is used unless the user is root."""
+
+
+def _resolve_files(values: dict[str, Any]) -> dict[str, Any]:
+    files = (name for name in ("key", "known_hosts", "config") if values.get(name) and isinstance(values[name], str))
+    return values | {name: str(resolve_path(values[name])) for name in files}
+
+
+SshValues = Annotated[dict[str, Any], AfterValidator(_resolve_files), WithJsonSchema(Ssh.model_json_schema())]
+"""Some fields of `Ssh`. They are validated after those of the cluster and of a machine are merged."""
+
+
+class OwnMachine(NodeSettings):
+    """A machine of the list. Its labels, taints and flags override those of all machines."""
+
+    name: Name
+    """Also the name of the node in the cluster."""
+    address: Host
+    """IPv4 address or DNS name at which the other machines and this host reach it."""
+    address_ipv6: IPv6Address | None = None
+    """Needed if the cluster has IPv6."""
+    ssh: SshValues = Field(default_factory=dict)
+
+    def resolve(self) -> str:
+        """Returns the IPv4 address. Raises SpecError if this host cannot resolve the name."""
+        try:
+            return resolve_machine(self.address)
+        except ValueError as error:
+            raise SpecError(f"address of {self.name}: {error}") from None
+
+
+class OwnMachines(ClusterSettings):
+    """The settings of every cluster, and the list of machines."""
+
+    name: Name = Field("own", validation_alias=AliasChoices("name", "cluster"), description="name of the cluster")
+    provider: Literal["ssh"] = Field("ssh", description="the default if `masters` is a list")
+    masters: list[OwnMachine] = Field(min_length=1, description="an odd number of machines")
+    workers: list[OwnMachine] = Field(default_factory=list, description="the other machines")
+    ssh: SshValues = Field(default_factory=dict, description="SSH access to all machines")
+    node_monitor_grace_period_s: float = Field(
+        NODE_MONITOR_GRACE_PERIOD_S, gt=0, description="time without a heartbeat after which a node is not ready"
+    )
+    patience: float = Field(1.0, gt=0, description="factor for the time limits of health checks, for slow machines")
+    directory: Annotated[str, AfterValidator(lambda path: path and str(resolve_path(path)))] = Field(
+        "",
+        description="directory for the kubeconfig, certificates and the CAs' private keys; by default in the state directory",
+    )
+    bundle: Annotated[str, AfterValidator(lambda path: path and str(resolve_path(path)))] = Field(
+        "", description="a file of `kfs cluster bundle`, from which all packages and images come"
+    )
+
+    @model_validator(mode="after")
+    def _check_machines(self) -> "OwnMachines":
+        check_odd(len(self.masters))
+        machines = [*self.masters, *self.workers]
+        for field in ("name", "address", "address_ipv6"):
+            values = [value for machine in machines if (value := getattr(machine, field)) is not None]
+            twice = sorted({str(value) for value in values if values.count(value) > 1})
+            if twice:
+                raise ValueError(f"{field} {', '.join(twice)} is used twice")
+        for setting in ("pod_cidr", "service_cidr"):
+            network: IPv4Network = getattr(self, setting)
+            inside = [
+                f"{machine.name} ({machine.address})"
+                for machine in machines
+                if is_ip(machine.address) and IPv4Address(machine.address) in network
+            ]
+            if inside:
+                raise ValueError(f"{setting} {network} contains machines: {', '.join(inside)}")
+        self.check_machines({machine.name: machine.address for machine in machines})
+        if self.has_ipv6:
+            self._check_ipv6(machines)
+        for machine in machines:
+            self.ssh_of(machine)
+        return self
+
+    def _check_ipv6(self, machines: Iterable[OwnMachine]) -> None:
+        if without := [machine.name for machine in machines if machine.address_ipv6 is None]:
+            raise ValueError(f"ip_families {self.ip_families} needs the address_ipv6 of {', '.join(without)}")
+        for setting in ("pod_cidr_ipv6", "service_cidr_ipv6"):
+            network: IPv6Network = getattr(self, setting)
+            if inside := [machine.name for machine in machines if machine.address_ipv6 in network]:
+                raise ValueError(f"{setting} {network} contains machines: {', '.join(inside)}")
+
+    def ssh_of(self, machine: OwnMachine) -> Ssh:
+        try:
+            return Ssh.model_validate({**self.ssh, **machine.ssh})
+        except ValidationError as error:
+            problem = error.errors()[0]
+            raise ValueError(f"ssh of {machine.name}: {describe_problem(problem)} (got {problem['input']!r})") from None
+
+    def hosts(
+        self, machines: list[OwnMachine], environ: Mapping[str, str] = os.environ
+    ) -> list[tuple[str, dict[str, Any]]]:
+        """Returns pyinfra's hosts: name and data. The data contains everything that the roles read, so that no group
+        data of another inventory applies.
+        """
+        return [
+            (
+                f"@own/{machine.name}",
+                {**self._ssh_data(machine, environ), **self.cluster_data(), **self._node_data(machine)},
+            )
+            for machine in machines
+        ]
+
+    def list_hosts(self, role: Literal["master", "worker"]) -> list[tuple[str, dict[str, Any]]]:
+        return self.hosts(self.masters if role == "master" else self.workers)
+
+    def find_directory(self) -> Path:
+        """Returns the directory of the keys and the kubeconfig. Raises SpecError if two directories have keys.
+
+        Until commit b80ec526, plain pyinfra created it in `.clusters` of the checkout.
+        """
+        if self.directory:
+            return Path(self.directory)
+        places = [paths.CLUSTERS_DIR / self.name, paths.ROOT / ".clusters" / self.name]
+        found = [place for place in places if os.path.exists(place / "pki")]
+        if len({place.resolve() for place in found}) > 1:
+            raise SpecError(f"both {found[0]} and {found[1]} have keys: set `directory` to that of this cluster")
+        return (found or places)[0]
+
+    def cluster_data(self) -> dict[str, Any]:
+        return self.build_host_data(
+            self.name,
+            self.masters[0].address,
+            self.find_directory(),
+            patience=self.patience,
+            node_monitor_grace_period_s=self.node_monitor_grace_period_s,
+        ) | {"bundle": self.bundle}
+
+    def _node_data(self, machine: OwnMachine) -> dict[str, Any]:
+        addresses = select_versions(self.ip_families, machine.resolve(), str(machine.address_ipv6))
+        return {
+            "node_name": machine.name,
+            "node_address": machine.resolve(),
+            "node_dns_name": "" if is_ip(machine.address) else machine.address,
+            "node_ips": addresses,
+            "node_labels": self.node_labels | machine.labels,
+            "node_taints": [*self.node_taints, *machine.taints],
+            "programs": {name: each.model_dump() for name, each in (self.programs | machine.programs).items()},
+            **{name: f"{getattr(self, name)} {getattr(machine, name)}".strip() for name in COMPONENTS},
+        }
+
+    def _ssh_data(self, machine: OwnMachine, environ: Mapping[str, str]) -> dict[str, Any]:
+        ssh = self.ssh_of(machine)
+        # The connector leaves out sudo if OpenSSH's configuration lets root log in.
+        sudo = ssh.user != "root" if ssh.sudo is None else ssh.sudo
+        data: dict[str, Any] = {
+            "ssh_hostname": ssh.host or str(machine.address),
+            "ssh_port": ssh.port,
+            "ssh_user": ssh.user,
+            "_sudo": sudo,
+        }
+        files = {"ssh_key": ssh.key, "ssh_known_hosts_file": ssh.known_hosts, "ssh_config_file": ssh.config}
+        data |= {name: str(Path(file).expanduser()) for name, file in files.items() if file}
+        if sudo and environ.get(PASSWORD_VARIABLE):
+            data["_sudo_password"] = environ[PASSWORD_VARIABLE]
+        return data
+
+
+def load_machines(environ: Mapping[str, str] = os.environ) -> OwnMachines:
+    """Reads the file in KFS_MACHINES. It has no side effects, because pyinfra evaluates inventories more than once."""
+    if not environ.get(MACHINES_VARIABLE):
+        raise SpecError(
+            f"set {MACHINES_VARIABLE} to the file that lists your machines: docs/howto/clusters/machines.md contains an example"
+        )
+    file = ClusterFile.read(Path(environ[MACHINES_VARIABLE]).expanduser())
+    # Files of earlier releases have paths that are relative to the working directory.
+    return parse_machines(file, Path())
+
+
+def parse_machines(file: ClusterFile, *more_directories: Path) -> OwnMachines:
+    """Validates the file. Raises SpecError with the line of each error."""
+    try:
+        with paths_relative_to(file.original.parent, *more_directories):
+            return OwnMachines.model_validate(file.values)
+    except ValidationError as error:
+        messages = (file.explain(problem, OwnMachines.model_fields) for problem in error.errors())
+        raise SpecError("\n".join(messages)) from error

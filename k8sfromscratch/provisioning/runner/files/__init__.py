@@ -1,0 +1,1 @@
+"""Files that pyinfra's process executes. They are not meant for imports."""

@@ -1,0 +1,178 @@
+"""Displays a running deployment: a live table on a terminal, otherwise a line for each phase that changes a machine.
+
+All events are also written to the run's log, together with pyinfra's output. The summary shows for each failure
+the host, operation, cause and remedy. `shows_timings` adds the duration of each phase.
+"""
+
+import time
+from dataclasses import dataclass
+from pathlib import Path
+from types import TracebackType
+from typing import IO
+
+from rich.console import Console
+from rich.live import Live
+from rich.markup import escape
+from rich.progress_bar import ProgressBar
+from rich.spinner import Spinner
+from rich.table import Table
+
+from k8sfromscratch.provisioning.runner.events import THIS_HOST, Event, Timings
+
+REFRESHES_PER_S = 8
+
+
+@dataclass
+class Row:
+    """State of a host in the live table."""
+
+    phase: str = ""
+    operation: str = ""
+    place: int = 0
+    of: int = 0
+    state: str = "running"
+
+
+class Progress:
+    """Use it as a context manager around the deployment: `with Progress(log, console) as progress:
+    progress.handle(event)`.
+    """
+
+    def __init__(
+        self, log: Path, console: Console, *, began_s: float | None = None, shows_timings: bool = False
+    ) -> None:
+        self._shows_timings = shows_timings
+        self._shown: set[tuple[str, str]] = set()
+        self.log = log
+        self.console = console
+        self.began_s = time.monotonic() if began_s is None else began_s
+        self.timings = Timings(self.began_s)
+        self.failures: list[Event] = []
+        self.changes: list[Event] = []
+        self.messages: dict[str, dict[str, None]] = {"notice": {}, "removal": {}}
+        """The texts of each kind in their order, without repetitions."""
+        self._rows: dict[str, Row] = {}
+        self._spinner = Spinner("dots")
+        self._live: Live | None = None
+        self._stream: IO[str] | None = None
+
+    def __enter__(self) -> "Progress":
+        self.log.parent.mkdir(parents=True, exist_ok=True)
+        self._stream = self.log.open("a")
+        if self.console.is_terminal:
+            self._live = Live(
+                get_renderable=self._build_table,
+                console=self.console,
+                refresh_per_second=REFRESHES_PER_S,
+                transient=True,
+            )
+            self._live.start()
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        if self._live is not None:
+            self._live.stop()
+        if self._stream is not None:
+            self._stream.close()
+
+    def handle(self, event: Event) -> None:
+        self._write(event)
+        if event.what in self.messages:
+            self.messages[event.what][event.cause] = None
+            return
+        row = self._rows.setdefault(event.host, Row())
+        span = self.timings.handle(event)
+        if self._live is None and not self._shows_timings:
+            if event.changed and (event.host, event.phase) not in self._shown:
+                self._shown.add((event.host, event.phase))
+                self.console.print(f"{event.host}: {event.phase}", highlight=False, markup=False)
+        elif span is not None and self._live is None:
+            self.console.print(
+                f"{event.at_s - self.began_s:7.1f} s  {span.host:<12} {span.phase:<16} {span.took_s:5.1f} s",
+                highlight=False,
+                markup=False,
+            )
+        row.place, row.of = event.place or row.place, event.of or row.of
+        if event.what == "begin":
+            row.phase, row.operation = event.phase, ""
+        elif event.what == "step":
+            row.operation = event.operation
+            self.changes += [event] if event.changed else []
+        elif event.what == "wait":
+            row.phase, row.operation = "", "waits for other machines"
+        elif event.what == "done":
+            row.state, row.operation = "done", ""
+        else:
+            row.state, row.operation = event.what, event.operation
+            # Each host may report the error that ends the whole run.
+            if not any((each.host, each.cause) == (event.host, event.cause) for each in self.failures):
+                self.failures.append(event)
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether each host has finished."""
+        return self._rows.keys() - {THIS_HOST} != set() and all(row.state == "done" for row in self._rows.values())
+
+    def list_unreachable(self) -> set[str]:
+        return {event.host for event in self.failures if event.phase == "Machine"}
+
+    @property
+    def has_reached_hosts(self) -> bool:
+        return bool(self._rows.keys() - self.list_unreachable() - {THIS_HOST})
+
+    def excuse_unreachable(self) -> bool:
+        """Turns failed connections into notices if all other hosts have finished. Returns whether that is the case."""
+        unreachable = self.list_unreachable()
+        others = {name: row for name, row in self._rows.items() if name not in unreachable}
+        if not unreachable or not self.has_reached_hosts or any(row.state != "done" for row in others.values()):
+            return False
+        self.messages["notice"] |= {f"{event.host} was not reached: {event.cause}": None for event in self.failures}
+        self._rows, self.failures = others, []
+        return True
+
+    def _print_timings(self) -> None:
+        table = Table(box=None, pad_edge=False, padding=(0, 2, 0, 0))
+        for title in ("PHASE", "FROM", "TOOK"):
+            table.add_column(title, justify="left" if title == "PHASE" else "right")
+        for phase, (from_s, to_s) in self.timings.phases().items():
+            table.add_row(phase, f"{from_s:.1f} s", f"{to_s - from_s:.1f} s")
+        self.console.print(table)
+
+    def summary(self) -> None:
+        """Prints the messages of the roles, and the failures."""
+        if self._shows_timings:
+            self._print_timings()
+        for text in self.messages["notice"]:
+            self.console.print(text, highlight=False, markup=False)
+        for event in self.failures:
+            step = " | ".join(filter(None, (event.phase, event.operation)))
+            self.console.print(f"[bold red]{escape(event.host)}: {escape(step)} failed[/]", highlight=False)
+            for line in event.cause.splitlines():
+                self.console.print(f"    {line}", highlight=False, markup=False)
+            self.console.print(f"  What to do: {event.remedy}", highlight=False, markup=False)
+
+    def _write(self, event: Event) -> None:
+        if self._stream is not None:
+            message = " ".join(filter(None, (event.phase, event.operation, event.cause.replace("\n", " / "))))
+            self._stream.write(f"# {event.at_s - self.began_s:.3f} {event.host} {event.what} {message}\n")
+            self._stream.flush()
+
+    def _build_table(self) -> Table:
+        table = Table.grid(padding=(0, 1))
+        table.add_column(width=2)
+        marks = {"done": "[green]✓[/]", "failed": "[red]✗[/]"}
+        for name, row in self._rows.items():
+            bar = ProgressBar(
+                total=row.of or None, completed=row.place, width=24, pulse=not row.of and row.state == "running"
+            )
+            table.add_row(
+                marks.get(row.state, self._spinner),
+                f"[bold]{escape(name)}[/]",
+                bar,
+                row.phase,
+                f"[dim]{escape(row.operation)}[/]",
+            )
+        table.add_row("", f"{time.monotonic() - self.began_s:.0f} s", "", "", "")
+        return table

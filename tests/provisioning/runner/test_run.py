@@ -1,0 +1,145 @@
+"""The real pyinfra program runs small deploys on this host, and its callbacks report what happens."""
+
+import io
+import textwrap
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+from rich.console import Console
+
+from k8sfromscratch.provisioning.runner.run import Outcome, Pyinfra
+
+INVENTORY = """
+from pyinfra.connectors.local import LocalConnector
+from pyinfra.connectors.ssh import SSHConnector
+from pyinfra.api.exceptions import ConnectError
+
+def connect(self):
+    if self.host.name == "@ssh/absent":
+        raise ConnectError("no route to it")
+
+# pyinfra allows only one local host. These hosts have other names, and run their commands here, too.
+SSHConnector.connect, SSHConnector.run_shell_command = connect, LocalConnector.run_shell_command
+masters = [("@ssh/" + name, {"node_name": name}) for name in %r]
+"""
+HEADER = """
+import os, signal
+from pyinfra import host
+from pyinfra.api import deploy
+from pyinfra.api.exceptions import PyinfraError
+from pyinfra.operations import python, server
+from k8sfromscratch.provisioning.notices import notify, report_removal
+
+name = host.data.node_name
+
+def role(title, command):
+    deploy(title)(lambda: server.shell(name="step", commands=[command] if command else []))()
+"""
+
+
+def deploy(
+    directory: Path, text: str, hosts: tuple[str, ...] = ("a", "b"), *, is_tolerant: bool = False, **data: object
+) -> tuple[Outcome, str]:
+    (directory / "inventory.py").write_text(INVENTORY % (hosts,) if hosts else 'raise SystemExit("file:3: invalid")')
+    (directory / "deploy.py").write_text(HEADER + textwrap.dedent(text))
+    shown = io.StringIO()
+    pyinfra = Pyinfra(directory / "inventory.py", directory, directory / "logs", Console(file=shown, width=300))
+    outcome = replace(pyinfra, tolerates_unreachable=is_tolerant).run(["deploy.py"], data)
+    return outcome, shown.getvalue()
+
+
+def test_changes_notices_and_removals_are_reported_once(tmp_path: Path) -> None:
+    text = """
+    role("First", "true" if name == "a" else "")
+    notify(f"100% {host.data.word!r}")
+    report_removal("machine c")
+    """
+    outcome, shown = deploy(tmp_path, text, word="007")
+    assert (outcome.status, outcome.notices, outcome.removals) == (0, ["100% '007'"], ["machine c"])
+    assert [(event.host, event.phase, event.operation) for event in outcome.changes] == [("a", "First", "step")]
+    assert shown.count("100% '007'") == 1
+
+
+def test_a_failed_host_leaves_and_the_others_finish(tmp_path: Path) -> None:
+    text = """
+    role("Preflight", "")
+    role("Base", "echo No space left on device >&2; exit 1" if name == "b" else "")
+    role("Node", f"touch {name}")
+    """
+    outcome, shown = deploy(tmp_path, text)
+    assert outcome.status == 1 and (tmp_path / "a").exists() and not (tmp_path / "b").exists()
+    assert [(event.host, event.phase, event.cause) for event in outcome.failures] == [
+        ("b", "Base", "No space left on device")
+    ]
+    assert "What to do: free some space" in shown
+
+
+def test_an_unreachable_host_is_reported(tmp_path: Path) -> None:
+    outcome, _ = deploy(tmp_path, 'role("Base", "")', ("a", "absent"))
+    assert (outcome.status, outcome.unreachable) == (1, {"absent"})
+    assert [(event.host, event.cause) for event in outcome.failures] == [("absent", "no route to it")]
+
+
+@pytest.mark.parametrize(("text", "status"), [('role("Base", "true")', 0), ('raise PyinfraError("refused")', 1)])
+def test_a_run_that_tolerates_unreachable_hosts_succeeds_only_if_the_others_finish(
+    tmp_path: Path, text: str, status: int
+) -> None:
+    outcome, shown = deploy(tmp_path, text, ("a", "absent"), is_tolerant=True)
+    assert outcome.status == status and ("refused" in shown) == bool(status)
+
+
+def test_a_failed_step_for_all_hosts_is_reported_once_and_ends_the_run(tmp_path: Path) -> None:
+    text = """
+    from pyinfra import host
+    from k8sfromscratch.provisioning.cluster.deployment import Procedure
+    from k8sfromscratch.provisioning.errors import StepFailed
+    from k8sfromscratch.provisioning.operations.decorators import procedure
+    from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
+    from pathlib import Path
+    for number, each in enumerate(host.inventory, 1):
+        each.groups.append("masters")
+        data = ClusterSettings().build_host_data("test", "192.0.2.1", Path.cwd())
+        for name, value in (data | {"node_name": f"m{number}", "node_address": f"192.0.2.{number}"}).items():
+            setattr(each.data, name, value)
+    def fail(deployment):
+        raise StepFailed("no quorum")
+    procedure(Procedure("Members | step", fail))
+    role("Node", "touch changed")
+    """
+    outcome, _ = deploy(tmp_path, text, ("a", "b", "c"))
+    assert outcome.status == 1 and not (tmp_path / "changed").exists()
+    assert [(event.phase, event.cause) for event in outcome.failures] == [("Members", "no quorum")]
+
+
+def test_the_failure_of_the_last_host_has_its_cause(tmp_path: Path) -> None:
+    outcome, _ = deploy(tmp_path, 'role("Base", "echo broken; exit 1")', ("a",))
+    assert [(event.host, event.cause) for event in outcome.failures] == [("a", "broken")]
+
+
+def test_a_fatal_record_is_reported_once(tmp_path: Path) -> None:
+    text = """
+    from pyinfra import logger
+    logger.error("any text", extra={"notice": ("fatal", "no:\\n  - key")})
+    raise PyinfraError("another text")
+    """
+    outcome, _ = deploy(tmp_path, text)
+    assert (outcome.status, [event.cause for event in outcome.failures]) == (1, ["no:\n  - key"])
+
+
+@pytest.mark.parametrize(
+    ("text", "hosts", "line"),
+    [
+        ('raise PyinfraError("refused")', ("a",), "refused"),
+        ('{}["x"]', ("a",), "KeyError: 'x'"),
+        ("", (), "file:3: invalid"),
+        ("python.call(name='Last step', function=lambda: os.kill(os.getpid(), signal.SIGINT))", ("a",), "Last step"),
+    ],
+    ids=["refusal", "bug", "inventory", "interrupt"],
+)
+def test_a_failure_without_an_event_shows_the_end_of_the_log(
+    tmp_path: Path, text: str, hosts: tuple[str, ...], line: str
+) -> None:
+    outcome, _ = deploy(tmp_path, text, hosts)
+    (failure,) = outcome.failures
+    assert outcome.status == 1 and line in failure.cause and failure.remedy.startswith("pyinfra ended early")
