@@ -1,5 +1,5 @@
 """A client's connection to etcd: gRPC over HTTP/2. The same port also answers HTTP/1 requests for /health, /version
-and /metrics.
+and /metrics, and passes connections with requests for /v3/ to the `gateway`.
 
 data_received ─► core.protocols.rpc.grpc ─► events ─► method ─► Call.reply, at once or after the write is durable
 
@@ -13,7 +13,7 @@ from typing import Protocol, cast
 
 from k8sfromscratch.components.etcd.budget import PortBudget
 from k8sfromscratch.components.etcd.rpc_metrics import RpcStats
-from k8sfromscratch.core.protocols.rpc import grpc, http2
+from k8sfromscratch.core.protocols.rpc import frames, grpc
 from k8sfromscratch.core.protocols.rpc.headers import Headers
 
 log = logging.getLogger(__name__)
@@ -98,10 +98,11 @@ class ClientConnection(asyncio.Protocol):
         budget: PortBudget,
         message_max_bytes: int = MESSAGE_MAX_BYTES,
         stats: RpcStats | None = None,
+        gateway: Callable[[], asyncio.Protocol] | None = None,
     ) -> None:
         self.rpc = grpc.GrpcServer(message_max_bytes, unary)
         self._unary, self._open_stream, self._page, self._connections = unary, streams, page, connections
-        self.stats = stats or RpcStats()
+        self.stats, self._gateway = stats or RpcStats(), gateway
         self._transport: asyncio.Transport | None = None
         self._streams: dict[int, tuple[str, Stream]] = {}
         """Number of each open streaming call -> its method and handler."""
@@ -195,7 +196,7 @@ class ClientConnection(asyncio.Protocol):
         self._add_to_batch(len(message))
         if self.rpc.http.pending_bytes(number) > STREAM_PENDING_MAX_BYTES:
             log.warning("resetting a stream because its client does not read it")
-            self.rpc.reset(number, http2.ENHANCE_YOUR_CALM)
+            self.rpc.reset(number, frames.ENHANCE_YOUR_CALM)
             self._cancel(number, grpc.RESOURCE_EXHAUSTED)
 
     def flush_soon(self) -> None:
@@ -251,19 +252,30 @@ class ClientConnection(asyncio.Protocol):
 
     def _recognise(self) -> bool:
         """Detects the protocol and returns whether it is HTTP/2. Answers an HTTP/1 request and closes the connection."""
-        if http2.PREFACE.startswith(self._head[: len(http2.PREFACE)]):
-            self._speaks = "h2" if len(self._head) >= len(http2.PREFACE) else ""
+        if frames.PREFACE.startswith(self._head[: len(frames.PREFACE)]):
+            self._speaks = "h2" if len(self._head) >= len(frames.PREFACE) else ""
             return self._speaks == "h2"
         if b"\r\n\r\n" not in self._head:
             if len(self._head) > HEAD_MAX_BYTES:
                 self._close()
             return False
-        words, self._head, self._speaks = self._head.split(b"\r\n", 1)[0].split(b" "), b"", "http/1"
-        if len(words) == 3 and words[0] in (b"GET", b"HEAD"):
+        received, self._head, self._speaks = self._head, b"", "http/1"
+        words = received.split(b"\r\n", 1)[0].split(b" ")
+        if self._gateway is not None and len(words) == 3 and words[1].startswith(b"/v3"):
+            self._hand_over(self._gateway(), received)
+        elif len(words) == 3 and words[0] in (b"GET", b"HEAD"):
             self._page(words[1].decode("latin-1"), lambda *answer: self._answer(*answer, head=words[0] == b"HEAD"))
         else:
             self._answer(405, "text/plain", b"only GET is supported in HTTP/1\n")
         return False
+
+    def _hand_over(self, protocol: asyncio.Protocol, received: bytes) -> None:
+        transport = self._transport
+        assert transport is not None
+        self.connection_lost(None)
+        transport.set_protocol(protocol)
+        protocol.connection_made(transport)
+        protocol.data_received(received)
 
     def _answer(self, status: int, content_type: str, body: bytes, *, head: bool = False) -> None:
         phrase = "OK" if status == 200 else "Error"
