@@ -11,6 +11,8 @@ from functools import wraps
 from typing import Any, Concatenate, ParamSpec, TypeVar
 
 from k8sfromscratch.api.conditions import condition_of, is_condition_true
+from k8sfromscratch.api.objects import controller_of, status_of
+from k8sfromscratch.api.pods.spec import is_terminal
 from k8sfromscratch.machine_tool.api import ANSWER_S, Api, Object, connect
 from k8sfromscratch.machine_tool.errors import ApiFailure, ToolError
 
@@ -55,7 +57,7 @@ def describe(timeout_s: float) -> dict[str, Any]:
     nodes = api.list_items("/api/v1/nodes")
     volumes: dict[str, list[str]] = {}
     for volume in api.list_items("/api/v1/persistentvolumes"):
-        spec, phase = volume["spec"], volume.get("status", {}).get("phase")
+        spec, phase = volume["spec"], status_of(volume).get("phase")
         if (phase, spec.get("persistentVolumeReclaimPolicy")) == ("Released", "Delete"):
             continue  # its owner has deleted the claim
         claim = " of the claim {namespace}/{name}".format(**spec["claimRef"]) if phase == "Bound" else ""
@@ -66,7 +68,7 @@ def describe(timeout_s: float) -> dict[str, Any]:
 
 
 def _describe_node(node: Object) -> dict[str, Any]:
-    metadata, addresses = node["metadata"], node.get("status", {}).get("addresses", ())
+    metadata, addresses = node["metadata"], status_of(node).get("addresses", ())
     return {
         "name": metadata["name"],
         "addresses": [each["address"] for each in addresses if each["type"] == "InternalIP"],
@@ -126,15 +128,11 @@ def uncordon(api: Api, name: str) -> None:
         api.request("PATCH", f"/api/v1/nodes/{name}", patch)
 
 
-def find_owner(pod: Object) -> Object:
-    return next((each for each in pod["metadata"].get("ownerReferences", ()) if each.get("controller")), {})
-
-
 def must_leave(pod: Object) -> bool:
     return (
-        find_owner(pod).get("kind") != "DaemonSet"
+        (controller_of(pod) or {}).get("kind") != "DaemonSet"
         and "kubernetes.io/config.mirror" not in pod["metadata"].get("annotations", {})
-        and pod.get("status", {}).get("phase") not in ("Succeeded", "Failed")
+        and not is_terminal(pod)
     )
 
 
@@ -144,7 +142,7 @@ def list_unmanaged_pods(api: Api, name: str) -> list[str]:
     return [
         f"{pod['metadata']['namespace']}/{pod['metadata']['name']}"
         for pod in api.list_items(f"/api/v1/pods?fieldSelector=spec.nodeName%3D{name}")
-        if must_leave(pod) and not find_owner(pod) and "deletionTimestamp" not in pod["metadata"]
+        if must_leave(pod) and controller_of(pod) is None and "deletionTimestamp" not in pod["metadata"]
     ]
 
 
@@ -187,7 +185,7 @@ class Drain:
 
     def _list_pods(self, namespace: str, uid: str) -> list[Object]:
         pods = self._api.list_items(f"/api/v1/namespaces/{namespace}/pods")
-        return [pod for pod in pods if find_owner(pod).get("uid") == uid]
+        return [pod for pod in pods if (controller_of(pod) or {}).get("uid") == uid]
 
     def _is_awaited(self, uid: str, replacement: Replacement) -> bool:
         pods = self._list_pods(replacement.namespace, uid)
@@ -196,7 +194,7 @@ class Drain:
         return is_missing and not has_no_room and time.monotonic() < replacement.until_s
 
     def _evict(self, pod: Object) -> str:
-        namespace, name, owner = pod["metadata"]["namespace"], pod["metadata"]["name"], find_owner(pod)
+        namespace, name, owner = pod["metadata"]["namespace"], pod["metadata"]["name"], controller_of(pod) or {}
         if "deletionTimestamp" in pod["metadata"]:
             return f"{namespace}/{name} has not ended"
         if owner.get("uid") in self._awaited:

@@ -22,6 +22,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from k8sfromscratch.api.objects import spec_of
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.machine_tool.api import Api, Object, connect, read_manifests
 from k8sfromscratch.machine_tool.errors import ApiFailure
@@ -64,10 +65,10 @@ def build_node_patch(manifest: Mapping[str, Any], live: Mapping[str, Any]) -> Ob
     Removes those that an earlier manifest had. Others' labels and taints stay. A master gets the taint of its role only
     together with the role, because users remove this taint to run pods on masters.
     """
-    metadata, present = live["metadata"], live.get("spec", {}).get("taints", [])
+    metadata, present = live["metadata"], spec_of(live).get("taints", [])
     labels, record = metadata.get("labels", {}), metadata.get("annotations", {}).get(DECLARED)
     wanted_labels = manifest["metadata"].get("labels", {})
-    wanted = {_identify(taint): taint for taint in manifest.get("spec", {}).get("taints", [])}
+    wanted = {_identify(taint): taint for taint in spec_of(manifest).get("taints", [])}
     declared = {"labels": sorted(wanted_labels), "taints": sorted(wanted)}
     before = json.loads(record) if record else {"labels": [], "taints": []}
     taints = [taint for taint in present if _identify(taint) in wanted or _identify(taint) not in before["taints"]]

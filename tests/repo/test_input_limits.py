@@ -21,6 +21,9 @@ FIXED_ARGUMENTS = {
     "lab/connector.py: _get_provider",
     "lab/providers/vagrant/machines.py: _list_running_machines",
     "provisioning/cluster/sections/addresses.py: resolve_machine",
+    "provisioning/connections/shell.py: _read_script",
+    "provisioning/operations/units.py: hash_file",
+    "provisioning/procedures/manifests/objects.py: _render",
 }
 """Functions that may use `functools.cache`, because no client chooses their arguments, or unknown ones raise an error."""
 
@@ -49,4 +52,6 @@ def test_caches_without_a_limit_have_fixed_arguments(sources: Mapping[str, str])
 
 def test_all_yaml_has_limits_for_aliases(sources: Mapping[str, str]) -> None:
     pattern = re.compile(r"\byaml\.(\w+_)?(load|compose)(_all)?\b|from yaml import")
-    assert {name for name, text in sources.items() if pattern.search(text)} == {"api/encoding/yaml_limits.py"}
+    users = {name for name, text in sources.items() if pattern.search(text)}
+    # These two read only what the roles have written, and the add-ons need the speed of the parser in C.
+    assert users == {"api/encoding/yaml_limits.py", "machine_tool/api.py", "machine_tool/cluster_state.py"}

@@ -8,7 +8,6 @@ request have no effect. A streaming method returns one line for each message.
 
 import json
 import re
-from http import HTTPStatus
 from typing import Any, NamedTuple
 
 import orjson
@@ -22,18 +21,18 @@ PREFIXES = ("/v3/", "/v3beta/")
 _BASE64 = re.compile(r"[A-Za-z0-9+/_-]*={0,2}")
 _SPACE = re.compile(r"\s*")
 _STATUSES = {
-    grpc.CANCELLED: 408,
-    grpc.INVALID_ARGUMENT: 400,
-    grpc.DEADLINE_EXCEEDED: 504,
-    grpc.NOT_FOUND: 404,
-    grpc.PERMISSION_DENIED: 403,
-    grpc.RESOURCE_EXHAUSTED: 429,
-    grpc.FAILED_PRECONDITION: 400,
-    grpc.ABORTED: 409,
-    grpc.OUT_OF_RANGE: 400,
-    grpc.UNIMPLEMENTED: 501,
-    grpc.UNAVAILABLE: 503,
-    grpc.UNAUTHENTICATED: 401,
+    grpc.CANCELLED: (408, "Request Timeout"),
+    grpc.INVALID_ARGUMENT: (400, "Bad Request"),
+    grpc.DEADLINE_EXCEEDED: (504, "Gateway Timeout"),
+    grpc.NOT_FOUND: (404, "Not Found"),
+    grpc.PERMISSION_DENIED: (403, "Forbidden"),
+    grpc.RESOURCE_EXHAUSTED: (429, "Too Many Requests"),
+    grpc.FAILED_PRECONDITION: (400, "Bad Request"),
+    grpc.ABORTED: (409, "Conflict"),
+    grpc.OUT_OF_RANGE: (400, "Bad Request"),
+    grpc.UNIMPLEMENTED: (501, "Not Implemented"),
+    grpc.UNAVAILABLE: (503, "Service Unavailable"),
+    grpc.UNAUTHENTICATED: (401, "Unauthorized"),
 }
 
 
@@ -175,8 +174,8 @@ def encode_response(route: Route, message: bytes) -> bytes:
 
 def encode_error(code: int, text: str, *, is_stream: bool = False) -> tuple[int, bytes]:
     """Returns the HTTP status for a gRPC code, and the body of the response or the last line of a stream."""
-    status = _STATUSES.get(code, 500)
+    status, phrase = _STATUSES.get(code, (500, "Internal Server Error"))
     if not is_stream:
         return status, orjson.dumps({"error": text, "message": text, "code": code})
-    error = {"grpc_code": code, "http_code": status, "message": text, "http_status": HTTPStatus(status).phrase}
+    error = {"grpc_code": code, "http_code": status, "message": text, "http_status": phrase}
     return status, orjson.dumps({"error": error}) + b"\n"

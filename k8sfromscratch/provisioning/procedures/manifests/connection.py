@@ -7,6 +7,7 @@ from pathlib import Path
 
 import yaml
 
+from k8sfromscratch.api.encoding import yaml_limits
 from k8sfromscratch.machine_tool.api import Api
 from k8sfromscratch.machine_tool.errors import ApiFailure
 from k8sfromscratch.machine_tool.layout import ADMINISTRATOR, API_PORT
@@ -27,7 +28,7 @@ class NoCluster(LabError):
 @contextlib.contextmanager
 def connect(master: Machine) -> Iterator[Path]:
     """Yields a private, temporary kubeconfig for the first address at which an apiserver responds. Raises NoCluster."""
-    config = yaml.safe_load(master.remote.read_text(ADMINISTRATOR))
+    config = yaml_limits.load(master.remote.read_text(ADMINISTRATOR))
     if not config:
         raise NoCluster(f"{master.name} has no {ADMINISTRATOR}", is_installed=False)
     problems = []
@@ -50,7 +51,7 @@ def connect(master: Machine) -> Iterator[Path]:
 def _list_servers(master: Machine, stack: contextlib.ExitStack) -> Iterator[str]:
     """The administrator's kubeconfig comes first, because it contains the ports that a provider publishes."""
     file = master.data.admin_kubeconfig
-    clusters = yaml.safe_load(file.read_text())["clusters"] if file.exists() else []
+    clusters = yaml_limits.load(file.read_text())["clusters"] if file.exists() else []
     yield from (each["cluster"]["server"] for each in clusters)
     if port := stack.enter_context(master.remote.forward_port(API_PORT)):
         yield f"https://127.0.0.1:{port}"

@@ -9,8 +9,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-import yaml
-
+from k8sfromscratch.api.encoding import yaml_limits
 from k8sfromscratch.machine_tool.api import Api, Object
 from k8sfromscratch.machine_tool.errors import ApiFailure
 from k8sfromscratch.provisioning import kubectl
@@ -63,7 +62,7 @@ def run_program(
     """
     variables = {key: value for key, value in os.environ.items() if not key.startswith(("HELM_KUBE", "HELM_DRIVER"))}
     if kubeconfig:
-        server = urlsplit(yaml.safe_load(kubeconfig.read_text())["clusters"][0]["cluster"]["server"]).hostname
+        server = urlsplit(yaml_limits.load(kubeconfig.read_text())["clusters"][0]["cluster"]["server"]).hostname
         direct = ",".join(filter(None, (variables.get("NO_PROXY") or variables.get("no_proxy"), server)))
         variables |= {"KUBECONFIG": str(kubeconfig), "NO_PROXY": direct}
     done = attempt([kubectl.ensure(name), *words], stdin=stdin, timeout_s=timeout_s, env=variables)

@@ -6,6 +6,7 @@ A deletion must not take anything with it that the user has not removed, and nev
 from collections.abc import Collection, Iterable
 from functools import cached_property
 
+from k8sfromscratch.api.objects import spec_of
 from k8sfromscratch.machine_tool.api import Api, Object
 from k8sfromscratch.machine_tool.objects import ANNOTATION
 from k8sfromscratch.provisioning.procedures.manifests.objects import DEFINITION, Reference, refer_to
@@ -54,7 +55,7 @@ class Removal:
         uids = set()
         for owner in owners:
             uids.add(owner["metadata"]["uid"])
-            policy = owner.get("spec", {}).get("persistentVolumeClaimRetentionPolicy", {})
+            policy = spec_of(owner).get("persistentVolumeClaimRetentionPolicy", {})
             if owner["kind"] == "StatefulSet" and policy.get("whenDeleted") == "Delete":
                 retain = {"spec": {"persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Retain"}}}
                 self._api.request("PATCH", str(self._api.locate(owner)), retain)
