@@ -76,7 +76,7 @@ class Http2ServerConnection(asyncio.Protocol):
         peer, tls, sock = (transport.get_extra_info(name) for name in ("peername", "ssl_object", "socket"))
         self._transport = cast("asyncio.Transport", transport)
         self.remote = read_client_address(str(peer[0])) if peer else ""
-        self.certificate = tls.getpeercert(binary_form=True) if tls is not None else None
+        self.certificate: bytes | None = tls.getpeercert(binary_form=True) if tls is not None else None
         self.account = Account(self.shared.budgets, self.remote, self.abort)
         if sock is not None:
             watch_peer(sock, stall_max_s=STALL_MAX_S)

@@ -11,7 +11,7 @@ import asyncio
 import logging
 from collections.abc import AsyncIterator, Mapping
 from contextlib import suppress
-from typing import TYPE_CHECKING
+from typing import Protocol
 
 from k8sfromscratch.api.errors import ApiError, BadRequest, Timeout, from_status
 from k8sfromscratch.component_base.http import head as http_head
@@ -19,14 +19,11 @@ from k8sfromscratch.component_base.http.answer import answer, error_response
 from k8sfromscratch.component_base.http.budget import SMALL_BYTES, Account
 from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.component_base.http.reader import build_body_error
-from k8sfromscratch.component_base.http.shared import BODY_READ_S, LINGER_S, PARSED_FACTOR, STALL_MAX_S
+from k8sfromscratch.component_base.http.shared import BODY_READ_S, LINGER_S, PARSED_FACTOR, STALL_MAX_S, Shared
 from k8sfromscratch.component_base.http.writer import SLICE_BYTES
 from k8sfromscratch.component_base.long_work import Pace
 from k8sfromscratch.core.protocols.rpc import frames, http2
 from k8sfromscratch.core.protocols.rpc.web_messages import RequestHead, encode_response, read_request
-
-if TYPE_CHECKING:
-    from k8sfromscratch.component_base.http.http2_connection import Http2ServerConnection
 
 log = logging.getLogger(__name__)
 
@@ -36,10 +33,30 @@ _NO_UPGRADE = "the request needs an upgrade of its connection, which only HTTP/1
 _CONTINUE = encode_response([(":status", "100")])
 
 
+class Connection(Protocol):
+    """What a responder uses of its connection. `http2_connection` describes it."""
+
+    shared: Shared
+    loop: asyncio.AbstractEventLoop
+    http: http2.Http2Connection
+    account: Account
+    remote: str
+    certificate: bytes | None
+    is_paused: bool
+    blocked: dict["Responder", None]
+
+    def send_soon(self, size_bytes: int = 0) -> None: ...
+    def wake_next(self) -> None: ...
+    def end_stream(self, stream: int) -> None: ...
+    def keep(self, responder: "Responder") -> bool: ...
+    def dismiss(self, responder: "Responder") -> None: ...
+    def forget(self, responder: "Responder") -> None: ...
+
+
 class Responder:
     task: asyncio.Task[None]
 
-    def __init__(self, connection: "Http2ServerConnection") -> None:
+    def __init__(self, connection: Connection) -> None:
         self._connection, self._http = connection, connection.http
         self._account = Account(connection.shared.budgets, connection.remote, self.abort, connection.account)
         self._stream = 0

@@ -7,6 +7,7 @@ from functools import partial
 import pytest
 
 from k8sfromscratch import tasks
+from k8sfromscratch.components.pki.config import Expectation
 from k8sfromscratch.core.lifecycle.keys import EXPOSED, format_key_set, parse_key_set
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning.errors import StepFailed
@@ -55,7 +56,8 @@ def test_a_stage_ends_only_when_the_cluster_has_followed(site: Site) -> None:
     with pytest.raises(StepFailed, match=r"(?s)stops before its next stage.*web-19 lacks the new CA\n  - and 2 more"):
         rotate(site)
     assert get_stage(site) == parse_key_set(site["master-1"].files[layout.KEYS]).rotation.stage == "trust"
-    assert next(call.arguments[0] for call in site.network.calls if "obstacles" in call.method).within_s == 180
+    expected = next(call.arguments[0] for call in site.network.calls if "obstacles" in call.method)
+    assert isinstance(expected, Expectation) and expected.within_s == 180
 
 
 def test_only_kubelets_with_old_tokens_restart_and_pods_get_time_to_read_theirs(site: Site) -> None:
