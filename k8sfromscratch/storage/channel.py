@@ -311,8 +311,11 @@ class Channel:
         """The position of the endpoint to try first at the next attempt."""
         self._closed = False
 
-    async def call(self, method: str, message: bytes) -> bytes:
-        """Calls a unary method and returns the response. Raises RpcError, Unavailable."""
+    async def call(self, method: str, message: bytes, *, is_repeated: bool = False) -> bytes:
+        """Calls a unary method and returns the response. Raises RpcError, Unavailable.
+
+        Repeats a call once if it has crossed the GOAWAY of a server that stops.
+        """
         connection = self._connection
         if connection is None or not connection.usable or self._closed:
             try:
@@ -327,6 +330,8 @@ class Channel:
             connection.cancel(stream)
             raise
         except (RpcError, Unavailable) as error:
+            if str(error) == grpc.REFUSED and not connection.usable and not is_repeated:
+                return await self.call(method, message, is_repeated=True)
             if isinstance(error, Unavailable) or error.code == grpc.UNAVAILABLE:
                 self._leave(connection, str(error))
             raise

@@ -32,6 +32,8 @@ _RESPONSE = encode_headers([(":status", "200"), ("content-type", "application/gr
 _TRAILERS_OK = encode_headers([("grpc-status", "0")])
 _TIMEOUT = re.compile(r"(\d{1,8})([HMSmun])")
 _UNITS_S = {"H": 3600.0, "M": 60.0, "S": 1.0, "m": 1e-3, "u": 1e-6, "n": 1e-9}
+REFUSED = "the server has refused the stream"
+"""The text of a call that the server has not begun, so that it is safe to repeat."""
 
 
 @dataclass(slots=True)
@@ -381,8 +383,10 @@ class GrpcClient:
                 self._on_headers(event.stream, event.headers, event.ended, events)
             elif isinstance(event, http2.StreamReset):
                 if self._calls.pop(event.stream, None) is not None:
-                    code = UNAVAILABLE if event.code == frames.REFUSED_STREAM else INTERNAL
-                    events.append(Finished(event.stream, code, f"the stream was reset with code {event.code}"))
+                    if event.code == frames.REFUSED_STREAM:
+                        events.append(Finished(event.stream, UNAVAILABLE, REFUSED))
+                    else:
+                        events.append(Finished(event.stream, INTERNAL, f"the stream was reset with code {event.code}"))
             elif isinstance(event, http2.ConnectionClosed):
                 events.append(Disconnected(event.last_stream, event.code != 0 or self.http.closed, event.reason))
         return events
