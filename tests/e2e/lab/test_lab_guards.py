@@ -227,5 +227,6 @@ def test_each_unmet_requirement_stops_a_new_cluster(checkout: Checkout, spares: 
 
     checkout.workers, checkout.settings = [good.listed("good")], {}
     status, said = checkout.deploy()
-    assert status != 0 and "no master meets the requirements" in said, said
+    assert status != 0 and "spoiled: apt-get is missing" in said, said
+    assert "--limit" not in said, "the workers cannot continue without the only master"
     assert good.ssh("ls -d /etc/kubernetes /etc/sysctl.d/90-k8sfromscratch.conf; true") == ""

@@ -40,7 +40,7 @@ def _check_all(deployment: Deployment) -> None:
     if problems and not (deployment.is_dry or deployment.is_before_restore):
         advice = [f"to continue without {', '.join(problems)}, exclude them with --limit"]
         lines = [f"{each.name}: {problem}" for each in deployment.machines for problem in each.problems]
-        refuse([*lines, *(advice if len(problems) < len(deployment.machines) else ())])
+        refuse([*lines, *(advice if any(not each.problems for each in deployment.masters) else ())])
     if not deployment.is_before_restore:
         refuse([problem for each in deployment.active if not each.problems and (problem := _check_version(each))])
 
