@@ -2,8 +2,8 @@
 
     lock ─► `survey`: would the run damage the cluster? ─► each machine's requirements ─► the version of its code
 
-This is the one rule for failures, for every way to deploy: if a machine in the limit is unreachable or has a problem,
-no machine is changed. A dry run continues without such a machine, and its plan names the problem.
+If a machine in the limit is unreachable or has a problem, the deployment changes no machine. A dry run continues
+without such a machine, and its plan names the problem.
 """
 
 from dataclasses import replace
