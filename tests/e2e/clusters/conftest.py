@@ -8,8 +8,9 @@
         cluster.kubectl("get", "nodes")
         cluster.ssh("worker-1", "uptime")
 
-The fixture `clusters` lasts for a module. Names and addresses follow from LAB_NAME and LAB_MACHINE_CIDR. With
-KFS_KEEP_CLUSTERS=1, clusters and machines remain after the tests, and the next run uses them again.
+What a test creates is removed at its end, and what a module's fixture creates at the end of the module. Names and
+addresses follow from LAB_NAME and LAB_MACHINE_CIDR. With KFS_KEEP_CLUSTERS=1, clusters and machines remain after the
+tests, and the next run uses them again.
 """
 
 import json
@@ -169,10 +170,10 @@ class Cluster:
 
 
 class Clusters:
-    """Creates files and bare machines, and removes everything at the end of the module. It deploys nothing."""
+    """Creates files and bare machines, and lets `cleanup` remove them. It deploys nothing."""
 
     def __init__(self, cleanup: ExitStack) -> None:
-        self._cleanup = cleanup
+        self.cleanup = cleanup
         self._count = 0
 
     def _allocate(self) -> tuple[str, IPv4Network]:
@@ -183,7 +184,7 @@ class Clusters:
         if not IS_KEPT:
             if is_left:
                 remove()  # a killed test run has left it
-            self._cleanup.callback(remove)
+            self.cleanup.callback(remove)
 
     def lab(self, **fields: Any) -> Cluster:
         """Returns the file of a lab, by default with one nspawn machine."""
@@ -226,3 +227,11 @@ def clusters(needs: Callable[..., None]) -> Iterator[Clusters]:
         yield Clusters(cleanup)
     if not IS_KEPT and not any([*DIRECTORY.glob("*/record.json"), *DIRECTORY.glob("state/clusters/*/record.json")]):
         shutil.rmtree(DIRECTORY, ignore_errors=True)
+
+
+@pytest.fixture(autouse=True)
+def _remove_clusters_of_test(clusters: Clusters, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    """Idle clusters would slow the later tests down. pytest has already set up the module's fixtures."""
+    with ExitStack() as cleanup:
+        monkeypatch.setattr(clusters, "cleanup", cleanup)
+        yield

@@ -5,10 +5,6 @@ import os
 import signal
 import subprocess
 import time
-from collections.abc import Callable, Iterator
-from contextlib import ExitStack
-
-import pytest
 
 from k8sfromscratch.provisioning.paths import ROOT
 from tests.e2e.clusters.conftest import Cluster, Clusters, run
@@ -31,14 +27,6 @@ spec:
   containers: [{name: main, image: busybox, imagePullPolicy: Never, command: [sleep, "9999"]}]
   volumes: [{name: data, persistentVolumeClaim: {claimName: precious}}]
 """
-
-
-@pytest.fixture
-def clusters(needs: Callable[..., None]) -> Iterator[Clusters]:
-    """Removes the machines after each test, so that they do not slow the next one down."""
-    needs("systemd-nspawn", "ip", "nft", "ssh", root=True)
-    with ExitStack() as cleanup:
-        yield Clusters(cleanup)
 
 
 def list_places(cluster: Cluster, selector: str) -> list[str]:
