@@ -1,6 +1,6 @@
 """The program with which the control host reads and changes a machine that has our Python environment.
 
-    control host: `Remote` ─► python tool.pyz nodes.drain < arguments as JSON ─► `main` ─► the result as JSON
+    control host: `Remote` ─► python TOOL nodes.drain < arguments as JSON ─► `main` ─► the result as JSON
 
     facts            the release, etcd's members and the nodes, in one call
     releases         switches to new code and units, and back

@@ -29,4 +29,4 @@ def pack_tool() -> tuple[str, bytes]:
     with zipfile.ZipFile(packed, "w") as archive:
         for path, content in contents.items():
             archive.writestr(zipfile.ZipInfo(path), content)  # without a time, so that the name stays the same
-    return f"{hashlib.sha256(packed.getvalue()).hexdigest()[:16]}.pyz", packed.getvalue()
+    return hashlib.sha256(packed.getvalue()).hexdigest()[:16], packed.getvalue()

@@ -37,7 +37,8 @@ done
 if command -v apt-get >/dev/null; then
     missing= python=
     for pair in $PYTHONS; do [ "${pair%=*}" != "$ID-$VERSION_ID" ] || python=python${pair#*=}; done
-    for p in $python $PACKAGES; do dpkg-query -W -f '${db:Status-Status}' "$p" 2>/dev/null | grep -qx installed || missing="$missing $p"; done
+    states=$(dpkg-query -W -f '<${Package} ${db:Status-Status}>' $python $PACKAGES 2>/dev/null)
+    for p in $python $PACKAGES; do case $states in *"<$p installed>"*) ;; *) missing="$missing $p" ;; esac; done
     if ls /var/lib/apt/lists/*_Packages* >/dev/null 2>&1; then
         for p in $missing; do apt-cache policy "$p" 2>/dev/null | grep -q 'Candidate: [^(]' || echo "no_package=$p"; done
     fi
@@ -51,9 +52,9 @@ done
 ip -4 route show table all 2>/dev/null | grep -q ^default || echo no_default_route=yes
 ip -6 route show default 2>/dev/null | grep -q . && echo ipv6_default=yes
 awk '$1 == "nameserver" { print "name_server=" $2 }' /etc/resolv.conf 2>/dev/null
+ours=$(grep -lasE "/opt/k8sfromscratch|^/usr/local/lib/k8sfromscratch/" /proc/[0-9]*/cmdline)
 ss -H -l -t -n -p 2>/dev/null | while read -r _ _ _ where _ who; do
     pid=${who#*pid=}; pid=${pid%%,*}
-    cat "/proc/$pid/cmdline" 2>/dev/null | tr '\0' ' ' | grep -Eq "/opt/k8sfromscratch|^/usr/local/lib/k8sfromscratch/" ||
-        echo "port=${where##*:} ${who}"
+    case $ours in *"/proc/$pid/"*) ;; *) echo "port=${where##*:} ${who}" ;; esac
 done
 true

@@ -104,3 +104,10 @@ set_keys_aside() {
     folder=$KUBERNETES/$1; shift
     move_to "$folder" "$KEYS" "$EXTERNAL_ETCD" "$@"
 }
+
+# Unpacks the machine tool into the folder $1, in which Python can keep its bytecode. Another run may do the same.
+unpack_tool() {
+    umask 077 && mkdir -p "$1.$$" && base64 -d >"$1.$$.zip" && "$PYTHON" -I -m zipfile -e "$1.$$.zip" "$1.$$" || exit
+    mv --no-target-directory "$1.$$" "$1" 2>/dev/null
+    rm -rf "$1.$$" "$1.$$.zip"
+}

@@ -127,11 +127,10 @@ class Shell:
         """Runs a script that contains a call of the tool, with the arguments on its standard input."""
         name, content = pack_tool()
         path, stdin = f"{TOOL_DIRECTORY}/{name}", json.dumps(arguments)
-        guard = f'[ -s {path} ] || [ ! -x {layout.PYTHON} ] || {{ cat >/dev/null; echo "{_NO_TOOL}" >&2; exit 1; }}\n'
+        guard = f'[ -d {path} ] || [ ! -x {layout.PYTHON} ] || {{ cat >/dev/null; echo "{_NO_TOOL}" >&2; exit 1; }}\n'
         result = self.attempt(guard + script, stdin=stdin, timeout_s=timeout_s)
         if not result.succeeded and result.stderr.endswith(_NO_TOOL):
-            upload = f"umask 077 && mkdir -p {TOOL_DIRECTORY} && base64 -d >{path}.$$ && mv {path}.$$ {path}"
-            self.run(upload, stdin=base64.b64encode(content).decode())
+            self.run_step("unpack_tool", path, stdin=base64.b64encode(content).decode())
             result = self.attempt(script, stdin=stdin, timeout_s=timeout_s)
         return self._check(result)
 

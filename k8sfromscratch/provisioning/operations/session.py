@@ -4,6 +4,7 @@ pyinfra runs a deploy once for each host, in greenlets of one process. They all 
 callback handlers of pyinfra's state.
 """
 
+import inspect
 from collections.abc import Iterator
 from contextlib import contextmanager
 
@@ -46,6 +47,9 @@ class Session(BaseStateCallback):
         self._disconnected: set[Host] = set()
         if self.deployment.is_dry:
             state.check_for_changes = True  # `--yes` turns it off
+        # pyinfra inspects the stack for each operation. Python would search all modules for a deploy's file each time.
+        for frame in inspect.stack(0):
+            inspect.modulesbyfile.setdefault(frame.filename, frame.frame.f_globals.get("__name__", ""))
 
     def get_machine(self) -> Machine:
         """Returns the machine of the current host. The first call checks and completes the data of all hosts."""
