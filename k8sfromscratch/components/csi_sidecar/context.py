@@ -18,8 +18,7 @@ from k8sfromscratch.api.times import format_time
 from k8sfromscratch.client import Client, EventRecorder, Informers, KeyWorker
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.core.kubelet.containers.environment import secret_data
-from k8sfromscratch.core.scheduler.cluster import ClusterState
-from k8sfromscratch.core.scheduler.volume_filters import is_reached
+from k8sfromscratch.core.pods.node_selection import is_selected_by_volume
 from k8sfromscratch.core.volumes import csi
 from k8sfromscratch.core.volumes.csi_provisioning import ParameterError
 from k8sfromscratch.node_interfaces.csi.driver import Driver, DriverError
@@ -101,11 +100,7 @@ class Context:
         """Returns whether this process manages a persistent volume."""
         if (volume["spec"].get("csi") or {}).get("driver") != self.features.name:
             return False
-        if not self.node_name:
-            return True
-        cluster = ClusterState()
-        cluster.set_node(await self.client.get(NODES, self.node_name))
-        return bool(is_reached(volume, cluster)[0])
+        return not self.node_name or is_selected_by_volume(await self.client.get(NODES, self.node_name), volume)
 
 
 def has_new_request(old: Object | None, new: Object, *status_fields: str) -> bool:

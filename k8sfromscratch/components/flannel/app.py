@@ -5,6 +5,8 @@
 
 Each pass computes the required entries from all nodes and compares them with those in the kernel. It does not depend on
 the event that triggered it. Each IP family of the cluster has its own device.
+
+A pass starts seven programs. So the regular check runs one only if the kernel or a file has changed.
 """
 
 import asyncio
@@ -40,6 +42,7 @@ from k8sfromscratch.core.network.overlay import entries as overlay
 from k8sfromscratch.core.network.overlay.subnet import build_subnet_file
 from k8sfromscratch.linux.command import CommandError, run_command
 from k8sfromscratch.linux.host_routes import HostRoutes
+from k8sfromscratch.linux.network_changes import NetworkChanges, has_legacy_filter
 from k8sfromscratch.linux.vxlan import VxlanDevice
 from k8sfromscratch.node_interfaces.cri.interface import RuntimeFailure
 
@@ -58,6 +61,8 @@ class Flannel:
         """The cluster's range of each family."""
         self._backends: dict[overlay.Family, Backend] = {}
         self._routes: dict[overlay.Family, HostRoutes] = {}
+        self._devices: list[VxlanDevice] = []
+        self._files: dict[Path, str] = {}
         self._nodes = informers.get(NODES)
         self._nodes.add_handler(self._on_node)
         self._wake = asyncio.Event()
@@ -79,18 +84,34 @@ class Flannel:
                 device = await stack.enter_async_context(VxlanDevice(name, family.version))
                 routes = await stack.enter_async_context(HostRoutes(family.version))
                 self._routes[family] = routes
+                self._devices.append(device)
                 self._backends[family] = build_backend(family, device, routes, self._flags)
+            changes = stack.enter_context(contextlib.closing(NetworkChanges()))
             while True:
                 self._wake.clear()
-                delay_s = self._flags.iptables_resync
                 try:
                     self.is_joined = await self._update()
                 except (ApiError, TransportError, CommandError, RuntimeFailure, NetlinkError, OSError) as error:
                     log.warning("cannot join the overlay: %s; retrying", error)
-                    self.is_joined, delay_s = False, RETRY_S
-                with contextlib.suppress(TimeoutError):
-                    async with asyncio.timeout(delay_s):
-                        await self._wake.wait()
+                    self.is_joined = False
+                    await self._wait_for_nodes(RETRY_S)
+                else:
+                    await self._wait_for_change(changes)
+
+    async def _wait_for_nodes(self, timeout_s: float) -> bool:
+        """Returns whether a node has changed in time."""
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(timeout_s):
+                await self._wake.wait()
+        return self._wake.is_set()
+
+    async def _wait_for_change(self, changes: NetworkChanges) -> None:
+        """Returns when another pass may have work. The kernel reports no changes of WireGuard's peers."""
+        while not await self._wait_for_nodes(self._flags.iptables_resync):
+            has_changed = changes.take([device.index for device in self._devices])
+            has_changed |= not all(_has_text(path, text) for path, text in self._files.items())
+            if has_changed or not self.is_joined or self._flags.backend == overlay.WIREGUARD or has_legacy_filter():
+                return
 
     def _on_node(self, old: Object | None, new: Object | None) -> None:
         """Ignores changes of other nodes that cannot affect the overlay, such as heartbeats."""
@@ -132,7 +153,7 @@ class Flannel:
             await self._update_firewall(family, place.cluster_cidr)
         mtu = min(mtus)
         conflist = json.dumps(overlay.build_cni_config(subnets, mtu), indent=2) + "\n"
-        _write_if_changed(Path(self._flags.cni_conf_file), conflist)
+        self._write(Path(self._flags.cni_conf_file), conflist)
         is_finished = await self._finish_subnet_change(subnets, mtu)
         if unreachable is not None:
             raise unreachable
@@ -193,8 +214,18 @@ class Flannel:
         file = Path(self._flags.subnet_file)
         if not await finish_change(subnets, file, self._flags.container_runtime_endpoint):
             return False
-        _write_if_changed(file, build_subnet_file(subnets, mtu, masquerade=self._flags.ip_masq))
+        self._write(file, build_subnet_file(subnets, mtu, masquerade=self._flags.ip_masq))
         return True
+
+    def _write(self, path: Path, text: str) -> None:
+        """Replaces the file atomically if it differs, so that readers never see an incomplete one."""
+        self._files[path] = text
+        if not _has_text(path, text):
+            path.parent.mkdir(parents=True, exist_ok=True)
+            draft = path.with_name(f".{path.name}.new")
+            draft.write_text(text)
+            os.replace(draft, path)
+            log.info("wrote %s", path)
 
     def _log_once(self, about: str, text: str) -> None:
         """Logs a problem only when its text changes, not in each pass."""
@@ -203,15 +234,10 @@ class Flannel:
             log.warning("%s", text)
 
 
-def _write_if_changed(path: Path, text: str) -> None:
-    """Replaces the file atomically, so that readers never see an incomplete one."""
-    if path.exists() and path.read_text() == text:
-        return
-    path.parent.mkdir(parents=True, exist_ok=True)
-    draft = path.with_name(f".{path.name}.new")
-    draft.write_text(text)
-    os.replace(draft, path)
-    log.info("wrote %s", path)
+def _has_text(path: Path, text: str) -> bool:
+    with contextlib.suppress(OSError):
+        return path.read_bytes() == text.encode()
+    return False
 
 
 async def run(flags: FlannelFlags, env: Env) -> None:

@@ -48,7 +48,7 @@ class FlannelFlags(Flags):
     healthz_ip: str = Field("127.0.0.1", description="address of /healthz and /metrics")
     healthz_port: int = Field(10247, ge=0, le=65535, description="port of /healthz and /metrics; 0 turns them off")
     iptables_resync: Duration = Field(
-        5.0, gt=0, description="time between checks of the firewall rules and forwarding entries"
+        5.0, gt=0, description="time between checks for changes of the firewall rules and forwarding entries"
     )
 
     @field_validator("cluster_cidr")

@@ -37,6 +37,7 @@ from k8sfromscratch.core.network.policies.relevance import PolicyObjects
 from k8sfromscratch.core.network.policies.tables import FAMILIES, PolicyTables, build_removal
 from k8sfromscratch.linux.command import CommandError, run_command
 from k8sfromscratch.linux.directory_watch import watch_directory
+from k8sfromscratch.linux.network_changes import read_generation
 
 log = logging.getLogger(__name__)
 
@@ -89,6 +90,7 @@ class PolicyEnforcer:
         self._assigned: dict[str, str] | None = None
         self._tables = PolicyTables(BRIDGE)
         self._counted: dict[str, int] = {}
+        self._checked_generation: bytes | None = None
         self.problem: str | None = "the policies have not been read yet"
         """The reason why the rules are not up to date, for /healthz."""
 
@@ -147,6 +149,11 @@ class PolicyEnforcer:
 
     async def _check_tables(self) -> None:
         """Reads the counters. If another program has removed a table, the next update writes both again."""
+        before, self._checked_generation = self._checked_generation, None
+        generation = read_generation()
+        if generation is not None and generation == before and not self._objects.policies:
+            self._checked_generation = generation  # without policies, the rules drop nothing
+            return
         counted = dict[str, int]()
         for family in FAMILIES:
             # `list counters table` would also read the rules of all other tables, for seconds with many Services.
@@ -163,7 +170,7 @@ class PolicyEnforcer:
         for name, packets in counted.items():
             before = self._counted.get(name, 0)
             self._metrics.dropped.labels(name).inc(packets - before if packets >= before else packets)
-        self._counted = counted
+        self._counted, self._checked_generation = counted, generation
 
     def _on_node(self, old: Object | None, new: Object | None) -> None:
         if (new or old or {})["metadata"]["name"] == self._node_name:

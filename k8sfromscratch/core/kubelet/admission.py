@@ -1,8 +1,8 @@
 """Pod admission: decides whether the kubelet runs a pod that is bound to its node.
 
 The scheduler has already checked most of this. The kubelet checks again because a client can bind a pod itself
-(`spec.nodeName`), and because the node can change between the decision and the start. The kubelet uses the scheduler's
-filters on a cluster with one node, so that both get the same result.
+(`spec.nodeName`), and because the node can change between the decision and the start. A test compares the results
+with those of the scheduler's filters.
 
 The checks run in upstream's order. If one fails, the pod gets the phase Failed with the reason of this check. Of the
 taints, only NoExecute matters: NoSchedule applies to the scheduler, not to pods that are already bound.
@@ -11,7 +11,7 @@ taints, only NoExecute matters: NoSchedule applies to the scheduler, not to pods
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from k8sfromscratch.api.objects import Object, labels_of, status_of
+from k8sfromscratch.api.objects import Object, labels_of, spec_of, status_of
 from k8sfromscratch.api.pods.spec import has_strict_groups
 from k8sfromscratch.core.dra.extended import is_device_resource
 from k8sfromscratch.core.kubelet.containers.app_armor import requires_app_armor
@@ -19,8 +19,9 @@ from k8sfromscratch.core.kubelet.containers.sysctls import forbidden_sysctl
 from k8sfromscratch.core.kubelet.pressure.eviction import EVICTED
 from k8sfromscratch.core.kubelet.pressure.signals import is_refused
 from k8sfromscratch.core.kubelet.runtime_state import Ending
-from k8sfromscratch.core.scheduler import filters
-from k8sfromscratch.core.scheduler.cluster import ClusterState
+from k8sfromscratch.core.pods.node_selection import is_selected_by_pod
+from k8sfromscratch.core.pods.requests import amount_of
+from k8sfromscratch.core.pods.tolerations import find_tolerations
 from k8sfromscratch.core.scheduler.pod import PodInfo, read_pod
 
 OS_LABEL = "kubernetes.io/os"
@@ -73,19 +74,24 @@ def _problems(pod: Object, node: Object, others: Iterable[Object], policy: NodeP
 
 
 def _failed_predicates(pod: Object, node: Object, others: Iterable[Object]) -> Iterator[tuple[str, str]]:
-    cluster = ClusterState()
-    cluster.set_node(node)
-    name = node["metadata"]["name"]
-    for other in others:
-        cluster.add_pod(read_pod(other), name)
-    wanted = _without_unknown_resources(read_pod(pod), node)
-    yield from _shortages(wanted, cluster)
-    if not filters.node_affinity(wanted, cluster)[0]:
+    wanted, running = _without_unknown_resources(read_pod(pod), node), [read_pod(other) for other in others]
+    yield from _shortages(wanted, node, running)
+    if not is_selected_by_pod(node, pod["spec"]):
         yield _failed_predicate("NodeAffinity", "node(s) didn't match Pod's node affinity/selector")
-    if not filters.node_ports(wanted, cluster)[0]:
+    if any(_share_port(wanted, other) for other in running):
         yield _failed_predicate("NodePorts", "node(s) didn't have free ports for the requested pod ports")
-    if any(cluster.taints[0, column] for _, column in filters.untolerated(wanted, cluster, ("NoExecute",))):
+    taints = (taint for taint in spec_of(node).get("taints") or () if taint["effect"] == "NoExecute")
+    if not all(find_tolerations(pod["spec"].get("tolerations") or (), taint) for taint in taints):
         yield _failed_predicate("TaintToleration", "node(s) had taints that the pod didn't tolerate")
+
+
+def _share_port(pod: PodInfo, other: PodInfo) -> bool:
+    """Returns whether both use a host port on the same address, or one of them uses it on all addresses."""
+    return any(
+        port == used_port and (address == used or "0.0.0.0" in (address, used))
+        for address, *port in pod.ports
+        for used, *used_port in other.ports
+    )
 
 
 def _failed_predicate(plugin: str, message: str) -> tuple[str, str]:
@@ -102,15 +108,15 @@ def _without_unknown_resources(pod: PodInfo, node: Object) -> PodInfo:
     return replace(pod, requests=requests)
 
 
-def _shortages(pod: PodInfo, cluster: ClusterState) -> Iterator[tuple[str, str]]:
+def _shortages(pod: PodInfo, node: Object, running: Sequence[PodInfo]) -> Iterator[tuple[str, str]]:
     """Yields the resources that the node lacks.
 
     Cpu is in thousandths, memory and storage are in bytes. The number of pods comes first, like in upstream's check.
     """
+    allocatable = status_of(node).get("allocatable") or status_of(node).get("capacity") or {}
     for name, requested in sorted(pod.requests.items(), key=lambda item: item[0] != "pods"):
-        column = cluster.resources.get(name)
-        capacity = 0 if column is None else int(cluster.allocatable[0, column])
-        used = 0 if column is None else int(cluster.requested[0, column])
+        capacity = amount_of(name, allocatable[name]) if name in allocatable else 0
+        used = sum(other.requests.get(name, 0) for other in running)
         if 0 < requested > capacity - used:
             amounts = f"requested: {requested}, used: {used}, capacity: {capacity}"
             yield f"OutOf{name}", f"Node didn't have enough resource: {name}, {amounts}"

@@ -55,14 +55,20 @@ class Database:
         self.commits_s = FastHistogram(_COMMIT_BUCKETS_S)
         self.over_quota = self._is_over_quota()
 
-    async def commit_often(self) -> None:
-        """Commits regularly until it is canceled. Raises an error if the disk fails."""
+    async def commit_often(self, is_idle: Callable[[], bool]) -> None:
+        """Commits regularly until it is canceled. Raises an error if the disk fails.
+
+        While `is_idle` returns True, no change follows without `Lifecycle.end_pauses`.
+        """
         while True:
-            await asyncio.sleep(COMMIT_EVERY_S)
+            await self._lifecycle.pause(COMMIT_EVERY_S, is_idle=is_idle() and not self._has_changes())
             if self._lifecycle.failure is not None:
                 raise self._lifecycle.failure
-            if self.backend.fresh or self._machine.changes != self._filed_changes:
+            if self._has_changes():
                 await self.commit()
+
+    def _has_changes(self) -> bool:
+        return bool(self.backend.fresh) or self._machine.changes != self._filed_changes
 
     async def commit(self) -> None:
         """Commits all applied changes. Continues if the caller is canceled; `close` waits for it."""

@@ -143,12 +143,16 @@ class Engine:
         """
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._tick_often(), name="ticks")
-            tasks.create_task(self.database.commit_often(), name="commits")
+            tasks.create_task(self.database.commit_often(self._is_idle), name="commits")
             tasks.create_task(self.lessor.run(), name="leases")
+
+    def _is_idle(self) -> bool:
+        """Returns whether this is the only member, and has no proposal. No timer has work then."""
+        return self.leadership.is_alone and len(self.members) == 1 and not self.proposals.count
 
     async def _tick_often(self) -> None:
         while True:
-            await asyncio.sleep(self.group.heartbeat_s)
+            await self.lifecycle.pause(self.group.heartbeat_s, is_idle=self._is_idle())
             if self.lifecycle.failure is not None:
                 raise self.lifecycle.failure
             self.node.tick()
@@ -202,15 +206,19 @@ class Engine:
         """
         if self.lifecycle.is_serving:
             self.proposals.add(kind, payload, op, done)
-            self.replica.wake()
+            self._wake()
         elif done is not None:
             done(None, self.lifecycle.refusal())
+
+    def _wake(self) -> None:
+        self.replica.wake()
+        self.lifecycle.end_pauses()
 
     def _propose_as_leader(self, kind: int, payload: bytes, op: Any, done: Done) -> None:
         """Proposes a change only if this member still leads in the current term."""
         if self.lifecycle.is_serving:
             self.proposals.add(kind, payload, op, done, term=self.node.term)
-            self.replica.wake()
+            self._wake()
         else:
             done(None, self.lifecycle.refusal())
 
@@ -301,7 +309,7 @@ class Engine:
         self.lifecycle.check_serving()
         future, done = create_waiter()
         self.proposals.add_change(change, member, done)
-        self.replica.wake()
+        self._wake()
         await future
 
     async def update_member(self, info: MemberInfo) -> None:
@@ -313,6 +321,7 @@ class Engine:
         await self.leadership.transfer(to, self.replica.wake, 2 * self.group.election_s)
 
     def _members_changed(self) -> None:
+        self.lifecycle.end_pauses()
         if self._is_opened and self.group.transport is not None:
             self.group.transport.members_changed(dict(self.members), set(self.removed))
         if self.group.member_id in self.removed:

@@ -3,6 +3,7 @@
 It stops after a failed disk, after its removal from the cluster, and when it is closed.
 """
 
+import asyncio
 from collections.abc import Callable
 
 from k8sfromscratch.storage.engine.group import Group, MemberRemoved
@@ -26,6 +27,7 @@ class Lifecycle:
         self.is_closed = False
         self._leaving_ticks: int | None = None
         """Ticks since this member was removed. It continues for a moment to inform the other members."""
+        self._has_work = asyncio.Event()
 
     @property
     def is_serving(self) -> bool:
@@ -47,12 +49,24 @@ class Lifecycle:
         if self.failure is None:
             self.failure = error
             self._on_end(error)
+            self.end_pauses()
 
     def close(self) -> bool:
         """Marks the member as closed. Returns false if it had failed before."""
         is_sound = self.failure is None
         self.failure = self.failure or Unavailable("the store was closed")
+        self.end_pauses()
         return is_sound
+
+    async def pause(self, period_s: float, *, is_idle: bool) -> None:
+        """Waits for one period of a timer. That of an idle member begins only with `end_pauses`."""
+        if is_idle and self.is_serving:
+            self._has_work.clear()
+            await self._has_work.wait()
+        await asyncio.sleep(period_s)
+
+    def end_pauses(self) -> None:
+        self._has_work.set()
 
     # Removal from the cluster
 

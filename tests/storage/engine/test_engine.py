@@ -373,3 +373,21 @@ def test_one_frame_is_applied_while_the_next_is_synced(tmp_path: Path, monkeypat
         await closed(storage, running)
 
     run(scenario)
+
+
+def test_a_single_member_ticks_only_while_it_has_work(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def scenario() -> None:
+        storage, running = await opened(tmp_path)
+        engine, ticks = storage._engine, list[None]()
+        monkeypatch.setattr(engine.node, "tick", lambda: ticks.append(None))
+        for _ in range(2):
+            await storage.txn([], [PutOp(b"key", b"value")])
+            while engine.database.filed.index < engine.applied or not ticks:
+                await asyncio.sleep(0.01)
+            await asyncio.sleep(2 * engine.group.heartbeat_s)
+            ticks.clear()
+            await asyncio.sleep(5 * engine.group.heartbeat_s)
+            assert not ticks
+        await closed(storage, running)
+
+    run(scenario)

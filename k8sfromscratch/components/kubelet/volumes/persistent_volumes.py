@@ -28,8 +28,7 @@ from k8sfromscratch.components.kubelet.volumes.nfs_volumes import KIND as NFS
 from k8sfromscratch.components.kubelet.volumes.nfs_volumes import NfsVolumes
 from k8sfromscratch.core.kubelet.containers.environment import ConfigError
 from k8sfromscratch.core.kubelet.volume_plugins import find_plugin
-from k8sfromscratch.core.scheduler.cluster import ClusterState
-from k8sfromscratch.core.scheduler.volume_filters import is_reached
+from k8sfromscratch.core.pods.node_selection import is_selected_by_volume
 from k8sfromscratch.linux.beneath import Directory
 
 Plugin = Callable[[Object, Object], Awaitable[Path]]
@@ -177,11 +176,7 @@ class PersistentVolumes:
     def _check_node(self, persistent: Object) -> None:
         """Raises ConfigError if the volume is on another node. The scheduler does not check pods with a `nodeName`."""
         node = self._node()
-        if node is None:
-            return
-        cluster = ClusterState()
-        cluster.set_node(node)
-        if not is_reached(persistent, cluster)[0]:
+        if node is not None and not is_selected_by_volume(node, persistent):
             name = persistent["metadata"]["name"]
             raise MountFailure(
                 f'MountVolume.NodeAffinity check failed for volume "{name}" : no matching NodeSelectorTerms'

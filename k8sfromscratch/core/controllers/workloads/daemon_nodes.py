@@ -1,15 +1,14 @@
 """Decides on which nodes a DaemonSet's pods run, and builds the pod for a given node."""
 
-from collections.abc import Mapping
 from typing import Any
 
 from k8sfromscratch.api.objects import Object, labels_of, spec_of
 from k8sfromscratch.api.registry import DAEMON_SETS
-from k8sfromscratch.api.selectors.labels import Requirement
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.nodes import taints
 from k8sfromscratch.core.controllers.workloads.history import REVISION_HASH
 from k8sfromscratch.core.patch.values import copy_object
+from k8sfromscratch.core.pods.node_selection import is_selected_by_pod
 from k8sfromscratch.core.pods.tolerations import find_tolerations
 
 _TOLERATED: tuple[tuple[str, str], ...] = (
@@ -48,7 +47,7 @@ def should_run(daemon_set: Object, node: Object) -> tuple[bool, bool]:
     spec = spec_of(spec_of(daemon_set)["template"])
     if spec.get("nodeName") and spec["nodeName"] != objects.name(node):
         return False, False
-    if not _matches_node_selection(spec, node):
+    if not is_selected_by_pod(node, spec):
         return False, False
     tolerated = tolerations(daemon_set)
     untolerated = [
@@ -57,33 +56,6 @@ def should_run(daemon_set: Object, node: Object) -> tuple[bool, bool]:
         if taint["effect"] in ("NoSchedule", "NoExecute") and not find_tolerations(tolerated, taint)
     ]
     return not untolerated, not any(taint["effect"] == "NoExecute" for taint in untolerated)
-
-
-def _matches_node_selection(spec: Mapping[str, Any], node: Object) -> bool:
-    labels = labels_of(node)
-    if any(labels.get(label) != value for label, value in (spec.get("nodeSelector") or {}).items()):
-        return False
-    required = ((spec.get("affinity") or {}).get("nodeAffinity") or {}).get(
-        "requiredDuringSchedulingIgnoredDuringExecution"
-    )
-    if not required:
-        return True
-    return any(_term_matches(term, node) for term in required.get("nodeSelectorTerms") or ())
-
-
-def _term_matches(term: Mapping[str, Any], node: Object) -> bool:
-    """Evaluates one node selector term. An empty term matches no node."""
-    expressions, fields = term.get("matchExpressions") or (), term.get("matchFields") or ()
-    if not expressions and not fields:
-        return False
-    names = {"metadata.name": objects.name(node)}
-    return all(_build_requirement(e).matches(labels_of(node)) for e in expressions) and all(
-        _build_requirement(f).matches(names) for f in fields
-    )
-
-
-def _build_requirement(expression: Mapping[str, Any]) -> Requirement:
-    return Requirement(expression["key"], expression["operator"], frozenset(expression.get("values") or ()))
 
 
 def node_name_of(pod: Object) -> str:
