@@ -44,8 +44,9 @@ def test_destroy_restores_a_machine_with_other_software_also_without_the_state_d
     before = read_state(machines, "master-1")
 
     cluster.write(workers=[{"name": "absent", "address": "192.0.2.1", "ssh": {"host": "127.0.0.1", "port": 1}}])
-    refused = cluster.apply(status=1)
-    assert [(each["machine"], each["role"]) for each in refused["failures"]] == [("absent", "Machine")]
+    unreachable, refusal = cluster.apply(status=1)["failures"]
+    assert (unreachable["machine"], unreachable["role"]) == ("absent", "Machine")
+    assert "the deployment stops before any change" in refusal["cause"]
     assert compare(before, read_state(machines, "master-1")) == []
 
     cluster.write(workers=None)
