@@ -47,7 +47,9 @@ def test_aliases_of_ssh_and_a_user_with_sudo(clusters: Clusters, tmp_path: Path)
         machines.ssh(name, "rm /etc/motd")
     pyinfra("deploy.py", "-y", "--limit", "worker-1")
     planned = pyinfra("deploy.py", "--dry", "-y").partition("--> Plan:")[2]
-    assert [line.strip() for line in planned.strip().splitlines()[:-1]] == [
+    assert [line.strip() for line in planned.splitlines() if line.strip()] == [
+        "Plan: 1 change. Nothing was changed yet.",
+        "master-1: run Banner | Message of the day",
         "master-1",
         "~ run Banner | Message of the day",
     ]
