@@ -15,7 +15,7 @@ from k8sfromscratch.lab.record import LabRecord
 from k8sfromscratch.lab.spec import FILE_VARIABLE, ClusterSpec, Machine, parse_spec
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.cluster.home import LAB_VARIABLE, MACHINES_VARIABLE, ClusterHome
-from k8sfromscratch.provisioning.errors import LabError, MissingTool, SpecError
+from k8sfromscratch.provisioning.errors import LabError, SpecError
 from k8sfromscratch.provisioning.managed.cluster import DEPLOY, ManagedCluster
 from k8sfromscratch.provisioning.paths import IS_CHECKOUT, PACKAGE, ROOT
 from k8sfromscratch.provisioning.plan import AFTER_CONFIRMATION, Change, describe_absent
@@ -62,16 +62,10 @@ class LabCluster(ManagedCluster):
         return self.provider.access(self.spec.machine(machine)).argv(command)
 
     def check_host(self) -> None:
-        if self.provider.needs_root and os.geteuid() != 0:
-            raise MissingTool(
-                f"{self.spec.provider} machines need root: run the command with sudo, or choose another provider."
-                " Docker's machines and your own need none"
-            )
-        require_programs(self.provider.programs)
+        self.provider.check_programs()
 
     def plan_machines(self, *, prunes: bool) -> tuple[list[Change], bool]:
-        self.check_host()
-        fixed_fields.check(self.spec, self.home)
+        self.check_deployment()
         existing = self.provider.names() if self.home.path.exists() else {}
         absent = [each for each in self.spec.machines if not existing.get(each.name)]
         changes = [describe_absent(each.name, each.role, exists=each.name in existing) for each in absent]

@@ -47,13 +47,7 @@ class LabConnector(SSHConnector):
         except LabError as error:
             raise InventoryError(str(error)) from error
         for machine in machines:
-            access = provider_for(spec, ClusterHome.of_lab()).access(machine)
-            data = {
-                "ssh_hostname": access.address,
-                "ssh_port": access.port,
-                "ssh_user": "root",
-                "ssh_key": str(access.key),
-                "ssh_known_hosts_file": str(access.known_hosts),
+            data = provider_for(spec, ClusterHome.of_lab()).access(machine).build_host_data() | {
                 "ssh_strict_host_key_checking": "yes",
                 "ssh_look_for_keys": False,
                 "node_name": machine.name,
@@ -93,7 +87,7 @@ class LabConnector(SSHConnector):
         return super().run_shell_command(*words, **arguments)
 
     def is_running(self) -> bool:
-        return self._provider.names().get(self.host.data.node_name, False)
+        return self._provider.is_running(self.host.data.node_name)
 
     def put_file(self, filename_or_io: Any, remote_filename: str, *more: Any, **arguments: Any) -> bool:
         """Uploads a file by SFTP. If the machine can already read the file, creates a symbolic link to it instead."""
@@ -101,9 +95,8 @@ class LabConnector(SSHConnector):
         if visible_path is not None:
             # A machine that another installation of this package has started sees the cache of that one.
             source, target = shlex.quote(visible_path), shlex.quote(remote_filename)
-            if self.run_shell_command(StringCommand(f"rm -f {target} && test -f {source} && ln -s {source} {target}"))[
-                0
-            ]:
+            link = StringCommand(f"rm -f {target} && test -f {source} && ln -s {source} {target}")
+            if self.run_shell_command(link)[0]:
                 return True
         return super().put_file(filename_or_io, remote_filename, *more, **arguments)
 

@@ -122,8 +122,7 @@ def find(spec: ClusterSpec) -> NetworkRecord | None:
 
 def remove(home: ClusterHome) -> None:
     """Removes what the record lists."""
-    with LabRecord.locked(home) as record:
-        network = record.network
+    network = LabRecord.load(home).network
     if network is None:
         return
     attempt(["nft", "delete", "table", "inet", network.nft_table])

@@ -11,7 +11,7 @@ import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from pydantic import BaseModel, ConfigDict, Field, ValidationError
+from pydantic import BaseModel, Field, ValidationError
 
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import LabError
@@ -19,12 +19,10 @@ from k8sfromscratch.provisioning.errors import LabError
 _THREADS = threading.RLock()
 
 
-class MachineRecord(BaseModel):
+class MachineRecord(BaseModel, extra="forbid"):
     """A machine. Its process is identified by ID and start time (clock ticks since boot), because another process may
     get the same ID later.
     """
-
-    model_config = ConfigDict(extra="forbid")
 
     root: str
     layers: list[str] = Field(default_factory=list)
@@ -34,9 +32,7 @@ class MachineRecord(BaseModel):
     cgroup: str = ""
 
 
-class NetworkRecord(BaseModel):
-    model_config = ConfigDict(extra="forbid")
-
+class NetworkRecord(BaseModel, extra="forbid"):
     bridge: str
     nft_table: str
     iptables_chain: str = ""
@@ -45,19 +41,15 @@ class NetworkRecord(BaseModel):
     """Original values of the sysctls that the lab changed."""
 
 
-class LibvirtRecord(BaseModel):
+class LibvirtRecord(BaseModel, extra="forbid"):
     """Objects created in the libvirt daemon at `uri`. `network` is empty if the machines use an existing bridge."""
-
-    model_config = ConfigDict(extra="forbid")
 
     uri: str
     network: str
     pool: str
 
 
-class LabRecord(BaseModel):
-    model_config = ConfigDict(extra="forbid")
-
+class LabRecord(BaseModel, extra="forbid"):
     provider: str = ""
     made_with: dict[str, str] = Field(default_factory=dict)
     """Values of the configuration that cannot change while the lab exists (`lab.fixed_fields`)."""

@@ -33,8 +33,6 @@ ExecStart=hostname -F /etc/hostname
 WantedBy=sysinit.target
 """
 
-_SECTOR_BYTES = 512
-
 
 def files(
     spec: ClusterSpec, home: ClusterHome, machine: Machine, interface: Mapping[str, str], *, name_servers: str
@@ -82,19 +80,18 @@ def _ipv6_settings(spec: ClusterSpec, machine: Machine) -> str:
     )
 
 
-def archive(contents: Mapping[str, tuple[int, str]]) -> bytes:
-    """Packs the files into a tar archive whose size is a multiple of the sector size. Equal files result in equal
-    bytes.
+def archive(contents: Mapping[str, tuple[int, str | bytes]]) -> bytes:
+    """Packs files that belong to root into a tar archive: path → (mode, content). Its size is a multiple of the sector
+    size, and equal files result in equal bytes.
     """
     stream = io.BytesIO()
-    with tarfile.open(fileobj=stream, mode="w", format=tarfile.USTAR_FORMAT) as tar:
-        for name, (mode, text) in sorted(contents.items()):
-            data = text.encode()
-            entry = tarfile.TarInfo(name)
+    with tarfile.open(fileobj=stream, mode="w") as tar:
+        for name, (mode, content) in sorted(contents.items()):
+            data = content.encode() if isinstance(content, str) else content
+            entry = tarfile.TarInfo(name.lstrip("/"))
             entry.mode, entry.size = mode, len(data)
             tar.addfile(entry, io.BytesIO(data))
-    data = stream.getvalue()
-    return data + bytes(-len(data) % _SECTOR_BYTES)
+    return stream.getvalue()
 
 
 def cloud_init(

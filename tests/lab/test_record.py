@@ -5,8 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.lab.providers.nspawn.provider import _read_start_time
+from k8sfromscratch.lab.providers.table import provider_for
 from k8sfromscratch.lab.record import LabRecord, MachineRecord
+from k8sfromscratch.lab.spec import ClusterSpec
+from k8sfromscratch.linux.processes import ProcessId
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import LabError
 
@@ -39,7 +41,13 @@ def test_an_unreadable_record_is_kept_and_named(home: ClusterHome, tmp_path: Pat
     assert file.read_text() == text
 
 
-def test_the_start_time_distinguishes_processes() -> None:
-    assert _read_start_time(os.getpid()) == _read_start_time(os.getpid())
-    assert _read_start_time(os.getpid()) != _read_start_time(1)
-    assert _read_start_time(2**22 + 1) is None
+def test_the_start_time_distinguishes_processes(home: ClusterHome) -> None:
+    pid, started = ProcessId.of(os.getpid())
+    machines = {
+        "running": MachineRecord(root="/a", pid=pid, start_time=started),
+        "reused": MachineRecord(root="/b", pid=pid, start_time=started - 1),
+        "ended": MachineRecord(root="/c", pid=2**22 + 1, start_time=started),
+        "stopped": MachineRecord(root="/d"),
+    }
+    LabRecord(machines=machines).save(home)
+    assert provider_for(ClusterSpec(), home).names() == {name: name == "running" for name in machines}

@@ -10,18 +10,19 @@ import socket
 import threading
 import time
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, ClassVar
 
-from k8sfromscratch.lab import keys
+from k8sfromscratch.lab import fixed_fields, keys
 from k8sfromscratch.lab.private import protect_lab
 from k8sfromscratch.lab.record import LabRecord
 from k8sfromscratch.lab.spec import ClusterSpec, Machine, Role
 from k8sfromscratch.provisioning.cluster.home import LAB_DATA, ClusterHome
 from k8sfromscratch.provisioning.cluster.settings import NODE_MONITOR_GRACE_PERIOD_S
-from k8sfromscratch.provisioning.errors import CommandFailed, LabError, NotReady, SpecError
+from k8sfromscratch.provisioning.errors import LabError, NotReady, SpecError
+from k8sfromscratch.provisioning.shell import require_programs
 
 SSH_POLL_S = 0.05
 CONTROL_PLANE_WEIGHT = 8
@@ -62,24 +63,15 @@ class Access:
         as_root = command if self.user == "root" else f"sudo sh -c {shlex.quote(command)}"
         return ["ssh", *options, f"-p{self.port}", f"{self.user}@{self.address}", as_root]
 
-    def run(self, command: str, *, timeout_s: float) -> str:
-        """Runs a shell command as root and returns its output. Needs no program `ssh`. Raises CommandFailed."""
-        import paramiko  # imported here, because it loads slowly and few commands need it
-
-        try:
-            with paramiko.SSHClient() as client:
-                client.load_system_host_keys(str(self.known_hosts))
-                key = paramiko.Ed25519Key.from_private_key_file(str(self.key))
-                client.connect(
-                    self.address, self.port, self.user, pkey=key, timeout=timeout_s, banner_timeout=timeout_s
-                )
-                _, output, _ = client.exec_command(f"exec 2>&1; {self.argv(command)[-1]}", timeout=timeout_s)
-                text, status = output.read().decode(errors="replace"), output.channel.recv_exit_status()
-        except (paramiko.SSHException, OSError, EOFError) as error:
-            raise CommandFailed(f"SSH to {self.address}:{self.port} failed: {str(error) or 'timed out'}") from error
-        if status != 0:
-            raise CommandFailed(text.strip() or f"`{command}` ended with {status}")
-        return text
+    def build_host_data(self) -> dict[str, Any]:
+        """Returns the data with which pyinfra logs in."""
+        return {
+            "ssh_hostname": self.address,
+            "ssh_port": self.port,
+            "ssh_user": self.user,
+            "ssh_key": str(self.key),
+            "ssh_known_hosts_file": str(self.known_hosts),
+        }
 
 
 Part = tuple[str, Iterable[bytes]]
@@ -126,7 +118,6 @@ class Provider(ABC):
 
     inventory: ClassVar[str] = "inventories/lab.py"
     """pyinfra's inventory of the machines."""
-    needs_root: ClassVar[bool] = False
     programs: ClassVar[Mapping[str, str]] = {}
     """The programs that this host needs, and the Debian package of each."""
     # Virtual machines may run without KVM and are then ten times slower. Health checks get six times as much time, and
@@ -207,9 +198,9 @@ class Provider(ABC):
         """Returns True if it is certain that `prepare` builds the image of the machines, which takes minutes."""
         return False
 
-    def is_new(self) -> bool:
-        """Returns True if it is certain that no machine exists. Disks can outlive the lab's directory."""
-        return False
+    def qualify(self, name: str) -> str:
+        """Returns the name that a machine has on this host, as a container, a domain or a cgroup."""
+        return f"{self.spec.name}-{name}"
 
     def access(self, machine: Machine) -> Access:
         return Access(str(machine.address), self.home.ssh_key, self.home.known_hosts)
@@ -218,20 +209,22 @@ class Provider(ABC):
         protect_lab(self.home)
         keys.ensure(self.home, {machine.name: self.access(machine).known_name for machine in self.spec.machines})
 
-    def _wait_for_ssh(
-        self, machine: Machine, timeout_s: float, is_running: Callable[[], bool], describe_console: Callable[[], str]
-    ) -> None:
+    def _wait_for_ssh(self, machine: Machine, timeout_s: float) -> None:
         """Raises NotReady if the machine ends, or does not respond in time."""
-        access, deadline_s = self.access(machine), time.monotonic() + timeout_s
+        name, access, deadline_s = machine.name, self.access(machine), time.monotonic() + timeout_s
         while not answers_ssh(access.address, access.port):
-            if not is_running():
-                raise NotReady(f"machine {machine.name} ended while it was booting; {describe_console()}")
+            if not self.is_running(name):
+                raise NotReady(f"machine {name} ended while it was booting; {self._describe_console(name)}")
             if time.monotonic() > deadline_s:
                 raise NotReady(
-                    f"machine {machine.name} did not respond to SSH at {access.known_name} within {timeout_s} s;"
-                    f" {describe_console()}"
+                    f"machine {name} did not respond to SSH at {access.known_name} within {timeout_s} s;"
+                    f" {self._describe_console(name)}"
                 )
             time.sleep(SSH_POLL_S)
+
+    @abstractmethod
+    def _describe_console(self, name: str) -> str:
+        """Returns the end of a machine's console output, or how the user can read it."""
 
     def get_store(self) -> MachineStore:
         """Returns the store of snapshots. Raises SpecError if this provider has none."""
@@ -239,6 +232,10 @@ class Provider(ABC):
             f"snapshots are not supported for {self.spec.provider} machines, only for nspawn and docker: use `kfs"
             " cluster backup` to save the cluster's objects"
         )
+
+    def check_programs(self) -> None:
+        """Raises MissingTool if this host lacks a program, or the user a privilege."""
+        require_programs(self.programs)
 
     def check_host(self) -> None:  # noqa: B027
         """Raises LabError if the machines conflict with something on this host. Changes nothing."""
@@ -249,12 +246,14 @@ class Provider(ABC):
         """
         with self._preparing:
             if not self._is_prepared:
+                fixed_fields.check(self.spec, self.home)
+                self.check_host()
                 self._prepare()
                 self._is_prepared = True
 
     @abstractmethod
     def _prepare(self) -> None:
-        """Does the work of `prepare`."""
+        """Does the work of `prepare`, after its checks."""
 
     @abstractmethod
     def ensure(self, machine: Machine) -> bool:
@@ -275,6 +274,9 @@ class Provider(ABC):
     @abstractmethod
     def names(self) -> dict[str, bool]:
         """Returns the existing machines and whether each is running."""
+
+    def is_running(self, name: str) -> bool:
+        return self.names().get(name, False)
 
     @abstractmethod
     def tear_down(self) -> None:

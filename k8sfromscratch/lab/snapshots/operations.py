@@ -26,7 +26,7 @@ from k8sfromscratch.lab.private import protect_lab
 from k8sfromscratch.lab.providers.base import MachineStore, Provider
 from k8sfromscratch.lab.providers.table import provider_for
 from k8sfromscratch.lab.record import LabRecord
-from k8sfromscratch.lab.snapshots import quiet
+from k8sfromscratch.lab.snapshots import archive, quiet
 from k8sfromscratch.lab.snapshots.catalog import (
     DESCRIPTION,
     STATE,
@@ -201,8 +201,6 @@ def _find_store(catalog: Catalog, settings: Mapping[str, Any]) -> MachineStore:
 
 
 def export(catalog: Catalog, name: str, file: Path) -> None:
-    from k8sfromscratch.lab.snapshots import archive
-
     with locked(catalog):
         snapshot = catalog.get(name)
         store = _find_store(catalog, snapshot.description.settings)
@@ -215,8 +213,6 @@ def import_file(provider: Provider, catalog: Catalog, file: Path, description: D
 
     The name gets a suffix if another snapshot has it.
     """
-    from k8sfromscratch.lab.snapshots import archive
-
     store = provider.get_store()
     with _changing(catalog):
         known = catalog.list_snapshots()

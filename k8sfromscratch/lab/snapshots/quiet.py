@@ -11,15 +11,16 @@ import shlex
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 
 from k8sfromscratch.api.conditions import condition_of, is_condition_true
 from k8sfromscratch.api.times import format_time
-from k8sfromscratch.lab.providers.base import Provider
+from k8sfromscratch.lab.providers.base import Access, Provider
 from k8sfromscratch.lab.spec import Machine
-from k8sfromscratch.provisioning.connections.shell import Shell, SshCommand
-from k8sfromscratch.provisioning.errors import CommandFailed, LabError, NotReady, StepFailed
+from k8sfromscratch.provisioning.connections.shell import Result, Shell, SshCommand
+from k8sfromscratch.provisioning.errors import LabError, NotReady, StepFailed, Unreachable
 
 GRACE_S = 10
 """Time in which containers end before they are killed. `docker stop` waits equally long."""
@@ -102,19 +103,50 @@ def _build_dns_check(provider: Provider) -> tuple[str, str]:
 
 
 def _probe(provider: Provider, machine: Machine, checks: Sequence[tuple[str, str]], within_s: float) -> None:
-    shell = Shell(machine.name, SshCommand(machine.name, provider.access(machine).argv), 1)
     try:
         times = {"within_s": within_s, "every_s": 0.1, "patience": PROBE_PATIENCE}
-        shell.call("probe.wait", within_s + STEP_TIMEOUT_S, checks=checks, **times)
+        _open_shell(provider, machine).call("probe.wait", within_s + STEP_TIMEOUT_S, checks=checks, **times)
     except StepFailed as error:
         raise NotReady(str(error)) from error
 
 
 def _run(provider: Provider, machine: Machine, script: str) -> None:
     try:
-        provider.access(machine).run(script, timeout_s=STEP_TIMEOUT_S + provider.spec.shutdown_grace_s)
-    except CommandFailed as error:
-        raise LabError(f"the services of {machine.name} cannot be stopped: {error}") from error
+        _open_shell(provider, machine).run(script, timeout_s=STEP_TIMEOUT_S + provider.spec.shutdown_grace_s)
+    except StepFailed as error:
+        raise LabError(f"the services cannot be stopped on {error}") from error
+
+
+def _open_shell(provider: Provider, machine: Machine) -> Shell:
+    access = provider.access(machine)
+    return Shell(machine.name, _Paramiko(machine.name, access.argv, access), 1)
+
+
+@dataclass(frozen=True)
+class _Paramiko(SshCommand):
+    """Connects without the program `ssh`, which a host with Docker's machines may lack."""
+
+    access: Access
+
+    def run(self, command: str, stdin: str, timeout_s: float) -> Result:
+        import paramiko  # imported here, because it loads slowly and few commands need it
+
+        access = self.access
+        try:
+            with paramiko.SSHClient() as client:
+                client.load_system_host_keys(str(access.known_hosts))
+                key = paramiko.Ed25519Key.from_private_key_file(str(access.key))
+                client.connect(
+                    access.address, access.port, access.user, pkey=key, timeout=timeout_s, banner_timeout=timeout_s
+                )
+                sender, *readers = client.exec_command(self.build_argv(command)[-1], timeout=timeout_s)
+                if stdin:
+                    sender.write(stdin)
+                sender.close()
+                stdout, stderr = (reader.read().decode(errors="replace").removesuffix("\n") for reader in readers)
+                return Result(sender.channel.recv_exit_status() == 0, stdout, stderr)
+        except (paramiko.SSHException, OSError, EOFError) as error:
+            raise Unreachable(self.name, f"SSH to {access.known_name} failed: {str(error) or 'timed out'}") from error
 
 
 async def _mark_pods_not_ready(kubeconfig: Path) -> None:

@@ -1,7 +1,5 @@
 """Connects to the Docker daemon that the program `docker` would use, and turns its errors into messages for the user."""
 
-import io
-import tarfile
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from typing import Any
@@ -12,6 +10,7 @@ from docker.errors import APIError, DockerException, NotFound
 from docker.models.containers import Container
 from requests import RequestException
 
+from k8sfromscratch.lab import seed
 from k8sfromscratch.provisioning.errors import CommandFailed, MissingTool
 
 API_VERSION_MIN = (1, 41)
@@ -97,17 +96,6 @@ def read_log(container: Container) -> str:
     return str(container.logs(tail=LOG_LINES).decode(errors="replace").strip())
 
 
-def pack(files: Mapping[str, tuple[int, bytes]]) -> bytes:
-    """Returns a tar archive of files that belong to root: path → (mode, content)."""
-    stream = io.BytesIO()
-    with tarfile.open(fileobj=stream, mode="w") as archive:
-        for name, (mode, content) in files.items():
-            entry = tarfile.TarInfo(name.lstrip("/"))
-            entry.mode, entry.size = mode, len(content)
-            archive.addfile(entry, io.BytesIO(content))
-    return stream.getvalue()
-
-
 def derive_image(
     client: docker.DockerClient,
     source: str,
@@ -129,7 +117,7 @@ def derive_image(
     )
     try:
         if files:
-            container.put_archive("/", pack(files))
+            container.put_archive("/", seed.archive(files))
         container.start()
         if status := client.api.wait(container.id, timeout=None)["StatusCode"]:
             raise CommandFailed(f"building the image {target} ended with {status}:\n{read_log(container)}")

@@ -15,7 +15,7 @@ import uuid
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from functools import cached_property, partial
+from functools import cached_property
 from ipaddress import ip_network
 from pathlib import Path
 from typing import Any
@@ -93,9 +93,6 @@ class DockerProvider(Provider):
             is_missing = not daemon.has_image(self.client, image.get_name(self.spec.debian, self.spec.runtime))
         return is_missing and bool({machine.name for machine in self.spec.machines} - self.names().keys())
 
-    def is_new(self) -> bool:
-        return not self.names()
-
     def check_host(self) -> None:
         self._refuse_another_lab()
         with explained("list its networks"):
@@ -140,7 +137,7 @@ class DockerProvider(Provider):
         return [
             container
             for container in containers
-            if f"/{self.get_container_name(container['Labels'].get(MACHINE_LABEL, ''))}" in container["Names"]
+            if f"/{self.qualify(container['Labels'].get(MACHINE_LABEL, ''))}" in container["Names"]
         ]
 
     def _check_network(self, network: dict[str, Any]) -> None:
@@ -154,8 +151,6 @@ class DockerProvider(Provider):
                 )
 
     def _prepare(self) -> None:
-        fixed_fields.check(self.spec, self.home)
-        self.check_host()
         self._ensure_keys()
         with LabRecord.locked(self.home) as record:
             fixed_fields.save(self.spec, record)
@@ -166,7 +161,7 @@ class DockerProvider(Provider):
     def ensure(self, machine: Machine) -> bool:
         self.prepare()
         with explained(f"start the machine {machine.name}"):
-            name = self.get_container_name(machine.name)
+            name = self.qualify(machine.name)
             if daemon.find_container(self.client, name) is None:
                 self.create(machine, image.get_name(self.spec.debian, self.spec.runtime), is_new=True)
             container = self.client.containers.get(name)
@@ -175,7 +170,7 @@ class DockerProvider(Provider):
                 container.unpause()
             elif started:
                 container.start()
-            self._wait_ready(machine)
+            self._wait_for_ssh(machine, BOOT_TIMEOUT_S)
         return bool(started)
 
     def create(self, machine: Machine, image_name: str, *, is_new: bool) -> None:
@@ -185,7 +180,7 @@ class DockerProvider(Provider):
         """
         self._ensure_network()
         self.remove(machine.name)
-        name = self.get_container_name(machine.name)
+        name = self.qualify(machine.name)
         labels = {
             CLUSTER_LABEL: self.spec.name,
             MACHINE_LABEL: machine.name,
@@ -216,12 +211,12 @@ class DockerProvider(Provider):
             files = seed.identity_files(self.spec, self.home, machine, name_servers=f"nameserver {boot.NAME_SERVER}\n")
             files["etc/machine-id"] = (0o444, f"{uuid.uuid4().hex}\n")
             added[boot.SEED] = (0o600, seed.archive(files))
-        container.put_archive("/", daemon.pack(added))
+        container.put_archive("/", seed.archive(added))
         container.rename(name)
 
     def stop(self, machine: Machine, *, power_off: bool = False) -> None:
         with explained(f"stop the machine {machine.name}"):
-            if container := daemon.find_container(self.client, self.get_container_name(machine.name)):
+            if container := daemon.find_container(self.client, self.qualify(machine.name)):
                 if power_off and container.status == "running":
                     container.kill()
                 container.stop(timeout=STOP_TIMEOUT_S + round(self.spec.shutdown_grace_s))
@@ -252,9 +247,6 @@ class DockerProvider(Provider):
 
     def get_store(self) -> MachineStore:
         return DockerStore(self)
-
-    def get_container_name(self, machine: str) -> str:
-        return f"{self.spec.name}-{machine}"
 
     @property
     def _network(self) -> str:
@@ -291,14 +283,8 @@ class DockerProvider(Provider):
                 check_duplicate=True,
             )
 
-    def _wait_ready(self, machine: Machine) -> None:
-        read_container = partial(self.client.containers.get, self.get_container_name(machine.name))
-        self._wait_for_ssh(
-            machine,
-            BOOT_TIMEOUT_S,
-            lambda: read_container().status == "running",
-            lambda: f"the end of its console output: {daemon.read_log(read_container())}",
-        )
+    def _describe_console(self, name: str) -> str:
+        return f"the end of its console output: {daemon.read_log(self.client.containers.get(self.qualify(name)))}"
 
 
 def _read_owner(home: ClusterHome) -> str:

@@ -36,7 +36,7 @@ class Machines(Protocol):
     @property
     def client(self) -> DockerClient: ...
 
-    def get_container_name(self, machine: str) -> str: ...
+    def qualify(self, name: str) -> str: ...
 
     def create(self, machine: Machine, image_name: str, *, is_new: bool) -> None: ...
 
@@ -50,7 +50,7 @@ class DockerStore(MachineStore):
             return str(self._provider.client.info()["Architecture"])
 
     def save(self, machine: str, directory: Path) -> None:
-        client, name = self._provider.client, self._provider.get_container_name(machine)
+        client, name = self._provider.client, self._provider.qualify(machine)
         paths = " ".join(path.lstrip("/") for path in boot.VOLUMES.values())
         with explained(f"save the machine {machine}"):
             container = client.containers.get(name)

@@ -22,7 +22,7 @@ from pathlib import Path
 from k8sfromscratch.component_base.interrupts import raise_on_signals
 from k8sfromscratch.lab import node_image, seed
 from k8sfromscratch.lab.command import run_command
-from k8sfromscratch.lab.providers.libvirt.host import Host
+from k8sfromscratch.lab.providers.libvirt.host import Host, Pool
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 from k8sfromscratch.provisioning.paths import CACHE_DIR
 from k8sfromscratch.provisioning.shell import run
@@ -199,13 +199,13 @@ def remove() -> None:
 
     Remove the machines first, because their disks are layers over these.
     """
-    host = Host(os.environ.get("LIBVIRT_DEFAULT_URI", "qemu:///system"))
+    pool = Pool(Host(os.environ.get("LIBVIRT_DEFAULT_URI", "qemu:///system")), POOL)
     for line in run(["vagrant", "box", "list"]).splitlines():
-        if line.startswith("kfs-node-"):
+        if line.startswith(PREFIX):
             run(["vagrant", "box", "remove", "--force", "--all", line.split()[0]])
-    for volume in host.volumes(POOL):
-        if volume.startswith("kfs-node-"):
-            host.remove_volume(POOL, volume)
+    for volume in pool.list_volumes():
+        if volume.startswith(PREFIX):
+            pool.remove_volume(volume)
 
 
 def _run(argv: Sequence[str]) -> int:

@@ -7,11 +7,12 @@ Volumes are filled through libvirt's streams, which also works with a remote hos
 
 import logging
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cached_property, partial
 from os.path import normpath
 from pathlib import Path
-from typing import Any, TypeVar, cast
+from typing import Any, Literal, TypeVar, cast
 from xml.etree import ElementTree
 
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
@@ -26,6 +27,11 @@ NAMESPACE = "https://k8sfromscratch.dev/lab"
 
 SENT_AT_ONCE_BYTES = 1 << 18
 
+LOOKUP_METHODS = {"domain": "lookupByName", "network": "networkLookupByName"}
+DEFINE_METHODS = {"domain": "defineXML", "network": "networkDefineXML"}
+ABSENT_CODES = ("VIR_ERR_NO_DOMAIN", "VIR_ERR_NO_NETWORK", "VIR_ERR_NO_STORAGE_POOL", "VIR_ERR_NO_STORAGE_VOL")
+
+Kind = Literal["domain", "network"]
 T = TypeVar("T")
 
 _templates = Environment(
@@ -37,21 +43,57 @@ def render(template: str, **values: object) -> str:
     return _templates.get_template(f"{template}.xml.j2").render(namespace=NAMESPACE, **values)
 
 
+class _Absent(CommandFailed):
+    """libvirt reports that an object does not exist."""
+
+
+@dataclass(frozen=True)
+class _Handle:
+    """A connection, domain, network, pool or volume. It has the methods of the bindings' object `native`, but runs them
+    in a thread. They raise CommandFailed with the `description`.
+    """
+
+    description: str
+    native: Any
+
+    def __getattr__(self, method: str) -> Callable[..., Any]:
+        return partial(self.call, getattr(self.native, method))
+
+    def call(self, function: Callable[..., T], *arguments: Any) -> T:
+        libvirt = _bindings()
+        try:
+            return _run_in_thread(partial(function, *arguments))
+        except libvirt.libvirtError as error:
+            is_absent = error.get_error_code() in (getattr(libvirt, code) for code in ABSENT_CODES)
+            raise (_Absent if is_absent else CommandFailed)(f"{self.description}: {error}") from error
+
+    def get(self, description: str, method: str, *arguments: Any) -> "_Handle":
+        """Returns the object that a method looks up or creates."""
+        described = _Handle(f"{self.description}: {description}", self.native)
+        return _Handle(described.description, getattr(described, method)(*arguments))
+
+    def find(self, description: str, method: str, name: str) -> "_Handle | None":
+        with suppress(_Absent):
+            return self.get(f"{description} {name}", method, name)
+        return None
+
+
 @dataclass(frozen=True)
 class Host:
-    """The libvirt daemon at a URI. Methods raise CommandFailed with libvirt's error message."""
+    """The libvirt daemon at a URI. Methods raise CommandFailed with libvirt's error message.
+
+    `kind` is `domain` or `network`. Both store which lab has created them.
+    """
 
     uri: str
 
-    # -- connection
-
     @cached_property
-    def _connection(self) -> Any:
+    def connection(self) -> _Handle:
         libvirt = _bindings()
         # By default libvirt prints all errors to standard error, including expected ones.
         libvirt.registerErrorHandler(lambda context, error: None, None)
         try:
-            return _run_in_thread(lambda: libvirt.open(self.uri))
+            return _Handle(f"libvirt at {self.uri}", _run_in_thread(lambda: libvirt.open(self.uri)))
         except libvirt.libvirtError as error:
             raise MissingTool(
                 f"libvirt does not respond at {self.uri}: {error}. Start libvirtd (`systemctl start libvirtd`)"
@@ -59,213 +101,170 @@ class Host:
             ) from error
 
     def capabilities(self) -> str:
-        return str(self._call("capabilities", self._connection.getCapabilities))
+        return str(self.connection.getCapabilities())
 
-    # -- networks
+    def ensure(self, kind: Kind, name: str, lab: str, xml: str) -> bool:
+        """Creates and starts a domain or a network. Returns false if it was already running.
 
-    def ensure_network(self, name: str, lab: str, xml: str) -> None:
-        """Creates and starts the network. Raises LabError if a network with this name exists that this lab did not
-        create.
+        Raises LabError if one with this name exists that this lab did not create.
         """
-        network = self._find("network", lambda: self._connection.networkLookupByName(name))
-        if network is None:
-            network = self._call(f"network {name}", lambda: self._connection.networkDefineXML(xml))
-        elif not _is_from_lab(self._call(f"network {name}", network.XMLDesc), lab):
+        found = self._find(kind, name)
+        if found is None:
+            found = self.connection.get(f"{kind} {name}", DEFINE_METHODS[kind], xml)
+        elif not _is_from_lab(found.XMLDesc(), lab):
             raise LabError(
-                f"libvirt has a network {name!r} that this lab did not create: remove it, or set another `name`"
+                f"libvirt has a {kind} {name!r} that this lab did not create: remove it, or set another `name`"
             )
-        if not self._call(f"network {name}", network.isActive):
-            try:
-                self._call(f"network {name}", network.create)
-            except CommandFailed as error:
-                if "already in use by interface" not in str(error):
-                    raise
-                raise CommandFailed(
-                    f"{error}: the bridge was left by a libvirtd that was killed, or belongs to another network: "
-                    "delete it with `ip link delete` if nothing uses it, or set another `name`"
-                ) from error
-
-    def remove_network(self, name: str, lab: str) -> None:
-        """Removes the network if this lab created it."""
-        network = self._find("network", lambda: self._connection.networkLookupByName(name))
-        if network is None or not _is_from_lab(self._call(f"network {name}", network.XMLDesc), lab):
-            return
-        if self._call(f"network {name}", network.isActive):
-            self._call(f"network {name}", network.destroy)
-        self._call(f"network {name}", network.undefine)
-
-    # -- volumes
-
-    def check_pool(self, name: str, path: str) -> None:
-        """Raises LabError if a pool with this name exists in another directory. A pool does not store which lab created
-        it, and removing the lab deletes all its volumes.
-        """
-        pool = self._find("storage pool", lambda: self._connection.storagePoolLookupByName(name))
-        existing = (
-            None
-            if pool is None
-            else ElementTree.fromstring(self._call(f"storage pool {name}", lambda: pool.XMLDesc(0))).findtext(
-                "target/path", ""
-            )
-        )
-        if existing is not None and normpath(existing) != normpath(path):
-            raise LabError(
-                f"libvirt has a storage pool {name!r} in {existing}, not in {path}: destroy the lab if it is ours,"
-                " otherwise remove it or set another `name`"
-            )
-
-    def ensure_pool(self, name: str, xml: str) -> None:
-        if self._find("storage pool", lambda: self._connection.storagePoolLookupByName(name)) is None:
-            self._call(f"storage pool {name}", lambda: self._connection.storagePoolDefineXML(xml, 0))
-        self.start_pool(name)
-
-    def start_pool(self, name: str) -> None:
-        """Starts the pool if it exists. Stopped pools cannot be read or changed, and all are stopped after a restart of
-        the host.
-        """
-        pool = self._find("storage pool", lambda: self._connection.storagePoolLookupByName(name))
-        if pool is not None and not self._call(f"storage pool {name}", pool.isActive):
-            self._call(f"storage pool {name}", lambda: pool.build(0))
-            self._call(f"storage pool {name}", lambda: pool.create(0))
-
-    def free_bytes(self, pool: str) -> int:
-        """Returns the current free space. Other programs write to the same file system."""
-
-        def read_free_bytes() -> int:
-            found = self._pool(pool)
-            found.refresh(0)
-            return int(found.info()[3])
-
-        return self._call(f"storage pool {pool}", read_free_bytes)
-
-    def volume_path(self, pool: str, name: str) -> str | None:
-        found = self._find("volume", lambda: self._pool(pool).storageVolLookupByName(name))
-        return None if found is None else str(self._call(f"volume {name}", found.path))
-
-    def create_volume(self, pool: str, name: str, *, format: str, capacity_bytes: int, backing: str = "") -> str:
-        """Creates a volume, which must not exist. Returns its path on the host."""
-        xml = render("volume", volume=name, format=format, capacity_bytes=capacity_bytes, backing=backing)
-        new_volume = self._call(f"volume {name}", lambda: self._pool(pool).createXML(xml, 0))
-        return str(self._call(f"volume {name}", new_volume.path))
-
-    def fill_volume(self, pool: str, name: str, content: Iterable[bytes]) -> None:
-        def send() -> None:
-            stream = self._connection.newStream(0)
-            self._pool(pool).storageVolLookupByName(name).upload(stream, 0, 0, 0)
-            try:
-                for chunk in content:
-                    rest = memoryview(chunk)
-                    while rest:
-                        rest = rest[stream.send(bytes(rest)) :]
-                stream.finish()
-            except BaseException:
-                stream.abort()
-                raise
-
-        self._call(f"volume {name}", send)
-
-    def volumes(self, pool: str) -> list[str]:
-        found = self._find("storage pool", lambda: self._connection.storagePoolLookupByName(pool))
-        if found is None or not self._call(f"storage pool {pool}", found.isActive):
-            return []
-        self._call(f"storage pool {pool}", lambda: found.refresh(0))
-        return list(self._call(f"storage pool {pool}", found.listVolumes))
-
-    def remove_volume(self, pool: str, name: str) -> None:
-        volume = self._find("volume", lambda: self._pool(pool).storageVolLookupByName(name))
-        if volume is not None:
-            self._call(f"volume {name}", lambda: volume.delete(0))
-
-    def remove_pool(self, name: str) -> None:
-        """Removes the pool and its directory, which must be empty."""
-        pool = self._find("storage pool", lambda: self._connection.storagePoolLookupByName(name))
-        if pool is None:
-            return
-        if self._call(f"storage pool {name}", pool.isActive):
-            self._call(f"storage pool {name}", pool.destroy)
-            self._call(f"storage pool {name}", lambda: pool.delete(0))
-        self._call(f"storage pool {name}", pool.undefine)
-
-    # -- domains
-
-    def ensure_domain(self, name: str, lab: str, xml: str) -> bool:
-        """Creates and starts the domain. Returns false if it was already running.
-
-        Raises LabError if a domain with this name exists that this lab did not create.
-        """
-        domain = self._find("domain", lambda: self._connection.lookupByName(name))
-        if domain is not None and not _is_from_lab(self._call(f"domain {name}", domain.XMLDesc), lab):
-            raise LabError(
-                f"libvirt has a domain {name!r} that this lab did not create: remove it, or set another `name`"
-            )
-        if domain is None:
-            domain = self._call(f"domain {name}", lambda: self._connection.defineXML(xml))
-        if self._call(f"domain {name}", domain.isActive):
+        if found.isActive():
             return False
-        self._call(f"domain {name}", domain.create)
+        try:
+            found.create()
+        except CommandFailed as error:
+            if "already in use by interface" not in str(error):
+                raise
+            raise CommandFailed(
+                f"{error}: the bridge was left by a libvirtd that was killed, or belongs to another network: "
+                "delete it with `ip link delete` if nothing uses it, or set another `name`"
+            ) from error
         return True
+
+    def remove(self, kind: Kind, name: str, lab: str) -> None:
+        """Removes a domain or a network if this lab created it."""
+        if (found := self._find(kind, name)) and _is_from_lab(found.XMLDesc(), lab):
+            if found.isActive():
+                found.destroy()
+            found.undefine()
 
     def multiply_processor_weight(self, name: str, factor: int) -> None:
         """Gives a domain that has just started `factor` times as much processor time as others if the host is busy.
 
         A libvirt that runs as a user has no weights, and keeps all domains equal.
         """
-        domain = self._connection.lookupByName(name)
         try:
-            shares = self._call(f"domain {name}", domain.schedulerParameters)["cpu_shares"]
-            self._call(f"domain {name}", lambda: domain.setSchedulerParameters({"cpu_shares": factor * shares}))
+            if domain := self._find("domain", name):
+                domain.setSchedulerParameters({"cpu_shares": factor * domain.schedulerParameters()["cpu_shares"]})
         except (CommandFailed, KeyError) as error:
             log.info("domain %s has the same processor weight as others: %s", name, error)
 
     def domain_runs(self, name: str) -> bool:
-        domain = self._find("domain", lambda: self._connection.lookupByName(name))
-        return domain is not None and bool(self._call(f"domain {name}", domain.isActive))
+        return self._find_running(name) is not None
 
     def shut_down(self, name: str) -> None:
         """Requests a shutdown. The guest may take some time or ignore it."""
-        domain = self._find("domain", lambda: self._connection.lookupByName(name))
-        if domain is not None and self._call(f"domain {name}", domain.isActive):
-            self._call(f"domain {name}", domain.shutdown)
+        if domain := self._find_running(name):
+            domain.shutdown()
 
     def power_off(self, name: str) -> None:
-        domain = self._find("domain", lambda: self._connection.lookupByName(name))
-        if domain is not None and self._call(f"domain {name}", domain.isActive):
-            self._call(f"domain {name}", domain.destroy)
+        if domain := self._find_running(name):
+            domain.destroy()
 
-    def remove_domain(self, name: str, lab: str) -> None:
-        """Removes the domain if this lab created it."""
-        domain = self._find("domain", lambda: self._connection.lookupByName(name))
-        if domain is None or not _is_from_lab(self._call(f"domain {name}", domain.XMLDesc), lab):
-            return
-        self.power_off(name)
-        self._call(f"domain {name}", domain.undefine)
+    def _find(self, kind: Kind, name: str) -> _Handle | None:
+        return self.connection.find(kind, LOOKUP_METHODS[kind], name)
 
-    # -- calls
+    def _find_running(self, name: str) -> _Handle | None:
+        domain = self._find("domain", name)
+        return domain if domain and domain.isActive() else None
 
-    def _pool(self, name: str) -> Any:
-        return self._connection.storagePoolLookupByName(name)
 
-    def _call(self, description: str, work: Callable[[], T]) -> T:
-        try:
-            return _run_in_thread(work)
-        except _bindings().libvirtError as error:
-            raise CommandFailed(f"libvirt at {self.uri}: {description}: {error}") from error
+@dataclass(frozen=True)
+class Pool:
+    """A storage pool, which need not exist. Methods raise CommandFailed with libvirt's error message."""
 
-    def _find(self, description: str, look_up: Callable[[], T]) -> T | None:
-        """Returns the result of `look_up`, or None if libvirt reports that the object does not exist."""
-        libvirt = _bindings()
-        absent = {
-            libvirt.VIR_ERR_NO_DOMAIN,
-            libvirt.VIR_ERR_NO_NETWORK,
-            libvirt.VIR_ERR_NO_STORAGE_POOL,
-            libvirt.VIR_ERR_NO_STORAGE_VOL,
-        }
-        try:
-            return _run_in_thread(look_up)
-        except libvirt.libvirtError as error:
-            if error.get_error_code() in absent:
-                return None
-            raise CommandFailed(f"libvirt at {self.uri}: {description}: {error}") from error
+    host: Host
+    name: str
+
+    def check(self, path: str) -> None:
+        """Raises LabError if the pool exists in another directory. A pool does not store which lab created it, and
+        removing the lab deletes all its volumes.
+        """
+        pool = self._find()
+        existing = ElementTree.fromstring(pool.XMLDesc(0)).findtext("target/path", "") if pool else path
+        if normpath(existing) != normpath(path):
+            raise LabError(
+                f"libvirt has a storage pool {self.name!r} in {existing}, not in {path}: destroy the lab if it is ours,"
+                " otherwise remove it or set another `name`"
+            )
+
+    def ensure(self, path: str) -> None:
+        if self._find() is None:
+            self.host.connection.storagePoolDefineXML(render("pool", pool=self.name, path=path), 0)
+        self.start()
+
+    def start(self) -> None:
+        """Starts the pool if it exists. Stopped pools cannot be read or changed, and all are stopped after a restart of
+        the host.
+        """
+        if (pool := self._find()) and not pool.isActive():
+            pool.build(0)
+            pool.create(0)
+
+    def remove(self) -> None:
+        """Removes the pool with all its volumes and its directory."""
+        for volume in self.list_volumes():
+            self.remove_volume(volume)
+        if pool := self._find():
+            if pool.isActive():
+                pool.destroy()
+                pool.delete(0)
+            pool.undefine()
+
+    def read_free_bytes(self) -> int:
+        """Returns the current free space. Other programs write to the same file system."""
+        pool = self._get()
+        pool.refresh(0)
+        return int(pool.info()[3])
+
+    def list_volumes(self) -> list[str]:
+        pool = self._find()
+        if pool is None or not pool.isActive():
+            return []
+        pool.refresh(0)
+        return list(pool.listVolumes())
+
+    def find_path(self, name: str) -> str | None:
+        """Returns the path of a volume on the host, if it exists."""
+        volume = self._find_volume(name)
+        return None if volume is None else str(volume.path())
+
+    def create_volume(self, name: str, capacity_bytes: int, *, backing: str = "") -> _Handle:
+        """Creates a volume, which must not exist. It is raw, or a layer of qcow2 over the file `backing`."""
+        disk_format = "qcow2" if backing else "raw"
+        xml = render("volume", volume=name, format=disk_format, capacity_bytes=capacity_bytes, backing=backing)
+        return self._get().get(f"volume {name}", "createXML", xml, 0)
+
+    def write_volume(self, name: str, size_bytes: int, content: Iterable[bytes]) -> None:
+        """Creates or replaces a raw volume."""
+        self.remove_volume(name)
+        volume = self.create_volume(name, size_bytes)
+        volume.call(_upload, self.host.connection.native, volume.native, content)
+
+    def remove_volume(self, name: str) -> None:
+        if volume := self._find_volume(name):
+            volume.delete(0)
+
+    def _get(self) -> _Handle:
+        return self.host.connection.get(f"storage pool {self.name}", "storagePoolLookupByName", self.name)
+
+    def _find(self) -> _Handle | None:
+        return self.host.connection.find("storage pool", "storagePoolLookupByName", self.name)
+
+    def _find_volume(self, name: str) -> _Handle | None:
+        pool = self._find()
+        return pool and pool.find("volume", "storageVolLookupByName", name)
+
+
+def _upload(connection: Any, volume: Any, content: Iterable[bytes]) -> None:
+    stream = connection.newStream(0)
+    volume.upload(stream, 0, 0, 0)
+    try:
+        for chunk in content:
+            rest = memoryview(chunk)
+            while rest:
+                rest = rest[stream.send(bytes(rest)) :]
+        stream.finish()
+    except BaseException:
+        stream.abort()
+        raise
 
 
 def read_in_chunks(file: Path) -> Iterable[bytes]:

@@ -15,7 +15,7 @@ import hashlib
 import os
 import subprocess
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -24,7 +24,7 @@ from k8sfromscratch.lab import fixed_fields, network, seed
 from k8sfromscratch.lab.providers.base import VM_MASTER_WEIGHT, Provider
 from k8sfromscratch.lab.providers.libvirt import box
 from k8sfromscratch.lab.providers.libvirt import image as vm_image
-from k8sfromscratch.lab.providers.libvirt.host import Host, read_in_chunks, render
+from k8sfromscratch.lab.providers.libvirt.host import Host, Pool, read_in_chunks, render
 from k8sfromscratch.lab.providers.libvirt.image import VmImage
 from k8sfromscratch.lab.record import LabRecord, LibvirtRecord, MachineRecord
 from k8sfromscratch.lab.spec import ClusterSpec, Machine
@@ -60,22 +60,23 @@ class LibvirtProvider(Provider):
     def __init__(self, spec: ClusterSpec, home: ClusterHome, variables: Mapping[str, str] = os.environ) -> None:
         super().__init__(spec, home, variables)
         self._host = Host(spec.libvirt_uri)
+        self._pool = Pool(self._host, self.qualify("machines"))
+        self._network = "" if spec.libvirt_bridge else self.qualify("machines")
 
-    def _prepare(self) -> None:
-        fixed_fields.check(self.spec, self.home)
-        session = urlsplit(self.spec.libvirt_uri).path == "/session"
-        if session and not self.spec.libvirt_bridge:
+    def check_host(self) -> None:
+        if urlsplit(self.spec.libvirt_uri).path == "/session" and not self.spec.libvirt_bridge:
             raise SpecError(
                 f"libvirt_uri {self.spec.libvirt_uri} cannot create networks: set `libvirt_bridge`"
                 " to an existing bridge"
             )
         self._host.capabilities()
         network.check_ranges(self.spec, self.leads_to_machines)
+
+    def _prepare(self) -> None:
         image = vm_image.ensure(self.spec.image, self.spec.debian)
         self._ensure_keys()
-        driver = self._select_driver(image)
+        self._image_and_driver = image, self._select_driver(image)
         self._ensure_shared(image)
-        self._image_and_driver = image, driver
 
     def leads_to_machines(self, device: str | None) -> bool:
         """With an existing bridge or a remote host, this host already has a route to the machines."""
@@ -85,10 +86,10 @@ class LibvirtProvider(Provider):
         self.prepare()
         image, driver = self._image_and_driver
         with LabRecord.locked(self.home) as record:
-            record.machines.setdefault(machine.name, MachineRecord(root=self._domain_name(machine.name)))
+            record.machines.setdefault(machine.name, MachineRecord(root=self.qualify(machine.name)))
         xml = render(
             "domain",
-            domain=self._domain_name(machine.name),
+            domain=self.qualify(machine.name),
             lab=self.spec.name,
             driver=driver,
             memory_mb=self.spec.memory_mb,
@@ -102,16 +103,16 @@ class LibvirtProvider(Provider):
             bridge=self.spec.libvirt_bridge,
             mac_address=self.mac_address(machine),
         )
-        started = self._host.ensure_domain(self._domain_name(machine.name), self.spec.name, xml)
+        started = self._host.ensure("domain", self.qualify(machine.name), self.spec.name, xml)
         if started and machine.role == "master":
-            self._host.multiply_processor_weight(self._domain_name(machine.name), VM_MASTER_WEIGHT)
+            self._host.multiply_processor_weight(self.qualify(machine.name), VM_MASTER_WEIGHT)
         self._wait_ready(machine)
         if not started:
             self._check_key(machine)
         return started
 
     def stop(self, machine: Machine, *, power_off: bool = False) -> None:
-        name = self._domain_name(machine.name)
+        name = self.qualify(machine.name)
         if not power_off:
             self._host.shut_down(name)
             deadline = time.monotonic() + STOP_TIMEOUT_S
@@ -120,49 +121,48 @@ class LibvirtProvider(Provider):
         self._host.power_off(name)
 
     def remove(self, name: str) -> None:
-        self._host.remove_domain(self._domain_name(name), self.spec.name)
-        self._host.start_pool(self._pool)
+        self._host.remove("domain", self.qualify(name), self.spec.name)
+        self._pool.start()
         for volume in (f"{name}.qcow2", f"{name}.seed"):
-            self._host.remove_volume(self._pool, volume)
+            self._pool.remove_volume(volume)
         with LabRecord.locked(self.home) as record:
             record.machines.pop(name, None)
 
     def names(self) -> dict[str, bool]:
-        return {name: self._host.domain_runs(self._domain_name(name)) for name in LabRecord.load(self.home).machines}
+        return {name: self.is_running(name) for name in LabRecord.load(self.home).machines}
+
+    def is_running(self, name: str) -> bool:
+        return self._host.domain_runs(self.qualify(name))
 
     def tear_down(self) -> None:
-        with LabRecord.locked(self.home) as record:
-            recorded = record.libvirt
+        recorded = LabRecord.load(self.home).libvirt
         if recorded is not None:
             self._host = Host(recorded.uri)
-            self._host.start_pool(recorded.pool)
+            self._pool = Pool(self._host, recorded.pool)
+            self._pool.start()
         for name in LabRecord.load(self.home).machines:
             self.remove(name)
         if recorded is None:
             return
-        for volume in self._host.volumes(recorded.pool):
-            self._host.remove_volume(recorded.pool, volume)
-        self._host.remove_pool(recorded.pool)
+        self._pool.remove()
         if recorded.network:
-            self._host.remove_network(recorded.network, self.spec.name)
+            self._host.remove("network", recorded.network, self.spec.name)
         with LabRecord.locked(self.home) as record:
             record.libvirt = None
 
     def recover(self) -> None:
         """A running machine cannot show whether another directory has its keys, so this removes only stopped ones."""
-        disks = (volume for volume in self._host.volumes(self._pool) if volume.endswith(".qcow2"))
+        disks = (volume for volume in self._pool.list_volumes() if volume.endswith(".qcow2"))
         names = {machine.name for machine in self.spec.machines} | {disk.removesuffix(".qcow2") for disk in disks}
-        if running := sorted(domain for domain in map(self._domain_name, names) if self._host.domain_runs(domain)):
+        if running := sorted(domain for domain in map(self.qualify, names) if self._host.domain_runs(domain)):
             commands = "; ".join(f"virsh -c {self.spec.libvirt_uri} destroy {domain}" for domain in running)
             raise NotReady(
                 f"the state of the lab {self.spec.name!r} is lost, and its machines may belong to another lab of this"
                 f" name. If they do not, power them off and run the command again: {commands}"
             )
         with LabRecord.locked(self.home) as record:
-            record.machines = {name: MachineRecord(root=self._domain_name(name)) for name in names}
-            record.libvirt = LibvirtRecord(
-                uri=self.spec.libvirt_uri, network="" if self.spec.libvirt_bridge else self._network, pool=self._pool
-            )
+            record.machines = {name: MachineRecord(root=self.qualify(name)) for name in names}
+            record.libvirt = self._describe_shared()
 
     def mac_address(self, machine: Machine) -> str:
         """Returns a MAC address with QEMU's prefix. It depends only on the names of the lab and the machine."""
@@ -171,23 +171,16 @@ class LibvirtProvider(Provider):
 
     # -- what machines share
 
-    @property
-    def _pool(self) -> str:
-        return f"{self.spec.name}-machines"
-
-    @property
-    def _network(self) -> str:
-        return f"{self.spec.name}-machines"
+    def _describe_shared(self) -> LibvirtRecord:
+        return LibvirtRecord(uri=self.spec.libvirt_uri, network=self._network, pool=self._pool.name)
 
     def _ensure_shared(self, image: VmImage) -> None:
-        place = f"{self.spec.libvirt_images}/{self._pool}"
-        self._host.check_pool(self._pool, place)
+        place = f"{self.spec.libvirt_images}/{self._pool.name}"
+        self._pool.check(place)
         with LabRecord.locked(self.home) as record:
             fixed_fields.save(self.spec, record)
-            record.libvirt = LibvirtRecord(
-                uri=self.spec.libvirt_uri, network="" if self.spec.libvirt_bridge else self._network, pool=self._pool
-            )
-        if not self.spec.libvirt_bridge:
+            record.libvirt = self._describe_shared()
+        if self._network:
             xml = render(
                 "network",
                 network=self._network,
@@ -196,16 +189,13 @@ class LibvirtProvider(Provider):
                 gateway=self.spec.gateway,
                 prefix_length=self.spec.machine_cidr.prefixlen,
             )
-            self._host.ensure_network(self._network, self.spec.name, xml)
-        self._host.ensure_pool(self._pool, render("pool", pool=self._pool, path=place))
-        files = [
-            (kind, file)
-            for kind, file in (("disk", image.disk), ("vmlinuz", image.kernel), ("initrd", image.initrd))
-            if file is not None
-        ]
-        self._check_space(files, image.tag)
-        for kind, file in files:
-            self._upload(f"{kind}-{image.tag}", file)
+            self._host.ensure("network", self._network, self.spec.name, xml)
+        self._pool.ensure(place)
+        files = {"disk": image.disk, "vmlinuz": image.kernel, "initrd": image.initrd}
+        volumes = {f"{kind}-{image.tag}": file for kind, file in files.items() if file is not None}
+        self._check_space(volumes)
+        for volume, file in volumes.items():
+            self._upload(volume, file)
 
     def _upload(self, volume: str, file: Path) -> None:
         """Uploads a file, unless its volume is complete. A second, empty volume marks an unfinished upload.
@@ -214,31 +204,24 @@ class LibvirtProvider(Provider):
         converts the content if this happens just before the copy.
         """
         mark = f"{volume}.incomplete"
-        if self._host.volume_path(self._pool, mark) is None:
-            if self._host.volume_path(self._pool, volume) is not None:
+        if self._pool.find_path(mark) is None:
+            if self._pool.find_path(volume) is not None:
                 return
-            self._host.create_volume(self._pool, mark, format="raw", capacity_bytes=1)
-        self._host.remove_volume(self._pool, volume)
-        self._host.create_volume(self._pool, volume, format="raw", capacity_bytes=file.stat().st_size)
-        self._host.fill_volume(self._pool, volume, read_in_chunks(file))
-        self._host.remove_volume(self._pool, mark)
+            self._pool.create_volume(mark, 1)
+        self._pool.write_volume(volume, file.stat().st_size, read_in_chunks(file))
+        self._pool.remove_volume(mark)
 
-    def _check_space(self, files: Sequence[tuple[str, Path]], tag: str) -> None:
+    def _check_space(self, volumes: Mapping[str, Path]) -> None:
         """Raises NotReady if the pool has too little free space. Without this check, QEMU would pause a machine without
         a message as soon as its disk cannot grow.
         """
-        image_bytes = sum(
-            file.stat().st_size for kind, file in files if self._host.volume_path(self._pool, f"{kind}-{tag}") is None
-        )
-        new_machines = [
-            machine
-            for machine in self.spec.machines
-            if self._host.volume_path(self._pool, f"{machine.name}.qcow2") is None
-        ]
-        needed_bytes, free_bytes = image_bytes + len(new_machines) * MACHINE_BYTES, self._host.free_bytes(self._pool)
+        existing = self._pool.list_volumes()
+        image_bytes = sum(file.stat().st_size for volume, file in volumes.items() if volume not in existing)
+        new_machines = [machine for machine in self.spec.machines if f"{machine.name}.qcow2" not in existing]
+        needed_bytes, free_bytes = image_bytes + len(new_machines) * MACHINE_BYTES, self._pool.read_free_bytes()
         if free_bytes < needed_bytes:
             raise NotReady(
-                f"libvirt at {self.spec.libvirt_uri}: the storage pool {self._pool} in {self.spec.libvirt_images} has"
+                f"libvirt at {self.spec.libvirt_uri}: the storage pool {self._pool.name} in {self.spec.libvirt_images} has"
                 f" {free_bytes >> 20} MB free, and {needed_bytes >> 20} MB are needed for the image and {len(new_machines)}"
                 " new machines: free some space, or set `libvirt_images` to another directory"
             )
@@ -252,14 +235,11 @@ class LibvirtProvider(Provider):
 
     # -- one machine
 
-    def _domain_name(self, name: str) -> str:
-        return f"{self.spec.name}-{name}"
-
     def _volume_path(self, volume: str) -> str:
-        path = self._host.volume_path(self._pool, volume)
+        path = self._pool.find_path(volume)
         if path is None:
             raise NotReady(
-                f"the volume {volume} of the storage pool {self._pool} no longer exists: run the command again"
+                f"the volume {volume} of the storage pool {self._pool.name} no longer exists: run the command again"
             )
         return path
 
@@ -268,24 +248,17 @@ class LibvirtProvider(Provider):
         because it contains the cluster's data.
         """
         volume = f"{machine.name}.qcow2"
-        path = self._host.volume_path(self._pool, volume)
-        if path is not None:
-            return path
-        return self._host.create_volume(
-            self._pool,
-            volume,
-            format="qcow2",
-            capacity_bytes=DISK_BYTES,
-            backing=self._volume_path(f"disk-{image.tag}"),
-        )
+        if self._pool.find_path(volume) is None:
+            self._pool.create_volume(volume, DISK_BYTES, backing=self._volume_path(f"disk-{image.tag}"))
+        return self._volume_path(volume)
 
     def _ensure_seed(self, machine: Machine) -> str:
         """Writes the machine's seed. It is replaced whenever the machine is off, because its content may have changed,
         for example the names of the other machines.
         """
         volume = f"{machine.name}.seed"
-        path = self._host.volume_path(self._pool, volume)
-        if path is not None and self._host.domain_runs(self._domain_name(machine.name)):
+        path = self._pool.find_path(volume)
+        if path is not None and self.is_running(machine.name):
             return path
         mac_address, name_servers = self.mac_address(machine), seed.host_name_servers()
         if self.spec.image:
@@ -294,23 +267,18 @@ class LibvirtProvider(Provider):
             content = seed.archive(
                 seed.files(self.spec, self.home, machine, {"MACAddress": mac_address}, name_servers=name_servers)
             )
-        self._host.remove_volume(self._pool, volume)
-        path = self._host.create_volume(self._pool, volume, format="raw", capacity_bytes=len(content))
-        self._host.fill_volume(self._pool, volume, [content])
-        return path
+        self._pool.write_volume(volume, len(content), [content])
+        return self._volume_path(volume)
 
     def _wait_ready(self, machine: Machine) -> None:
         timeout_s = CLOUD_IMAGE_BOOT_TIMEOUT_S if self.spec.image else BOOT_TIMEOUT_S
         deadline = time.monotonic() + timeout_s
-        domain = self._domain_name(machine.name)
-        self._wait_for_ssh(
-            machine,
-            timeout_s,
-            lambda: self._host.domain_runs(domain),
-            lambda: f"check its console: virsh console {domain}",
-        )
+        self._wait_for_ssh(machine, timeout_s)
         if self.spec.image:
             self._wait_cloud_init(machine, deadline)
+
+    def _describe_console(self, name: str) -> str:
+        return f"check its console: virsh console {self.qualify(name)}"
 
     def _wait_cloud_init(self, machine: Machine, deadline: float) -> None:
         """Waits until cloud-init has finished. sshd responds much earlier, but cloud-init may restart it and hold apt's
@@ -346,7 +314,7 @@ class LibvirtProvider(Provider):
         if result.returncode != 0:
             raise NotReady(
                 f"machine {machine.name} is running at {machine.address}, but with other keys than this lab's"
-                f" ({self.home.ssh_key.parent}): {result.stderr.strip()[-300:]}: virsh destroy {self._domain_name(machine.name)},"
+                f" ({self.home.ssh_key.parent}): {result.stderr.strip()[-300:]}: virsh destroy {self.qualify(machine.name)},"
                 f" and run the command again to start it with these keys; or run `{self.home.destroy_command}`"
             )
 

@@ -10,9 +10,10 @@ import os
 import re
 import signal
 import time
+from contextlib import suppress
 from pathlib import Path
 
-from k8sfromscratch.linux.cgroups import limit_memory, list_hierarchies
+from k8sfromscratch.linux.cgroups import list_hierarchies, remove_group
 from k8sfromscratch.provisioning.errors import NotReady
 
 PROCESSOR_WEIGHTS = {"cpu.shares": 1024, "cpu.weight": 100}
@@ -45,11 +46,6 @@ def set_processor_weight(name: str, factor: int) -> None:
                 (hierarchy / name / file).write_text(str(factor * usual))
 
 
-def set_memory_limit(name: str, limit_bytes: int) -> None:
-    """Limits the memory of all processes in the cgroup together. The kernel kills one of them if they need more."""
-    limit_memory(f"/{name}", limit_bytes)
-
-
 def find_names(pattern: str) -> list[str]:
     """Returns the names of the cgroups that match a regular expression."""
     names = {group.name for hierarchy in list_hierarchies() for group in hierarchy.iterdir()}
@@ -60,12 +56,9 @@ def processes(name: str) -> set[int]:
     """Returns the IDs of all processes in the cgroup and below it, in all hierarchies."""
     found: set[int] = set()
     for hierarchy in list_hierarchies():
-        for directory, _, files in os.walk(hierarchy / name):
-            if "cgroup.procs" in files:
-                try:
-                    found.update(int(pid) for pid in Path(directory, "cgroup.procs").read_text().split())
-                except OSError:
-                    continue  # removed in the meantime
+        for directory, _, _ in os.walk(hierarchy / name):
+            with suppress(OSError):  # removed in the meantime
+                found.update(int(pid) for pid in Path(directory, "cgroup.procs").read_text().split())
     return found
 
 
@@ -74,26 +67,19 @@ def remove(name: str, *, timeout_s: float = 60) -> None:
     deadline = time.monotonic() + timeout_s
     while remaining := processes(name):
         for pid in remaining:
-            try:
+            with suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)
-            except ProcessLookupError:
-                continue
         if time.monotonic() > deadline:
             raise NotReady(
                 f"processes {sorted(remaining)} of cgroup {name} were killed but do not end: /proc/PID/stack shows what they"
                 " wait for. Then run the command again"
             )
         time.sleep(0.05)
-    for hierarchy in list_hierarchies():
-        for directory, _, _ in os.walk(hierarchy / name, topdown=False):
-            while True:
-                try:
-                    os.rmdir(directory)
-                    break
-                except FileNotFoundError:
-                    break
-                except OSError:
-                    # The cgroup can be busy for a moment after its last process has ended.
-                    if time.monotonic() > deadline:
-                        raise
-                    time.sleep(0.05)
+    while True:
+        try:
+            return remove_group(name)
+        except OSError:
+            # The cgroup can be busy for a moment after its last process has ended.
+            if time.monotonic() > deadline:
+                raise
+            time.sleep(0.05)

@@ -9,13 +9,10 @@ system is mounted only in the mount namespace of the machine. The kernel unmount
 the machine ends, even if it is killed.
 """
 
-import os
 import time
 from contextlib import suppress
 from pathlib import Path
 
-from k8sfromscratch.lab.spec import ClusterSpec
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import CommandFailed, MissingTool, NotReady
 from k8sfromscratch.provisioning.shell import run
 
@@ -62,7 +59,7 @@ def create(machine: Path, size_gb: int, containerd: Path) -> None:
 
 
 def has_disk(machine: Path) -> bool:
-    """Returns whether the machine has its own disk. Machines of earlier versions have none."""
+    """Returns whether the machine has its own disk. With `disk_gb: 0`, it has none."""
     return (machine / FILE).exists()
 
 
@@ -75,13 +72,6 @@ def wait_released(machine: Path) -> None:
                 if time.monotonic() > deadline_s:
                     raise NotReady(f"{disk} is still in use as /dev/{file.parents[1].name}: unmount it")
                 time.sleep(0.05)
-
-
-def is_shared(spec: ClusterSpec, home: ClusterHome) -> bool:
-    """Returns whether the lab's machines share the disk of this host."""
-    # Unlike Path.is_dir, os.path.isdir accepts that the machines belong to another user.
-    machines = [home.machines / machine.name for machine in spec.machines]
-    return spec.disk_gb == 0 or any(os.path.isdir(machine) and not has_disk(machine) for machine in machines)
 
 
 def mount_words(machine: Path) -> list[str]:

@@ -10,7 +10,6 @@ containerd's databases are copied. On other machines, the runtime role imports t
 
 import hashlib
 import shutil
-import threading
 from collections.abc import Collection
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -53,24 +52,21 @@ kill $containerd
 wait $containerd || true
 """
 
-_LOCK = threading.Lock()
-
 
 def ensure(node_image: Path, images: Collection["Image"]) -> Path:
     """Returns the data directory for this node image and these images. Creates it if it does not exist, and removes
     older ones, and those of deleted node images.
     """
-    with _LOCK, cache_lock("containerd"):
-        return _ensure(node_image, images)
-
-
-def _ensure(node_image: Path, images: Collection["Image"]) -> Path:
     inputs = [node_image.name, CONFIG, MAKE, *KEPT, *(f"{image.reference} {image.digest}" for image in images)]
-    directory = CACHE_DIR / "containerd"
     digest = hashlib.sha256("\n".join(inputs).encode()).hexdigest()[:16]
-    store = directory / f"{node_image.name}-{digest}"
-    if store.exists():
-        return store
+    store = CACHE_DIR / "containerd" / f"{node_image.name}-{digest}"
+    with cache_lock("containerd"):
+        if not store.exists():
+            _build(store, node_image, images)
+    return store
+
+
+def _build(store: Path, node_image: Path, images: Collection["Image"]) -> None:
     scratch = store.with_suffix(".scratch")
     shutil.rmtree(scratch, ignore_errors=True)
     for name in ("store", "upper", "work", "root"):
@@ -98,10 +94,9 @@ def _ensure(node_image: Path, images: Collection["Image"]) -> Path:
     (scratch / "store").rename(store)
     # A lab with another node image may be copying its store now.
     other_images = {image.name for image in node_image.parent.iterdir()} - {node_image.name}
-    for other in directory.iterdir():
+    for other in store.parent.iterdir():
         if other != store and other.name.rpartition("-")[0] not in other_images:
             shutil.rmtree(other, ignore_errors=True)
-    return store
 
 
 def copy_to(store: Path, destination: Path) -> None:

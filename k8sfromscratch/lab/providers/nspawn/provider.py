@@ -24,6 +24,7 @@ import shutil
 import signal
 import time
 import uuid
+from contextlib import suppress
 from pathlib import Path
 
 from k8sfromscratch.lab import fixed_fields, network, node_image, seed
@@ -32,6 +33,8 @@ from k8sfromscratch.lab.providers.nspawn import cgroups, disk, image_store
 from k8sfromscratch.lab.providers.nspawn.store import NEW_NAME_SERVERS, NspawnStore
 from k8sfromscratch.lab.record import LabRecord, MachineRecord
 from k8sfromscratch.lab.spec import Machine
+from k8sfromscratch.linux.cgroups import limit_memory
+from k8sfromscratch.linux.processes import ProcessId
 from k8sfromscratch.provisioning.artifacts import layers
 from k8sfromscratch.provisioning.cluster.settings import NODE_MONITOR_GRACE_PERIOD_S
 from k8sfromscratch.provisioning.errors import LabError, MissingTool
@@ -59,7 +62,6 @@ SHARED_INSIDE = "/mnt/shared"
 
 
 class NspawnProvider(Provider):
-    needs_root = True
     programs = {
         "systemd-nspawn": "systemd-container",
         "mmdebstrap": "mmdebstrap",
@@ -71,28 +73,26 @@ class NspawnProvider(Provider):
     node_monitor_grace_period_s = NODE_MONITOR_GRACE_PERIOD_S
 
     def shares_disk(self) -> bool:
-        return disk.is_shared(self.spec, self.home)
+        return self.spec.disk_gb == 0
 
     def needs_image_build(self) -> bool:
         is_complete = all(os.path.isdir(self.home.machines / machine.name) for machine in self.spec.machines)
         return not is_complete and not node_image.path(self.spec.debian, self.spec.runtime).exists()
 
-    def is_new(self) -> bool:
-        return not any((self.home.machines).glob("*"))
-
     def get_store(self) -> MachineStore:
         return NspawnStore(self.spec, self.home)
 
+    def check_programs(self) -> None:
+        _require_root()
+        super().check_programs()
+
     def check_host(self) -> None:
-        if os.geteuid() != 0:
-            raise MissingTool("nspawn machines need root: run the command as root or with sudo")
+        _require_root()
         self._refuse_another_lab()
         network.check_ranges(self.spec, self.leads_to_machines)
         network.check_bridge(self.spec, self.home)
 
     def _prepare(self) -> None:
-        fixed_fields.check(self.spec, self.home)
-        self.check_host()
         if self.needs_image_build():
             self.image()
         self._ensure_keys()
@@ -106,12 +106,13 @@ class NspawnProvider(Provider):
 
     def ensure(self, machine: Machine) -> bool:
         self.prepare()
-        started = not self._is_running(machine.name)
+        started = not self.is_running(machine.name)
         if started:
             self._define(machine)
             self._start(machine)
-        cgroups.set_processor_weight(self._full_name(machine), CONTROL_PLANE_WEIGHT if machine.role == "master" else 1)
-        self._wait_ready(machine)
+        weight = CONTROL_PLANE_WEIGHT if machine.role == "master" else 1
+        cgroups.set_processor_weight(self.qualify(machine.name), weight)
+        self._wait_for_ssh(machine, BOOT_TIMEOUT_S)
         return started
 
     def stop(self, machine: Machine, *, power_off: bool = False) -> None:
@@ -119,9 +120,7 @@ class NspawnProvider(Provider):
 
     def remove(self, name: str) -> None:
         self._stop_machine(name, power_off=True)
-        with LabRecord.locked(self.home) as record:
-            known = record.machines.get(name)
-        if known is not None:
+        if known := LabRecord.load(self.home).machines.get(name):
             shutil.rmtree(known.root, ignore_errors=True)
         with LabRecord.locked(self.home) as record:
             record.machines.pop(name, None)
@@ -130,7 +129,7 @@ class NspawnProvider(Provider):
         return f"{SHIPPED_INSIDE}/{file.name}" if file.parent == SHIPPED else None
 
     def names(self) -> dict[str, bool]:
-        return {name: self._is_running(name) for name in LabRecord.load(self.home).machines}
+        return {name: _is_alive(known) for name, known in LabRecord.load(self.home).machines.items()}
 
     def tear_down(self) -> None:
         for name in LabRecord.load(self.home).machines:
@@ -140,8 +139,7 @@ class NspawnProvider(Provider):
         self._is_prepared = False
 
     def recover(self) -> None:
-        if os.geteuid() != 0:
-            raise MissingTool("nspawn machines need root: run the command as root or with sudo")
+        _require_root()
         groups = cgroups.find_names(rf"{self.spec.name}-(master|worker)-\d+")
         for root in (root for group in groups for pid in cgroups.processes(group) if (root := _read_root(pid))):
             if (root.parents[2] / "record.json").exists():
@@ -164,16 +162,13 @@ class NspawnProvider(Provider):
         """
         machines = LabRecord.load(self.home).machines
         for machine in self.spec.machines:
-            name = self._full_name(machine)
+            name = self.qualify(machine.name)
             is_ours = machine.name in machines and machines[machine.name].cgroup == name
             if not is_ours and cgroups.processes(name):
                 raise LabError(
                     f"another lab named {self.spec.name!r} runs on this host: remove it where it was created, or set"
                     " `name` and `machine_cidr`"
                 )
-
-    def _full_name(self, machine: Machine) -> str:
-        return f"{self.spec.name}-{machine.name}"
 
     def _define(self, machine: Machine) -> None:
         """Creates the machine's own files. The directory has a temporary name until it is complete."""
@@ -219,7 +214,7 @@ class NspawnProvider(Provider):
         return {**seed_files, "etc/machine-id": (0o444, f"{uuid.uuid4().hex}\n")}
 
     def _start(self, machine: Machine) -> None:
-        full_name = self._full_name(machine)
+        full_name = self.qualify(machine.name)
         with LabRecord.locked(self.home) as record:
             known = record.machines[machine.name]
             known.cgroup = full_name
@@ -228,16 +223,16 @@ class NspawnProvider(Provider):
         # exists.
         attempt(["ip", "link", "delete", f"vb-{full_name}"])
         joins = cgroups.create(full_name)
-        cgroups.set_memory_limit(full_name, self.spec.memory_mb << 20)
+        limit_memory(full_name, self.spec.memory_mb << 20)
         command = self._build_boot_command(machine, known)
         console = self.home.machines / f"{machine.name}.console"
         console.touch(mode=0o600)
         launcher: list[str | Path] = ["setsid", "sh", "-c", LAUNCH, "launch", console]
         launcher += ["sh", "-c", JOIN, "join", str(len(joins)), *joins]
         pid = int(run([*launcher, *command], env={"PATH": os.environ["PATH"], "LANG": "C.UTF-8"}))
-        with LabRecord.locked(self.home) as record:
-            record.machines[machine.name].pid = pid
-            record.machines[machine.name].start_time = _read_start_time(pid)
+        # If the process has ended already, `_wait_for_ssh` reports its console output.
+        with LabRecord.locked(self.home) as record, suppress(ProcessLookupError):
+            record.machines[machine.name].pid, record.machines[machine.name].start_time = ProcessId.of(pid)
 
     def _build_boot_command(self, machine: Machine, known: MachineRecord) -> list[str]:
         """Returns the command that mounts the root and runs systemd-nspawn. Creates missing mount points."""
@@ -273,14 +268,10 @@ class NspawnProvider(Provider):
             "--boot",
             f"--directory={machine_directory / 'root'}",
             f"--bind={data_directory / 'containerd'}:/var/lib/containerd",
-            *(
-                [f"--bind={data_directory / 'docker'}:/var/lib/docker"]
-                if data_directory != machine_directory or (machine_directory / "docker").is_dir()
-                else []
-            ),
+            f"--bind={data_directory / 'docker'}:/var/lib/docker",
             f"--bind-ro={SHIPPED}:{SHIPPED_INSIDE}",
             f"--bind={self._shared_directory()}:{SHARED_INSIDE}",
-            f"--machine={self._full_name(machine)}",
+            f"--machine={self.qualify(machine.name)}",
             f"--hostname={machine.name}",
             f"--network-bridge={network.bridge_name(self.spec)}",
             "--register=no",
@@ -293,35 +284,20 @@ class NspawnProvider(Provider):
             "--console=passive",
         ]
 
-    def _wait_ready(self, machine: Machine) -> None:
-        console = self.home.machines / f"{machine.name}.console"
-        self._wait_for_ssh(
-            machine,
-            BOOT_TIMEOUT_S,
-            lambda: self._is_running(machine.name),
-            lambda: f"the end of its console output: {console.read_text(errors='replace')[-1500:]}",
-        )
-
-    def _is_running(self, name: str) -> bool:
-        known = LabRecord.load(self.home).machines.get(name)
-        return (
-            known is not None
-            and known.pid is not None
-            and known.start_time is not None
-            and _read_start_time(known.pid) == known.start_time
-        )
+    def _describe_console(self, name: str) -> str:
+        console = self.home.machines / f"{name}.console"
+        return f"the end of its console output: {console.read_text(errors='replace')[-1500:]}"
 
     def _stop_machine(self, name: str, *, power_off: bool) -> None:
-        with LabRecord.locked(self.home) as record:
-            known = record.machines.get(name)
+        known = LabRecord.load(self.home).machines.get(name)
         if known is None:
             return
-        if known.pid is not None and self._is_running(name):
+        if known.pid is not None and _is_alive(known):
             # After SIGTERM, nspawn requests a shutdown from the machine's systemd. Removing the cgroup kills remaining
             # processes.
             os.kill(known.pid, signal.SIGKILL if power_off else signal.SIGTERM)
             deadline = time.monotonic() + STOP_TIMEOUT_S + self.spec.shutdown_grace_s
-            while self._is_running(name):
+            while _is_alive(known):
                 if time.monotonic() > deadline:
                     os.kill(known.pid, signal.SIGKILL)
                 time.sleep(POLL_S)
@@ -329,6 +305,14 @@ class NspawnProvider(Provider):
             cgroups.remove(known.cgroup)
         with LabRecord.locked(self.home) as record:
             record.machines[name].pid = record.machines[name].start_time = None
+
+
+def _require_root() -> None:
+    if os.geteuid() != 0:
+        raise MissingTool(
+            "nspawn machines need root: run the command with sudo, or choose another provider. Docker's machines and"
+            " your own need none"
+        )
 
 
 def _make_directories_like(image: Path, upper: Path, directory: Path) -> None:
@@ -354,10 +338,5 @@ def _read_root(pid: int) -> Path | None:
     return next(map(Path, roots), None) if program == "systemd-nspawn" else None
 
 
-def _read_start_time(pid: int) -> int | None:
-    """Returns field 22 of /proc/PID/stat, or None if the process does not exist or is a zombie."""
-    try:
-        fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-    except (FileNotFoundError, ProcessLookupError):
-        return None
-    return None if fields[0] == "Z" else int(fields[19])
+def _is_alive(known: MachineRecord) -> bool:
+    return known.pid is not None and known.start_time is not None and ProcessId(known.pid, known.start_time).is_alive

@@ -11,7 +11,6 @@ machine. Each machine must also respond to SSH, because the host may have been r
 (KFS_VAGRANT_RUN) deploys only once, regardless of the number of machines.
 """
 
-import fcntl
 import os
 import sys
 from collections.abc import Callable, Iterator, Sequence
@@ -24,6 +23,7 @@ from k8sfromscratch.lab.command import run_command
 from k8sfromscratch.lab.providers.base import answers_ssh
 from k8sfromscratch.lab.providers.vagrant import machines as vagrant
 from k8sfromscratch.lab.spec import ClusterSpec, Machine, load_spec
+from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import NotReady
 from k8sfromscratch.provisioning.paths import ROOT
@@ -90,9 +90,7 @@ def _is_up(directory: Path, machine: Machine, responds: Callable[[str], bool]) -
 def _lock_directory() -> Iterator[Path]:
     """Yields the directory of the cluster. Only one process can use it at a time."""
     directory = vagrant.directory(os.environ)
-    directory.parent.mkdir(parents=True, exist_ok=True)
-    with (directory.parent / "cluster.lock").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
+    with cache_lock("cluster", directory.parent):
         (directory / "up").mkdir(parents=True, exist_ok=True)
         yield directory
 

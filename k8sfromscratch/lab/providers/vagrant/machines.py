@@ -10,10 +10,10 @@ A rebuilt machine has a new ID, and its key is accepted at the first connection.
 import shlex
 import time
 from collections.abc import Mapping
-from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
 
+from k8sfromscratch.lab.providers.base import Access
 from k8sfromscratch.provisioning.errors import CommandFailed, NotReady
 from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.provisioning.permissions import ensure_private_directory
@@ -29,16 +29,6 @@ ASK_TIMEOUT_S = 300
 """Vagrant needs seconds to load, and much longer while machines without KVM use the processors of this host."""
 
 
-@dataclass(frozen=True)
-class VagrantMachine:
-    name: str
-    address: str
-    port: int
-    user: str
-    key: Path
-    known_hosts: Path
-
-
 def dotfile(variables: Variables) -> Path:
     """Returns the directory with Vagrant's state."""
     return Path(variables.get("VAGRANT_DOTFILE_PATH", ROOT / ".vagrant"))
@@ -51,32 +41,24 @@ def directory(variables: Variables) -> Path:
     return dotfile(variables) / "cluster"
 
 
-def list_running_machines(variables: Variables) -> tuple[VagrantMachine, ...]:
+def list_running_machines(variables: Variables) -> Mapping[str, Access]:
     return _list_running_machines(tuple(variables.items()))
 
 
 @cache
-def _list_running_machines(pairs: tuple[tuple[str, str], ...]) -> tuple[VagrantMachine, ...]:
+def _list_running_machines(pairs: tuple[tuple[str, str], ...]) -> Mapping[str, Access]:
     variables = dict(pairs)
     running = [name for name, state in read_states(variables).items() if state == "running"]
     if not running:
-        return ()
+        return {}
     # The known_hosts files need the directory. It does not exist if the machines were started without the hooks.
     ensure_private_directory(directory(variables))
-    found = []
+    found = {}
     for name, options in parse_ssh_config(query_vagrant(variables, "ssh-config", *running)).items():
         known_hosts = directory(variables) / f"known_hosts-{name}-{machine_id(variables, name)}"
-        found.append(
-            VagrantMachine(
-                name,
-                options["HostName"],
-                int(options["Port"]),
-                options["User"],
-                Path(options["IdentityFile"]),
-                known_hosts,
-            )
-        )
-    return tuple(found)
+        key = Path(options["IdentityFile"])
+        found[name] = Access(options["HostName"], key, known_hosts, options["User"], int(options["Port"]))
+    return found
 
 
 def read_states(variables: Variables) -> dict[str, str]:

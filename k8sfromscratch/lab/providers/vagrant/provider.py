@@ -53,19 +53,16 @@ class VagrantProvider(Provider):
         """Returns the running machines. Raises NotReady if no machine runs."""
         if not (running := vagrant.list_running_machines(self.variables)):
             raise NotReady("Vagrant has no running machine: run `vagrant up` or `kfs cluster apply` first")
-        return [self._build_host(machine) for machine in running if self.spec.machine(machine.name).role == role]
+        machines = map(self.spec.machine, running)
+        return [self._build_host(machine) for machine in machines if machine.role == role]
 
-    def _build_host(self, machine: vagrant.VagrantMachine) -> tuple[str, dict[str, Any]]:
+    def _build_host(self, machine: Machine) -> tuple[str, dict[str, Any]]:
         data = {
             **self.build_host_data(),
-            "ssh_hostname": machine.address,
-            "ssh_port": machine.port,
-            "ssh_user": machine.user,
-            "ssh_key": str(machine.key),
-            "ssh_known_hosts_file": str(machine.known_hosts),
+            **self.access(machine).build_host_data(),
             "ssh_strict_host_key_checking": "accept-new",
             "node_name": machine.name,
-            "node_address": str(self.spec.machine(machine.name).address),
+            "node_address": str(machine.address),
             "_sudo": True,
         }
         # This connector detects machines that end during the deployment, and explains why a machine cannot be reached.
@@ -73,13 +70,11 @@ class VagrantProvider(Provider):
 
     def prepare_deployment(self) -> None:
         """Creates and starts the machines. Vagrant reports their addresses only afterwards."""
-        variables = {**self.variables, "KFS_VAGRANT_HOOKS": "off"}
-        run(["vagrant", "up"], cwd=ROOT, timeout_s=COMMAND_TIMEOUT_S * len(self.spec.machines), env=variables)
+        self._start(timeout_s=COMMAND_TIMEOUT_S * len(self.spec.machines))
 
     def access(self, machine: Machine) -> Access:
-        for found in vagrant.list_running_machines(self.variables):
-            if found.name == machine.name:
-                return Access(found.address, found.key, found.known_hosts, found.user, found.port)
+        if access := vagrant.list_running_machines(self.variables).get(machine.name):
+            return access
         raise NotReady(f"machine {machine.name} does not run: `vagrant up {machine.name}`")
 
     def _prepare(self) -> None:
@@ -89,41 +84,32 @@ class VagrantProvider(Provider):
         )
 
     def ensure(self, machine: Machine) -> bool:
-        if self.names().get(machine.name):
+        if self.is_running(machine.name):
             return False
-        # The hooks would deploy the cluster when the machine starts, but it is already deployed.
-        run(
-            ["vagrant", "up", machine.name],
-            cwd=ROOT,
-            timeout_s=COMMAND_TIMEOUT_S,
-            env={**self.variables, "KFS_VAGRANT_HOOKS": "off"},
-        )
+        self._start(machine.name)
+        # `_wait_for_ssh` would ask Vagrant again and again, which locks the machines that other threads start.
         deadline = time.monotonic() + BOOT_TIMEOUT_S
         while not answers_ssh(str(machine.address)):
             if time.monotonic() > deadline:
                 raise NotReady(
-                    f"machine {machine.name} did not respond to SSH at {machine.address} within {BOOT_TIMEOUT_S} s; see"
-                    f" `vagrant ssh {machine.name}`"
+                    f"machine {machine.name} did not respond to SSH at {machine.address} within {BOOT_TIMEOUT_S} s;"
+                    f" {self._describe_console(machine.name)}"
                 )
             time.sleep(POLL_S)
         return True
 
+    def _describe_console(self, name: str) -> str:
+        return f"see `vagrant ssh {name}`"
+
     def stop(self, machine: Machine, *, power_off: bool = False) -> None:
         if power_off and vagrant.is_libvirt_machine(self.variables, machine.name):
             # vagrant-libvirt's `halt --force` does the same as `halt`, and fails if the shutdown takes a minute.
-            Host(self.variables.get("LIBVIRT_DEFAULT_URI", "qemu:///system")).power_off(
-                f"{self.spec.name}-{machine.name}"
-            )
+            Host(self.variables.get("LIBVIRT_DEFAULT_URI", "qemu:///system")).power_off(self.qualify(machine.name))
         else:
-            run(
-                ["vagrant", "halt", *(["--force"] if power_off else []), machine.name],
-                cwd=ROOT,
-                timeout_s=COMMAND_TIMEOUT_S,
-                env=self.variables,
-            )
+            self._run("halt", *(["--force"] if power_off else []), machine.name)
 
     def remove(self, name: str) -> None:
-        run(["vagrant", "destroy", "--force", name], cwd=ROOT, timeout_s=COMMAND_TIMEOUT_S, env=self.variables)
+        self._run("destroy", "--force", name)
 
     def names(self) -> dict[str, bool]:
         return {
@@ -133,4 +119,13 @@ class VagrantProvider(Provider):
         }
 
     def tear_down(self) -> None:
-        run(["vagrant", "destroy", "--force"], cwd=ROOT, timeout_s=COMMAND_TIMEOUT_S, env=self.variables)
+        self._run("destroy", "--force")
+
+    def _start(self, *names: str, timeout_s: float = COMMAND_TIMEOUT_S) -> None:
+        """Starts these machines, or all. The hooks would also deploy the cluster."""
+        run(
+            ["vagrant", "up", *names], cwd=ROOT, timeout_s=timeout_s, env={**self.variables, "KFS_VAGRANT_HOOKS": "off"}
+        )
+
+    def _run(self, *words: str) -> None:
+        run(["vagrant", *words], cwd=ROOT, timeout_s=COMMAND_TIMEOUT_S, env=self.variables)

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.lab.providers.libvirt import host as libvirt_host
-from k8sfromscratch.lab.providers.libvirt.host import Host, render
+from k8sfromscratch.lab.providers.libvirt.host import Host, Pool, render
 from k8sfromscratch.lab.providers.libvirt.image import VmImage
 from k8sfromscratch.lab.providers.libvirt.provider import LibvirtProvider
 from k8sfromscratch.lab.record import LabRecord, LibvirtRecord, MachineRecord
@@ -168,10 +168,10 @@ def deployed(there: Libvirt, record: LabRecord) -> LibvirtProvider:
     record.libvirt = LibvirtRecord(uri="qemu:///system", network="kfs-machines", pool="kfs-machines")
     record.machines["master-1"] = MachineRecord(root="kfs-master-1")
     host = Host("qemu:///system")
-    host.ensure_network("kfs-machines", "kfs", network("kfs-machines", "kfs"))
-    host.ensure_pool("kfs-machines", render("pool", pool="kfs-machines", path="/var/lib/libvirt/images/kfs-machines"))
+    host.ensure("network", "kfs-machines", "kfs", network("kfs-machines", "kfs"))
+    Pool(host, "kfs-machines").ensure("/var/lib/libvirt/images/kfs-machines")
     there.pools["kfs-machines"].content.update(("disk-1", "master-1.qcow2", "master-1.seed"))
-    host.ensure_domain("kfs-master-1", "kfs", domain("kfs-master-1", "kfs"))
+    host.ensure("domain", "kfs-master-1", "kfs", domain("kfs-master-1", "kfs"))
     return provider
 
 
@@ -187,7 +187,7 @@ def test_a_lab_can_be_removed_after_a_restart_of_the_host(there: Libvirt, record
     for thing in (*there.domains.values(), *there.networks.values(), *there.pools.values()):
         thing.active = False
     with pytest.raises(CommandFailed, match="is not active"):
-        Host("qemu:///system").remove_volume("kfs-machines", "disk-1")
+        Pool(Host("qemu:///system"), "kfs-machines").remove_volume("disk-1")
     provider.tear_down()
     assert (there.domains, there.networks, there.pools) == ({}, {}, {})
 
@@ -207,9 +207,9 @@ def test_objects_of_others_are_rejected_and_remain(there: Libvirt, record: LabRe
     with pytest.raises(
         LabError, match="a domain 'kfs-master-1' that this lab did not create: remove it, or set another `name`"
     ):
-        Host("qemu:///system").ensure_domain("kfs-master-1", "kfs", domain("kfs-master-1", "kfs"))
+        Host("qemu:///system").ensure("domain", "kfs-master-1", "kfs", domain("kfs-master-1", "kfs"))
     with pytest.raises(LabError, match="a network 'kfs-machines' that this lab did not create"):
-        Host("qemu:///system").ensure_network("kfs-machines", "kfs", network("kfs-machines", "kfs"))
+        Host("qemu:///system").ensure("network", "kfs-machines", "kfs", network("kfs-machines", "kfs"))
     provider.tear_down()
     assert there.domains["kfs-master-1"].active and there.networks["kfs-machines"].active
     assert there.pools == {}
@@ -233,7 +233,7 @@ def test_a_pool_in_another_directory_is_rejected_before_it_is_recorded(
 
 def test_the_labs_own_pool_is_recognized(there: Libvirt, record: LabRecord) -> None:
     deployed(there, record)
-    Host("qemu:///system").check_pool("kfs-machines", "/var/lib/libvirt//images/kfs-machines/")
+    Pool(Host("qemu:///system"), "kfs-machines").check("/var/lib/libvirt//images/kfs-machines/")
 
 
 @pytest.mark.parametrize("uri", ["qemu:///session", "qemu+unix:///session?socket=/run/user/1000/libvirt/sock"])

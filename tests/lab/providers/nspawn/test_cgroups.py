@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from k8sfromscratch.lab.providers.nspawn import cgroups
-from k8sfromscratch.linux.cgroups import list_hierarchies, read_memory_limit
+from k8sfromscratch.linux.cgroups import limit_memory, list_hierarchies, read_memory_limit
 from k8sfromscratch.provisioning.errors import LabError
 
 
@@ -52,5 +52,5 @@ def test_a_machine_can_get_a_larger_share_of_a_busy_hosts_processors(group: str)
 
 def test_a_machine_has_its_own_memory_limit(group: str) -> None:
     assert read_memory_limit(group) == 0
-    cgroups.set_memory_limit(group, 512 << 20)
+    limit_memory(group, 512 << 20)
     assert read_memory_limit(group) == 512 << 20

@@ -49,11 +49,7 @@ def test_a_host_without_loop_devices_is_reported_with_the_setting(
         disk.create(machine, 1, machine / "containerd")
 
 
-def test_machines_of_an_earlier_version_share_the_hosts_disk(home: ClusterHome, tmp_path: Path) -> None:
-    assert not disk.is_shared(ClusterSpec(), home)
-    assert disk.is_shared(ClusterSpec(disk_gb=0), home)
+def test_machines_without_a_disk_share_that_of_the_host(home: ClusterHome) -> None:
+    assert not provider_for(ClusterSpec(), home).shares_disk()
+    assert provider_for(ClusterSpec(disk_gb=0), home).shares_disk()
     assert not provider_for(ClusterSpec(disk_gb=0, provider="libvirt"), home).shares_disk()
-    machine = make_machine(tmp_path)
-    assert disk.is_shared(ClusterSpec(), home)
-    (machine / disk.FILE).touch()
-    assert not disk.is_shared(ClusterSpec(), home)

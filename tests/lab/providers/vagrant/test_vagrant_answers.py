@@ -104,5 +104,5 @@ def test_the_directory_for_keys_is_created_if_machines_started_without_hooks(
     monkeypatch.setattr(
         answers, "run", lambda command, **_more: STATUS if "status" in command else SSH_CONFIG.partition("\n\n")[0]
     )
-    (machine,) = answers.list_running_machines(os.environ)
-    assert machine.known_hosts.parent.is_dir()
+    (access,) = answers.list_running_machines(os.environ).values()
+    assert access.known_hosts.parent.is_dir()
