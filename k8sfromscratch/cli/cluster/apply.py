@@ -6,25 +6,12 @@ deploy ─► the roles report removals ─► ask ─► deploy again with `pru
 import argparse
 from typing import Any
 
-from k8sfromscratch.cli.cluster import selection
+from k8sfromscratch.cli.cluster import selection, sources
 from k8sfromscratch.provisioning.plan import Plan
-
-
-def add_arguments(parser: argparse.ArgumentParser) -> None:
-    selection.add_cluster_arguments(parser)
-    parser.add_argument("--prune", action="store_true", help="remove machines and objects that have left the file")
-    selection.add_discard_volumes(parser)
-    selection.add_limit(parser)
-    selection.add_bundle(parser)
-    parser.add_argument("--timings", action="store_true", help="print how long each phase has taken on each machine")
-    selection.add_yes(parser)
-    selection.add_json(parser)
 
 
 def run(arguments: argparse.Namespace) -> int:
     cluster = selection.select(arguments)
-    from k8sfromscratch.cli.cluster import sources
-
     if (other := sources.find_other_file(cluster.source)) and not selection.confirm(
         f"The cluster {cluster.name} was last applied from another file, {other}. A second cluster needs another"
         f" `name`.\nChange the existing cluster so that it matches {cluster.source.path}?",

@@ -1,85 +1,27 @@
 """`kfs cluster backup`: creates, lists, fetches, verifies and unpacks backups. `restore` has its own module."""
 
 import argparse
+import asyncio
 import getpass
+import logging
 import os
+import shutil
 import sys
 from datetime import UTC, datetime
 from pathlib import Path
 
 from k8sfromscratch.cli.cluster import selection
+from k8sfromscratch.core.lifecycle.backups import name_backup
+from k8sfromscratch.provisioning.backup.opening import PASSPHRASE, archive, explaining, open_backup, select_cipher
+from k8sfromscratch.provisioning.backup.stored import list_bucket, report_stored
 from k8sfromscratch.provisioning.errors import LabError, SpecError
 
 CREATE = "k8sfromscratch.tasks.backup"
 STORED = "k8sfromscratch.tasks.stored_backups"
 
 
-def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.epilog = "A backup contains the objects, the keys and the cluster file, but not the contents of volumes."
-    actions = parser.add_subparsers(required=True, metavar="ACTION")
-
-    def add(name: str, function: object, summary: str) -> argparse.ArgumentParser:
-        action = actions.add_parser(name, help=summary, description=f"{summary[0].upper()}{summary[1:]}.")
-        action.set_defaults(run_action=function)
-        return action
-
-    keygen = add("keygen", _keygen, "write a private key for backups, and print its public key")
-    keygen.add_argument("identity", type=Path, metavar="FILE", help="the new file")
-
-    create = add("create", _create, "write a backup to a file on this computer")
-    create.add_argument("backup", type=Path, nargs="?", metavar="FILE", help="default: CLUSTER_TIME.tar.gz.age")
-    create.add_argument(
-        "-r",
-        "--recipient",
-        action="append",
-        default=[],
-        metavar="KEY",
-        help="public key of age or SSH; by default those of the setting `backups`, or else a passphrase",
-    )
-    create.add_argument(
-        "--final", action="store_true", help="stop the apiservers first, for a move without lost writes"
-    )
-    selection.add_cluster_arguments(create)
-
-    listing = add("list", _read_stored, "list the scheduled backups")
-    listing.set_defaults(fetch="")
-    selection.add_cluster_arguments(listing)
-
-    fetch = add("fetch", _read_stored, "copy a scheduled backup into the working directory")
-    fetch.add_argument("fetch", nargs="?", default="latest", metavar="NAME", help="default: the newest one")
-    selection.add_cluster_arguments(fetch)
-
-    verify = add("verify", _verify, "start an embedded cluster from a backup, and report what it contains")
-    verify.add_argument("backup", type=Path, metavar="FILE")
-    add_identity(verify)
-    selection.add_json(verify)
-
-    extract = add("extract", _extract, "unpack the snapshot, the keys and the cluster file of a backup")
-    extract.add_argument("backup", type=Path, metavar="FILE")
-    extract.add_argument("directory", type=Path, metavar="DIRECTORY", help="it is created if it is missing")
-    add_identity(extract)
-
-
-def run(arguments: argparse.Namespace) -> int:
-    status: int = arguments.run_action(arguments)
-    return status
-
-
-def add_identity(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument(
-        "-i",
-        "--identity",
-        default="",
-        type=lambda text: text and os.path.abspath(os.path.expanduser(text)),
-        metavar="FILE",
-        help="private key that opens the backup; a passphrase comes from the terminal or KFS_BACKUP_PASSPHRASE",
-    )
-
-
 def ask_passphrase(backup: Path | None) -> dict[str, str]:
     """Returns the variable with the passphrase of this backup, or of a new one. Asks the user if it is needed."""
-    from k8sfromscratch.provisioning.backup.opening import PASSPHRASE, archive, explaining
-
     with explaining():
         is_needed = backup is None or archive.has_passphrase(backup)
     passphrase = os.environ.get(PASSPHRASE, "")
@@ -90,9 +32,7 @@ def ask_passphrase(backup: Path | None) -> dict[str, str]:
     return {PASSPHRASE: passphrase}
 
 
-def _keygen(arguments: argparse.Namespace) -> int:
-    from k8sfromscratch.provisioning.backup.opening import archive
-
+def create_key(arguments: argparse.Namespace) -> int:
     if arguments.identity.exists():
         raise SpecError(f"{arguments.identity} exists already, and backups may need it: choose another name")
     text, public_key = archive.create_identity()
@@ -103,11 +43,8 @@ def _keygen(arguments: argparse.Namespace) -> int:
     return 0
 
 
-def _create(arguments: argparse.Namespace) -> int:
+def create(arguments: argparse.Namespace) -> int:
     cluster = selection.select(arguments)
-    from k8sfromscratch.core.lifecycle.backups import name_backup
-    from k8sfromscratch.provisioning.backup.opening import select_cipher
-
     recipients = arguments.recipient or (cluster.spec.backups.recipients if cluster.spec.backups else [])
     if not recipients:
         cluster.variables |= ask_passphrase(None)
@@ -117,10 +54,8 @@ def _create(arguments: argparse.Namespace) -> int:
     return cluster.run_task(CREATE, file=file, recipients=recipients, final=arguments.final)
 
 
-def _read_stored(arguments: argparse.Namespace) -> int:
+def read_stored(arguments: argparse.Namespace) -> int:
     cluster = selection.select(arguments)
-    from k8sfromscratch.provisioning.backup.stored import list_bucket, report_stored
-
     setting = cluster.spec.backups
     if setting is None:
         raise SpecError(f"{cluster.source.path} has no setting `backups`, so no backups are scheduled")
@@ -131,12 +66,8 @@ def _read_stored(arguments: argparse.Namespace) -> int:
     return cluster.run_task(STORED, fetch=arguments.fetch, directory=Path.cwd())
 
 
-def _verify(arguments: argparse.Namespace) -> int:
-    import asyncio
-    import logging
-
-    from k8sfromscratch.provisioning.backup.opening import archive, open_backup
-    from k8sfromscratch.provisioning.backup.verification import read_contents
+def verify(arguments: argparse.Namespace) -> int:
+    from k8sfromscratch.provisioning.backup.verification import read_contents  # loads a whole apiserver
 
     logging.getLogger("k8sfromscratch").addHandler(logging.NullHandler())  # the report names unreadable objects
     with open_backup(arguments.backup, arguments.identity, ask_passphrase(arguments.backup)) as backup:
@@ -161,11 +92,7 @@ def _verify(arguments: argparse.Namespace) -> int:
     return 0
 
 
-def _extract(arguments: argparse.Namespace) -> int:
-    import shutil
-
-    from k8sfromscratch.provisioning.backup.opening import archive, open_backup
-
+def extract(arguments: argparse.Namespace) -> int:
     directory: Path = arguments.directory
     if directory.exists() and {path.name for path in directory.iterdir()} & set(archive.FILES):
         raise SpecError(f"{directory} already contains files of a backup: choose a new directory")

@@ -9,40 +9,20 @@ import sys
 import tempfile
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from k8sfromscratch.cli.cluster import selection
+from k8sfromscratch.cli.cluster.subcommands import SUITES
+from k8sfromscratch.cli.image_transfer.sources import find_images
+from k8sfromscratch.cli.image_transfer.transfer import write_images
+from k8sfromscratch.provisioning.artifacts import build
+from k8sfromscratch.provisioning.artifacts.bundle import Content, write_bundle
+from k8sfromscratch.provisioning.artifacts.debian import Archive
+from k8sfromscratch.provisioning.artifacts.images import Image
 from k8sfromscratch.provisioning.errors import LabError, SpecError
-
-if TYPE_CHECKING:
-    from k8sfromscratch.provisioning.artifacts.bundle import Content
-    from k8sfromscratch.provisioning.artifacts.images import Image
-
-SUITES = {"12": "bookworm", "13": "trixie"}
-
-
-def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("output", type=Path, metavar="FILE", help="the file to write")
-    parser.add_argument("--debian", action="append", choices=SUITES, help="a release of the machines (default: all)")
-    parser.add_argument(
-        "--architecture",
-        action="append",
-        choices=("amd64", "arm64"),
-        help="an architecture of the machines (default: amd64)",
-    )
-    parser.add_argument(
-        "--image",
-        action="append",
-        default=[],
-        help="an image for all machines: an archive, or the name of an image in this host's Docker or Podman",
-    )
-    parser.add_argument("--package", action="append", default=[], help="a Debian package that your own roles install")
-    selection.add_json(parser)
+from k8sfromscratch.provisioning.system import PYTHONS, list_all_packages
 
 
 def run(arguments: argparse.Namespace) -> int:
-    from k8sfromscratch.provisioning.artifacts.bundle import write_bundle
-
     output: Path = arguments.output
     if output.is_dir() or not output.parent.is_dir():
         raise SpecError(f"{output} is not a file in an existing directory")
@@ -70,12 +50,7 @@ def run(arguments: argparse.Namespace) -> int:
     return 0
 
 
-def _collect_system(version: str, architecture: str, images: list["Image"], more_packages: list[str]) -> "Content":
-    from k8sfromscratch.provisioning.artifacts import build
-    from k8sfromscratch.provisioning.artifacts.bundle import Content
-    from k8sfromscratch.provisioning.artifacts.debian import Archive
-    from k8sfromscratch.provisioning.system import PYTHONS, list_all_packages
-
+def _collect_system(version: str, architecture: str, images: list[Image], more_packages: list[str]) -> Content:
     release = f"debian {version}"
     print(f"Collecting the files for {release} {architecture}", file=sys.stderr)
     archive = Archive(SUITES[version], architecture)
@@ -89,12 +64,8 @@ def _collect_system(version: str, architecture: str, images: list["Image"], more
     )
 
 
-def _collect_images(names: list[str], architectures: list[str], folder: Path) -> dict[str, list["Image"]]:
+def _collect_images(names: list[str], architectures: list[str], folder: Path) -> dict[str, list[Image]]:
     """Returns the user's images by architecture, each in its own archive. An image must exist for at least one."""
-    from k8sfromscratch.cli.image_transfer.sources import find_images
-    from k8sfromscratch.cli.image_transfer.transfer import write_images
-    from k8sfromscratch.provisioning.artifacts.images import Image
-
     images: dict[str, list[Image]] = {architecture: [] for architecture in architectures}
     for name in names:
         problems = []

@@ -2,28 +2,14 @@
 
 import argparse
 
-from k8sfromscratch.cli.cluster import selection
+from k8sfromscratch.cli.cluster import selection, sources
 from k8sfromscratch.cli.cluster.processes import ProcessCluster
-
-
-def add_arguments(parser: argparse.ArgumentParser) -> None:
-    selection.add_cluster_arguments(parser)
-    parser.add_argument(
-        "--skip-unreachable",
-        action="store_true",
-        help="continue if some of your own machines cannot be reached; they keep the software and their keys",
-    )
-    selection.add_yes(parser)
-    selection.add_json(parser)
+from k8sfromscratch.provisioning.managed import contexts
 
 
 def run(arguments: argparse.Namespace) -> int:
     cluster = selection.select_any(arguments)
-    from k8sfromscratch.provisioning.managed import contexts
-
     if arguments.name is None:
-        from k8sfromscratch.cli.cluster import sources
-
         sources.refuse_namesake(sources.read(arguments.file))
     kubeconfigs = contexts.find_files_with_context(cluster)
     place = "" if isinstance(cluster, ProcessCluster) else f" on {', '.join(cluster.machine_names)}"

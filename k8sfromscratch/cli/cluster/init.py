@@ -8,8 +8,14 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from k8sfromscratch.cli.cluster import processes, selection
+import yaml
+
+from k8sfromscratch.cli.cluster import processes, selection, sources
 from k8sfromscratch.cli.cluster.schema import build_schema
+from k8sfromscratch.lab.spec import ClusterSpec, parse_spec
+from k8sfromscratch.lab.traits import select_provider
+from k8sfromscratch.provisioning.cluster.cluster_file import OWN_PROVIDER, ClusterFile
+from k8sfromscratch.provisioning.cluster.own_machines import parse_machines
 from k8sfromscratch.provisioning.errors import LabError, SpecError
 
 SCHEMA_FILE = "cluster.schema.json"
@@ -19,35 +25,7 @@ HEADER = f"""# yaml-language-server: $schema={SCHEMA_FILE}
 EXAMPLE_ADDRESSES = {"masters": "192.0.2.11", "workers": "192.0.2.21,192.0.2.22"}
 
 
-def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("-f", "--file", type=Path, default=Path(selection.FILE_NAME), help="(default: %(default)s)")
-    parser.add_argument(
-        "--name", type=selection.parse_name, help="name of the cluster (default: kfs, with a number if that exists)"
-    )
-    parser.add_argument(
-        "--provider",
-        help="what the machines are: docker, nspawn, libvirt, vagrant, or ssh for your own (default: ssh if --masters"
-        " has addresses, otherwise one that works on this host)",
-    )
-    for group in ("masters", "workers"):
-        parser.add_argument(
-            f"--{group}", metavar="N|ADDRESSES", help=f"number of {group}, or their addresses, separated by commas"
-        )
-    parser.add_argument("--ssh-user", metavar="USER", help="user on your own machines: root, or one with sudo")
-    parser.add_argument("--ssh-key", type=Path, metavar="FILE", help="private key (default: those that ssh uses)")
-    parser.add_argument("--force", action="store_true", help="replace an existing file")
-    selection.add_json(parser)
-
-
 def run(arguments: argparse.Namespace) -> int:
-    import yaml
-
-    from k8sfromscratch.cli.cluster import sources
-    from k8sfromscratch.lab.spec import parse_spec
-    from k8sfromscratch.lab.traits import select_provider
-    from k8sfromscratch.provisioning.cluster.cluster_file import OWN_PROVIDER, ClusterFile
-    from k8sfromscratch.provisioning.cluster.own_machines import parse_machines
-
     file: Path = arguments.file
     if file.exists() and not arguments.force:
         raise LabError(f"{file} exists: change it, name another file with -f, or replace it with --force")
@@ -95,9 +73,6 @@ def _list_machines(arguments: argparse.Namespace) -> dict[str, Any]:
 
 def _count_machines(arguments: argparse.Namespace) -> dict[str, Any]:
     """Returns the fields of a lab. Its addresses differ from those of the user's other labs."""
-    from k8sfromscratch.cli.cluster import sources
-    from k8sfromscratch.lab.spec import ClusterSpec
-
     if arguments.ssh_user or arguments.ssh_key:
         raise SpecError("--ssh-user and --ssh-key are for your own machines: list their addresses in --masters")
     fields = ClusterSpec.model_fields

@@ -2,26 +2,13 @@
 
 import argparse
 
+from k8sfromscratch.api.encoding import yaml_limits
 from k8sfromscratch.cli.cluster import selection
-
-
-def add_arguments(parser: argparse.ArgumentParser) -> None:
-    selection.add_cluster_arguments(parser)
-    group = parser.add_mutually_exclusive_group()
-    group.add_argument("--path", action="store_true", help="print only the path of the file")
-    group.add_argument(
-        "--merge",
-        action="store_true",
-        help="add the context kfs-NAME to the first file in $KUBECONFIG or to ~/.kube/config, and select it",
-    )
-    selection.add_json(parser)
+from k8sfromscratch.provisioning.managed import contexts
 
 
 def run(arguments: argparse.Namespace) -> int:
     cluster = selection.select_any(arguments)
-    from k8sfromscratch.api.encoding import yaml_limits
-    from k8sfromscratch.provisioning.managed import contexts
-
     file = cluster.require_kubeconfig()
     contexts.refresh_contexts(cluster)
     if arguments.merge:

@@ -7,21 +7,18 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-from k8sfromscratch.cli.cluster import processes, selection
+from k8sfromscratch.cli.cluster import processes, selection, sources
+from k8sfromscratch.client.kubeconfig_files import read_kubeconfig
+from k8sfromscratch.lab.spec import ClusterSpec
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.own_machines import parse_machines
 from k8sfromscratch.provisioning.errors import LabError
 
 CONNECT_TIMEOUT_S = 2
 COLUMNS = ("name", "provider", "masters", "workers", "status", "file")
 
 
-def add_arguments(parser: argparse.ArgumentParser) -> None:
-    selection.add_json(parser)
-
-
 def run(arguments: argparse.Namespace) -> int:
-    from k8sfromscratch.cli.cluster import sources
-
     with ThreadPoolExecutor() as pool:
         clusters = list(pool.map(_describe, sources.list_names()))
     clusters = sorted([*clusters, *map(_describe_process, processes.list_names())], key=lambda each: each["name"])
@@ -35,10 +32,6 @@ def run(arguments: argparse.Namespace) -> int:
 
 
 def _describe(name: str) -> dict[str, Any]:
-    from k8sfromscratch.cli.cluster import sources
-    from k8sfromscratch.lab.spec import ClusterSpec
-    from k8sfromscratch.provisioning.cluster.own_machines import parse_machines
-
     home = ClusterHome.find(name).path
     try:
         file = sources.build_applied(sources.read(home / selection.FILE_NAME), name)
@@ -85,8 +78,6 @@ def _describe_damage(name: str, error: Exception) -> dict[str, Any]:
 
 def _probe(kubeconfig: Path) -> str:
     """Returns `running` if one of the kubeconfig's servers accepts a connection, otherwise `unreachable`."""
-    from k8sfromscratch.client.kubeconfig_files import read_kubeconfig
-
     for entry in read_kubeconfig([kubeconfig])["clusters"]:
         url = urlsplit(entry["cluster"]["server"])
         try:

@@ -2,27 +2,10 @@
 
 import argparse
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from k8sfromscratch.cli.cluster import selection
+from k8sfromscratch.provisioning.managed.cluster import DEPLOY, ManagedCluster
 from k8sfromscratch.provisioning.plan import Plan
-
-if TYPE_CHECKING:
-    from k8sfromscratch.provisioning.managed.cluster import ManagedCluster
-
-HAS_CHANGES = 4
-"""Exit code. The lower ones have other meanings in all subcommands."""
-
-
-def add_arguments(parser: argparse.ArgumentParser) -> None:
-    selection.add_cluster_arguments(parser)
-    parser.add_argument("--diff", action="store_true", help="show the changed lines of files, without secrets")
-    parser.add_argument("--prune", action="store_true", help="show what `apply --prune` would do")
-    selection.add_discard_volumes(parser)
-    selection.add_limit(parser)
-    selection.add_bundle(parser)
-    parser.add_argument("--exit-code", action="store_true", help=f"exit with {HAS_CHANGES} if there are changes")
-    selection.add_json(parser)
 
 
 def run(arguments: argparse.Namespace) -> int:
@@ -39,12 +22,10 @@ def run(arguments: argparse.Namespace) -> int:
     print(plan.dump_json() if arguments.json else "\n".join(plan.format_lines()))
     if plan.problems:
         return selection.FAILED
-    return HAS_CHANGES if plan.changes and arguments.exit_code else 0
+    return selection.HAS_CHANGES if plan.changes and arguments.exit_code else 0
 
 
-def _run_dry(cluster: "ManagedCluster", arguments: argparse.Namespace) -> Plan:
-    from k8sfromscratch.provisioning.managed.cluster import DEPLOY
-
+def _run_dry(cluster: ManagedCluster, arguments: argparse.Namespace) -> Plan:
     data = {"prune": arguments.prune, "discard_volumes": arguments.discard_volumes}
     pyinfra = cluster.build_pyinfra(limit=arguments.limit)
     pyinfra = replace(pyinfra, options=[*pyinfra.options, *["--diff"] * arguments.diff])

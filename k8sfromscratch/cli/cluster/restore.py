@@ -10,33 +10,13 @@ import time
 from pathlib import Path
 
 from k8sfromscratch.cli.cluster import selection
-from k8sfromscratch.cli.cluster.backup import add_identity, ask_passphrase
+from k8sfromscratch.cli.cluster.backup import ask_passphrase
+from k8sfromscratch.provisioning.backup.opening import archive, open_backup
 
 RESTORE = "k8sfromscratch.tasks.restore"
 
 
-def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.epilog = f"Without {selection.FILE_NAME}, -f and --name, it writes and uses the backup's cluster file."
-    parser.add_argument("backup", type=Path, metavar="FILE", help="the backup")
-    add_identity(parser)
-    parser.add_argument(
-        "--replace-keys", action="store_true", help="accept a backup with other keys than the machines'"
-    )
-    parser.add_argument(
-        "--ignore-address",
-        action="append",
-        default=[],
-        metavar="ADDRESS",
-        help="the address of an earlier master that another cluster now uses",
-    )
-    selection.add_cluster_arguments(parser)
-    selection.add_bundle(parser)
-    selection.add_yes(parser)
-
-
 def run(arguments: argparse.Namespace) -> int:
-    from k8sfromscratch.provisioning.backup.opening import archive, open_backup
-
     passphrase = ask_passphrase(arguments.backup)
     with open_backup(arguments.backup, arguments.identity, passphrase) as backup:
         saved, file = backup.folder / archive.CLUSTER_FILE, Path(selection.FILE_NAME)

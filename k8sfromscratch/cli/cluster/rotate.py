@@ -5,8 +5,10 @@ import sys
 from pathlib import Path
 
 from k8sfromscratch.cli.cluster import selection
-from k8sfromscratch.core.lifecycle.keys import PARTS, KeySet
+from k8sfromscratch.core.lifecycle.keys import KeySet
+from k8sfromscratch.core.lifecycle.rotation import find_useful_rotation, select_next_parts
 from k8sfromscratch.provisioning.errors import LabError, SpecError
+from k8sfromscratch.provisioning.keys import read_key_set
 
 DEPLOY = "k8sfromscratch.tasks.rotate"
 TITLES = {
@@ -23,17 +25,8 @@ EFFECTS = {
 }
 
 
-def add_arguments(parser: argparse.ArgumentParser) -> None:
-    selection.add_cluster_arguments(parser)
-    parser.add_argument("parts", nargs="*", metavar="PART", help=f"some of {', '.join(PARTS)} (default: all)")
-    selection.add_yes(parser)
-    selection.add_json(parser)
-
-
 def run(arguments: argparse.Namespace) -> int:
     cluster = selection.select(arguments)
-    from k8sfromscratch.core.lifecycle.rotation import find_useful_rotation, select_next_parts
-
     keys = _read_keys(cluster.name, cluster.directory)
     running = find_useful_rotation(keys)
     if keys.rotation and not running:
@@ -65,8 +58,6 @@ def run(arguments: argparse.Namespace) -> int:
 
 
 def _read_keys(name: str, directory: Path) -> KeySet:
-    from k8sfromscratch.provisioning.keys import read_key_set
-
     keys = read_key_set(directory / "pki")
     if keys is None:
         raise LabError(f"the cluster {name} has no keys in {directory}: run `kfs cluster apply`")

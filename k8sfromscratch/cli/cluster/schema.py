@@ -3,11 +3,12 @@
 import argparse
 from typing import Any
 
+from pydantic.json_schema import models_json_schema
+
 from k8sfromscratch.cli.cluster import selection
-
-
-def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """The subcommand has no arguments."""
+from k8sfromscratch.lab.spec import ClusterSpec
+from k8sfromscratch.provisioning.cluster.cluster_file import OWN_PROVIDER
+from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines
 
 
 def run(arguments: argparse.Namespace) -> int:
@@ -17,12 +18,6 @@ def run(arguments: argparse.Namespace) -> int:
 
 def build_schema() -> dict[str, Any]:
     """Returns the schema. It checks single fields. Only `kfs` checks how they fit together."""
-    from pydantic.json_schema import models_json_schema
-
-    from k8sfromscratch.lab.spec import ClusterSpec
-    from k8sfromscratch.provisioning.cluster.cluster_file import OWN_PROVIDER
-    from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines
-
     references, schema = models_json_schema([(ClusterSpec, "validation"), (OwnMachines, "validation")])
     for model in (ClusterSpec, OwnMachines):
         properties = schema["$defs"][model.__name__]["properties"]

@@ -1,4 +1,4 @@
-"""Defines the arguments that subcommands share, and finds the cluster that a subcommand works on.
+"""Finds the cluster that a subcommand works on, asks the user, and prints results.
 
 -f FILE, or ./cluster.yaml ─┐
                             ├─► ManagedCluster: `lab.cluster.LabCluster` or `own.OwnCluster`
@@ -7,14 +7,10 @@
 """
 
 import argparse
-import atexit
 import json
-import os
-import signal
 import sys
 from collections.abc import Mapping, Sequence
 from importlib.util import find_spec
-from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from k8sfromscratch.cli.cluster.processes import ProcessCluster, find_process
@@ -26,55 +22,8 @@ if TYPE_CHECKING:
 
 FAILED, INVALID, NOT_CONFIRMED, INTERRUPTED = 1, 2, 3, 130
 """Exit codes. argparse also uses 2, and shells use 130 for Ctrl-C."""
-
-
-def add_cluster_arguments(parser: argparse.ArgumentParser) -> None:
-    group = parser.add_mutually_exclusive_group()
-    file = group.add_argument("-f", "--file", type=Path, help=f"the cluster file (default: {FILE_NAME})")
-    file.complete = {"bash": "_shtab_compgen_files", "zsh": "_files", "tcsh": "f"}  # type: ignore[attr-defined]
-    group.add_argument("--name", type=parse_name, help="a cluster of `kfs cluster list`, instead of a file")
-
-
-def parse_name(text: str) -> str:
-    """Rejects an empty `--name`. It comes from a shell variable that is not set, and must not select the default."""
-    if not text:
-        raise argparse.ArgumentTypeError("the name is empty")
-    return text
-
-
-def add_node_arguments(parser: argparse.ArgumentParser) -> None:
-    """Adds the arguments of a subcommand for some machines of a cluster."""
-    add_cluster_arguments(parser)
-    parser.add_argument("nodes", nargs="*", metavar="NODE", help="names of machines (default: all)")
-    add_json(parser)
-
-
-def add_limit(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument(
-        "--limit",
-        action="append",
-        default=[],
-        metavar="NODE",
-        help="change only these machines: names, patterns, masters or workers, separated by commas",
-    )
-
-
-def add_yes(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("-y", "--yes", action="store_true", help="answer all questions with yes")
-
-
-def add_discard_volumes(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument(
-        "--discard-volumes",
-        action="store_true",
-        help="agree to lose the local volumes of nodes that leave; --yes and --prune do not include this",
-    )
-
-
-def add_bundle(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument(
-        "--bundle", type=Path, metavar="FILE", help="use a file of `kfs cluster bundle`, and download nothing"
-    )
+HAS_CHANGES = 4
+"""Exit code of `plan --exit-code`."""
 
 
 def read_bundle(arguments: argparse.Namespace, cluster: "ManagedCluster") -> dict[str, Any]:
@@ -86,10 +35,6 @@ def read_bundle(arguments: argparse.Namespace, cluster: "ManagedCluster") -> dic
     if not arguments.bundle.is_file():
         raise SpecError(f"--bundle: {arguments.bundle} is not a file")
     return {"bundle": str(arguments.bundle.absolute())}
-
-
-def add_json(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("--json", action="store_true", help="print the result as JSON")
 
 
 def print_json(value: Any) -> None:
@@ -126,14 +71,6 @@ def confirm(question: str, arguments: argparse.Namespace) -> bool:
 def select_any(arguments: argparse.Namespace) -> "ManagedCluster | ProcessCluster":
     """Returns the cluster of `kfs up` with this name, or the cluster on machines as it exists."""
     return find_process(arguments.name) or select(arguments, as_applied=True)
-
-
-def select_process(arguments: argparse.Namespace) -> ProcessCluster | None:
-    """Returns the cluster of `kfs up` with this name, or None. Raises SpecError if the user has also named its nodes."""
-    process = find_process(arguments.name)
-    if process and arguments.nodes:
-        raise SpecError(f"the cluster {process.name} is one process, so its nodes only run together: name no node")
-    return process
 
 
 def select(arguments: argparse.Namespace, *, as_applied: bool = False) -> "ManagedCluster":
@@ -178,10 +115,3 @@ def require_provisioner() -> None:
 def drop_separator(words: list[str]) -> list[str]:
     """Returns the arguments for another program without a leading `--`."""
     return words[1:] if words[:1] == ["--"] else words
-
-
-def run_in_foreground(command: Sequence[str], variables: Mapping[str, str]) -> int:
-    """Replaces this process with a program, which then gets the terminal and all signals. Does not return."""
-    atexit._run_exitfuncs()  # they delete temporary files
-    signal.signal(signal.SIGPIPE, signal.SIG_DFL)
-    os.execvpe(command[0], list(command), variables)

@@ -4,49 +4,21 @@ import argparse
 import sys
 import time
 from pathlib import Path
-from typing import TYPE_CHECKING
 
-from k8sfromscratch.cli.cluster import selection
+from k8sfromscratch.cli.cluster import selection, sources
+from k8sfromscratch.lab.cluster import LabCluster, find_machines
+from k8sfromscratch.lab.snapshots import archive, operations
+from k8sfromscratch.lab.snapshots.catalog import STATE, Catalog, Snapshot, check_name
+from k8sfromscratch.lab.snapshots.operations import CLUSTER_FILE, HOST_FIELDS
+from k8sfromscratch.lab.spec import ClusterSpec
+from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.provisioning.managed.contexts import refresh_contexts
 from k8sfromscratch.provisioning.paths import SNAPSHOTS_DIR
 
-if TYPE_CHECKING:
-    from k8sfromscratch.lab.snapshots.catalog import Catalog, Snapshot
-    from k8sfromscratch.lab.spec import ClusterSpec
-    from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 
-
-def add_arguments(parser: argparse.ArgumentParser) -> None:
-    actions = parser.add_subparsers(required=True, metavar="ACTION")
-    for name, function, metavar, summary in (
-        ("save", _save, "NAME", "stop the machines, copy them, and start them again; all pods restart"),
-        ("restore", _restore, "NAME|FILE", "replace the cluster with a snapshot, or create it from an exported file"),
-        ("export", _export, "NAME", "write a snapshot to a file, which contains the cluster's keys"),
-        ("list", _list, "", "list the snapshots of the cluster"),
-        ("delete", _delete, "NAME", "delete a snapshot; `destroy` keeps them"),
-    ):
-        action = actions.add_parser(name, help=summary, description=f"{summary[0].upper()}{summary[1:]}.")
-        action.set_defaults(run_action=function)
-        if metavar:
-            action.add_argument("snapshot", metavar=metavar, help="the snapshot")
-            selection.add_yes(action)
-        if function is _export:
-            action.add_argument("output", type=Path, metavar="FILE", help="the file to write")
-        selection.add_cluster_arguments(action)
-        selection.add_json(action)
-
-
-def run(arguments: argparse.Namespace) -> int:
-    status: int = arguments.run_action(arguments)
-    return status
-
-
-def _save(arguments: argparse.Namespace) -> int:
+def save(arguments: argparse.Namespace) -> int:
     cluster = selection.select(arguments, as_applied=True)
-    from k8sfromscratch.lab.cluster import LabCluster, find_machines
-    from k8sfromscratch.lab.snapshots import operations
-    from k8sfromscratch.lab.snapshots.catalog import Catalog, check_name
-
     if not isinstance(cluster, LabCluster):
         raise LabError(
             f"the cluster {cluster.name} runs on your own machines, which kfs cannot copy: `kfs cluster backup` saves"
@@ -64,22 +36,13 @@ def _save(arguments: argparse.Namespace) -> int:
     return selection.report(arguments, f"The snapshot {name} is saved.", name=cluster.name, snapshot=name)
 
 
-def _restore(arguments: argparse.Namespace) -> int:
+def restore(arguments: argparse.Namespace) -> int:
     began_s, name = time.monotonic(), arguments.snapshot
-    file = Path(name) if "/" in name or Path(name).is_file() else None
-    description = None
-    if file is not None:
-        from k8sfromscratch.lab.snapshots.archive import read_description
-
-        # A file does not hide a snapshot of the same name, unless its path has a slash.
-        if "/" in name or not _has_snapshot(arguments, name):
-            description = read_description(file)
+    # A file does not hide a snapshot of the same name, unless its path has a slash.
+    is_file = "/" in name or (Path(name).is_file() and not _has_snapshot(arguments, name))
+    description = archive.read_description(Path(name)) if is_file else None
     catalog, source = _find_catalog(arguments, description.settings.get("name", "") if description else "")
     cluster = catalog.directory.name
-    from k8sfromscratch.cli.cluster import sources
-    from k8sfromscratch.lab.snapshots import operations
-    from k8sfromscratch.provisioning.managed.contexts import refresh_contexts
-
     # Another file can have the name of an existing cluster, whose keys the restore would replace.
     if any(each and each.lists_own_machines for each in (source, sources.read_copy(cluster))):
         raise LabError(f"the cluster {cluster} runs on your own machines: choose another name with --name")
@@ -88,8 +51,8 @@ def _restore(arguments: argparse.Namespace) -> int:
     question = f"Replace the cluster {cluster}, with its keys, objects and volumes, by the snapshot {saved.name}?"
     if provider.names() and not selection.confirm(question, arguments):
         return _report_refusal(arguments)
-    if file is not None and description is not None:
-        name = operations.import_file(provider, catalog, file, description)
+    if description is not None:
+        name = operations.import_file(provider, catalog, Path(name), description)
     with provider.home.lock(), operations.locked(catalog):
         snapshot = catalog.get(name)
         provider.get_store().check(snapshot.directory)
@@ -106,22 +69,16 @@ def _restore(arguments: argparse.Namespace) -> int:
     )
 
 
-def _write_applied_file(snapshot: "Snapshot", spec: "ClusterSpec", source: "ClusterFile | None", home: Path) -> None:
+def _write_applied_file(snapshot: Snapshot, spec: ClusterSpec, source: ClusterFile | None, home: Path) -> None:
     """Writes the copy of the last applied file: the snapshot's file, with the settings that belong to this host."""
-    from k8sfromscratch.lab.snapshots.catalog import STATE
-    from k8sfromscratch.lab.snapshots.operations import CLUSTER_FILE, HOST_FIELDS
-    from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
-
     values = dict(ClusterFile.read(snapshot.directory / STATE / CLUSTER_FILE).values)
     values |= {field: getattr(spec, field) for field in (*HOST_FIELDS, "masters", "workers")}
     original = source.original if source is not None else Path(selection.FILE_NAME).absolute()
     ClusterFile(original).save(home / selection.FILE_NAME, values)
 
 
-def _export(arguments: argparse.Namespace) -> int:
+def export(arguments: argparse.Namespace) -> int:
     catalog, _ = _find_catalog(arguments)
-    from k8sfromscratch.lab.snapshots import operations
-
     catalog.get(name := arguments.snapshot)
     file: Path = arguments.output
     if file.is_dir() or not file.parent.is_dir():
@@ -134,7 +91,7 @@ def _export(arguments: argparse.Namespace) -> int:
     return selection.report(arguments, message, snapshot=name, file=str(file.absolute()), size_bytes=size_bytes)
 
 
-def _list(arguments: argparse.Namespace) -> int:
+def show_list(arguments: argparse.Namespace) -> int:
     catalog, _ = _find_catalog(arguments)
     rows = [
         {
@@ -154,10 +111,8 @@ def _list(arguments: argparse.Namespace) -> int:
     return 0
 
 
-def _delete(arguments: argparse.Namespace) -> int:
+def delete(arguments: argparse.Namespace) -> int:
     catalog, _ = _find_catalog(arguments)
-    from k8sfromscratch.lab.snapshots import operations
-
     catalog.get(name := arguments.snapshot)
     if not selection.confirm(f"Delete the snapshot {name}?", arguments):
         return _report_refusal(arguments)
@@ -170,14 +125,11 @@ def _has_snapshot(arguments: argparse.Namespace, name: str) -> bool:
     return (SNAPSHOTS_DIR / cluster / name).is_symlink()
 
 
-def _find_cluster(arguments: argparse.Namespace, default: str) -> "tuple[str, ClusterFile | None]":
+def _find_cluster(arguments: argparse.Namespace, default: str) -> tuple[str, ClusterFile | None]:
     """Returns the cluster's name, and its file if it has one. The cluster need not exist.
 
     `default` is the name if there is neither a file nor `--name`.
     """
-    from k8sfromscratch.cli.cluster import sources
-    from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
-
     if not arguments.name and (arguments.file or not default or Path(selection.FILE_NAME).exists()):
         source = sources.read(arguments.file)
         return sources.read_name(source), source
@@ -185,9 +137,7 @@ def _find_cluster(arguments: argparse.Namespace, default: str) -> "tuple[str, Cl
     return name, sources.find_by_name(name) if name in sources.list_names() else None
 
 
-def _find_catalog(arguments: argparse.Namespace, default: str = "") -> "tuple[Catalog, ClusterFile | None]":
-    from k8sfromscratch.lab.snapshots.catalog import Catalog
-
+def _find_catalog(arguments: argparse.Namespace, default: str = "") -> tuple[Catalog, ClusterFile | None]:
     name, source = _find_cluster(arguments, default)
     selection.refuse_process(name)
     return Catalog(SNAPSHOTS_DIR / name), source

@@ -5,7 +5,7 @@ import sys
 from pathlib import Path
 
 from k8sfromscratch.cli import options
-from k8sfromscratch.cli.cluster import selection
+from k8sfromscratch.cli.cluster import selection, subcommands
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -25,7 +25,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="name of the image on the nodes; needed if its archive has no name",
     )
     for action in (load, actions.add_parser("list", help="list the images of all nodes")):
-        selection.add_cluster_arguments(action)
+        subcommands.add_cluster(action)
 
 
 def run(arguments: argparse.Namespace) -> int:

@@ -1,0 +1,41 @@
+"""`kfs cluster rollback`, `take-over` and `support`. Each runs one of the `tasks`, whose procedure does the work."""
+
+import argparse
+from datetime import UTC, datetime
+from pathlib import Path
+
+from k8sfromscratch.cli.cluster import selection
+from k8sfromscratch.cli.cluster.backup import ask_passphrase
+
+ROLLBACK = "k8sfromscratch.tasks.rollback"
+SUPPORT = "k8sfromscratch.tasks.support"
+TAKE_OVER = "k8sfromscratch.tasks.take_over"
+
+
+def roll_back(arguments: argparse.Namespace) -> int:
+    cluster = selection.select(arguments)
+    cluster.require_kubeconfig()
+    if not selection.confirm(f"Restart all services of {cluster.name} with their earlier version?", arguments):
+        return selection.NOT_CONFIRMED
+    status = cluster.run_deploy(ROLLBACK)
+    if arguments.json:
+        selection.print_json(cluster.describe_outcome())
+    return status
+
+
+def take_over(arguments: argparse.Namespace) -> int:
+    cluster = selection.select(arguments)
+    cluster.require_machines()
+    if arguments.backup:
+        cluster.variables |= ask_passphrase(arguments.backup)
+    status = cluster.run_task(TAKE_OVER, backup=arguments.backup or "", identity=arguments.identity)
+    if status == 0 and not cluster.home.applied_file.exists():
+        cluster.source.save(cluster.home.applied_file)
+    return status
+
+
+def collect_report(arguments: argparse.Namespace) -> int:
+    cluster = selection.select(arguments)
+    cluster.require_machines()
+    file = arguments.archive or Path(f"{cluster.name}-support-{datetime.now(UTC):%Y%m%dT%H%M%SZ}.tar.gz")
+    return cluster.run_task(SUPPORT, file=file, logs=cluster.home.logs)
