@@ -1,14 +1,17 @@
 """The subcommands that need no machine, and the errors that come before any connection."""
 
+import argparse
 import json
 import os
 import pty
 import subprocess
 import sys
+from pkgutil import resolve_name
 
 import pytest
 import yaml
 
+from k8sfromscratch.cli.cluster import subcommands
 from k8sfromscratch.cli.cluster.selection import drop_separator
 from k8sfromscratch.cli.main import build_parser
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
@@ -193,3 +196,15 @@ def test_bash_completes_subcommands_and_options(needs) -> None:
         subprocess.run(["bash", "-c", script], capture_output=True, text=True, check=True).stdout
         == "destroy\n--prune\n"
     )
+
+
+def test_each_subcommand_names_a_function_that_exists(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The names are texts, so no type checker finds a wrong one."""
+    monkeypatch.setattr(subcommands, "resolve_name", lambda name: lambda _arguments: resolve_name(name))
+    parsers = [build_parser(["cluster"])._actions[-1].choices["cluster"]]
+    for parser in parsers:
+        if groups := [action for action in parser._actions if isinstance(action, argparse._SubParsersAction)]:
+            parsers += groups[0].choices.values()
+        else:
+            assert callable(parser.get_default("run_subcommand")(None)), parser.prog
+    assert len(parsers) > 20
