@@ -19,6 +19,7 @@ from typing import Any
 
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
+from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.core.lifecycle import renewal
 from k8sfromscratch.provisioning.paths import PACKAGE
 
@@ -51,12 +52,7 @@ class File:
 
     def write_on_control_host(self) -> None:
         """Replaces the file atomically. Raises OSError."""
-        path, fresh = Path(self.path), Path(self.path + FRESH)
-        path.parent.mkdir(parents=True, exist_ok=True)
-        fresh.unlink(missing_ok=True)
-        fresh.touch(mode=int(self.mode, 8))
-        fresh.write_text(self.content)
-        fresh.replace(path)
+        pki.write(Path(self.path), self.content.encode(), int(self.mode, 8))
 
 
 @dataclass(frozen=True)

@@ -47,12 +47,21 @@ def fingerprint_certificates(pem: str) -> str:
     """Returns a hash of the public keys, which stay the same when a CA is renewed. Returns "" if the text contains no
     certificate.
     """
+    keys = _list_public_keys(pem)
+    return hashlib.sha256(b"".join(keys)).hexdigest() if keys else ""
+
+
+def has_common_authority(first: str, second: str) -> bool:
+    """Returns whether two texts in PEM contain the same CA. A renewed CA keeps its public key, so that is compared."""
+    return not set(_list_public_keys(first)).isdisjoint(_list_public_keys(second))
+
+
+def _list_public_keys(pem: str) -> list[bytes]:
     try:
         keys = [certificate.public_key() for certificate in x509.load_pem_x509_certificates(pem.encode())]
     except ValueError:
-        return ""
-    encoded = (key.public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo) for key in keys)
-    return hashlib.sha256(b"".join(encoded)).hexdigest()
+        return []
+    return [key.public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo) for key in keys]
 
 
 def _fingerprint(name: str, text: str) -> str:

@@ -5,12 +5,10 @@ killed, the next reader completes the change, so no program sees the keys of two
 """
 
 import base64
-import fcntl
 import hashlib
 import json
 import os
-from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -19,7 +17,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from k8sfromscratch.component_base.tls import pki
-from k8sfromscratch.components.pki.app import ensure, read_authority
+from k8sfromscratch.components.pki.app import ensure, lock_directory, read_authority
 from k8sfromscratch.components.pki.config import AUTHORITY_DAYS, PkiSpec
 from k8sfromscratch.core.lifecycle.keys import (
     AUTHORITIES,
@@ -46,7 +44,7 @@ CROSS_CERTIFICATES_MAX = 3
 ENCRYPTION_KEY_BYTES = 32
 
 
-def ensure_certificates(directory: Path, spec: str) -> dict[str, str]:
+def ensure_certificates(directory: Path, spec: str | bytes) -> dict[str, str]:
     """Creates and renews the files of a specification (JSON). Returns the reason for each, by its relative path.
 
     Raises LabError and OSError.
@@ -54,7 +52,7 @@ def ensure_certificates(directory: Path, spec: str) -> dict[str, str]:
     try:
         changes = ensure(directory, PkiSpec.model_validate_json(spec), datetime.now(UTC))
     except (pki.PkiError, ValueError) as error:
-        raise LabError(f"creating the certificates failed: pki: {error}") from error
+        raise LabError(f"creating the certificates failed: {directory}: {error}") from error
     return {change.path: change.reason for change in changes}
 
 
@@ -62,13 +60,13 @@ def read_key_set(directory: Path) -> KeySet | None:
     """Returns the keys, or None if the directory has no CA. Raises LabError and OSError."""
     if not directory.is_dir():
         return None
-    with _lock(directory):
+    with lock_directory(directory):
         return _read(directory)[0]
 
 
 def record_changes(directory: Path) -> KeySet:
     """Returns the keys, with a higher revision if a file has changed since the last call. Raises LabError, OSError."""
-    with _lock(directory):
+    with lock_directory(directory):
         keys, recorded_hash = _read(directory)
         if keys is None:
             raise LabError(f"{directory} contains no CA: restore it from a backup")
@@ -84,7 +82,7 @@ def install_key_set(directory: Path, keys: KeySet) -> None:
     Keys that exist only in the directory move to its folder `retired`.
     """
     ensure_private_directory(directory)
-    with _lock(directory):
+    with lock_directory(directory):
         pki.write(directory / JOURNAL, format_key_set(keys).encode(), pki.KEY_MODE)
         _complete_journal(directory)
     issue_certificates(directory)
@@ -92,12 +90,8 @@ def install_key_set(directory: Path, keys: KeySet) -> None:
 
 def issue_certificates(directory: Path) -> None:
     """Issues the missing and renews the expiring certificates of the last deployment. Raises LabError and OSError."""
-    if read_key_set(directory) is None or not (directory / SPEC).exists():
-        return
-    try:
-        ensure(directory, PkiSpec.model_validate_json((directory / SPEC).read_bytes()), datetime.now(UTC))
-    except (pki.PkiError, ValueError) as error:
-        raise LabError(f"the certificates in {directory} cannot be issued: {error}") from error
+    if read_key_set(directory) is not None and (directory / SPEC).exists():
+        ensure_certificates(directory, (directory / SPEC).read_bytes())
 
 
 def retire_certificate(directory: Path, file: str) -> None:
@@ -212,15 +206,3 @@ def _complete_journal(directory: Path) -> None:
 def _write_state(directory: Path, keys: KeySet) -> None:
     state = describe_key_set(keys) | {"hash": hash_files(keys.files)}
     pki.write(directory / STATE, json.dumps(state, indent=1).encode(), pki.KEY_MODE)
-
-
-@contextmanager
-def _lock(directory: Path) -> Iterator[None]:
-    """Takes the lock that `components.pki.app.ensure` also takes."""
-    handle = os.open(directory, os.O_RDONLY)
-    try:
-        fcntl.flock(handle, fcntl.LOCK_EX)
-        yield
-    finally:
-        fcntl.flock(handle, fcntl.LOCK_UN)  # in a deployment, gevent postpones `close`
-        os.close(handle)

@@ -11,8 +11,9 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from k8sfromscratch.cli.cluster import selection
+from k8sfromscratch.components.backup import archive
 from k8sfromscratch.core.lifecycle.backups import name_backup
-from k8sfromscratch.provisioning.backup.opening import PASSPHRASE, archive, explaining, open_backup, select_cipher
+from k8sfromscratch.provisioning.backup.opening import PASSPHRASE, explaining, open_backup, select_cipher
 from k8sfromscratch.provisioning.backup.stored import list_bucket, report_stored
 from k8sfromscratch.provisioning.errors import LabError, SpecError
 

@@ -15,7 +15,7 @@ from k8sfromscratch.cli.cluster.subcommands import SUITES
 from k8sfromscratch.cli.image_transfer.sources import find_images
 from k8sfromscratch.cli.image_transfer.transfer import write_images
 from k8sfromscratch.provisioning.artifacts import build
-from k8sfromscratch.provisioning.artifacts.bundle import Content, write_bundle
+from k8sfromscratch.provisioning.artifacts.bundle import BundledSystem, write_bundle
 from k8sfromscratch.provisioning.artifacts.debian import Archive
 from k8sfromscratch.provisioning.artifacts.images import Image
 from k8sfromscratch.provisioning.errors import LabError, SpecError
@@ -36,7 +36,7 @@ def run(arguments: argparse.Namespace) -> int:
         ]
         write_bundle(output, contents)
     systems = {
-        f"{each.release} {each.artifacts.environment.architecture}": {
+        each.name: {
             "packages": len(each.packages),
             "images": [image.reference for image in each.artifacts.images],
         }
@@ -50,7 +50,7 @@ def run(arguments: argparse.Namespace) -> int:
     return 0
 
 
-def _collect_system(version: str, architecture: str, images: list[Image], more_packages: list[str]) -> Content:
+def _collect_system(version: str, architecture: str, images: list[Image], more_packages: list[str]) -> BundledSystem:
     release = f"debian {version}"
     print(f"Collecting the files for {release} {architecture}", file=sys.stderr)
     archive = Archive(SUITES[version], architecture)
@@ -59,7 +59,7 @@ def _collect_system(version: str, architecture: str, images: list[Image], more_p
     # An image of the user's, such as busybox:latest, replaces ours.
     by_reference = {image.reference: image for image in (*built.images, *images)}
     files = archive.download_packages(packages)
-    return Content(
+    return BundledSystem(
         release, replace(built, images=tuple(by_reference.values())), list(zip(packages, files, strict=True))
     )
 

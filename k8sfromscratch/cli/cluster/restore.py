@@ -11,7 +11,8 @@ from pathlib import Path
 
 from k8sfromscratch.cli.cluster import selection
 from k8sfromscratch.cli.cluster.backup import ask_passphrase
-from k8sfromscratch.provisioning.backup.opening import archive, open_backup
+from k8sfromscratch.components.backup import archive
+from k8sfromscratch.provisioning.backup.opening import open_backup
 
 RESTORE = "k8sfromscratch.tasks.restore"
 

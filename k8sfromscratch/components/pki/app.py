@@ -39,7 +39,7 @@ def ensure(directory: Path, spec: PkiSpec, now: datetime, *, dry_run: bool = Fal
     Concurrent calls wait for each other. Raises PkiError before it writes any file.
     """
     work = _Updater(directory, now)
-    with _lock_directory(directory, dry_run):
+    with lock_directory(directory, dry_run=dry_run):
         for authority in spec.authorities:
             work.authority(authority)
         for certificate in spec.certificates:
@@ -181,7 +181,8 @@ def _select_name(entry: AuthoritySpec, present: x509.Certificate | None) -> str:
 
 
 @contextmanager
-def _lock_directory(directory: Path, dry_run: bool) -> Iterator[None]:
+def lock_directory(directory: Path, *, dry_run: bool = False) -> Iterator[None]:
+    """Waits until no other process changes the keys in the directory. Creates it, except in a dry run."""
     if dry_run and not directory.exists():
         yield
         return

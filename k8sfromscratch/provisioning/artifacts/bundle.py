@@ -11,7 +11,7 @@ import hashlib
 import shutil
 import tarfile
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Annotated, Literal
 
@@ -19,10 +19,8 @@ from pydantic import BaseModel, Field, ValidationError
 
 from k8sfromscratch import __version__
 from k8sfromscratch.provisioning.artifacts.build import OPTIONAL_IMAGES, Artifacts
-from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
+from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock, new_directory, new_file
 from k8sfromscratch.provisioning.artifacts.debian_formats import Fields, Index, compare_versions
-from k8sfromscratch.provisioning.artifacts.environment import Environment
-from k8sfromscratch.provisioning.artifacts.images import Image
 from k8sfromscratch.provisioning.artifacts.oci import add_file
 from k8sfromscratch.provisioning.artifacts.project import read_project
 from k8sfromscratch.provisioning.errors import LabError
@@ -36,81 +34,82 @@ CHUNK_BYTES = 1 << 20
 MemberName = Annotated[str, Field(pattern=r"^[0-9A-Za-z][0-9A-Za-z.+~_-]*$")]
 
 
-class _Image(BaseModel):
-    name: str
-    reference: str
-    member: MemberName
-    digest: str
-
-
-class _System(BaseModel):
-    python: str
-    architecture: str
-    compiled: bool
-    dependencies: MemberName
-    dependencies_hash: str
-    project: MemberName
-    images: list[_Image]
-    packages: list[Fields]
-    """Paragraphs of Debian's index. `Filename` is the name of a member."""
-
-
-class _Manifest(BaseModel):
-    format: Literal[1] = 1
-    version: str
-    project_hash: str
-    systems: dict[str, _System]
-    members: dict[MemberName, str]
-
-
 @dataclass(frozen=True)
-class Content:
-    """What a bundle gets for one system. `packages` has the paragraph and the file of each Debian package."""
+class BundledSystem:
+    """The files for one system. `packages` has the paragraph of Debian's index and the file of each package."""
 
     release: str
     artifacts: Artifacts
     packages: Sequence[tuple[Fields, Path]]
 
+    @property
+    def name(self) -> str:
+        return f"{self.release} {self.artifacts.environment.architecture}"
 
-def write_bundle(file: Path, contents: Sequence[Content]) -> None:
+    def list_files(self) -> list[Path]:
+        environment, images = self.artifacts.environment, self.artifacts.images
+        archives = [environment.dependencies, environment.project, *(image.archive for image in images)]
+        return [*archives, *(deb for _, deb in self.packages)]
+
+    def relocate(self, directory: Path) -> "BundledSystem":
+        """Returns a copy whose files have the same names in another directory."""
+        old = self.artifacts.environment
+        dependencies, project = directory / old.dependencies.name, directory / old.project.name
+        environment = replace(old, dependencies=dependencies, project=project, trees=())
+        images = tuple(replace(image, archive=directory / image.archive.name) for image in self.artifacts.images)
+        packages = [(fields | {"Filename": deb.name}, directory / deb.name) for fields, deb in self.packages]
+        return BundledSystem(self.release, Artifacts(environment, images), packages)
+
+    def get_artifacts(self, *, monitoring: bool) -> Artifacts:
+        images = (image for image in self.artifacts.images if monitoring or image.name not in OPTIONAL_IMAGES)
+        return replace(self.artifacts, images=tuple(images))
+
+    def select_packages(self, names: Iterable[str], installed: Mapping[str, Collection[str]]) -> tuple[list[Path], str]:
+        """Returns the files and the text of `Packages` for the packages and their dependencies, without those that are
+        installed in the same or a later version. `installed` has the versions by name. Raises LabError.
+        """
+        index = Index(_format_fields(fields) for fields, _ in self.packages)
+        if absent := [name for name in names if index.find(name) is None]:
+            raise LabError(f"the bundle does not contain {', '.join(absent)}: write it with --package")
+        needed = [
+            each
+            for each in index.resolve(names)
+            if all(compare_versions(version, each["Version"]) < 0 for version in installed.get(each["Package"], ()))
+        ]
+        files = {deb.name: deb for _, deb in self.packages}
+        return [files[each["Filename"]] for each in needed], "\n".join(map(_format_fields, needed))
+
+
+def _format_fields(fields: Fields) -> str:
+    return "".join(f"{name}: {value}\n" for name, value in fields.items())
+
+
+class _Manifest(BaseModel, defer_build=True):
+    """The paths in `systems` are names of members."""
+
+    format: Literal[2] = 2
+    version: str
+    project_hash: str
+    systems: list[BundledSystem]
+    members: dict[MemberName, str]
+
+
+def write_bundle(file: Path, systems: Sequence[BundledSystem]) -> None:
     """Replaces the file when the bundle is complete. Files that several systems share are stored once."""
-    sources: dict[str, Path] = {}
-
-    def add(source: Path) -> str:
-        sources[source.name] = source
-        return source.name
-
-    systems = {}
-    for content in contents:
-        environment = content.artifacts.environment
-        systems[f"{content.release} {environment.architecture}"] = _System(
-            python=environment.python,
-            architecture=environment.architecture,
-            compiled=environment.compiled,
-            dependencies=add(environment.dependencies),
-            dependencies_hash=environment.dependencies_hash,
-            project=add(environment.project),
-            images=[
-                _Image(name=image.name, reference=image.reference, member=add(image.archive), digest=image.digest)
-                for image in content.artifacts.images
-            ],
-            packages=[{**fields, "Filename": add(deb)} for fields, deb in content.packages],
-        )
-    members = {name: _hash_file(source) for name, source in sources.items()}
-    project_hash = contents[0].artifacts.environment.project_hash
-    manifest = _Manifest(version=__version__, project_hash=project_hash, systems=systems, members=members)
-    fresh = file.with_name(f"{file.name}.new")
-    try:
-        with tarfile.open(fresh, "w") as tar:
-            add_file(tar, MANIFEST, manifest.model_dump_json().encode())
-            for name, source in sources.items():
-                header = tarfile.TarInfo(name)
-                header.size = source.stat().st_size
-                with source.open("rb") as stream:
-                    tar.addfile(header, stream)
-        fresh.replace(file)
-    finally:
-        fresh.unlink(missing_ok=True)
+    sources = {source.name: source for system in systems for source in system.list_files()}
+    manifest = _Manifest(
+        version=__version__,
+        project_hash=systems[0].artifacts.environment.project_hash,
+        systems=[system.relocate(Path()) for system in systems],
+        members={name: _hash_file(source) for name, source in sources.items()},
+    )
+    with new_file(file) as fresh, tarfile.open(fresh, "w") as tar:
+        add_file(tar, MANIFEST, manifest.model_dump_json().encode())
+        for name, source in sources.items():
+            header = tarfile.TarInfo(name)
+            header.size = source.stat().st_size
+            with source.open("rb") as stream:
+                tar.addfile(header, stream)
 
 
 def _hash_file(file: Path) -> str:
@@ -119,61 +118,18 @@ def _hash_file(file: Path) -> str:
 
 
 @dataclass(frozen=True)
-class BundledSystem:
-    """The part of an unpacked bundle for one system."""
-
-    directory: Path
-    project_hash: str
-    described: _System
-
-    def get_artifacts(self, *, monitoring: bool) -> Artifacts:
-        system, directory = self.described, self.directory
-        environment = Environment(
-            system.python,
-            directory / system.dependencies,
-            system.dependencies_hash,
-            directory / system.project,
-            self.project_hash,
-            system.compiled,
-            architecture=system.architecture,
-        )
-        images = [Image(each.name, each.reference, directory / each.member, each.digest) for each in system.images]
-        return Artifacts(environment, tuple(each for each in images if monitoring or each.name not in OPTIONAL_IMAGES))
-
-    def select_packages(self, names: Iterable[str], installed: Mapping[str, Collection[str]]) -> tuple[list[Path], str]:
-        """Returns the files and the text of `Packages` for the packages and their dependencies, without those that are
-        installed in the same or a later version. `installed` has the versions by name. Raises LabError.
-        """
-        index = Index(map(_format_fields, self.described.packages))
-        if absent := [name for name in names if index.find(name) is None]:
-            raise LabError(f"the bundle does not contain {', '.join(absent)}: write it with --package")
-        needed = [
-            each
-            for each in index.resolve(names)
-            if all(compare_versions(version, each["Version"]) < 0 for version in installed.get(each["Package"], ()))
-        ]
-        return [self.directory / each["Filename"] for each in needed], "\n".join(map(_format_fields, needed))
-
-
-def _format_fields(fields: Fields) -> str:
-    return "".join(f"{name}: {value}\n" for name, value in fields.items())
-
-
-@dataclass(frozen=True)
 class Bundle:
     file: Path
-    directory: Path
-    manifest: _Manifest
+    systems: Mapping[str, BundledSystem]
 
     def select(self, release: str, architecture: str) -> BundledSystem:
         """Returns the part for a release such as `debian 13`. Raises LabError."""
-        system = self.manifest.systems.get(f"{release} {architecture}")
-        if system is None:
+        if (name := f"{release} {architecture}") not in self.systems:
             raise LabError(
-                f"{self.file} is for {', '.join(self.manifest.systems)}, but the machine has {release} {architecture}:"
+                f"{self.file} is for {', '.join(self.systems)}, but the machine has {name}:"
                 " see --debian and --architecture of `kfs cluster bundle`"
             )
-        return BundledSystem(self.directory, self.manifest.project_hash, system)
+        return self.systems[name]
 
 
 def open_bundle(file: Path) -> Bundle:
@@ -192,24 +148,22 @@ def open_bundle(file: Path) -> Bundle:
             directory = CACHE_DIR / "bundles" / hashlib.sha256(text).hexdigest()[:16]
             if not directory.exists():
                 shutil.rmtree(directory.parent, ignore_errors=True)
-                _unpack(tar, manifest.members, directory)
+                with new_directory(directory) as fresh:
+                    _unpack(tar, manifest.members, fresh)
     except ValidationError as error:
         raise LabError(f"{file} is not a bundle of this release: write one with `kfs cluster bundle`") from error
     except tarfile.TarError as error:
         raise LabError(f"{file} is damaged or is not a bundle ({error}): copy it again") from error
-    return Bundle(file, directory, manifest)
+    return Bundle(file, {system.name: system.relocate(directory) for system in manifest.systems})
 
 
 def _unpack(tar: tarfile.TarFile, digests: Mapping[str, str], directory: Path) -> None:
-    fresh = directory.with_suffix(".new")
-    fresh.mkdir(parents=True)
     members = {member.name: member for member in tar if member.isreg()}
     for name, digest in digests.items():
         source = tar.extractfile(members[name]) if name in members else None
         if source is None:
             raise tarfile.ReadError(f"{name} is missing")
-        with (fresh / name).open("wb") as sink:
+        with (directory / name).open("wb") as sink:
             shutil.copyfileobj(source, sink, CHUNK_BYTES)
-        if _hash_file(fresh / name) != digest:
+        if _hash_file(directory / name) != digest:
             raise tarfile.ReadError(f"{name} has another checksum")
-    fresh.rename(directory)

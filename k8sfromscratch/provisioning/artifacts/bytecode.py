@@ -7,19 +7,17 @@ compile at each start.
 
 import io
 import platform
-import shutil
 import sys
 import tarfile
 from collections.abc import Iterable, Sequence
-from contextlib import suppress
 from pathlib import Path
 
 from k8sfromscratch.provisioning.artifacts import debian
-from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
+from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock, new_directory
 from k8sfromscratch.provisioning.artifacts.wheelhouse import ARCHITECTURES
 from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.provisioning.paths import CACHE_DIR
-from k8sfromscratch.provisioning.shell import attempt, run
+from k8sfromscratch.provisioning.shell import run
 
 SUITES = {"3.11": "bookworm", "3.13": "trixie"}
 """Debian's release for each version of Python."""
@@ -42,27 +40,22 @@ def find_compiler(version: str) -> Compiler | None:
 
 def _has_version(python: Compiler, version: str) -> bool:
     """Runs the program, because one on PATH may start another version, and the cache may forbid programs."""
-    with suppress(LabError, OSError):
-        return (
-            attempt([*python, "-IS", "-c", "import sys; print('%d.%d' % sys.version_info[:2])"]).stdout.strip()
-            == version
-        )
-    return False
+    try:
+        return run([*python, "-IS", "-c", "import sys; print('%d.%d' % sys.version_info[:2])"]).strip() == version
+    except (LabError, OSError):
+        return False
 
 
 def unpack_python(version: str) -> Compiler:
     root = CACHE_DIR / "python" / f"{version}-{platform.machine()}"
     with cache_lock("python"):
         if not root.exists():
-            tree = debian.extract(SUITES[version], ARCHITECTURES[platform.machine()], [f"python{version}"])
+            tree = debian.Archive(SUITES[version], ARCHITECTURES[platform.machine()]).extract([f"python{version}"])
             tree.drop(["[!u]*", "usr/share", "usr/sbin", "usr/bin/[!p]*", "usr/lib/*/gconv", "usr/lib/*/perl*"])
-            fresh = root.with_name(f"{root.name}.new")
-            shutil.rmtree(fresh, ignore_errors=True)
-            with tarfile.open(fileobj=io.BytesIO(tree.pack())) as tar:
+            with new_directory(root) as fresh, tarfile.open(fileobj=io.BytesIO(tree.pack())) as tar:
                 # Debian has signed these files. Python before 3.11.4 has no filters.
                 tar.extraction_filter = lambda member, _: member
                 tar.extractall(fresh)
-            fresh.rename(root)
     loader = next(root.glob("usr/lib/*-linux-gnu/ld-linux-*"))
     return [str(loader), "--library-path", str(loader.parent), str(root / f"usr/bin/python{version}")]
 

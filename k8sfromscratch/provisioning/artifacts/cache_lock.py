@@ -1,11 +1,13 @@
 """Locks that let only one process at a time build a part of the cache. Several labs of a checkout, or a lab and
 Vagrant, can start at the same time.
 
-Each part is built under a temporary name, which a second builder would delete while the first one uses it.
+Each part is built under a temporary name (`new_file`, `new_directory`), so a part that exists is complete. A second
+builder would delete that name while the first one uses it.
 """
 
 import fcntl
 import os
+import shutil
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -14,6 +16,7 @@ from pathlib import Path
 from k8sfromscratch.provisioning.paths import CACHE_DIR
 
 POLL_S = 0.2
+UNFINISHED = ".new"
 
 
 @contextmanager
@@ -38,3 +41,25 @@ def cache_lock(part: str, directory: Path = CACHE_DIR) -> Iterator[None]:
         yield
     finally:
         os.close(lock)
+
+
+@contextmanager
+def new_file(file: Path) -> Iterator[Path]:
+    """Yields a temporary path, whose file replaces `file` if the block succeeds."""
+    fresh = file.with_name(file.name + UNFINISHED)
+    file.parent.mkdir(parents=True, exist_ok=True)
+    try:
+        yield fresh
+        fresh.replace(file)
+    finally:
+        fresh.unlink(missing_ok=True)
+
+
+@contextmanager
+def new_directory(directory: Path) -> Iterator[Path]:
+    """Yields an empty directory, which becomes `directory` if the block succeeds."""
+    fresh = directory.with_name(directory.name + UNFINISHED)
+    shutil.rmtree(fresh, ignore_errors=True)
+    fresh.mkdir(parents=True)
+    yield fresh
+    fresh.rename(directory)

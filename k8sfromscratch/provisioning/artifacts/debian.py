@@ -10,7 +10,6 @@ import hashlib
 import http.client
 import lzma
 import sys
-import tempfile
 import time
 import urllib.request
 from collections.abc import Iterable, Sequence
@@ -20,13 +19,13 @@ from functools import cached_property
 from pathlib import Path
 
 from k8sfromscratch.provisioning.artifacts import signatures
+from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock, new_file
 from k8sfromscratch.provisioning.artifacts.debian_formats import Fields, Index, parse_fields, unpack
 from k8sfromscratch.provisioning.artifacts.mirror import VARIABLE as MIRROR_VARIABLE
 from k8sfromscratch.provisioning.artifacts.mirror import find_mirror
-from k8sfromscratch.provisioning.artifacts.project import PACKAGE
 from k8sfromscratch.provisioning.artifacts.tree import Tree
 from k8sfromscratch.provisioning.errors import LabError
-from k8sfromscratch.provisioning.paths import CACHE_DIR
+from k8sfromscratch.provisioning.paths import CACHE_DIR, PACKAGE
 from k8sfromscratch.provisioning.shell import attempt
 
 KEYS = PACKAGE / "images" / "keys"
@@ -87,10 +86,6 @@ class Archive:
         return text.replace("\nFilename: ", f"\nFilename: {mirror}/")
 
 
-def extract(suite: str, architecture: str, packages: Iterable[str]) -> Tree:
-    return Archive(suite, architecture).extract(packages)
-
-
 def verify_release(signed: bytes, suite: str, url: str) -> Fields:
     """Returns the fields of an InRelease file. Only the signed text is read."""
     program = [sys.executable, "-m", signatures.__name__, *map(str, sorted(KEYS.glob("*.asc")))]
@@ -119,11 +114,8 @@ def _fetch_checked(url: str, sha256: str) -> Path:
         raise LabError(
             f"{url} differs from the file that Debian signed: the mirror may be updating, so try again later"
         )
-    file.parent.mkdir(parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory(dir=file.parent) as directory:
-        fresh = Path(directory, file.name)
+    with cache_lock("debian", CACHE_DIR), new_file(file) as fresh:
         fresh.write_bytes(content)
-        fresh.replace(file)
     return file
 
 

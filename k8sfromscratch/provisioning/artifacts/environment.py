@@ -11,23 +11,23 @@ do not matter, because the directories are always replaced as a whole. There is 
 and architecture of the machines.
 """
 
-import gzip
 import os
 import shutil
 import sys
 import tarfile
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
 from k8sfromscratch import __version__
-from k8sfromscratch.machine_tool.layout import VENV as VENV
+from k8sfromscratch.machine_tool.layout import VENV
 from k8sfromscratch.provisioning.artifacts import layers
 from k8sfromscratch.provisioning.artifacts.bytecode import Compiler, compile_files, find_compiler
+from k8sfromscratch.provisioning.artifacts.cache_lock import UNFINISHED, new_directory, new_file
 from k8sfromscratch.provisioning.artifacts.project import Project
 from k8sfromscratch.provisioning.artifacts.wheelhouse import Wheelhouse
-from k8sfromscratch.provisioning.paths import CACHE_DIR
-from k8sfromscratch.provisioning.paths import SHIPPED as SHIPPED
+from k8sfromscratch.provisioning.paths import CACHE_DIR, SHIPPED
 from k8sfromscratch.provisioning.shell import run
 
 
@@ -73,7 +73,6 @@ def ensure(wheels: Wheelhouse, code: Project) -> Environment:
     """Builds the parts that do not exist, and removes earlier ones that no machine uses."""
     compiler = find_compiler(wheels.python)
     directory = CACHE_DIR / "environment"
-    directory.mkdir(parents=True, exist_ok=True)
     # The name states whether a part has bytecode, because the user can install the machines' Python later.
     label = wheels.python if compiler else f"source-{wheels.python}"
     architecture = "" if wheels.architecture == "amd64" else f"{wheels.architecture}-"
@@ -107,39 +106,27 @@ def _match_siblings(tree: Path) -> str:
     return tree.name.rpartition("-")[0] + "-*"
 
 
-def _begin(tree: Path, environment: Environment) -> tuple[Path, Path]:
-    """Returns an empty directory next to `tree`, and site-packages in it."""
-    fresh = tree.with_name(tree.name + ".new")
-    shutil.rmtree(fresh, ignore_errors=True)
-    site = fresh / environment.site[1:]
-    site.mkdir(parents=True)
-    return fresh, site
-
-
-def _finish(fresh: Path, tree: Path) -> None:
-    """Makes all files readable for the users of the components, whatever this host's umask is."""
-    for path in (fresh, *fresh.rglob("*")):
-        if not path.is_symlink():
-            path.chmod(0o755 if path.stat().st_mode & 0o100 else 0o644)
-    fresh.rename(tree)
+@contextmanager
+def _new_tree(tree: Path, environment: Environment) -> Iterator[tuple[Path, Path]]:
+    """Yields the root of the unfinished tree, and site-packages in it. Afterwards, it makes all files readable for the
+    users of the components, whatever this host's umask is.
+    """
+    with new_directory(tree) as root:
+        site = root / environment.site[1:]
+        site.mkdir(parents=True)
+        yield root, site
+        for path in (root, *root.rglob("*")):
+            if not path.is_symlink():
+                path.chmod(0o755 if path.stat().st_mode & 0o100 else 0o644)
 
 
 def _build_dependencies(wheels: Wheelhouse, environment: Environment, tree: Path, compiler: Compiler | None) -> None:
-    fresh, site = _begin(tree, environment)
-    gathered = fresh / "wheels"
-    gathered.mkdir()
-    with tarfile.open(wheels.ensure()) as archive:
-        for member in archive:
-            # The archives of earlier releases include pip, which the machines do not need.
-            if not member.name.startswith("pip-") and (content := archive.extractfile(member)):
-                (gathered / Path(member.name).name).write_bytes(content.read())
-    install(sorted(gathered.iterdir()), wheels, site)
-    shutil.rmtree(gathered)
-    if compiler is not None:
-        compile_files(compiler, fresh, site.rglob("*.py"))
-    _make_venv(environment, fresh)
-    (fresh / VENV[1:] / "dependencies.stamp").write_text(f"{environment.dependencies_hash}\n")
-    _finish(fresh, tree)
+    with _new_tree(tree, environment) as (root, site):
+        install(wheels.ensure(), wheels, site)
+        if compiler is not None:
+            compile_files(compiler, root, site.rglob("*.py"))
+        _make_venv(environment, root)
+        (root / VENV[1:] / "dependencies.stamp").write_text(f"{environment.dependencies_hash}\n")
 
 
 def install(files: Sequence[Path], wheels: Wheelhouse, site: Path) -> None:
@@ -159,26 +146,27 @@ def install(files: Sequence[Path], wheels: Wheelhouse, site: Path) -> None:
 def _build_project(code: Project, environment: Environment, tree: Path, compiler: Compiler | None) -> None:
     """Copies the files. Files that the newest earlier tree has with the same content get its bytecode."""
     earlier = [
-        each for each in tree.parent.glob(_match_siblings(tree)) if not each.name.endswith((".new", layers.USERS))
+        each for each in tree.parent.glob(_match_siblings(tree)) if not each.name.endswith((UNFINISHED, layers.USERS))
     ]
     newest = max(earlier, key=lambda each: each.stat().st_mtime, default=tree) / environment.site[1:]
-    fresh, site = _begin(tree, environment)
-    changed = []
-    for name, content in code.files.items():
-        path = Path(name)
-        (site / path.parent).mkdir(parents=True, exist_ok=True)
-        (site / path).write_bytes(content)
-        if path.suffix == ".py":
-            bytecode = path.parent / "__pycache__" / f"{path.stem}.cpython-{environment.python.replace('.', '')}.pyc"
-            if os.path.exists(newest / bytecode) and (newest / path).read_bytes() == content:
-                (site / bytecode.parent).mkdir(exist_ok=True)
-                shutil.copyfile(newest / bytecode, site / bytecode)
-            else:
-                changed.append(site / path)
-    if compiler is not None:
-        compile_files(compiler, fresh, changed)
-    (fresh / VENV[1:] / "project.stamp").write_text(f"{environment.project_hash}\n")
-    _finish(fresh, tree)
+    with _new_tree(tree, environment) as (root, site):
+        changed = []
+        for name, content in code.files.items():
+            path = Path(name)
+            (site / path.parent).mkdir(parents=True, exist_ok=True)
+            (site / path).write_bytes(content)
+            if path.suffix == ".py":
+                bytecode = (
+                    path.parent / "__pycache__" / f"{path.stem}.cpython-{environment.python.replace('.', '')}.pyc"
+                )
+                if os.path.exists(newest / bytecode) and (newest / path).read_bytes() == content:
+                    (site / bytecode.parent).mkdir(exist_ok=True)
+                    shutil.copyfile(newest / bytecode, site / bytecode)
+                else:
+                    changed.append(site / path)
+        if compiler is not None:
+            compile_files(compiler, root, changed)
+        (root / VENV[1:] / "project.stamp").write_text(f"{environment.project_hash}\n")
 
 
 def _make_venv(environment: Environment, root: Path) -> None:
@@ -199,8 +187,5 @@ def _write_archive(site: Path, archive: Path) -> None:
         entry.uid, entry.gid, entry.uname, entry.gname = 0, 0, "root", "root"
         return entry
 
-    SHIPPED.mkdir(parents=True, exist_ok=True)
-    fresh = archive.with_suffix(".new")
-    with gzip.open(fresh, "wb", 1) as stream, tarfile.open(fileobj=stream, mode="w", format=tarfile.GNU_FORMAT) as tar:
+    with new_file(archive) as fresh, tarfile.open(fresh, "w:gz", compresslevel=1, format=tarfile.GNU_FORMAT) as tar:
         tar.add(site, arcname=".", filter=set_owner)
-    fresh.replace(archive)

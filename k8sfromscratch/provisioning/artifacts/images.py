@@ -22,22 +22,14 @@ import yaml
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 from k8sfromscratch.api.encoding import yaml_limits
+from k8sfromscratch.provisioning.artifacts import oci
 from k8sfromscratch.provisioning.artifacts.bytecode import Compiler, compile_files, find_compiler
 from k8sfromscratch.provisioning.artifacts.debian import Archive
-from k8sfromscratch.provisioning.artifacts.environment import SHIPPED, Environment
-from k8sfromscratch.provisioning.artifacts.oci import (
-    ImageConfig,
-    config_digest,
-    ensure_layer,
-    make_layer,
-    manifest_digest,
-    write_archive,
-)
-from k8sfromscratch.provisioning.artifacts.project import PACKAGE
+from k8sfromscratch.provisioning.artifacts.environment import Environment
 from k8sfromscratch.provisioning.artifacts.tree import DIRECTORY, Tree, make_file, make_link
 from k8sfromscratch.provisioning.artifacts.wheelhouse import Wheelhouse
 from k8sfromscratch.provisioning.errors import SpecError
-from k8sfromscratch.provisioning.paths import CACHE_DIR
+from k8sfromscratch.provisioning.paths import CACHE_DIR, PACKAGE, SHIPPED
 
 RECIPES = PACKAGE / "images"
 
@@ -90,7 +82,7 @@ class Image:
     @property
     def config_digest(self) -> str:
         """The digest of its configuration, which Docker reports as its id."""
-        return config_digest(self.archive)
+        return oci.config_digest(self.archive)
 
 
 def ensure(environment: Environment, optional: Iterable[str] = ()) -> list[Image]:
@@ -112,7 +104,7 @@ def ensure(environment: Environment, optional: Iterable[str] = ()) -> list[Image
             _build(recipe, reference, archive, environment, debian(recipe.debian))
             for old in set(SHIPPED.glob(f"{prefix}-*.tar")) - {archive}:
                 old.unlink()
-        images.append(Image(file.stem, reference, archive, manifest_digest(archive)))
+        images.append(Image(file.stem, reference, archive, oci.manifest_digest(archive)))
     return images
 
 
@@ -127,17 +119,18 @@ def _build(recipe: Recipe, reference: str, archive: Path, environment: Environme
     compiler = find_compiler(environment.python) if recipe.bytecode else None
     files = recipe.model_dump_json(exclude={"reference", "entrypoint", "cmd", "env", "user", "wheels", "without"})
     base = _name_layer(files, environment.architecture, str(compiler is None))
-    layers = [ensure_layer(base, lambda: build_base(recipe, debian, compiler))]
-    config = ImageConfig(recipe.entrypoint, recipe.cmd, recipe.env, recipe.user, architecture=environment.architecture)
-    SHIPPED.mkdir(parents=True, exist_ok=True)
+    layers = [oci.ensure_layer(base, lambda: build_base(recipe, debian, compiler))]
+    config = oci.ImageConfig(
+        recipe.entrypoint, recipe.cmd, recipe.env, recipe.user, architecture=environment.architecture
+    )
     with tempfile.TemporaryDirectory() as work:
         if recipe.wheels:
             # Two layers, so that a change of our source changes only the small one.
             project, dependencies = environment.trees
             without = [f"{environment.site[1:]}/{pattern}" for pattern in recipe.without]
-            layers.append(make_layer(dependencies, _name_layer(dependencies.name, *without), without))
-            layers.append(make_layer(project, Path(work, "project.tar.gz"), without))
-        write_archive(archive, reference, layers, config)
+            layers.append(oci.make_layer(dependencies, _name_layer(dependencies.name, *without), without))
+            layers.append(oci.make_layer(project, Path(work, "project.tar.gz"), without))
+        oci.write_archive(archive, reference, layers, config)
 
 
 def _name_layer(*inputs: str) -> Path:

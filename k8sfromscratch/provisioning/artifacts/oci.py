@@ -16,8 +16,12 @@ from pathlib import Path
 from typing import Any
 
 from k8sfromscratch.native_runtime.image_archive import Blob
+from k8sfromscratch.provisioning.artifacts.cache_lock import new_file
 from k8sfromscratch.provisioning.artifacts.tree import Tree
 
+MANIFEST = "application/vnd.oci.image.manifest.v1+json"
+CONFIG = "application/vnd.oci.image.config.v1+json"
+LAYER = "application/vnd.oci.image.layer.v1.tar+gzip"
 GZIP_LEVEL = 1
 """Layers are uploaded and unpacked only once, so speed is more important than size."""
 
@@ -28,7 +32,6 @@ class ImageConfig:
     cmd: Sequence[str] = ()
     env: Mapping[str, str] = field(default_factory=dict)
     user: str = ""
-    working_dir: str = "/"
     architecture: str = "amd64"
 
 
@@ -62,12 +65,10 @@ def ensure_layer(file: Path, build: Callable[[], Tree]) -> Layer:
     """
     diff_id_file = file.with_suffix(".diff_id")
     if not (file.exists() and diff_id_file.exists()):
-        file.parent.mkdir(parents=True, exist_ok=True)
         plain = build().pack()
-        diff_id_file.write_text("sha256:" + hashlib.sha256(plain).hexdigest())
-        fresh = file.with_suffix(".new")
-        fresh.write_bytes(gzip.compress(plain, GZIP_LEVEL, mtime=0))
-        fresh.replace(file)
+        with new_file(file) as fresh:
+            diff_id_file.write_text("sha256:" + hashlib.sha256(plain).hexdigest())
+            fresh.write_bytes(gzip.compress(plain, GZIP_LEVEL, mtime=0))
     return Layer(file, diff_id_file.read_text())
 
 
@@ -76,52 +77,30 @@ def write_archive(archive: Path, reference: str, image_layers: Sequence[Layer], 
 
     `reference` is the complete name (`docker.io/library/busybox:latest`).
     """
-    layers = [Blob("application/vnd.oci.image.layer.v1.tar+gzip", layer.file.read_bytes()) for layer in image_layers]
-    diff_ids = [layer.diff_id for layer in image_layers]
-    image = Blob(
-        "application/vnd.oci.image.config.v1+json",
-        _json(
-            {
-                "architecture": config.architecture,
-                "os": "linux",
-                "config": {
-                    "Entrypoint": list(config.entrypoint),
-                    "Cmd": list(config.cmd),
-                    "Env": [f"{name}={value}" for name, value in config.env.items()],
-                    "User": config.user,
-                    "WorkingDir": config.working_dir,
-                },
-                "rootfs": {"type": "layers", "diff_ids": diff_ids},
-            }
-        ),
-    )
-    manifest = Blob(
-        "application/vnd.oci.image.manifest.v1+json",
-        _json(
-            {
-                "schemaVersion": 2,
-                "mediaType": "application/vnd.oci.image.manifest.v1+json",
-                "config": image.descriptor(),
-                "layers": [layer.descriptor() for layer in layers],
-            }
-        ),
-    )
+    layers = [Blob(LAYER, layer.file.read_bytes()) for layer in image_layers]
+    process = {
+        "Entrypoint": list(config.entrypoint),
+        "Cmd": list(config.cmd),
+        "Env": [f"{name}={value}" for name, value in config.env.items()],
+        "User": config.user,
+        "WorkingDir": "/",
+    }
+    rootfs = {"type": "layers", "diff_ids": [layer.diff_id for layer in image_layers]}
+    platform = {"architecture": config.architecture, "os": "linux"}
+    image = Blob(CONFIG, _json({**platform, "config": process, "rootfs": rootfs}))
+    parts = {"config": image.descriptor(), "layers": [layer.descriptor() for layer in layers]}
+    manifest = Blob(MANIFEST, _json({"schemaVersion": 2, "mediaType": MANIFEST, **parts}))
     # containerd uses the first annotation as the image's name, other tools the second.
     names = {"io.containerd.image.name": reference, "org.opencontainers.image.ref.name": reference}
     index = {"schemaVersion": 2, "manifests": [manifest.descriptor(annotations=names)]}
-    fresh = archive.with_suffix(".new")
-    with tarfile.open(fresh, "w") as tar:
+    # Docker reads only its own list before release 25.
+    for_docker = {"Config": _blob_path(image), "RepoTags": [reference], "Layers": list(map(_blob_path, layers))}
+    with new_file(archive) as fresh, tarfile.open(fresh, "w") as tar:
         add_file(tar, "oci-layout", _json({"imageLayoutVersion": "1.0.0"}))
         add_file(tar, "index.json", _json(index))
-        # Docker reads only its own list before release 25.
-        add_file(
-            tar,
-            "manifest.json",
-            _json([{"Config": _blob_path(image), "RepoTags": [reference], "Layers": [_blob_path(b) for b in layers]}]),
-        )
+        add_file(tar, "manifest.json", _json([for_docker]))
         for blob in {blob.digest: blob for blob in (image, manifest, *layers)}.values():
             add_file(tar, _blob_path(blob), blob.content)
-    fresh.replace(archive)
 
 
 def _blob_path(blob: Blob) -> str:
@@ -130,20 +109,19 @@ def _blob_path(blob: Blob) -> str:
 
 def manifest_digest(archive: Path) -> str:
     """Returns the digest of the manifest in an archive from `write_archive`."""
-    with tarfile.open(archive) as tar:
-        index = tar.extractfile("index.json")
-        if index is None:
-            raise ValueError(f"{archive} does not contain index.json")
-        return str(json.load(index)["manifests"][0]["digest"])
+    return str(_read_json(archive, "index.json")["manifests"][0]["digest"])
 
 
 def config_digest(archive: Path) -> str:
     """Returns the digest of the image's configuration, which is Docker's id of the image."""
+    return "sha256:" + Path(_read_json(archive, "manifest.json")[0]["Config"]).name
+
+
+def _read_json(archive: Path, name: str) -> Any:
     with tarfile.open(archive) as tar:
-        listed = tar.extractfile("manifest.json")
-        if listed is None:
-            raise ValueError(f"{archive} does not contain manifest.json")
-        return "sha256:" + Path(json.load(listed)[0]["Config"]).name
+        if (stream := tar.extractfile(name)) is None:
+            raise ValueError(f"{archive} does not contain {name}")
+        return json.load(stream)
 
 
 def add_file(tar: tarfile.TarFile, name: str, content: bytes) -> None:

@@ -7,9 +7,11 @@ restarts no service. The contract "Layers" in pyproject.toml ensures that no low
 import hashlib
 import os
 from dataclasses import dataclass
+from functools import cached_property
 from pathlib import Path
 
-PACKAGE = Path(__file__).resolve().parents[2]
+from k8sfromscratch.provisioning.paths import PACKAGE
+
 HOST_ONLY = frozenset(
     {
         "cli",
@@ -32,7 +34,7 @@ class Project:
 
     files: dict[str, bytes]
 
-    @property
+    @cached_property
     def hash(self) -> str:
         """Identifies the files. It is the same for a checkout and for the wheel that was built from it."""
         digest = hashlib.sha256()

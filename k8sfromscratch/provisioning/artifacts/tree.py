@@ -85,6 +85,3 @@ class Tree:
                 header.uid, header.gid, header.size = entry.uid, entry.gid, len(entry.content)
                 tar.addfile(header, io.BytesIO(entry.content))
         return buffer.getvalue()
-
-    def write(self, file: Path) -> None:
-        file.write_bytes(self.pack())

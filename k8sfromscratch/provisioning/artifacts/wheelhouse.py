@@ -1,23 +1,21 @@
 """Collects the wheels of the project's dependencies once on the control host, so that nodes need no network access.
 
 The requirements come from the metadata of the installed package. The wheels are for the nodes' Python version and
-architecture, which can differ from the control host's. There is one archive for each combination.
+architecture, which can differ from the control host's. There is one directory for each combination.
 """
 
 import hashlib
-import shutil
 import sys
-import tarfile
-import zipfile
 from collections.abc import Iterable
 from dataclasses import dataclass
-from email.parser import BytesHeaderParser
+from functools import cached_property
 from importlib import metadata
 from pathlib import Path
 
 from packaging.requirements import Requirement
-from packaging.utils import canonicalize_name, parse_wheel_filename
+from packaging.utils import canonicalize_name
 
+from k8sfromscratch.provisioning.artifacts.cache_lock import new_directory
 from k8sfromscratch.provisioning.errors import CommandFailed
 from k8sfromscratch.provisioning.paths import CACHE_DIR
 from k8sfromscratch.provisioning.shell import run
@@ -48,7 +46,7 @@ class Wheelhouse:
     def requirements(self) -> list[str]:
         return self._select(metadata.requires("k8sfromscratch") or (), NODE_EXTRAS)
 
-    @property
+    @cached_property
     def hash(self) -> str:
         """Identifies the requirements, not the releases that pip chose for them."""
         # Earlier releases included pip. With the same hash, their machines keep the installed dependencies.
@@ -56,9 +54,8 @@ class Wheelhouse:
         return hashlib.sha256("\n".join(inputs).encode()).hexdigest()[:16]
 
     @property
-    def archive(self) -> Path:
-        """A tar archive of the wheels, which `ensure` creates."""
-        return CACHE_DIR / "wheelhouse" / f"dependencies-{self.hash}.tar"
+    def directory(self) -> Path:
+        return CACHE_DIR / "wheelhouse" / self.hash
 
     @property
     def pip_options(self) -> list[str]:
@@ -69,39 +66,35 @@ class Wheelhouse:
             *(f"--platform={platform}" for platform in self.platforms),
         ]
 
-    def ensure(self) -> Path:
-        if not self.archive.exists():
-            directory = self.archive.with_suffix(".wheels")
-            self._download(directory)
-            fresh = self.archive.with_suffix(".new")
-            with tarfile.open(fresh, "w") as tar:
-                for wheel in sorted(directory.iterdir()):
-                    tar.add(wheel, arcname=wheel.name)
-            fresh.replace(self.archive)
-            shutil.rmtree(directory)
-        return self.archive
+    def ensure(self) -> list[Path]:
+        """Returns the wheel files. Downloads them if the cache does not have them."""
+        if not self.directory.exists():
+            self._download()
+        return sorted(self.directory.iterdir())
 
-    def _download(self, directory: Path) -> None:
+    def _download(self) -> None:
         """pip evaluates conditions such as `python_version < "3.13"` for the control host. Requirements that only the
         nodes have are therefore added, until none is missing.
         """
         requirements = self.requirements
-        while True:
-            shutil.rmtree(directory, ignore_errors=True)
-            directory.mkdir(parents=True)
-            download = ("download", "--quiet", "--disable-pip-version-check", f"--dest={directory}")
-            run([sys.executable, "-m", "pip", *download, *self.pip_options, *requirements], timeout_s=900)
-            missing = self.find_missing(list(directory.iterdir()))
-            if not missing:
-                return
-            if set(missing) <= set(requirements):
-                raise CommandFailed(f"pip did not download {', '.join(missing)}")
-            requirements = [*requirements, *missing]
+        with new_directory(self.directory) as fresh:
+            download = ("download", "--quiet", "--disable-pip-version-check", f"--dest={fresh}")
+            while True:
+                run([sys.executable, "-m", "pip", *download, *self.pip_options, *requirements], timeout_s=900)
+                wheels = list(fresh.iterdir())
+                if not (missing := self.find_missing(wheels)):
+                    return
+                if set(missing) <= set(requirements):
+                    raise CommandFailed(f"pip did not download {', '.join(missing)}")
+                requirements = [*requirements, *missing]
+                for wheel in wheels:  # pip may choose other releases now
+                    wheel.unlink()
 
     def find_missing(self, wheels: list[Path]) -> list[str]:
         """Returns what the wheels require on the nodes and no wheel provides."""
-        present = {parse_wheel_filename(wheel.name)[0] for wheel in wheels}
-        required = {text for wheel in wheels for text in self._select(_read_requirements(wheel), ("",))}
+        packages = list(metadata.distributions(path=list(map(str, wheels))))
+        present = {canonicalize_name(package.name) for package in packages}
+        required = {text for package in packages for text in self._select(package.requires or (), ("",))}
         return sorted(text for text in required if canonicalize_name(Requirement(text).name) not in present)
 
     def _select(self, requirements: Iterable[str], extras: Iterable[str]) -> list[str]:
@@ -122,11 +115,3 @@ class Wheelhouse:
             if marker is None or any(marker.evaluate({**nodes, "extra": extra}) for extra in extras):
                 selected.add(str(requirement))
         return sorted(selected)
-
-
-def _read_requirements(wheel: Path) -> list[str]:
-    with zipfile.ZipFile(wheel) as archive:
-        name = next(
-            name for name in archive.namelist() if name.endswith(".dist-info/METADATA") and name.count("/") == 1
-        )
-        return BytesHeaderParser().parsebytes(archive.read(name)).get_all("Requires-Dist", [])

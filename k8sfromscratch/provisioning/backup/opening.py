@@ -6,7 +6,6 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from k8sfromscratch import __version__ as VERSION
 from k8sfromscratch.component_base.temporary_folder import temporary_folder
 from k8sfromscratch.components.backup import archive
 from k8sfromscratch.components.backup.archive import BackupError, Cipher, Manifest
@@ -14,19 +13,6 @@ from k8sfromscratch.core.lifecycle.keys import KeySet, parse_key_set
 from k8sfromscratch.core.lifecycle.restored_keys import IDENTITY
 from k8sfromscratch.provisioning.errors import FULL, LabError
 from k8sfromscratch.storage.engine.snapshot import SnapshotError, read_revision
-
-__all__ = [
-    "PASSPHRASE",
-    "VERSION",
-    "Backup",
-    "Manifest",
-    "archive",
-    "explaining",
-    "open_backup",
-    "read_revision",
-    "select_cipher",
-    "temporary_folder",
-]
 
 PASSPHRASE = "KFS_BACKUP_PASSPHRASE"
 """A variable, because all users of a computer can read the arguments of a command."""

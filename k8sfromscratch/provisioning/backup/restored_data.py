@@ -118,8 +118,7 @@ def _is_lost(kv: KeyValue, lost_nodes: Collection[str]) -> bool:
     if lost_nodes and kv.key.startswith(b"/registry/pods/"):
         try:
             return spec_of(orjson.loads(kv.value)).get("nodeName") in lost_nodes
-        except (
-            orjson.JSONDecodeError
-        ):  # upstream's apiserver stores protobuf; the pod garbage collector then deletes it
+        except orjson.JSONDecodeError:
+            # Upstream's apiserver stores protobuf. The pod garbage collector then deletes the pod.
             return False
     return kv.key.startswith(LEASES[0]) or kv.key in LEASES

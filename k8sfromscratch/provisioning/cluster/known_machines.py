@@ -15,8 +15,7 @@ from cryptography import x509
 
 from k8sfromscratch.provisioning.cluster.host_data import HostData
 from k8sfromscratch.provisioning.errors import StepFailed
-from k8sfromscratch.provisioning.files import File
-from k8sfromscratch.provisioning.permissions import ensure_private_directory
+from k8sfromscratch.provisioning.permissions import ensure_private_directory, write_private
 
 
 @dataclass(frozen=True)
@@ -72,6 +71,6 @@ def write_known_machines(data: HostData, known: Iterable[KnownMachine], deployed
     try:
         if not file.exists() or file.read_text() != text:
             ensure_private_directory(data.pki_directory)
-            File(str(file), text).write_on_control_host()
+            write_private(file, text)
     except OSError as error:
         raise StepFailed(f"{file} cannot be written: {error}") from error

@@ -14,7 +14,7 @@ position in the file before any machine is changed.
 
 import os
 from collections.abc import Iterable, Mapping
-from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
+from ipaddress import IPv6Address, ip_address
 from pathlib import Path
 from typing import Annotated, Any, Literal
 
@@ -32,6 +32,7 @@ from pydantic import (
 from k8sfromscratch.provisioning import paths
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.cluster.home import MACHINES_VARIABLE
+from k8sfromscratch.provisioning.cluster.inventory import Group
 from k8sfromscratch.provisioning.cluster.ip_families import select_versions
 from k8sfromscratch.provisioning.cluster.sections.addresses import Host, is_ip, resolve_machine
 from k8sfromscratch.provisioning.cluster.sections.flags import COMPONENTS
@@ -49,6 +50,7 @@ PASSWORD_VARIABLE = "KFS_SUDO_PASSWORD"
 """Read from the environment and not from the file, because it is a secret."""
 
 Name = Annotated[str, Field(pattern=r"^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$")]
+OptionalPath = Annotated[str, AfterValidator(lambda path: path and str(resolve_path(path)))]
 
 
 class Ssh(BaseModel):
@@ -111,11 +113,11 @@ class OwnMachines(ClusterSettings):
         NODE_MONITOR_GRACE_PERIOD_S, gt=0, description="time without a heartbeat after which a node is not ready"
     )
     patience: float = Field(1.0, gt=0, description="factor for the time limits of health checks, for slow machines")
-    directory: Annotated[str, AfterValidator(lambda path: path and str(resolve_path(path)))] = Field(
+    directory: OptionalPath = Field(
         "",
         description="directory for the kubeconfig, certificates and the CAs' private keys; by default in the state directory",
     )
-    bundle: Annotated[str, AfterValidator(lambda path: path and str(resolve_path(path)))] = Field(
+    bundle: OptionalPath = Field(
         "", description="a file of `kfs cluster bundle`, from which all packages and images come"
     )
 
@@ -128,28 +130,26 @@ class OwnMachines(ClusterSettings):
             twice = sorted({str(value) for value in values if values.count(value) > 1})
             if twice:
                 raise ValueError(f"{field} {', '.join(twice)} is used twice")
-        for setting in ("pod_cidr", "service_cidr"):
-            network: IPv4Network = getattr(self, setting)
-            inside = [
-                f"{machine.name} ({machine.address})"
-                for machine in machines
-                if is_ip(machine.address) and IPv4Address(machine.address) in network
-            ]
-            if inside:
-                raise ValueError(f"{setting} {network} contains machines: {', '.join(inside)}")
-        self.check_machines({machine.name: machine.address for machine in machines})
+        addresses = {machine.name: machine.address for machine in machines}
+        self._check_outside(("pod_cidr", "service_cidr"), addresses)
+        self.check_machines(addresses)
         if self.has_ipv6:
-            self._check_ipv6(machines)
+            if without := [machine.name for machine in machines if machine.address_ipv6 is None]:
+                raise ValueError(f"ip_families {self.ip_families} needs the address_ipv6 of {', '.join(without)}")
+            addresses = {machine.name: str(machine.address_ipv6) for machine in machines}
+            self._check_outside(("pod_cidr_ipv6", "service_cidr_ipv6"), addresses)
         for machine in machines:
             self.ssh_of(machine)
         return self
 
-    def _check_ipv6(self, machines: Iterable[OwnMachine]) -> None:
-        if without := [machine.name for machine in machines if machine.address_ipv6 is None]:
-            raise ValueError(f"ip_families {self.ip_families} needs the address_ipv6 of {', '.join(without)}")
-        for setting in ("pod_cidr_ipv6", "service_cidr_ipv6"):
-            network: IPv6Network = getattr(self, setting)
-            if inside := [machine.name for machine in machines if machine.address_ipv6 in network]:
+    def _check_outside(self, settings: Iterable[str], addresses: Mapping[str, str]) -> None:
+        """Raises ValueError if the range of a setting contains the address of a machine."""
+        for setting in settings:
+            network = getattr(self, setting)
+            inside = [
+                f"{name} ({each})" for name, each in addresses.items() if is_ip(each) and ip_address(each) in network
+            ]
+            if inside:
                 raise ValueError(f"{setting} {network} contains machines: {', '.join(inside)}")
 
     def ssh_of(self, machine: OwnMachine) -> Ssh:
@@ -159,21 +159,16 @@ class OwnMachines(ClusterSettings):
             problem = error.errors()[0]
             raise ValueError(f"ssh of {machine.name}: {describe_problem(problem)} (got {problem['input']!r})") from None
 
-    def hosts(
-        self, machines: list[OwnMachine], environ: Mapping[str, str] = os.environ
-    ) -> list[tuple[str, dict[str, Any]]]:
+    def hosts(self, machines: list[OwnMachine], environ: Mapping[str, str] = os.environ) -> Group:
         """Returns pyinfra's hosts: name and data. The data contains everything that the roles read, so that no group
         data of another inventory applies.
         """
+        shared = self.cluster_data()
         return [
-            (
-                f"@own/{machine.name}",
-                {**self._ssh_data(machine, environ), **self.cluster_data(), **self._node_data(machine)},
-            )
-            for machine in machines
+            (f"@own/{each.name}", self._ssh_data(each, environ) | shared | self._node_data(each)) for each in machines
         ]
 
-    def list_hosts(self, role: Literal["master", "worker"]) -> list[tuple[str, dict[str, Any]]]:
+    def list_hosts(self, role: Literal["master", "worker"]) -> Group:
         return self.hosts(self.masters if role == "master" else self.workers)
 
     def find_directory(self) -> Path:
@@ -222,7 +217,7 @@ class OwnMachines(ClusterSettings):
             "_sudo": sudo,
         }
         files = {"ssh_key": ssh.key, "ssh_known_hosts_file": ssh.known_hosts, "ssh_config_file": ssh.config}
-        data |= {name: str(Path(file).expanduser()) for name, file in files.items() if file}
+        data |= {name: file for name, file in files.items() if file}
         if sudo and environ.get(PASSWORD_VARIABLE):
             data["_sudo_password"] = environ[PASSWORD_VARIABLE]
         return data

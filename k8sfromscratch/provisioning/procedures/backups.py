@@ -4,20 +4,17 @@ from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
 
+from k8sfromscratch.component_base.temporary_folder import temporary_folder
+from k8sfromscratch.components.backup import archive
+from k8sfromscratch.components.backup.archive import Manifest
 from k8sfromscratch.core.lifecycle.keys import KeySet, format_key_set, list_encryption_keys
-from k8sfromscratch.provisioning.backup.opening import (
-    Manifest,
-    archive,
-    explaining,
-    read_revision,
-    select_cipher,
-    temporary_folder,
-)
+from k8sfromscratch.provisioning.backup.opening import explaining, select_cipher
 from k8sfromscratch.provisioning.backup.stored import Stored, list_bucket, report_stored
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, run_on_all
 from k8sfromscratch.provisioning.connections.remote import StoreMember
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.procedures.lock import hold_lock
+from k8sfromscratch.storage.engine.snapshot import read_revision
 
 SERVICE = "kfs-backup"
 

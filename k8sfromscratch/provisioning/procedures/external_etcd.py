@@ -13,10 +13,10 @@ from typing import Any
 from k8sfromscratch.core.lifecycle.backups import format_time
 from k8sfromscratch.core.lifecycle.external_etcd import Content, check_store
 from k8sfromscratch.machine_tool.layout import ETCD_DATA
-from k8sfromscratch.provisioning.backup.authorities import has_common_authority
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, once
 from k8sfromscratch.provisioning.cluster.sections.storage import ExternalEtcd
 from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.fingerprints import has_common_authority
 from k8sfromscratch.provisioning.plan import Change
 
 

@@ -13,6 +13,8 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
+from k8sfromscratch import __version__
+from k8sfromscratch.components.backup import archive
 from k8sfromscratch.core.lifecycle.backups import (
     STEPS,
     Restore,
@@ -27,11 +29,11 @@ from k8sfromscratch.core.lifecycle.restored_keys import list_other_keys, select_
 from k8sfromscratch.core.lifecycle.revocations import select_restored_revocations
 from k8sfromscratch.core.lifecycle.topology import Node, Refused
 from k8sfromscratch.machine_tool import layout
-from k8sfromscratch.provisioning.backup.authorities import has_common_authority
-from k8sfromscratch.provisioning.backup.opening import VERSION, Backup, archive, open_backup
+from k8sfromscratch.provisioning.backup.opening import Backup, open_backup
 from k8sfromscratch.provisioning.backup.restored_data import build_members
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, run_on_all
 from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.fingerprints import has_common_authority
 from k8sfromscratch.provisioning.keys import install_key_set, read_key_set
 from k8sfromscratch.provisioning.procedures.lock import hold_lock
 from k8sfromscratch.provisioning.procedures.preflight.survey import get_survey
@@ -79,7 +81,7 @@ def _restore(deployment: Deployment, backup: Backup, may_replace_keys: bool, ign
         targets,
         data.size_bytes + max(file.stat().st_size for file in data.files.values()),
         manifest.version,
-        VERSION,
+        __version__,
         manifest.settings,
         deployment.describe()["settings"],
         _find_earlier_masters(deployment, {*manifest.masters.values()}, ignored),

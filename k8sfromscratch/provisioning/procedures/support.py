@@ -18,6 +18,8 @@ from typing import Any
 
 import yaml
 
+from k8sfromscratch import __version__
+from k8sfromscratch.components.backup import archive
 from k8sfromscratch.core.lifecycle.redaction import (
     list_spellings,
     redact,
@@ -25,7 +27,7 @@ from k8sfromscratch.core.lifecycle.redaction import (
     redact_objects,
     redact_strings,
 )
-from k8sfromscratch.provisioning.backup.opening import VERSION, archive, explaining
+from k8sfromscratch.provisioning.backup.opening import explaining
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, run_on_all
 from k8sfromscratch.provisioning.errors import SpecError, StepFailed
@@ -55,7 +57,7 @@ def _collect(deployment: Deployment, file: Path, logs: Path | None, passwords: S
         objects = state["objects"] | objects
     if all(state["secrets"] is None for state in states.values()):
         problems.append("the values of Secrets are unknown, so only keys and tokens were removed: read the logs first")
-    summary = [f"k8sfromscratch {VERSION}", json.dumps(deployment.describe(), indent=1), *problems]
+    summary = [f"k8sfromscratch {__version__}", json.dumps(deployment.describe(), indent=1), *problems]
     spellings = list_spellings(secrets)
     texts["summary.txt"] = "\n".join(summary) + "\n"
     cleaned = {name: redact(text, spellings) for name, text in texts.items()}

@@ -5,10 +5,10 @@ from pathlib import Path
 from k8sfromscratch.core.lifecycle.keys import KeySet, is_outdated
 from k8sfromscratch.core.lifecycle.restored_keys import list_other_keys, select_newest
 from k8sfromscratch.machine_tool.layout import PKI
-from k8sfromscratch.provisioning.backup.authorities import has_common_authority
 from k8sfromscratch.provisioning.backup.opening import open_backup
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Procedure, run_on_all
 from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.fingerprints import has_common_authority
 from k8sfromscratch.provisioning.procedures.lock import hold_lock
 
 

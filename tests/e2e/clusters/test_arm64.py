@@ -79,7 +79,7 @@ def test_the_programs_of_the_images_run(tmp_path: Path, name: str, command: list
 @pytest.mark.parametrize(("suite", "python"), [("bookworm", "3.11"), ("trixie", "3.13")])
 def test_the_control_plane_runs_in_the_environment(tmp_path: Path, suite: str, python: str) -> None:
     environment = build.ensure(python, "arm64").environment
-    unpack(debian.extract(suite, "arm64", [f"python{python}", "libstdc++6", "base-files"]).pack(), tmp_path)
+    unpack(debian.Archive(suite, "arm64").extract([f"python{python}", "libstdc++6", "base-files"]).pack(), tmp_path)
     for tree in environment.trees:
         shutil.copytree(tree, tmp_path, symlinks=True, dirs_exist_ok=True)
     assert "aarch64 Running" in emulate(tmp_path, "/opt/k8sfromscratch/bin/python", "-c", CONTROL_PLANE)

@@ -7,7 +7,7 @@ import pytest
 
 from k8sfromscratch.provisioning.artifacts import bundle
 from k8sfromscratch.provisioning.artifacts.build import Artifacts
-from k8sfromscratch.provisioning.artifacts.bundle import Content, open_bundle, write_bundle
+from k8sfromscratch.provisioning.artifacts.bundle import BundledSystem, open_bundle, write_bundle
 from k8sfromscratch.provisioning.artifacts.environment import Environment
 from k8sfromscratch.provisioning.artifacts.images import Image
 from k8sfromscratch.provisioning.artifacts.project import Project
@@ -25,7 +25,7 @@ def file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
         (tmp_path / name).write_text(f"content of {name}")
         return tmp_path / name
 
-    def describe(architecture: str) -> Content:
+    def describe(architecture: str) -> BundledSystem:
         environment = Environment("3.13", write(f"d-{architecture}"), "d1", write("project"), PROJECT.hash, True)
         images = [
             Image(name, f"{name}:1", write(f"{name}-{architecture}"), "sha256:1") for name in ("user", "prometheus")
@@ -34,7 +34,9 @@ def file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
             ({"Package": name, "Version": "2", "Depends": needed}, write(f"{name}_2+b1~x_{architecture}.deb"))
             for name, needed in (("runc", "libc6, libseccomp2"), ("libc6", ""), ("libseccomp2", ""), ("other", ""))
         ]
-        return Content("debian 13", Artifacts(replace(environment, architecture=architecture), tuple(images)), packages)
+        return BundledSystem(
+            "debian 13", Artifacts(replace(environment, architecture=architecture), tuple(images)), packages
+        )
 
     write_bundle(tmp_path / "cluster.bundle", [describe("amd64"), describe("arm64")])
     return tmp_path / "cluster.bundle"
@@ -74,7 +76,7 @@ def test_a_damaged_bundle_is_rejected_and_leaves_nothing_that_a_good_one_would_u
         (good.replace(b"content of project", b"CONTENT of project"), "project has another checksum"),
         (good[: cut + 3], "is damaged"),
         (good[: cut - 512], "is damaged"),
-        (good.replace(b'"format":1', b'"format":2'), "not a bundle of this release"),
+        (good.replace(b'"format":2', b'"format":1'), "not a bundle of this release"),
         (good.replace(b'"project"', b'"../a/bc"'), "not a bundle of this release"),
         (b"name: a cluster file\n", "is not a bundle"),
         (b"", "is not a bundle"),

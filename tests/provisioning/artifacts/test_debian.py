@@ -108,13 +108,13 @@ def test_a_changed_file_is_rejected(mirror: Mirror, file: str, message: str) -> 
     path = mirror.directory / file
     path.write_bytes(path.read_bytes().replace(b"Codename", b"codename") + b"\n")
     with pytest.raises(LabError, match=message):
-        debian.extract("bookworm", "arm64", ["tool"])
+        debian.Archive("bookworm", "arm64").extract(["tool"])
 
 
 def test_releases_that_are_expired_misplaced_or_signed_by_others_are_rejected(mirror: Mirror) -> None:
     def refuse(message: str) -> None:
         with pytest.raises(LabError, match=message):
-            debian.extract("bookworm", "arm64", ["tool"])
+            debian.Archive("bookworm", "arm64").extract(["tool"])
 
     mirror.publish("-security", {}, "Valid-Until: Thu, 31 Dec 2020 15:42:51 UTC\n")
     refuse("expired on Thu, 31 Dec 2020")
@@ -130,7 +130,7 @@ def test_releases_that_are_expired_misplaced_or_signed_by_others_are_rejected(mi
 def test_a_damaged_file_in_the_cache_is_downloaded_again(mirror: Mirror) -> None:
     (file,) = debian.Archive("bookworm", "arm64").download(["libc"])
     file.write_bytes(b"")
-    assert debian.extract("bookworm", "arm64", ["libc"]).entries["usr/lib/libc.so"].content == b"fixed"
+    assert debian.Archive("bookworm", "arm64").extract(["libc"]).entries["usr/lib/libc.so"].content == b"fixed"
 
 
 def test_dependencies_prefer_packages_that_are_needed_anyway() -> None:

@@ -40,10 +40,8 @@ def cache(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.setattr(environment, "SHIPPED", tmp_path / "shipped")
     monkeypatch.setattr(wheelhouse, "CACHE_DIR", tmp_path)
     for python in (THIS, OTHER):
-        archive, wheel = Wheelhouse(python).archive, write_wheel(tmp_path, python)
-        archive.parent.mkdir(exist_ok=True)
-        with tarfile.open(archive, "w") as tar:
-            tar.add(wheel, arcname=wheel.name)
+        Wheelhouse(python).directory.mkdir(parents=True)
+        write_wheel(Wheelhouse(python).directory, python)
     return tmp_path
 
 

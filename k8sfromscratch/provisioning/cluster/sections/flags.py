@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Annotated, Any
 
-from pydantic import BeforeValidator, Field, ValidationError, ValidationInfo, field_validator
+from pydantic import AfterValidator, BeforeValidator, Field, ValidationError, ValidationInfo, field_validator
 
 from k8sfromscratch.component_base.flags import FlagError, Flags
 from k8sfromscratch.provisioning.cluster.sections.section import Section
@@ -86,8 +86,6 @@ def read_flags(setting: str, text: str) -> dict[str, list[str]]:
     component, words = COMPONENTS[setting], shlex.split(text)
     if {"-h", "-help", "--help"} & set(words):
         raise ValueError(f"--help is no setting: run `python -m k8sfromscratch.components.{component.package} --help`")
-    if not "".join(words).isprintable():
-        raise ValueError("a flag contains a line break or another control character")
     try:
         given = component.load().read(words) if words else {}
     except FlagError as error:
@@ -134,7 +132,15 @@ def _join_words(value: Any) -> Any:
     return shlex.join(value) if is_words else value
 
 
-FlagText = Annotated[str, BeforeValidator(_join_words, json_schema_input_type=str | list[str])]
+def _check_printable(text: str) -> str:
+    if not "".join(shlex.split(text)).isprintable():
+        raise ValueError("a flag contains a line break or another control character")
+    return text
+
+
+FlagText = Annotated[
+    str, BeforeValidator(_join_words, json_schema_input_type=str | list[str]), AfterValidator(_check_printable)
+]
 """A command line with a shell's quotes. The file can also contain a list of words."""
 
 

@@ -4,9 +4,9 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Annotated, Any, Self
 
-from pydantic import AfterValidator, BeforeValidator, Field, JsonValue, field_validator, model_validator
+from pydantic import AfterValidator, Field, JsonValue, field_validator, model_validator
 
-from k8sfromscratch.provisioning.cluster.sections.section import FROM_YAML, LocalPath, Section, check_path
+from k8sfromscratch.provisioning.cluster.sections.section import FROM_YAML, LocalPath, Section, check_path, from_path
 
 KUSTOMIZATION_FILES = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 _NAME = r"^([a-z0-9]([-a-z0-9]*[a-z0-9])?)?$"
@@ -84,7 +84,4 @@ def _check_releases(sources: Sequence[Source]) -> Sequence[Source]:
     return sources
 
 
-_FROM_PATH = BeforeValidator(
-    lambda value: {"path": value} if isinstance(value, str) else value, json_schema_input_type=str | Source
-)
-Sources = Annotated[list[Annotated[Source, _FROM_PATH]], FROM_YAML, AfterValidator(_check_releases)]
+Sources = Annotated[list[Annotated[Source, from_path(Source)]], FROM_YAML, AfterValidator(_check_releases)]

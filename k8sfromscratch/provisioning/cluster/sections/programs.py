@@ -12,10 +12,10 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Annotated, Any
 
-from pydantic import AfterValidator, BeforeValidator, Field, field_validator
+from pydantic import AfterValidator, Field, field_validator
 
 from k8sfromscratch.provisioning.cluster.sections.flags import COMPONENTS, FlagText
-from k8sfromscratch.provisioning.cluster.sections.section import FROM_YAML, LocalPath, Section
+from k8sfromscratch.provisioning.cluster.sections.section import FROM_YAML, LocalPath, Section, from_path
 
 FLAG_SETTINGS = {
     "kube-apiserver": "apiserver_flags",
@@ -64,13 +64,6 @@ class Program(Section):
             raise ValueError(f"{path} is not an executable file")
         return path
 
-    @field_validator("flags")
-    @classmethod
-    def _check_flags(cls, text: str) -> str:
-        if not "".join(shlex.split(text)).isprintable():
-            raise ValueError("a flag contains a line break or another control character")
-        return text
-
 
 def _check_names(programs: Mapping[str, Any]) -> Mapping[str, Any]:
     for name in programs:
@@ -81,15 +74,7 @@ def _check_names(programs: Mapping[str, Any]) -> Mapping[str, Any]:
     return programs
 
 
-def _read_path(value: Any) -> Any:
-    return {"path": value} if isinstance(value, str) else value
-
-
-Programs = Annotated[
-    dict[str, Annotated[Program, BeforeValidator(_read_path, json_schema_input_type=str | Program)]],
-    FROM_YAML,
-    AfterValidator(_check_names),
-]
+Programs = Annotated[dict[str, Annotated[Program, from_path(Program)]], FROM_YAML, AfterValidator(_check_names)]
 
 
 def translate_flags(service: str, argv: Sequence[str], program: Program) -> list[str]:

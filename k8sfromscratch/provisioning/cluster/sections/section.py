@@ -34,6 +34,13 @@ FROM_COMMAS = BeforeValidator(_split)
 """Lets a list of words also be a text with commas."""
 
 
+def from_path(section: type[Section]) -> BeforeValidator:
+    """Lets a text stand for a section that has only the field `path`."""
+    return BeforeValidator(
+        lambda value: {"path": value} if isinstance(value, str) else value, json_schema_input_type=str | section
+    )
+
+
 def check_path(text: str) -> str:
     """Returns the absolute path of a file or directory of the control host. Raises ValueError if it does not exist."""
     path = resolve_path(text)
