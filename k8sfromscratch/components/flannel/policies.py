@@ -149,11 +149,9 @@ class PolicyEnforcer:
 
     async def _check_tables(self) -> None:
         """Reads the counters. If another program has removed a table, the next update writes both again."""
-        before, self._checked_generation = self._checked_generation, None
         generation = read_generation()
-        if generation is not None and generation == before and not self._objects.policies:
-            self._checked_generation = generation  # without policies, the rules drop nothing
-            return
+        if generation is not None and generation == self._checked_generation and not self._objects.policies:
+            return  # without policies, the rules drop nothing
         counted = dict[str, int]()
         for family in FAMILIES:
             # `list counters table` would also read the rules of all other tables, for seconds with many Services.
