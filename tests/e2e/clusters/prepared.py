@@ -55,7 +55,8 @@ def restore_after_destroy(cluster: Cluster) -> None:
     assert [row["name"] for row in json.loads(cluster.kfs("snapshot", "list", "--json").stdout)] == [SNAPSHOT]
     print(cluster.kfs("snapshot", "restore", SNAPSHOT).stdout)
     check_saved_state(cluster)
-    assert cluster.apply()["changes"] == []
+    changes = cluster.apply()["changes"]
+    assert changes == [], changes
 
 
 def export_and_remove(cluster: Cluster, directory: Path) -> Path:

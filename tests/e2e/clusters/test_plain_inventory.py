@@ -13,6 +13,11 @@ from k8sfromscratch.provisioning.paths import ROOT
 from tests.e2e.clusters.conftest import Clusters, build_environment, run
 
 EXAMPLE = ROOT / "examples" / "own_deploy"
+PROTECT_CACHE = """
+cd $(mktemp -d -p /run) && mkdir upper work
+mount -t overlay -o lowerdir=/mnt/shared/.cache,upperdir=$PWD/upper,workdir=$PWD/work none /mnt/shared/.cache
+"""
+"""The machine does not see the labs of its host. It would delete the parts of the cache that only they use."""
 
 
 def test_aliases_of_ssh_and_a_user_with_sudo(clusters: Clusters, tmp_path: Path) -> None:
@@ -59,6 +64,7 @@ def test_aliases_of_ssh_and_a_user_with_sudo(clusters: Clusters, tmp_path: Path)
 def test_the_machine_itself_as_control_host(clusters: Clusters) -> None:
     artifacts.ensure()
     machines = clusters.boot(LAB_SHARED_DIRECTORY=str(ROOT))
+    machines.ssh("master-1", PROTECT_CACHE)
     packages = Path("/mnt/shared") / Path(sysconfig.get_path("purelib")).relative_to(ROOT)
     machines.ssh(
         "master-1", "cp -r /mnt/shared/examples/own_deploy .; echo 'masters = [\"@local\"]' > own_deploy/local.py"
