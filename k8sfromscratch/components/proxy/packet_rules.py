@@ -87,10 +87,11 @@ class PacketRules:
         if self.rejected:
             await self._omit_rejected(self.rejected, settings)
         if written is not None:
-            # Without changes, adding a chain that exists checks the table. `nft list` would read all its elements.
-            check = f"add chain {settings.family.keyword} {TABLE} services\n"
             try:
-                await _write(await self._replace(written, changed, settings, has_node_part=settings != before) or check)
+                if transaction := await self._replace(written, changed, settings, has_node_part=settings != before):
+                    await _write(transaction)
+                else:  # checks that the table exists, and changes nothing; `nft list` would read all its elements
+                    await _write(f"add chain {settings.family.keyword} {TABLE} services\n", "--check")
                 self._written = written
                 return False
             except CommandError as error:

@@ -11,13 +11,16 @@ After the first change on any machine, each operation reads for itself again.
 
 from collections import defaultdict
 from collections.abc import Hashable, Iterable, Mapping, Sequence
+from contextlib import suppress
+from itertools import compress
 from typing import Any, TypeVar, cast
 
 from pyinfra.api import FactBase
 from pyinfra.context import host
 
-from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, run_on_all
 from k8sfromscratch.provisioning.connections.remote import Check
+from k8sfromscratch.provisioning.errors import StepFailed
 
 T = TypeVar("T")
 Reads = Mapping[type[Any], Iterable[Hashable]]
@@ -76,9 +79,15 @@ class ReadAhead:
         return host.get_fact(fact, items=items)
 
     def is_healthy(self, machine: Machine, checks: Sequence[Check]) -> bool:
-        """Returns True if the checks have succeeded in the one test of all declared ones."""
+        """Returns True if the checks have succeeded in the one test of all declared ones, on all machines at once."""
         if not self._covers(machine, Check, checks):
             return False
-        declared = cast(list[Check], list(self._declared[machine][Check]))
-        results = self._deployment.remember((machine, Check), lambda: machine.remote.test_health(declared))
-        return all(results[declared.index(check)] for check in checks)
+        passed = self._deployment.remember(Check, lambda: run_on_all(self._test, self._deployment.active))
+        return passed[machine] >= {*checks}
+
+    def _test(self, machine: Machine) -> set[Check]:
+        """Returns the declared checks that succeed. The operations repeat the others, and report their failure."""
+        declared = cast(list[Check], list(self._declared[machine].get(Check, ())))
+        with suppress(StepFailed):
+            return {*compress(declared, machine.remote.test_health(declared) if declared else ())}
+        return set()

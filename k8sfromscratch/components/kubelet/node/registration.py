@@ -77,6 +77,8 @@ class NodeReporter:
         """The findings of the last successful request to the runtime. `_answered_s` is its time."""
         self._answered_s = 0.0
         self._reported_at: datetime | None = None
+        self._written: tuple[Object, Object] | None = None
+        """The last status that was sent, and its fields as the apiserver has stored them."""
         self.node: Object | None = None
         """The node as the API last returned it."""
         self.pod_cidr = ""
@@ -189,7 +191,7 @@ class NodeReporter:
         old = node.get("status")
         status = build_node_status(self._settings, found, old, now)
         due = self._reported_at is None or now - self._reported_at >= timedelta(seconds=STATUS_REPORT_S)
-        if due or has_changed(status, old):
+        if due or (has_changed(status, old) and not self._is_written(status, old)):
             node = await self._client.patch(
                 NODES,
                 self._settings.name,
@@ -197,11 +199,20 @@ class NodeReporter:
                 patch_type="strategic",
                 subresource="status",
             )
-            self._reported_at = now
+            self._reported_at, self._written = now, (status, {key: status_of(node).get(key) for key in status})
         for event in list_node_events(self._known, stored, node):
             self.on_event(*event)
         self.node = self._known = node
         await self._note_pod_cidr(node)
+
+    def _is_written(self, status: Object, stored: Object | None) -> bool:
+        """Returns whether the last write has sent this status, and nobody has changed its result.
+
+        The two can differ, because the apiserver shortens quantities such as 2097152Ki, and omits empty lists.
+        """
+        return self._written is not None and not (
+            has_changed(status, self._written[0]) or has_changed(self._written[1], stored)
+        )
 
     async def _get_or_register(self, found: NodeFindings, now: datetime) -> Object:
         name = self._settings.name

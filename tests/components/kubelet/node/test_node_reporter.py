@@ -395,3 +395,23 @@ def test_the_lease_does_not_wait_for_the_slots_of_other_requests(tmp_path):
         await server.stop()
 
     run_virtual(main)
+
+
+def test_a_status_that_the_apiserver_stores_in_another_form_is_not_written_again(tmp_path, monkeypatch):
+    async def no_images() -> list[Image]:
+        return []
+
+    async def story(client, runtime, env):
+        runtime.images = no_images
+        await asyncio.sleep(30)
+        before = await client.get(NODES, "n1")
+        assert before["status"]["capacity"]["memory"] == "2Gi"
+        await asyncio.sleep(120)
+        assert await client.get(NODES, "n1") == before
+        await client.patch(NODES, "n1", {"status": {"capacity": {"memory": "1Gi"}}}, subresource="status")
+        await asyncio.sleep(30)
+        assert (await client.get(NODES, "n1"))["status"]["capacity"]["memory"] == "2Gi"
+
+    capacity = replace(machine.read_capacity(tmp_path), memory_bytes=2 << 30)
+    monkeypatch.setattr(machine, "read_capacity", lambda root: capacity)
+    reported(story, tmp_path)
