@@ -109,7 +109,7 @@ def _flannel(machine: Machine) -> Service:
         cluster_cidr=[*map(str, machine.settings.pod_ranges)],
         backend=machine.settings.backend,
         direct_routing=machine.settings.direct_routing,
-        # Each check starts seven programs.
+        # A check after a change starts seven programs.
         iptables_resync=FlannelFlags.model_fields["iptables_resync"].default * max(machine.data.patience, 1),
         **_select_runtime(machine),
     )

@@ -17,6 +17,7 @@ import struct
 import subprocess
 import time
 from collections.abc import Callable, Sequence
+from functools import cache, partial
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
@@ -78,8 +79,10 @@ def node_is_ready(name: str, networks: str = "") -> Check:
     from k8sfromscratch.api.conditions import condition_of
     from k8sfromscratch.machine_tool.api import Api
 
+    connect = cache(partial(Api, Path(layout.KUBELET_KUBECONFIG)))  # a handshake costs more than many requests
+
     def check(patience: float) -> bool:
-        node = Api(Path(layout.KUBELET_KUBECONFIG), ANSWER_S * patience).request("GET", f"/api/v1/nodes/{name}")
+        node = connect(ANSWER_S * patience).request("GET", f"/api/v1/nodes/{name}")
         ready = condition_of(node or {}, "Ready") or {
             "status": "Unknown",
             "message": "the kubelet has not reported yet",

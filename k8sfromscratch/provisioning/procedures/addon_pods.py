@@ -11,7 +11,8 @@ from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.plan import CLUSTER, Change
 
 NAMESPACES = ("kube-system", "monitoring")
-WAIT_S, POLL_S = 120.0, 0.3
+WAIT_S, POLL_S = 120.0, 1.0
+"""Each reading starts a program on the master, and takes processor time from the pods that start."""
 MOVES_MAX = 2
 """For each Deployment. A replica that returns this often has no room on the other nodes."""
 
