@@ -49,7 +49,7 @@ def succeeds(command: str) -> bool:
 
 @pytest.fixture
 def node(needs: Callable[..., None], tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
-    needs("ip", "bridge", "nft", "iptables", root=True)
+    needs("ip", "nft", "iptables", root=True)
     monkeypatch.chdir(tmp_path)
     subprocess.run(["ip", "netns", "add", NAMESPACE], check=True)
     try:
