@@ -136,7 +136,8 @@ def test_each_path_has_a_method(tmp_path) -> None:
     with EtcdProcess(tmp_path / "data") as ours:
         connection = HTTPConnection(ours.endpoint, timeout=WITHIN_S)
         for path in (path for path, route in ROUTES.items() if path.startswith("/v3/") and not route.is_stream):
-            assert "not supported" not in post(connection, path.removeprefix("/v3/"))[1].get("error", ""), path
+            body = {"name": encode("own")} if path == "/v3/lock/lock" else {}  # the election would wait for this lock
+            assert "not supported" not in post(connection, path.removeprefix("/v3/"), body)[1].get("error", ""), path
         connection.close()
 
 
