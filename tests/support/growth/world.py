@@ -75,6 +75,8 @@ class World:
 class _Device:
     """Replaces VxlanDevice and HostRoutes."""
 
+    index = 2
+
     def __init__(self, *arguments: object) -> None:
         pass
 
@@ -93,6 +95,16 @@ class _Device:
     put = remove = find_device = read
 
 
+class _Changes:
+    """Replaces NetworkChanges, so that each check runs, whatever happens on this host."""
+
+    def take(self, devices: object) -> bool:
+        return True
+
+    def close(self) -> None:
+        pass
+
+
 async def _succeed(*arguments: object, **options: object) -> Result:
     return Result(0, b'{"nftables": []}', b"")
 
@@ -103,6 +115,8 @@ def replace_kernel(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(flannel, "finish_change", _succeed)
     monkeypatch.setattr(flannel, "VxlanDevice", _Device)
     monkeypatch.setattr(flannel, "HostRoutes", _Device)
+    monkeypatch.setattr(flannel, "NetworkChanges", _Changes)
+    monkeypatch.setattr(policies, "read_generation", lambda: None)
     monkeypatch.setattr(policies, "watch_directory", lambda path, on_change: nullcontext())
     monkeypatch.setattr(policies, "BRIDGE_SETTINGS", ())
 
