@@ -233,7 +233,10 @@ def test_a_pool_in_another_directory_is_rejected_before_it_is_recorded(
 
 def test_the_labs_own_pool_is_recognized(there: Libvirt, record: LabRecord) -> None:
     deployed(there, record)
-    Pool(Host("qemu:///system"), "kfs-machines").check("/var/lib/libvirt//images/kfs-machines/")
+    pool = Pool(Host("qemu:///system"), "kfs-machines")
+    pool.check("/var/lib/libvirt//images/kfs-machines/")
+    with pytest.raises(LabError, match="kfs-machines"):
+        pool.check("/var/lib/libvirt/images/other")
 
 
 @pytest.mark.parametrize("uri", ["qemu:///session", "qemu+unix:///session?socket=/run/user/1000/libvirt/sock"])
