@@ -8,7 +8,7 @@ import threading
 from dataclasses import dataclass
 from functools import cache
 
-from k8sfromscratch.provisioning.artifacts import environment, images
+from k8sfromscratch.provisioning.artifacts import environment, images, layers
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 from k8sfromscratch.provisioning.artifacts.environment import Environment
 from k8sfromscratch.provisioning.artifacts.images import Image
@@ -42,11 +42,15 @@ def ensure(python: str = NODE_PYTHON, architecture: str = "amd64", *, monitoring
 @cache
 def _ensure_environment(wheels: Wheelhouse) -> Environment:
     with cache_lock("environment"):
-        return environment.ensure(wheels, read_project())
+        built = environment.ensure(wheels, read_project())
+        layers.hold((built.dependencies, built.project, *built.trees))
+        return built
 
 
 @cache
 def _ensure_images(architecture: str, optional: tuple[str, ...]) -> tuple[Image, ...]:
     node_environment = _ensure_environment(Wheelhouse(NODE_PYTHON, architecture))
     with cache_lock("images"):
-        return tuple(images.ensure(node_environment, optional))
+        built = tuple(images.ensure(node_environment, optional))
+        layers.hold(image.archive for image in built)
+        return built

@@ -96,8 +96,7 @@ def ensure(wheels: Wheelhouse, code: Project) -> Environment:
         if not archive.exists():
             _write_archive(tree / environment.site[1:], archive)
         layers.prune(directory, (tree,), _match_siblings(tree))
-        for old in set(SHIPPED.glob(_match_siblings(tree))) - {archive}:
-            old.unlink()
+        layers.prune_files(archive, _match_siblings(tree))
     return environment
 
 

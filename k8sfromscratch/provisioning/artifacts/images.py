@@ -26,6 +26,7 @@ from k8sfromscratch.provisioning.artifacts import oci
 from k8sfromscratch.provisioning.artifacts.bytecode import Compiler, compile_files, find_compiler
 from k8sfromscratch.provisioning.artifacts.debian import Archive
 from k8sfromscratch.provisioning.artifacts.environment import Environment
+from k8sfromscratch.provisioning.artifacts.layers import prune_files
 from k8sfromscratch.provisioning.artifacts.tree import DIRECTORY, Tree, make_file, make_link
 from k8sfromscratch.provisioning.artifacts.wheelhouse import Wheelhouse
 from k8sfromscratch.provisioning.errors import SpecError
@@ -102,8 +103,7 @@ def ensure(environment: Environment, optional: Iterable[str] = ()) -> list[Image
         archive = SHIPPED / f"{prefix}-{digest}{'' if environment.compiled else '-source'}.tar"
         if not archive.exists():
             _build(recipe, reference, archive, environment, debian(recipe.debian))
-            for old in set(SHIPPED.glob(f"{prefix}-*.tar")) - {archive}:
-                old.unlink()
+            prune_files(archive, f"{prefix}-*.tar")
         images.append(Image(file.stem, reference, archive, oci.manifest_digest(archive)))
     return images
 

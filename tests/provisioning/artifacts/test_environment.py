@@ -5,11 +5,13 @@ import subprocess
 import sys
 import tarfile
 import zipfile
+from functools import partial
 from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.provisioning.artifacts import bytecode, environment, wheelhouse
+from k8sfromscratch.provisioning.artifacts import build, bytecode, environment, wheelhouse
+from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 from k8sfromscratch.provisioning.artifacts.project import HOST_ONLY, Project, read_project
 from k8sfromscratch.provisioning.artifacts.wheelhouse import Wheelhouse
 
@@ -113,3 +115,13 @@ def test_conditions_of_requirements_are_evaluated_for_the_nodes(tmp_path: Path) 
     )
     assert Wheelhouse("3.11", "amd64").find_missing([wheel]) == ["old>=2"]
     assert Wheelhouse("3.13", "arm64").find_missing([wheel]) == ["arm"]
+
+
+def test_another_version_removes_no_file_of_a_running_deployment(cache: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(build, "cache_lock", partial(cache_lock, directory=cache))
+    monkeypatch.setattr(build, "read_project", lambda: Project({"p/a.py": b"x = 1\n"}))
+    running = build._ensure_environment.__wrapped__(Wheelhouse(OTHER))
+    ended = environment.ensure(Wheelhouse(OTHER), Project({"p/a.py": b"x = 2\n"}))
+    environment.ensure(Wheelhouse(OTHER), Project({"p/a.py": b"x = 3\n"}))
+    assert running.project.exists() and running.trees[0].exists()
+    assert not ended.project.exists() and not ended.trees[0].exists()
