@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from k8sfromscratch.component_base.interrupts import raise_on_signals
 from k8sfromscratch.lab.cluster import CheckoutLab
 from k8sfromscratch.lab.command import run_command
-from k8sfromscratch.lab.fixed_fields import load_existing_spec
+from k8sfromscratch.lab.fixed_fields import load_existing_spec, load_spec_for_removal
 from k8sfromscratch.lab.providers.table import provider_for
 from k8sfromscratch.lab.spec import load_spec
 from k8sfromscratch.provisioning import kubectl
@@ -41,7 +41,7 @@ def up(home: ClusterHome, *, discards_volumes: bool) -> int:
 
 
 def down(home: ClusterHome) -> int:
-    provider = CheckoutLab(load_existing_spec(home), home).provider
+    provider = CheckoutLab(load_spec_for_removal(home), home).provider
     with home.lock():
         if exists := provider.has_state():
             provider.tear_down()

@@ -167,4 +167,5 @@ def find_machines(cluster: ManagedCluster, names: Sequence[str]) -> tuple[Provid
         raise LabError(f"the cluster {cluster.name} has no machines: `kfs cluster apply` creates them")
     if unknown := [name for name in names if name not in existing]:
         raise SpecError(f"the cluster {cluster.name} has no machine {unknown[0]!r}; it has {', '.join(existing)}")
-    return cluster.provider, [machine for machine in cluster.spec.machines if machine.name in (names or existing)]
+    machines = map(cluster.spec.build_machine, {*(names or existing)})
+    return cluster.provider, sorted(machines, key=lambda machine: machine.address)

@@ -23,10 +23,11 @@ from pyinfra.connectors.util import CommandOutput
 from k8sfromscratch.lab.providers.base import Provider
 from k8sfromscratch.lab.providers.table import provider_for
 from k8sfromscratch.lab.spec import ClusterSpec, load_spec
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.home import KEEPS_STOPPED, ClusterHome
+from k8sfromscratch.provisioning.cluster.load import check_names
 from k8sfromscratch.provisioning.connections.keepalive import keep_alive
 from k8sfromscratch.provisioning.dry_run import ABSENCE, CREATED, is_dry_run
-from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.provisioning.errors import LabError, NotReady, SpecError
 
 UNANSWERED_S = 20
 OTHER_KEYS = (
@@ -58,6 +59,11 @@ class LabConnector(SSHConnector):
 
     @cached_property
     def _provider(self) -> Provider:
+        """Checks the settings before a machine is created, because that fixes some of them."""
+        try:
+            check_names(self.host.data.dict())
+        except ValueError as error:
+            raise SpecError(str(error)) from None
         return _get_provider(load_spec(overrides=self.host.inventory.override_data))
 
     def connect(self) -> None:
@@ -67,6 +73,9 @@ class LabConnector(SSHConnector):
                 if not is_running:
                     setattr(self.host.data, ABSENCE, "create" if is_running is None else "start")
                     return
+            elif self.host.data.get(KEEPS_STOPPED) and not is_running:
+                command = "apply" if is_running is None else "start"
+                raise NotReady(f"the machine does not run: `kfs cluster {command}` starts it")
             elif self._provider.ensure(self._provider.spec.machine(self.host.data.node_name)):
                 logger.info(f"{self.host.print_prefix}machine started")
                 setattr(self.host.data, CREATED, is_running is None)

@@ -10,7 +10,8 @@ wrong value, `make lab-down` would search for other machines, find none, and los
 """
 
 from k8sfromscratch.lab.record import LabRecord
-from k8sfromscratch.lab.spec import ClusterSpec, load_spec
+from k8sfromscratch.lab.spec import ClusterSpec, load_spec, parse_spec
+from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import LabError, SpecError
 
@@ -29,6 +30,16 @@ def load_existing_spec(home: ClusterHome) -> ClusterSpec:
     """
     spec = load_spec()
     return spec if spec.traits.own_commands else load_spec(fixed_fields=LabRecord.load(home).made_with)
+
+
+def load_spec_for_removal(home: ClusterHome) -> ClusterSpec:
+    """The same as `load_existing_spec`, but an invalid file or variable does not keep an existing lab from its removal."""
+    try:
+        return load_existing_spec(home)
+    except SpecError:
+        if made_with := LabRecord.load(home).made_with:
+            return parse_spec(ClusterFile(home.applied_file), {}, made_with)
+        raise
 
 
 def check(spec: ClusterSpec, home: ClusterHome) -> None:

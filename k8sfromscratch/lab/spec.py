@@ -234,18 +234,18 @@ class ClusterSpec(ClusterSettings):
 
     @cached_property
     def machines(self) -> tuple[Machine, ...]:
-        """The machines of the lab, masters first.
+        """The machines of the lab, masters first."""
+        counts = {"master": self.masters, "worker": self.workers}
+        return tuple(self.build_machine(f"{role}-{n + 1}") for role, count in counts.items() for n in range(count))
+
+    def build_machine(self, name: str) -> Machine:
+        """Returns the machine with a name such as `worker-2`, also if it has left the configuration.
 
         Masters have addresses from .11 and workers from .101, so that adding a machine changes no other address.
         """
-        base = self.machine_cidr.network_address
-        masters = [
-            Machine(name=f"master-{n}", role="master", address=base + 10 + n) for n in range(1, self.masters + 1)
-        ]
-        workers = [
-            Machine(name=f"worker-{n}", role="worker", address=base + 100 + n) for n in range(1, self.workers + 1)
-        ]
-        return (*masters, *workers)
+        role: Role = "master" if name.startswith("master-") else "worker"
+        offset = int(name.rpartition("-")[2]) + (10 if role == "master" else 100)
+        return Machine(name=name, role=role, address=self.machine_cidr.network_address + offset)
 
     def machine(self, name: str) -> Machine:
         for machine in self.machines:

@@ -5,11 +5,14 @@ command.
 from pathlib import Path
 
 import pytest
-from pyinfra.api.exceptions import InventoryError
+from pyinfra.api import Config, Inventory, State
+from pyinfra.api.exceptions import ConnectError, InventoryError
 
+from k8sfromscratch.lab import connector
 from k8sfromscratch.lab.connector import LabConnector
+from k8sfromscratch.lab.providers.table import load_provider_class
 from k8sfromscratch.lab.spec import load_spec
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.home import KEEPS_STOPPED, ClusterHome
 
 
 def test_hosts_have_their_ssh_data() -> None:
@@ -38,3 +41,18 @@ def test_listing_creates_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     monkeypatch.setenv("KFS_LAB_DIR", str(tmp_path / "lab"))
     list(LabConnector.make_names_data(None))
     assert not (tmp_path / "lab").exists()
+
+
+@pytest.mark.parametrize(
+    ("data", "problem"),
+    [({"bakend": "wireguard"}, "do you mean backend"), ({KEEPS_STOPPED: True}, "the machine does not run")],
+)
+def test_a_refused_connection_creates_no_machine(tmp_path: Path, monkeypatch, data: dict, problem: str) -> None:
+    monkeypatch.setenv("KFS_LAB_DIR", str(tmp_path / "lab"))
+    monkeypatch.setattr(connector, "_get_provider", connector._get_provider.__wrapped__)
+    monkeypatch.setattr(connector, "is_dry_run", lambda: False)
+    monkeypatch.setattr(load_provider_class(load_spec()), "ensure", lambda *_: pytest.fail("a machine is created"))
+    inventory = Inventory((["@lab/master-1"], {}), data)
+    State(inventory, Config())
+    with pytest.raises(ConnectError, match=problem):
+        inventory.get_host("@lab/master-1").connector.connect()

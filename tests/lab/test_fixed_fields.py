@@ -136,6 +136,13 @@ def test_a_lab_is_found_if_the_environment_names_another_provider(home: ClusterH
     )
 
 
+@pytest.mark.parametrize("variable", ["LAB_MONITORING", "LAB_MONITORNG"])
+def test_a_wrong_variable_does_not_prevent_the_removal(tmp_path: Path, variable: str) -> None:
+    (tmp_path / "record.json").write_text(json.dumps(LIBVIRT_LAB))
+    said = lab(tmp_path, "down", **{variable: "maybe"}).stderr
+    assert "libvirt" in said and variable not in said, "it gets as far as the lab's daemon"
+
+
 def test_vagrants_machines_are_not_part_of_the_lab(home: ClusterHome, tmp_path: Path) -> None:
     (tmp_path / "record.json").write_text(json.dumps(LIBVIRT_LAB))
     for word in ("up", "down"):

@@ -52,7 +52,7 @@ def create(arguments: argparse.Namespace) -> int:
     select_cipher(recipients, cluster.variables)
     cluster.require_machines()
     file = arguments.backup or Path(name_backup(cluster.name, datetime.now(UTC)))
-    return cluster.run_task(CREATE, file=file, recipients=recipients, final=arguments.final)
+    return cluster.run_on_running(CREATE, file=file, recipients=recipients, final=arguments.final)
 
 
 def read_stored(arguments: argparse.Namespace) -> int:
@@ -64,7 +64,7 @@ def read_stored(arguments: argparse.Namespace) -> int:
         print(*report_stored(list_bucket(setting.model_dump()), cluster.name, arguments.fetch, Path.cwd()), sep="\n")
         return 0
     cluster.require_machines()
-    return cluster.run_task(STORED, fetch=arguments.fetch, directory=Path.cwd())
+    return cluster.run_on_running(STORED, fetch=arguments.fetch, directory=Path.cwd())
 
 
 def verify(arguments: argparse.Namespace) -> int:

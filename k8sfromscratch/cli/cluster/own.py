@@ -70,7 +70,8 @@ class OwnCluster(ManagedCluster):
         if self.outcome.status != 0 and not (skips_unreachable and unreachable >= set(self.machine_names)):
             return self.outcome.status
         # The directory can be one of the user's, with other files.
-        for folder in (directory / "pki", self.home.path):
+        self.home.applied_file.unlink(missing_ok=True)
+        for folder in (directory / "pki", *([] if self.home.is_lab else [self.home.path])):
             with suppress(FileNotFoundError):
                 shutil.rmtree(folder)
         for name in ("admin.kubeconfig", "pki.machines.json"):

@@ -48,7 +48,8 @@ def stop(arguments: argparse.Namespace) -> int:
         for role in ("worker", "master"):
             list(pool.map(provider.stop, [machine for machine in machines if machine.role == role]))
     names = [machine.name for machine in machines]
-    message = f"Stopped: {', '.join(names)}. `kfs cluster start` starts the machines again."
+    command = " ".join(("kfs cluster start --name", cluster.name, *arguments.nodes))
+    message = f"Stopped: {', '.join(names)}. `{command}` starts the machines again."
     return selection.report(arguments, message, name=cluster.name, stopped=names)
 
 

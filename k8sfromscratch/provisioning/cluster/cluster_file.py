@@ -105,14 +105,19 @@ class ClusterFile:
 
         `fields` are the valid fields of the file.
         """
-        hint = ""
-        if problem["type"] == "extra_forbidden":
-            if len(problem["loc"]) == 1:
-                close = get_close_matches(str(problem["loc"][0]), fields, 1, 0.75)
-                hint = f": do you mean {close[0]}?" if close else ": this provider has no such field"
-        elif problem["loc"] and isinstance(problem["input"], str | int | float | None):
-            hint = f" (got {hide_secrets(repr(problem['input']))})"
+        hint = describe_input(problem)
+        if problem["type"] == "extra_forbidden" and len(problem["loc"]) == 1:
+            close = get_close_matches(str(problem["loc"][0]), fields, 1, 0.75)
+            hint = f": do you mean {close[0]}?" if close else ": this provider has no such field"
         return f"{self.locate(problem)}: {describe_problem(problem)}{hint}"
+
+
+def describe_input(problem: Any) -> str:
+    """Returns ` (got 'two')` for an error of pydantic about a single value, and otherwise an empty string."""
+    is_single = problem["loc"] and isinstance(problem["input"], str | int | float | None)
+    return (
+        f" (got {hide_secrets(repr(problem['input']))})" if is_single and problem["type"] != "extra_forbidden" else ""
+    )
 
 
 def _build_link_path(path: Path) -> Path:

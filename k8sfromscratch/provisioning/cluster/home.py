@@ -25,6 +25,8 @@ LAB_VARIABLE = "KFS_LAB_DIR"
 MACHINES_VARIABLE = "KFS_MACHINES"
 IS_MANAGED = "is_managed"
 """Host data that `kfs cluster` sets, because it writes the home's cluster file itself."""
+KEEPS_STOPPED = "keeps_machines_stopped"
+"""Host data with which a lab's machine that does not run counts as unreachable. Otherwise, connecting starts it."""
 LAB_DATA = "lab_record"
 """Host data of a lab's machines: the lab's `home`, and the `values` of its cluster file."""
 
@@ -52,6 +54,11 @@ class ClusterHome:
     def applied_file(self) -> Path:
         """It exists from the first deployment until the cluster is destroyed."""
         return self.path / FILE_NAME
+
+    @property
+    def is_lab(self) -> bool:
+        """Whether it contains the record of machines on this host, without which they cannot be removed."""
+        return (self.path / "record.json").exists()
 
     @property
     def logs(self) -> Path:

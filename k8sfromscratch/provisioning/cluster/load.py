@@ -9,13 +9,14 @@ a setting. Ignoring `bakend="wireguard"` would silently leave the overlay unencr
 """
 
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Mapping
 from difflib import get_close_matches
 from typing import Any
 
 from pydantic import ValidationError
 
 from k8sfromscratch.api.bounded_cache import cached
+from k8sfromscratch.provisioning.cluster.cluster_file import describe_input
 from k8sfromscratch.provisioning.cluster.settings import ClusterSettings, describe_problem
 
 OWN_DATA = "own_data"
@@ -26,19 +27,23 @@ TYPO_SIMILARITY = 0.82
 
 def load_settings(data: Mapping[str, Any]) -> ClusterSettings:
     """Returns the settings in a host's data. None stands for the default. Raises ValueError with all problems."""
-    if typos := list(_find_typos(data)):
-        raise ValueError("; ".join(typos))
+    check_names(data)
     values = {name: data[name] for name in ClusterSettings.model_fields if data.get(name) is not None}
     return _validate(json.dumps(_split_ranges(values), default=_encode))
 
 
-def _find_typos(data: Mapping[str, Any]) -> Iterator[str]:
+def check_names(data: Mapping[str, Any]) -> None:
+    """Raises ValueError if a name in a host's data only resembles a setting."""
     own = data.get(OWN_DATA) or ()
-    for name in sorted(
-        data.keys() - ClusterSettings.model_fields.keys() - {*(own.split(",") if isinstance(own, str) else own)}
-    ):
-        if close := _find_similar(name):
-            yield f"{name} has no effect: do you mean {close}? If your own deploy reads it, list it in {OWN_DATA}"
+    if not isinstance(own, Collection):
+        raise ValueError(f"{OWN_DATA}: a list of names is needed (got {own!r})")
+    known = {*ClusterSettings.model_fields, *(own.split(",") if isinstance(own, str) else map(str, own))}
+    if typos := [
+        f"{name} has no effect: do you mean {close}? If your own deploy reads it, list it in {OWN_DATA}"
+        for name in sorted(data.keys() - known)
+        if (close := _find_similar(name))
+    ]:
+        raise ValueError("; ".join(typos))
 
 
 @cached()
@@ -71,4 +76,4 @@ def _validate(text: str) -> ClusterSettings:
     try:
         return ClusterSettings.model_validate(json.loads(text))
     except ValidationError as error:
-        raise ValueError("; ".join(map(describe_problem, error.errors()))) from None
+        raise ValueError("; ".join(describe_problem(each) + describe_input(each) for each in error.errors())) from None

@@ -65,6 +65,8 @@ def _record_machines(hosts: Sequence[Host], first: Host) -> None:
         raise LabError(f"the name {name} belongs to the cluster in {other}")
     if _has_users_file(home):
         return
+    if home.is_lab:
+        raise LabError(f"the cluster {name} is a lab, and keeps the lab's settings")
     values = _describe_cluster(hosts, first) | ({} if directory == home.path else {"directory": str(directory)})
     file = ClusterFile(home.applied_file, values=values)
     _compare(parse_machines(file), hosts)

@@ -13,7 +13,7 @@ from typing import Any
 from rich.console import Console
 
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
-from k8sfromscratch.provisioning.cluster.home import IS_MANAGED, ClusterHome
+from k8sfromscratch.provisioning.cluster.home import IS_MANAGED, KEEPS_STOPPED, ClusterHome
 from k8sfromscratch.provisioning.errors import LabError, SpecError
 from k8sfromscratch.provisioning.managed.contexts import refresh_contexts
 from k8sfromscratch.provisioning.plan import Change
@@ -138,6 +138,10 @@ class ManagedCluster(ABC):
         """The same as `run_deploy`, but the function decides which machines it needs: others may be unreachable."""
         pyinfra = replace(self.build_pyinfra(), tolerates_unreachable=True)
         return self._finish(pyinfra.run(build_call(function, arguments), host_data or {}))
+
+    def run_on_running(self, function: str, /, **arguments: Any) -> int:
+        """The same as `run_task`, but it neither starts nor creates a machine of a lab."""
+        return self.run_task(function, host_data={KEEPS_STOPPED: True}, **arguments)
 
     def check_deployment(self) -> None:
         """Raises the LabError with which `apply` would end before it connects to a machine."""

@@ -43,6 +43,7 @@ class Session(BaseStateCallback):
         self.rehearsing: set[Host] = set()
         """The hosts whose roles run only their checks at the moment."""
         self.has_failed = False
+        self._reported: set[str] = set()
         self.names_kubeconfig = False
         self._disconnected: set[Host] = set()
         if self.deployment.is_dry:
@@ -76,7 +77,9 @@ class Session(BaseStateCallback):
             if not isinstance(error, LabError | OSError | PyinfraError):
                 raise
             text = f"this host: {error}" if isinstance(error, OSError) else str(error)
-            report_fatal(text)
+            if text not in self._reported:  # each host gets the error of a procedure
+                self._reported.add(text)
+                report_fatal(text)
             raise PyinfraError(text) from error
 
     # pyinfra's callbacks. It declares them as static methods.

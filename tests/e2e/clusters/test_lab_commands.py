@@ -56,3 +56,18 @@ def test_the_life_of_a_lab(cluster: Cluster) -> None:
     assert f"{cluster.name}-" not in run(["ip", "-o", "link"]).stdout + run(["nft", "list", "tables"]).stdout
     assert yaml.safe_load(merged.read_text())["contexts"] == []
     assert not cluster.directory.exists()
+
+
+def test_a_machine_that_has_left_the_file_stops_and_stays_stopped(clusters: Clusters) -> None:
+    cluster = clusters.lab(workers=2, addons={"ingress": False, "gateway_api": False})
+    cluster.apply()
+    advice = cluster.kfs("stop", "worker-1").stdout.split("`")[1]
+    recipient = cluster.kfs("backup", "keygen", "key").stdout.strip()
+    assert "worker-1 was not reached" in cluster.kfs("backup", "create", f"--recipient={recipient}").stderr
+    assert cgroups.find_names(f"{cluster.name}-worker-1") == []
+    assert cluster.kfs(*advice.split()[2:]).stdout == "Running: worker-1.\n"
+
+    cluster.write(workers=1)
+    cluster.file.replace(cluster.directory / "cluster.yaml")  # as `pyinfra inventories/lab.py deploy.py` records it
+    assert "Stopped: worker-2." in cluster.kfs("stop", f"--name={cluster.name}", "worker-2").stdout
+    assert cgroups.find_names(f"{cluster.name}-worker-2") == []

@@ -33,7 +33,7 @@ def test_checked_settings_pass_again_unchanged(values: dict[str, Any]) -> None:
 
 
 def test_a_wrong_value_has_the_same_error_from_each_source(tmp_path: Path) -> None:
-    file, error = tmp_path / "lab.yaml", "monitoring: Input should be a valid boolean"
+    file, error = tmp_path / "lab.yaml", r"monitoring: Input should be a valid boolean.* \(got 'maybe'"
     file.write_text("monitoring: maybe")
     for load in (
         lambda: load_spec(file, {}),
@@ -60,3 +60,8 @@ def test_a_name_that_resembles_a_setting_must_be_declared(name: str) -> None:
 def test_the_earlier_name_of_the_runtime_is_an_error_that_names_the_setting() -> None:
     with pytest.raises(ValueError, match=r"container_runtime has no effect: do you mean runtime\?"):
         load_settings({"container_runtime": "docker"})
+
+
+def test_own_data_must_list_names() -> None:
+    with pytest.raises(ValueError, match=r"own_data: a list of names is needed \(got 5\)"):
+        load_settings({"own_data": 5})

@@ -10,6 +10,7 @@ from pyinfra.api import Config, Inventory, State
 from k8sfromscratch.cli.cluster import selection, sources
 from k8sfromscratch.lab.providers.table import provider_for
 from k8sfromscratch.lab.providers.vagrant.provider import VagrantProvider
+from k8sfromscratch.lab.record import LabRecord
 from k8sfromscratch.lab.spec import ClusterSpec
 from k8sfromscratch.provisioning import paths
 from k8sfromscratch.provisioning.cluster import recording
@@ -140,3 +141,11 @@ def test_the_cluster_of_vagrant_up_keeps_vagrants_directory(tmp_path: Path) -> N
     assert isinstance(cluster.provider, VagrantProvider) and cluster.provider.has_state()
     assert cluster.kubeconfig == provider.kubeconfig and variables.items() <= cluster.variables.items()
     assert not (tmp_path / ".lab").exists()
+
+
+def test_a_plain_inventory_of_a_labs_machines_leaves_it_a_lab(notices: list[str]) -> None:
+    home = ClusterHome.find("mine")
+    LabRecord(provider="nspawn").save(home)
+    ClusterFile(home.applied_file).save(home.applied_file, {"name": "mine", "provider": "nspawn"})
+    record_plain()
+    assert select().spec.provider == "nspawn" and "the cluster mine is a lab" in notices[0]
