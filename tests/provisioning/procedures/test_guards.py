@@ -12,8 +12,10 @@ from k8sfromscratch.core.lifecycle import topology
 from k8sfromscratch.core.lifecycle.departures import plan_changes
 from k8sfromscratch.core.lifecycle.topology import Etcd, EtcdData, Member
 from k8sfromscratch.provisioning.cluster.host_data import Node
+from k8sfromscratch.provisioning.cluster.known_machines import KnownMachine
 from k8sfromscratch.provisioning.connections.installation import ApiState, Installation, parse_installation
 from k8sfromscratch.provisioning.fingerprints import CERTIFICATES, ENCRYPTION_KEY, IDENTITY, SHIPPED_KEYS
+from k8sfromscratch.provisioning.procedures.preflight import survey
 from k8sfromscratch.provisioning.procedures.preflight.guards import ControlHost, find_problems
 from k8sfromscratch.provisioning.procedures.preflight.observed import Observation
 
@@ -143,6 +145,8 @@ def test_a_single_master_without_data_starts_no_empty_cluster() -> None:
     assert "a cluster has run on master-1" in judge(master(replace(MASTER, has_etcd_data=False)))
     assert "may still run on other machines" in judge(master(FRESH), worker(OFF))
     assert "may still run on other machines" in judge(master(FRESH, number=12))
+    with_two = replace(HERE, masters=frozenset({"master-1", "master-2"}))
+    assert "may still run on other machines" in judge(master(FRESH), here=with_two)
 
 
 def former(machine: Observation) -> Observation:
@@ -196,6 +200,32 @@ def test_the_members_of_three_masters_are_recognized() -> None:
 
     leaving = plan_changes(replace(HERE, may_prune=True).build_topology([former(first), second, former(third)]))
     assert {step.name for step in leaving.removals if step.action.name == "REMOVE_MEMBER"} == {"master-1", "master-3"}
+
+
+def test_only_the_etcd_of_the_listed_masters_counts() -> None:
+    """After a restore, a master that has left can still run the earlier cluster."""
+    restored = master(replace(SILENT, etcd_data=EtcdData(8, 1)))
+    others = [former(master(found, f"master-{number}", 10 + number)) for number, found in enumerate(THREE[1:], 2)]
+    assert HERE.build_topology([restored, *others]).etcd is None
+    assert HERE.build_topology([master(FRESH, "new", 20), *others]).etcd == THREE[1].etcd
+
+
+def test_no_step_uses_a_machine_that_lacks_its_address() -> None:
+    assert [each.is_usable for each in HERE.build_topology([master(), worker(number=7)]).machines] == [True, False]
+
+
+@pytest.mark.parametrize(
+    ("found", "is_cleaned"),
+    [
+        (replace(WORKER, keys={"ca.crt": "before the rotation"}), True),
+        (replace(FRESH, addresses=("192.0.2.200",)), False),
+    ],
+    ids=["it has missed a rotation", "SSH reaches a machine with another address"],
+)
+def test_only_the_former_machine_itself_is_cleaned(found: Installation, is_cleaned: bool) -> None:
+    here = replace(HERE, rotated_keys=frozenset({("ca.crt", "before the rotation")}))
+    observed = survey._check_former(KnownMachine("worker-1", "192.0.2.101", was_master=False), found, [], here)
+    assert (observed.found is found) == is_cleaned
 
 
 def test_the_users_own_etcd_needs_no_data_on_the_masters() -> None:

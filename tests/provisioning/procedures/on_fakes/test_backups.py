@@ -78,6 +78,29 @@ def test_a_backup_uses_this_hosts_keys_only_if_they_fit(site: Site) -> None:
     back_up(site)
     (site.pki_directory / "encryption.secret").write_text("another key")
     refuse(site, "has no copy of the keys", lambda: back_up(site, "second"))
+    shutil.rmtree(site.pki_directory)
+    refuse(site, "has no copy of the keys", lambda: back_up(site, "second"))
+
+
+def test_a_backup_needs_the_masters_version(site: Site) -> None:
+    site["master-1"].code = None
+    refuse(site, "the installation of master-1 is incomplete", lambda: back_up(site))
+
+
+def test_a_backup_uses_the_recipients_of_the_scheduled_ones(site: Site, tmp_path) -> None:
+    site.settings["backups"] = {"recipients": [RECIPIENT]}
+    site.run(lambda: tasks.backup(str(tmp_path / "backup")))
+    with open_backup(tmp_path / "backup", write_identity(tmp_path)) as backup:
+        assert backup.manifest.cluster == "shop"
+
+
+def test_a_backup_passes_over_a_master_without_a_quorum(three: Site) -> None:
+    master = three["master-1"]
+    master.config[APISERVER] = master.find_unit(APISERVER)._replace(servers=["127.0.0.1"]).text
+    master.addresses = ("192.0.2.50",)  # the other members no longer reach it
+    three.change("master-1", address="192.0.2.50")
+    back_up(three)
+    assert three.list_calls("download_snapshot") == ["master-2 download_snapshot"]
 
 
 def test_scheduled_backups_are_listed_and_fetched(three: Site, tmp_path) -> None:

@@ -56,6 +56,7 @@ def test_the_order_of_a_new_cluster_and_of_an_upgrade(empty: Site) -> None:
 
 def test_waiting_for_a_cluster_fails_with_a_stopped_kubelet_or_a_broken_addon(site: Site) -> None:
     site.run(tasks.wait_until_ready)
+    assert site.executor.done[-1] == "checks"
     site.world.broken_addons = RELEASE.version
     refuse(site, "add-ons' pods are not available after 120 s", lambda: site.run(tasks.wait_until_ready))
     site.world.broken_addons = ""

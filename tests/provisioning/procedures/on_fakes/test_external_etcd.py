@@ -2,15 +2,19 @@
 
 import pytest
 
+from k8sfromscratch.core.lifecycle.keys import EXPOSED
 from k8sfromscratch.core.lifecycle.rollout import APISERVER, ETCD
 from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.keys import read_key_set
 from tests.provisioning.procedures.on_fakes.conftest import (
     ONE,
+    THREE,
     back_up,
     both_shapes,
     build_restore,
     refuse,
     require_data,
+    rotate,
     use_external_etcd,
 )
 from tests.support.fake_machines.site import Site
@@ -77,11 +81,68 @@ def test_a_move_needs_all_masters(three: Site) -> None:
     refuse(three, "a move needs all masters, but master-3 is not reached", without=["master-3"])
 
 
-def test_an_emptied_store_is_refused(empty: Site) -> None:
+def test_a_plan_checks_the_store_and_names_the_members_end(site: Site) -> None:
+    use_external_etcd(site)
+    refuse(site, "the apiservers still write to the previous etcd", is_dry=True)
+    back_up(site, final=True)
+    site.apply(is_dry=True)
+    assert ("delete", ETCD) in [(each.action, each.subject) for each in site.deployment.report.changes["master-1"]]
+
+
+def install_external(site: Site, names: tuple[str, ...]) -> None:
+    site.list_machines(*names)
+    use_external_etcd(site)
+    site.apply()
+
+
+@pytest.mark.parametrize("sign", ["pods", "kubeconfig", "members"])
+def test_each_sign_of_a_cluster_refuses_an_empty_store(empty: Site, sign: str) -> None:
     empty.list_machines(*ONE)
-    use_external_etcd(empty)
+    if sign != "members":
+        use_external_etcd(empty)
     empty.apply()
     for name in ONE:
         empty[name].running.clear()
-    next(iter(empty.world.stores.values())).nodes.clear()
+        empty[name].has_joined = sign == "pods"
+    if sign != "kubeconfig":
+        (empty.directory / "admin.kubeconfig").unlink()
+    use_external_etcd(empty, nodes={})
     refuse(empty, "it is empty, but the cluster exists")
+
+
+def test_other_endpoints_of_the_same_store_need_neither_all_masters_nor_a_stop(empty: Site) -> None:
+    install_external(empty, THREE)
+    empty.world.external["http://192.0.2.250:2379"] = empty.store.id
+    empty.settings["external_etcd"] = {"endpoints": ["http://192.0.2.250:2379"]}
+    empty.apply(without=["master-3"])
+    assert empty.list_calls("remove_services", "switch") == ["master-1 switch", "master-2 switch"]
+
+
+def test_a_master_joins_while_another_one_is_excluded(empty: Site) -> None:
+    install_external(empty, ("master-1", "master-2"))
+    empty["master-1"].stop(APISERVER)
+    empty["master-1"].disabled = (APISERVER,)
+    empty.list_machines("master-1", "master-2", "master-3")
+    empty.apply(without=["master-2"])
+    assert empty.list_calls("remove_services") == [] and APISERVER in empty["master-3"].running
+
+
+def test_no_apiserver_returns_to_the_previous_store_after_a_move(empty: Site) -> None:
+    install_external(empty, ONE)
+    back_up(empty, final=True)
+    use_external_etcd(empty)
+    with pytest.raises(StepFailed, match="role control_plane has failed"):
+        empty.apply(failing=("master-1 role control_plane",))
+    assert APISERVER not in empty["master-1"].config
+    empty.apply()
+    assert empty.store.id == max(empty.world.stores)
+
+
+@pytest.mark.parametrize("way", ["is dead", "is reset", "becomes a worker"])
+def test_a_master_without_a_member_exposes_the_keys_when_it_leaves(empty: Site, way: str) -> None:
+    install_external(empty, ("master-1", "master-2"))
+    rotate(empty, "encryption")
+    empty["master-2"].is_on = way != "is dead"
+    empty.change("master-2", is_master=False) if way == "becomes a worker" else empty.list_machines("master-1")
+    empty.apply(prune=True)
+    assert EXPOSED in read_key_set(empty.pki_directory).files and "kfs cluster rotate" in empty.notes

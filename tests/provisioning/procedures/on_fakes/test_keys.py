@@ -8,8 +8,9 @@ import pytest
 
 from k8sfromscratch import tasks
 from k8sfromscratch.components.pki.config import Expectation
-from k8sfromscratch.core.lifecycle.keys import EXPOSED, format_key_set, parse_key_set
+from k8sfromscratch.core.lifecycle.keys import EXPOSED, REVOCATIONS, KeySet, format_key_set, parse_key_set
 from k8sfromscratch.machine_tool import layout
+from k8sfromscratch.provisioning.backup.opening import open_backup
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.keys import read_key_set
 from k8sfromscratch.provisioning.procedures.rotation import REREAD_S
@@ -115,7 +116,50 @@ def test_a_worker_that_leaves_with_new_keys_repeats_the_rotation(site: Site) -> 
     assert rotate_completely(site) == ["retire", *STAGES]
 
 
+def test_a_worker_that_leaves_before_it_has_new_keys_repeats_nothing(site: Site) -> None:
+    rotate(site, "encryption")
+    site.list_machines("master-1")
+    site.apply(prune=True)
+    assert EXPOSED not in read_key_set(site.pki_directory).files
+
+
+def test_damaged_revocations_are_not_overwritten(site: Site) -> None:
+    (site.pki_directory / REVOCATIONS).write_text("{")
+    site.store.revoked["stolen"] = "2020-01-01T00:00:00Z"
+    with pytest.raises(StepFailed, match="is damaged"):
+        site.apply()
+    assert (site.pki_directory / REVOCATIONS).read_text() == "{"
+
+
 # Other control hosts
+
+
+def outdate_control_host(site: Site) -> KeySet:
+    """Returns the keys that only the masters have."""
+    outdated = read_tree(site.directory)
+    rotate(site, "encryption")
+    newest = read_key_set(site.pki_directory)
+    write_tree(site.directory, outdated, read_tree(site.directory))
+    return newest
+
+
+@pytest.mark.parametrize("without", [[], ["master-1"]])
+def test_a_deployment_takes_newer_keys_also_from_an_excluded_master(site: Site, without: list[str]) -> None:
+    newest = outdate_control_host(site)
+    site.apply(without=without)
+    assert read_key_set(site.pki_directory).rotation == newest.rotation
+
+
+def test_a_backup_has_the_newer_keys_of_the_master(site: Site) -> None:
+    newest, file = outdate_control_host(site), back_up(site)
+    with open_backup(file, write_identity(file.parent)) as backup:
+        assert backup.keys == newest
+
+
+def test_a_take_over_replaces_outdated_keys(site: Site) -> None:
+    newest = outdate_control_host(site)
+    take_over(site)
+    assert read_key_set(site.pki_directory).rotation == newest.rotation
 
 
 def test_an_outdated_control_host_takes_the_masters_keys(site: Site) -> None:

@@ -4,6 +4,8 @@ import shutil
 import tarfile
 from functools import partial
 from pathlib import Path
+from types import SimpleNamespace
+from unittest.mock import patch
 
 from k8sfromscratch import tasks
 from k8sfromscratch.machine_tool import layout
@@ -68,3 +70,21 @@ def test_a_bug_report_names_the_parts_that_fail(three: Site, tmp_path: Path) -> 
     assert "password is required" in texts["master-2/error.txt"] and "master-1/units.txt" in texts
     for problem in ("worker-1 was not reached", "master-1: the cluster's state was not read", "Secrets are unknown"):
         assert problem in texts["summary.txt"] and problem in three.notes
+
+
+def test_a_bug_report_lacks_the_password_for_sudo(site: Site, tmp_path: Path) -> None:
+    def support() -> None:
+        with patch.object(tasks, "inventory", [SimpleNamespace(data={"_sudo_password": "password-for-sudo"})]):
+            tasks.support(str(tmp_path / "report.tgz"))
+
+    site["worker-1"].files["/var/log/sudo.log"] = "got password-for-sudo"
+    site.run(support)
+    with tarfile.open(tmp_path / "report.tgz") as tar:
+        assert b"password-for-sudo" not in tar.extractfile("shop-support/worker-1/sudo.log").read()
+
+
+def test_a_bug_report_has_the_cluster_file_without_the_values_of_charts(site: Site, tmp_path: Path) -> None:
+    file = tmp_path / "cluster.yaml"
+    file.write_text("{name: shop, manifests: [{chart: shop, values: {word: value-of-the-chart}}]}")
+    text = collect(site, tmp_path / "report.tgz", cluster_file=file)["cluster.yaml"]
+    assert "chart: shop" in text and "value-of-the-chart" not in text

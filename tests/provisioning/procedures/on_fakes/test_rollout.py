@@ -8,6 +8,7 @@ import pytest
 
 from k8sfromscratch import tasks
 from k8sfromscratch.core.lifecycle.rollout import APISERVER, ETCD, KUBELET
+from k8sfromscratch.machine_tool.layout import PKI
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.files import render
 from k8sfromscratch.roles import addons
@@ -90,7 +91,25 @@ def test_masters_that_have_left_the_file_count_for_the_quorum(three: Site, liste
     assert three["master-1"].code == NEXT_RELEASE
 
 
+def test_a_dead_learner_that_has_left_the_file_does_not_count_for_the_quorum(three: Site) -> None:
+    three.list_machines(*THREE, "master-4")
+    with pytest.raises(StepFailed, match="promote_member has failed"):
+        three.apply(failing=("master-1 promote_member",))
+    three["master-4"].is_on = False
+    three.list_machines(*THREE)
+    upgrade(three)
+    assert three["master-1"].code == NEXT_RELEASE
+
+
 # Machines that fail or take no part
+
+
+def test_changed_flags_reach_the_others_if_a_machine_has_failed(site: Site) -> None:
+    site.flags[KUBELET] = ("--v=2",)
+    del site["worker-1"].files[f"{PKI}/ca.crt"]
+    with pytest.raises(StepFailed, match="worker-1: role pki has failed"):
+        site.apply(failing=("worker-1 role pki",))
+    assert site.list_calls("switch") == ["master-1 switch"]
 
 
 @pytest.mark.parametrize("name", ["master-1", "worker-1"])
