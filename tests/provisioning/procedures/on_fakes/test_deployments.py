@@ -195,6 +195,17 @@ def test_no_empty_cluster_replaces_a_lost_master(site: Site, without: list[str])
     refuse(site, "a cluster has run on worker-1", without=without)
 
 
+def test_an_excluded_master_with_other_keys_is_refused(three: Site) -> None:
+    three["master-3"].files[f"{layout.PKI}/ca.crt"] = (three.pki_directory / "etcd/ca.crt").read_text()
+    refuse(three, "master-3 has other keys", without=["master-3"])
+
+
+def test_the_api_address_does_not_stay_with_a_master_that_becomes_a_worker(three: Site) -> None:
+    three.settings["api_address"] = "192.0.2.13"
+    three.change("master-3", is_master=False)
+    refuse(three, "api_address 192.0.2.13 belongs to master-3", prune=True)
+
+
 def test_an_excluded_worker_is_not_contacted(site: Site) -> None:
     site.apply(without=["worker-1"])
     assert "worker-1" not in {call.machine for call in site.network.calls}

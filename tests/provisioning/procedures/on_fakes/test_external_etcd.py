@@ -1,5 +1,7 @@
 """Clusters with the user's own etcd, and the moves of their data to it and back."""
 
+import json
+
 import pytest
 
 from k8sfromscratch.core.lifecycle.keys import EXPOSED
@@ -106,6 +108,7 @@ def test_each_sign_of_a_cluster_refuses_an_empty_store(empty: Site, sign: str) -
         empty[name].has_joined = sign == "pods"
     if sign != "kubeconfig":
         (empty.directory / "admin.kubeconfig").unlink()
+    empty.world.external.clear()  # the previous store is lost
     use_external_etcd(empty, nodes={})
     refuse(empty, "it is empty, but the cluster exists")
 
@@ -138,11 +141,14 @@ def test_no_apiserver_returns_to_the_previous_store_after_a_move(empty: Site) ->
     assert empty.store.id == max(empty.world.stores)
 
 
-@pytest.mark.parametrize("way", ["is dead", "is reset", "becomes a worker"])
+@pytest.mark.parametrize("way", ["is dead", "is reset", "becomes a worker", "is known as a worker"])
 def test_a_master_without_a_member_exposes_the_keys_when_it_leaves(empty: Site, way: str) -> None:
     install_external(empty, ("master-1", "master-2"))
     rotate(empty, "encryption")
+    if way == "is known as a worker":  # another control host has made it a master
+        known = empty.directory / "pki.machines.json"
+        known.write_text(json.dumps([each | {"was_master": False} for each in json.loads(known.read_text())]))
     empty["master-2"].is_on = way != "is dead"
     empty.change("master-2", is_master=False) if way == "becomes a worker" else empty.list_machines("master-1")
     empty.apply(prune=True)
-    assert EXPOSED in read_key_set(empty.pki_directory).files and "kfs cluster rotate" in empty.notes
+    assert EXPOSED in read_key_set(empty.pki_directory).files and "its disk had all keys" in empty.notes
