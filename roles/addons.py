@@ -19,13 +19,15 @@ from pyinfra.context import host
 from k8sfromscratch import KUBERNETES_VERSION
 from k8sfromscratch.components.dns.config import build_corefile
 from k8sfromscratch.core.network.gateway.definitions import build_definitions
-from k8sfromscratch.machine_tool.api import read_manifests
+from k8sfromscratch.core.network.gateway.references import CONTROLLER, DEFAULT_CLASS, GATEWAY_CLASSES
+from k8sfromscratch.core.network.gateway.statuses import build_class_status
+from k8sfromscratch.machine_tool.api import Object, read_manifests
 from k8sfromscratch.machine_tool.layout import (
     API_PORT,
     MANIFESTS,
     PYTHON,
 )
-from k8sfromscratch.machine_tool.objects import REMOVED, list_created
+from k8sfromscratch.machine_tool.objects import REMOVED, REPLACEABLE, list_created
 from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.connections.shell import Presence
 from k8sfromscratch.provisioning.errors import StepFailed
@@ -59,6 +61,10 @@ def render_addons(machine: Machine) -> dict[str, str]:
         machine.artifacts.image("addons").reference,
         machine.deployment.machines,
     )
+    has_starter = not any(each.find_program("kube-controller-manager") for each in machine.deployment.masters)
+    # Docker cannot pin an image, so the kubelet would delete ours on a node without a pod that uses it.
+    is_pinned = all(each.settings.runtime != "docker" for each in machines)
+    gateway_class = f"{yaml.safe_dump(build_gateway_class())}---\n" if settings.addons.gateway_api else ""
     texts = {
         "administrators": render("manifests/administrators.yaml.j2"),
         "masters": render(
@@ -71,10 +77,11 @@ def render_addons(machine: Machine) -> dict[str, str]:
             corefile=build_corefile(settings.cluster_domain),
             dns_address=machine.data.dns_address,
         ),
-        "local-path": render("manifests/local-path.yaml.j2", image=image),
+        "addon-starter": render("manifests/addon-starter.yaml"),
+        "local-path": render("manifests/local-path.yaml.j2", image=image, on_demand=has_starter and is_pinned),
         "load-balancer": render("manifests/load-balancer.yaml.j2", addresses=settings.load_balancer_ranges.split(",")),
         "gateway-api": _dump_definitions(),
-        "ingress": render("manifests/ingress.yaml.j2", image=image),
+        "ingress": gateway_class + render("manifests/ingress.yaml.j2", image=image, on_demand=has_starter),
         "metrics": _render_metrics(machine, image),
         "service-sla": render("manifests/service-sla.yaml"),
         "monitoring": _render_monitoring(machine),
@@ -98,6 +105,14 @@ def _render_metrics(machine: Machine, image: str) -> str:
 @cache
 def _dump_definitions() -> str:
     return yaml.dump_all(build_definitions(), Dumper=getattr(yaml, "CSafeDumper", yaml.SafeDumper), sort_keys=False)
+
+
+def build_gateway_class() -> Object:
+    """Returns the default class. It has the status that the ingress controller would write, because that may not run yet."""
+    metadata = {"name": DEFAULT_CLASS, "annotations": {REPLACEABLE: "true"}}
+    manifest: Object = {"apiVersion": GATEWAY_CLASSES.api_version, "kind": GATEWAY_CLASSES.kind, "metadata": metadata}
+    manifest["spec"] = {"controllerName": CONTROLLER}
+    return manifest | {"status": build_class_status(manifest | {"metadata": {"generation": 1}}, "1970-01-01T00:00:00Z")}
 
 
 def build_removal(text: str) -> str:

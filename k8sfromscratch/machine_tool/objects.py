@@ -12,19 +12,24 @@ hash, or that a user has applied with kubectl, remains as it is. With the value 
 that a user has changed in another way, such as `kubectl edit`. The tool writes such objects as `kubectl apply
 --server-side` does, so that a user's own manifest causes no conflict.
 
+A workload with the annotation `k8sfromscratch.io/starts-on-demand` is created without pods (`api.on_demand`). A manifest
+without it starts such a workload. A new object gets the `status` of its manifest.
+
 The replicas of an existing Deployment belong to the user. Of a Node, only the labels and taints that a manifest has
 declared belong to the tool (`build_node_patch`).
 """
 
 import hashlib
 import json
+import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from k8sfromscratch.api import on_demand
 from k8sfromscratch.api.objects import spec_of
 from k8sfromscratch.machine_tool import layout
-from k8sfromscratch.machine_tool.api import Api, Object, connect, read_manifests
+from k8sfromscratch.machine_tool.api import ANSWER_S, Api, Object, connect, read_manifests
 from k8sfromscratch.machine_tool.errors import ApiFailure
 
 ANNOTATION = "k8sfromscratch.io/manifest-hash"
@@ -41,6 +46,7 @@ POLICIES = {
     "ValidatingAdmissionPolicyBinding": "validatingadmissionpolicybindings",
     "ValidatingAdmissionPolicy": "validatingadmissionpolicies",
 }
+POLL_S = 0.1
 CONFLICTS_MAX = 10
 """Kubelets and controllers write a new Node several times in its first seconds."""
 
@@ -138,21 +144,34 @@ def _converge_object(api: Api, manifest: Object, is_dry: bool) -> str | None:
         return None
     if method is None or is_dry:
         return method
-    path = api.locate(manifest)
-    if path is None:
-        raise ApiFailure(404, f"the apiserver does not serve {manifest['kind']} in {manifest['apiVersion']}")
+    path, annotations = _wait_for_kind(api, manifest), manifest["metadata"]["annotations"]
     if method == "DELETE":
         api.request("DELETE", path)
-    elif REPLACEABLE in manifest["metadata"]["annotations"]:
+    elif REPLACEABLE in annotations:
         api.request("PATCH", f"{path}?fieldManager={MANAGER}&force=true", manifest, "application/apply-patch+yaml")
     elif method == "POST":
-        api.request("POST", path.rpartition("/")[0], manifest)
+        created = on_demand.build_waiting(manifest) if on_demand.ON_DEMAND in annotations else manifest
+        api.request("POST", path.rpartition("/")[0], created)
     else:
+        if live and on_demand.is_waiting(live) and on_demand.ON_DEMAND not in annotations:
+            api.request("PATCH", path, on_demand.build_start(live))
         if manifest["kind"] == "Deployment":
             manifest["spec"].pop("replicas", None)
         # A merge patch replaces whole lists. Merging ports by their number would mix up DNS's UDP and TCP ports.
         api.request("PATCH", path, manifest)
+    if method == "POST" and "status" in manifest:
+        api.request("PATCH", f"{path}/status", {"status": manifest["status"]})
     return method
+
+
+def _wait_for_kind(api: Api, manifest: Object) -> str:
+    """Returns the object's path. An earlier manifest may have just defined its kind."""
+    deadline_s = time.monotonic() + ANSWER_S
+    while (path := api.locate(manifest)) is None:
+        if time.monotonic() > deadline_s:
+            raise ApiFailure(404, f"the apiserver does not serve {manifest['kind']} in {manifest['apiVersion']}")
+        time.sleep(POLL_S)
+    return path
 
 
 def _converge_node(api: Api, manifest: Object, is_absent: bool, is_dry: bool) -> str | None:

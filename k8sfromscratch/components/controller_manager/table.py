@@ -1,11 +1,12 @@
 """Table of all controllers by upstream's names, and the selection with `--controllers`.
 
-Only the last three do not exist upstream.
+Only the last four do not exist upstream.
 """
 
 from collections.abc import Callable, Mapping
 
 from k8sfromscratch.components.controller_manager.controller import Context, Controller
+from k8sfromscratch.components.controller_manager.controllers.addon_starter import addon_starter_controller
 from k8sfromscratch.components.controller_manager.controllers.attachments import attach_detach_controller
 from k8sfromscratch.components.controller_manager.controllers.autoscaling import horizontal_pod_autoscaler_controller
 from k8sfromscratch.components.controller_manager.controllers.certificates import (
@@ -121,6 +122,7 @@ CONTROLLERS: Mapping[str, Callable[[Context], Controller]] = {
     "service-sla-controller": service_sla_controller,
     "start-order-controller": start_order_controller,
     "config-history-controller": config_history_controller,
+    "addon-starter-controller": addon_starter_controller,
 }
 OFF_BY_DEFAULT = ("bootstrap-signer-controller", "token-cleaner-controller")
 """Controllers that `*` does not select."""

@@ -16,7 +16,9 @@ from k8sfromscratch.component_base.supervision import Supervisor
 from k8sfromscratch.core import objects
 
 Place = tuple[Resource, str]
-"""A resource and a namespace."""
+"""A resource and a namespace. An empty one stands for all."""
+ANY = "*"
+"""The name that follows all objects of a place."""
 
 
 class WatchesOnDemand:
@@ -71,16 +73,16 @@ class WatchesOnDemand:
                 for place in [place for place in self._names if place not in self._running]:
                     resource, namespace = place
                     informer = Informer(
-                        self._client, resource, self._env, namespace=namespace, transform=self._transform
+                        self._client, resource, self._env, namespace=namespace or None, transform=self._transform
                     )
                     informer.add_handler(partial(self._notify, place, enqueue))
                     task = tasks.start(resource.group_resource, partial(self._watch, place, informer, enqueue))
                     self._running[place] = informer, task
 
     def _notify(self, place: Place, enqueue: Callable[[str], None], old: Object | None, new: Object | None) -> None:
-        name = objects.name(new or old or {})
-        for key in self._names.get(place, {}).get(name, ()):
-            enqueue(key)
+        for name in (objects.name(new or old or {}), ANY):
+            for key in self._names.get(place, {}).get(name, ()):
+                enqueue(key)
 
     async def _watch(self, place: Place, informer: Informer, enqueue: Callable[[str], None]) -> None:
         async with asyncio.TaskGroup() as group:

@@ -12,15 +12,20 @@ from k8sfromscratch.api.shapes import API_RESOURCE_LIST
 from k8sfromscratch.client import Client, Informer, Informers
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.network.gateway.references import GATEWAYS, GRANTS, GROUP, OLD_GRANTS
-from k8sfromscratch.core.network.gateway.routing import CONTROLLER
+from k8sfromscratch.core.network.gateway.references import (
+    CONTROLLER,
+    GATEWAY_CLASSES,
+    GATEWAYS,
+    GRANTS,
+    GROUP,
+    OLD_GRANTS,
+)
 
 log = logging.getLogger(__name__)
 
 DISCOVER_S = 3.0
 """Time between two requests for the list of installed definitions."""
 SYNC_S = 10.0
-GATEWAY_CLASSES = Resource(GROUP, "v1", "GatewayClass", "gatewayclasses", namespaced=False)
 HTTP_ROUTES = Resource(GROUP, "v1", "HTTPRoute", "httproutes")
 GRPC_ROUTES = Resource(GROUP, "v1", "GRPCRoute", "grpcroutes")
 TLS_ROUTES = Resource(GROUP, "v1", "TLSRoute", "tlsroutes")

@@ -1,6 +1,7 @@
 """The user's manifests and charts, with the real kubectl and helm and an embedded cluster."""
 
 from collections.abc import Callable, Iterator
+from copy import deepcopy
 from pathlib import Path
 from typing import Any
 
@@ -8,6 +9,8 @@ import pytest
 import yaml
 
 from k8sfromscratch import Cluster
+from k8sfromscratch.api.conditions import is_condition_true
+from k8sfromscratch.core.network.gateway.definitions import build_definitions
 from k8sfromscratch.embedded.python_api import BlockingCluster
 from k8sfromscratch.machine_tool.api import Api, Object, read_manifests
 from k8sfromscratch.machine_tool.objects import converge
@@ -16,7 +19,7 @@ from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.provisioning.files import render
 from k8sfromscratch.provisioning.procedures.manifests import releases
 from k8sfromscratch.provisioning.procedures.manifests.steps import RECORD, Manifests, list_contents
-from k8sfromscratch.roles.addons import build_removal
+from k8sfromscratch.roles.addons import build_gateway_class, build_removal
 from tests.support.programs.chart_repository import VERSIONS, serve_charts
 
 SPACE = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}}
@@ -198,3 +201,25 @@ def test_an_addon_keeps_the_users_replicas_and_can_be_removed(site: Site) -> Non
     assert site.api.request("GET", path)["spec"]["replicas"] == 5
     assert len(deploy(build_removal(second))) == len(read_manifests(second))
     assert deploy(build_removal(second)) == []
+
+
+def test_an_addon_waits_until_it_starts_and_never_again(site: Site) -> None:
+    def deploy(image: str, *, on_demand: bool) -> int:
+        text = render("manifests/ingress.yaml.j2", image=image, on_demand=on_demand)
+        list(converge(site.api, read_manifests(text), is_dry=False))
+        return site.api.request("GET", path)["spec"]["replicas"]
+
+    path = "/apis/apps/v1/namespaces/kube-system/deployments/ingress-nginx-controller"
+    steps = [("a", True), ("b", True), ("b", False), ("c", True)]
+    assert [deploy(image, on_demand=on_demand) for image, on_demand in steps] == [0, 0, 2, 2]
+    removal = build_removal(render("manifests/ingress.yaml.j2", image="a"))
+    list(converge(site.api, read_manifests(removal), is_dry=False))
+
+
+def test_the_gateway_class_is_accepted_directly_after_its_definition(site: Site) -> None:
+    def deploy() -> list[str]:
+        definition = next(each for each in build_definitions() if each["spec"]["names"]["kind"] == "GatewayClass")
+        return list(converge(site.api, [deepcopy(definition), build_gateway_class()], is_dry=False))
+
+    assert deploy()[-1] == "create GatewayClass/nginx" and deploy() == []
+    assert is_condition_true(site.api.get(build_gateway_class()), "Accepted")

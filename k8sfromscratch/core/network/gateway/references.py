@@ -1,4 +1,4 @@
-"""References between namespaces. The namespace of the target must permit them with a ReferenceGrant."""
+"""The names of the Gateway API, and references between namespaces, which the target's must permit with a ReferenceGrant."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -7,6 +7,10 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.resource import Resource
 
 GROUP = "gateway.networking.k8s.io"
+CONTROLLER = "k8sfromscratch.io/gateway-controller"
+"""`spec.controllerName` of our GatewayClasses."""
+DEFAULT_CLASS = "nginx"
+GATEWAY_CLASSES = Resource(GROUP, "v1", "GatewayClass", "gatewayclasses", namespaced=False)
 GATEWAYS = Resource(GROUP, "v1", "Gateway", "gateways")
 GRANTS = Resource(GROUP, "v1", "ReferenceGrant", "referencegrants")
 OLD_GRANTS = Resource(GROUP, "v1beta1", "ReferenceGrant", "referencegrants")

@@ -19,12 +19,10 @@ from k8sfromscratch.core.network.gateway.conditions import Condition
 from k8sfromscratch.core.network.gateway.filters import Table
 from k8sfromscratch.core.network.gateway.hostnames import intersect
 from k8sfromscratch.core.network.gateway.listeners import TLS, Listener, Sources, check_gateway, read_listeners
-from k8sfromscratch.core.network.gateway.references import GROUP
+from k8sfromscratch.core.network.gateway.references import CONTROLLER, GROUP
 from k8sfromscratch.core.network.gateway.rules import REGEX, STREAM_KINDS, Compiled, Match, compile_route
 from k8sfromscratch.core.network.gateway.streams import StreamTable
 
-CONTROLLER = "k8sfromscratch.io/gateway-controller"
-"""`spec.controllerName` of our GatewayClasses."""
 KIND_OF_PARENTS = "Gateway"
 
 

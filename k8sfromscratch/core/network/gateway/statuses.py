@@ -5,8 +5,8 @@ from typing import Any
 
 from k8sfromscratch.api.objects import Object, status_of
 from k8sfromscratch.core.network.gateway.conditions import Condition, render_conditions
-from k8sfromscratch.core.network.gateway.references import GROUP
-from k8sfromscratch.core.network.gateway.routing import CONTROLLER, GatewayState, ParentState
+from k8sfromscratch.core.network.gateway.references import CONTROLLER, GROUP
+from k8sfromscratch.core.network.gateway.routing import GatewayState, ParentState
 from k8sfromscratch.core.network.gateway.services import requested_address
 from k8sfromscratch.core.network.load_balancers.addresses import addresses_of
 

@@ -39,6 +39,11 @@ def list_places(cluster: Cluster, selector: str) -> list[str]:
     ]
 
 
+def start_ingress_controller(cluster: Cluster) -> None:
+    cluster.kubectl("create", "ingress", "web", "--rule=web.example/*=web:80")
+    wait_until(lambda: len(list_places(cluster, REPLICATED[1])) == 2)
+
+
 def check_spread(cluster: Cluster) -> None:
     assert [len(set(list_places(cluster, selector))) for selector in REPLICATED] == [2, 2]
 
@@ -54,6 +59,7 @@ def test_a_worker_dies(clusters: Clusters) -> None:
     cluster = clusters.own(machines)
     cluster.environment |= {"KFS_BACKUP_PASSPHRASE": "test"}
     cluster.apply()
+    start_ingress_controller(cluster)
     check_spread(cluster)
     dead = max(list_places(cluster, REPLICATED[0]))
     (living,) = {"worker-1", "worker-2"} - {dead}
@@ -108,6 +114,7 @@ def test_a_master_dies_during_a_rotation(clusters: Clusters) -> None:
     machines = clusters.boot(masters=3, workers=1)
     cluster = clusters.own(machines, workers=[])
     cluster.apply()
+    start_ingress_controller(cluster)
     check_spread(cluster)
     command, state = cluster.build_command("rotate", "encryption", "--yes"), cluster.directory / "pki" / "state.json"
     with subprocess.Popen(command, cwd=cluster.file.parent, env=cluster.environment, start_new_session=True) as process:
@@ -128,6 +135,7 @@ def test_a_master_dies_during_a_rotation(clusters: Clusters) -> None:
 def test_a_lab_keeps_a_machine_with_a_volume_until_the_user_agrees(clusters: Clusters) -> None:
     cluster = clusters.lab()
     cluster.apply()
+    start_ingress_controller(cluster)
     cluster.write(workers=1)
     cluster.apply()
     check_spread(cluster)

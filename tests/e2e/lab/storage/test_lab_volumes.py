@@ -79,6 +79,7 @@ def test_the_token_of_a_provisioner_cannot_delete_the_volumes_of_other_nodes(lab
     namespace.kubectl("wait", "pvc/foreign", "--for=jsonpath={.status.phase}=Bound", "--timeout=60s", timeout_s=70)
     volume = namespace.get("pvc", "foreign")["spec"]["volumeName"]
     selectors = ("--selector=k8s-app=local-path-provisioner", f"--field-selector=spec.nodeName={own}")
+    lab.kubectl("wait", "pods", "--namespace=kube-system", *selectors, "--for=condition=Ready")
     (pod,) = lab.get("pods", "--namespace=kube-system", *selectors)["items"]
     token = lab.ssh(own, f"cat /var/lib/kubelet/pods/{pod['metadata']['uid']}/volumes/*/kube-api-access-*/token")
     cluster = json.loads(lab.kubectl("config", "view", "--minify", "--output=json"))["clusters"][0]["cluster"]
