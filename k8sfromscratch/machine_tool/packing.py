@@ -8,7 +8,7 @@ from pathlib import Path
 
 PACKAGE = Path(__file__).parents[1]
 SHARED = (
-    *("api/conditions.py", "api/objects.py", "api/pods/spec.py", "api/times.py"),
+    *("api/conditions.py", "api/objects.py", "api/on_demand.py", "api/pods/spec.py", "api/times.py"),
     "components/backup/etcd_tool.py",
     "core/etcd/rpc/messages.py",
     "core/protocols/rpc/protobuf.py",
