@@ -39,6 +39,5 @@ def checks(machine: Machine) -> None:
         healthy("The API answers at the address that moves", http_check("api-address", url, ca=f"{PKI}/ca.crt"))
     if settings.cni == "flannel" and settings.addons.dns:
         query = ("dns", data.dns_address, f"kubernetes.default.svc.{settings.cluster_domain}", data.api_service_address)
-        healthy(
-            "The cluster's DNS answers by its Service address", Check("kube-proxy.service", shlex.join(query), WAIT_S)
-        )
+        unit = "kubelet.service" if settings.control_plane == "compact" else "kube-proxy.service"
+        healthy("The cluster's DNS answers by its Service address", Check(unit, shlex.join(query), WAIT_S))

@@ -2,7 +2,7 @@
 apiservers.
 
 Kubelet and kube-proxy have separate identities. flanneld reads nodes, pods and NetworkPolicies as kube-proxy, and
-writes the annotations of its own node as the kubelet.
+writes the annotations of its own node as the kubelet. With `control_plane: compact`, the service kubelet runs all three.
 """
 
 import json
@@ -25,8 +25,8 @@ from k8sfromscratch.provisioning.cluster.sections.nodes import format_taint
 from k8sfromscratch.provisioning.cluster.sections.programs import KUBELET_CONFIGURATION, build_kubelet_configuration
 from k8sfromscratch.provisioning.files import File
 from k8sfromscratch.provisioning.operations.decorators import role
-from k8sfromscratch.provisioning.operations.services import healthy, services
-from k8sfromscratch.provisioning.operations.units import Service, component, http_check
+from k8sfromscratch.provisioning.operations.services import healthy, removed_services, services
+from k8sfromscratch.provisioning.operations.units import Part, Service, combined_service, component, http_check
 
 POD_PIDS_MAX = 4096
 """Enough for large application servers, and far below the kernel's limit for the whole machine (32,768 or more)."""
@@ -37,6 +37,11 @@ CRITICAL_PART = 1 / 3
 WAIT_S = 180
 """flannel needs the control plane, and a worker may reach this point long before it is ready."""
 HEALTH = {"kubelet": "10248/healthz", "flanneld": "10247/healthz", "kube-proxy": "10256/livez"}
+DESCRIPTIONS = {
+    "kubelet": "Kubernetes node agent",
+    "kube-proxy": "Kubernetes service proxy",
+    "flanneld": "Overlay network of the pods",
+}
 
 
 @role("Node")
@@ -45,14 +50,35 @@ def node(machine: Machine) -> None:
     if machine.uses_balancer:
         services("apiserver-balancer", _balancer(machine))
         healthy("An apiserver is reachable", http_check("apiserver-balancer", "http://127.0.0.1:10246/healthz"))
-    wanted = [_kubelet(machine), _proxy(machine), *([_flannel(machine)] if machine.settings.cni == "flannel" else [])]
+    parts = {"kubelet": _kubelet(machine), "kube-proxy": _proxy(machine)}
+    parts |= {"flanneld": _flannel(machine)} if machine.settings.cni == "flannel" else {}
+    stop_s, is_compact = (
+        STOP_S + math.ceil(machine.settings.shutdown_grace_s),
+        machine.settings.control_plane == "compact",
+    )
+    if is_compact:
+        description, module = "Kubernetes node agent and network", "k8sfromscratch.embedded.node"
+        wanted = [
+            combined_service(
+                machine, "kubelet", description, module, parts, stop_s=stop_s, has_flannel="flanneld" in parts
+            )
+        ]
+        removed_services("No separate services", "kube-proxy.service", "flanneld.service", with_rollout=True)
+    else:
+        wanted = [
+            component(machine, name, DESCRIPTIONS[name], *part, stop_s=stop_s if name == "kubelet" else STOP_S)
+            for name, part in parts.items()
+        ]
     services("kubelet, kube-proxy and flannel", *wanted)
-    names = [name for name in HEALTH if any(each.unit == f"{name}.service" for each in wanted)]
-    checks = (http_check(name, f"http://127.0.0.1:{HEALTH[name]}", timeout_s=WAIT_S) for name in names)
+    checks = (
+        http_check("kubelet" if is_compact else name, f"http://127.0.0.1:{health}", timeout_s=WAIT_S)
+        for name, health in HEALTH.items()
+        if name in parts
+    )
     healthy("kubelet, kube-proxy and flannel are healthy", *checks)
 
 
-def _kubelet(machine: Machine) -> Service:
+def _kubelet(machine: Machine) -> Part:
     settings, access = machine.settings, machine.kubeconfig("kubelet")
     # Evicting pods would not help if others fill the disk that the machine shares with its host.
     shared_disk: dict[str, Any] = {"eviction_hard": "memory.available<100Mi", "image_gc_high_threshold": 100}
@@ -85,19 +111,18 @@ def _kubelet(machine: Machine) -> Service:
     if machine.find_program("kubelet"):  # upstream's kubelet has some settings only in a file
         configuration = json.dumps(build_kubelet_configuration(machine.build_argv(flags)), indent=2) + "\n"
         inputs.append(File(KUBELET_CONFIGURATION, configuration, has_secrets=False))
-    stop_s = STOP_S + math.ceil(settings.shutdown_grace_s)
-    return component(machine, "kubelet", "Kubernetes node agent", flags, [*inputs, access], stop_s=stop_s)
+    return flags, [*inputs, access]
 
 
-def _proxy(machine: Machine) -> Service:
+def _proxy(machine: Machine) -> Part:
     access = machine.kubeconfig("kube-proxy")
     metrics: dict[str, Any] = {"metrics_bind_address": "0.0.0.0:10249"} if machine.settings.monitoring else {}
     ranges = [*map(str, machine.settings.pod_ranges)]
     flags = ProxyFlags(kubeconfig=access.path, hostname_override=machine.name, cluster_cidr=ranges, **metrics)
-    return component(machine, "kube-proxy", "Kubernetes service proxy", flags, [machine.pki.authority(), access])
+    return flags, [machine.pki.authority(), access]
 
 
-def _flannel(machine: Machine) -> Service:
+def _flannel(machine: Machine) -> Part:
     # The Node authorizer allows a kubelet to read only its own node. kube-proxy may read all nodes and change none.
     reader, writer = machine.kubeconfig("kube-proxy"), machine.kubeconfig("kubelet")
     flags = FlannelFlags(
@@ -113,9 +138,7 @@ def _flannel(machine: Machine) -> Service:
         iptables_resync=FlannelFlags.model_fields["iptables_resync"].default * max(machine.data.patience, 1),
         **_select_runtime(machine),
     )
-    return component(
-        machine, "flanneld", "Overlay network of the pods", flags, [machine.pki.authority(), reader, writer]
-    )
+    return flags, [machine.pki.authority(), reader, writer]
 
 
 def _select_runtime(machine: Machine) -> dict[str, Any]:

@@ -11,4 +11,5 @@ second. The other components are imported and started after the apiserver, so th
     `python_api`       the public interface, which `pytest_plugin` provides as fixtures
     `envtest`          programs for the test suites of Go and Java operators
     `control_plane`    the three components of a real master in one process
+    `node`             the same for the three services of a real node
 """

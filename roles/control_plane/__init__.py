@@ -1,7 +1,7 @@
 """Role of the masters: apiserver, controller manager and scheduler.
 
 By default, each is a service with its own user, which can read only its own keys. If the cluster's `control_plane` is
-`single`, the service kube-apiserver runs all three in one process.
+`single` or `compact`, the service kube-apiserver runs all three in one process.
 """
 
 from k8sfromscratch.embedded.control_plane.config import APISERVER, CONTROLLER_MANAGER, SCHEDULER
@@ -10,10 +10,9 @@ from k8sfromscratch.machine_tool.layout import (
     PKI,
 )
 from k8sfromscratch.provisioning.cluster.deployment import Machine
-from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.operations.decorators import role
 from k8sfromscratch.provisioning.operations.services import healthy, removed_services, services
-from k8sfromscratch.provisioning.operations.units import Service, component, http_check, python_service
+from k8sfromscratch.provisioning.operations.units import Service, combined_service, component, http_check
 from k8sfromscratch.roles.control_plane.flags import describe_apiserver, describe_manager, describe_scheduler
 
 NO_PROFILES = "--profiling=false"
@@ -24,7 +23,7 @@ WAIT_S = 120
 @role("Control plane")
 def control_plane(machine: Machine) -> None:
     """Runs the apiserver, the controller manager and the scheduler. Call it on masters, after `etcd`."""
-    if machine.settings.control_plane == "single":
+    if machine.settings.control_plane != "separate":
         _run_in_one_process(machine)
         return
     _serve(machine, component(machine, APISERVER, "Kubernetes API server", *describe_apiserver(machine), NO_PROFILES))
@@ -47,15 +46,13 @@ def _run_in_one_process(machine: Machine) -> None:
         CONTROLLER_MANAGER: describe_manager(machine, APISERVER),
         SCHEDULER: describe_scheduler(machine, APISERVER),
     }
-    if replaced := [name for name in parts if machine.find_program(name)]:
-        raise StepFailed(f"programs: {replaced[0]} needs control_plane: separate")
-    removed_services("No separate services", f"{CONTROLLER_MANAGER}.service", f"{SCHEDULER}.service", with_rollout=True)
-    argv = [word for name, (flags, _) in parts.items() for word in (name, *machine.build_argv(flags, NO_PROFILES))]
-    inputs = list(dict.fromkeys(file for _, read in parts.values() for file in read))
-    description = "Kubernetes API server, controller manager and scheduler"
-    _serve(
-        machine, python_service(machine, APISERVER, description, "k8sfromscratch.embedded.control_plane", argv, inputs)
+    description, module = (
+        "Kubernetes API server, controller manager and scheduler",
+        "k8sfromscratch.embedded.control_plane",
     )
+    combined = combined_service(machine, APISERVER, description, module, parts, NO_PROFILES)
+    removed_services("No separate services", f"{CONTROLLER_MANAGER}.service", f"{SCHEDULER}.service", with_rollout=True)
+    _serve(machine, combined)
 
 
 def _serve(machine: Machine, apiserver: Service) -> None:

@@ -112,6 +112,11 @@ REPAIRS: dict[str, tuple[Role, Change, list[str]]] = {
             *restarts("kube-apiserver"),
         ],
     ),
+    "compact node": (
+        node,
+        setting(control_plane="compact"),
+        ["rollout: remove kube-proxy.service", "rollout: remove flanneld.service", *restarts("kubelet")],
+    ),
     "kubelet's flag": (node, setting(kubelet_flags="--max-pods=9"), restarts("kubelet")),
     "dead proxy": (node, unit("kube-proxy.service", is_active=False), ["systemctl restart kube-proxy.service"]),
     "lost kubeconfig": (

@@ -82,6 +82,15 @@ def _labs() -> tuple[Group, ...]:
             run_in_lab(run_lab_tests(3600), DIRECTORY / "trixie"),
             {**build_lab_variables("nspawn", "kfs13", "10.74.0.0/24", DIRECTORY / "trixie"), "LAB_DEBIAN": "trixie"},
         ),
+        Group(
+            "compact",
+            "A lab with the compact layout",
+            run_in_lab(run_lab_tests(3600), DIRECTORY / "compact"),
+            {
+                **build_lab_variables("nspawn", "kfsco", "10.72.0.0/24", DIRECTORY / "compact"),
+                "LAB_CONTROL_PLANE": "compact",
+            },
+        ),
         _lab_in_docker(),
     )
 

@@ -4,25 +4,19 @@ If the apiserver or its store fails, the process ends, because the other parts c
 """
 
 import asyncio
-import logging
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 
 from k8sfromscratch.client import Transport
 from k8sfromscratch.client.kubeconfig import Access
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.component_base.errors import Fatal
 from k8sfromscratch.components.apiserver.app import running
 from k8sfromscratch.components.controller_manager.app import run as run_controller_manager
 from k8sfromscratch.components.scheduler.app import run as run_scheduler
 from k8sfromscratch.embedded.control_plane.config import CONTROLLER_MANAGER, SCHEDULER, ControlPlaneFlags
 from k8sfromscratch.embedded.control_plane.transport import connect_directly
-
-log = logging.getLogger(__name__)
-
-RESTART_S = 1.0
-"""Time between the failure of a part and its next start, as in the units of the separate services."""
+from k8sfromscratch.embedded.parts import keep_running
 
 
 async def run(flags: ControlPlaneFlags, env: Env) -> None:
@@ -38,16 +32,3 @@ async def run(flags: ControlPlaneFlags, env: Env) -> None:
             tasks.create_task(keep_running(CONTROLLER_MANAGER, manager), name=CONTROLLER_MANAGER)
             scheduler = partial(run_scheduler, flags.scheduler, replace(env, failures={}), connect)
             tasks.create_task(keep_running(SCHEDULER, scheduler), name=SCHEDULER)
-
-
-async def keep_running(name: str, run_part: Callable[[], Awaitable[None]]) -> None:
-    """Runs a part until it is canceled. Starts it again whenever it ends."""
-    while True:
-        try:
-            await run_part()
-            log.warning("%s has ended and starts again", name)
-        except Fatal as error:
-            log.error("%s has failed and starts again: %s", name, error)
-        except Exception:
-            log.exception("%s has failed and starts again", name)
-        await asyncio.sleep(RESTART_S)

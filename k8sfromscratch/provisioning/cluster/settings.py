@@ -168,8 +168,12 @@ class ClusterSettings(ComponentFlags):
     direct_routing: bool = Field(
         False, description="with vxlan: machines in the same network use routes instead of the tunnel"
     )
-    control_plane: Literal["separate", "single"] = Field(
-        "separate", description="single: apiserver, controller manager and scheduler of a master run in one process"
+    control_plane: Literal["separate", "single", "compact"] = Field(
+        "separate",
+        description=(
+            "single: apiserver, controller manager and scheduler of a master run in one process; compact: so do also"
+            " kubelet, kube-proxy and flanneld of each node"
+        ),
     )
     load_balancer_addresses: str = Field(
         "",
@@ -252,7 +256,7 @@ class ClusterSettings(ComponentFlags):
     @model_validator(mode="after")
     def _check_workers(self) -> Self:
         texts = [self.apiserver_flags, *(node.apiserver_flags for node in self.nodes.values())]
-        if self.control_plane == "single" and any("workers" in read_flags("apiserver_flags", text) for text in texts):
+        if self.control_plane != "separate" and any("workers" in read_flags("apiserver_flags", text) for text in texts):
             raise ValueError("apiserver_flags: --workers needs control_plane: separate")
         return self
 

@@ -133,16 +133,23 @@ def _parse_api(found: Mapping[str, Any]) -> ApiState:
     return ApiState(nodes, {name: tuple(each) for name, each in found["volumes"].items()}, found["revoked"])
 
 
+def _parse_units(lines: Sequence[str]) -> tuple[set[str], dict[tuple[str, str], str]]:
+    """Returns our services, and their flags by service and name. The parts of a compact node count as services."""
+    pairs = [each.split(".service:", 1) for each in lines]
+    units, flags, parts = {unit for unit, line in pairs if "KFS_INPUTS" in line}, {}, dict[str, str]()
+    for unit, line in (pair for pair in pairs if pair[0] in units):
+        if match := re.match(r" *--([\w-]+)=(\S*)", line):
+            flags[parts.get(unit, unit), match[1]] = match[2]
+        elif match := re.match(r" *(kube-proxy|flanneld) ", line):
+            parts[unit] = match[1]
+            units.add(match[1])
+    return units, flags
+
+
 def parse_installation(lines: Sequence[str], facts: Mapping[str, Any]) -> Installation:
     """Converts the script's output and the result of `machine_tool.facts.read`, which is empty without our Python."""
     values, etcd = group_lines(lines), facts.get("etcd") or {}
-    unit_lines = [each.split(".service:", 1) for each in values.get("unit", ())]
-    units = {unit for unit, line in unit_lines if "KFS_INPUTS" in line}
-    flags = {
-        (unit, match[1]): match[2]
-        for unit, line in unit_lines
-        if unit in units and (match := re.match(r" *--([\w-]+)=(\S*)", line))
-    }
+    units, flags = _parse_units(values.get("unit", ()))
     authorities = {
         name: fingerprint_certificates(pem.replace("|", "\n"))
         for name, pem in (each.split(" ", 1) for each in values.get("certificate", ()))

@@ -56,11 +56,11 @@ def services(machine: Machine, *wanted: Service, checks: Sequence[Check] = ()) -
     written = select_changed(machine, {file.path: file for each in wanted for file in each.files}.values(), present)
     changed_units = select_changed(machine, (each.unit_file for each in wanted), present)
     pending, started, drop_ins, now = machine.pending, {}, [], []
-    is_waiting = pending.has_code or bool(pending.units)
     pending.checks += checks
     for each in wanted:
         found = states[each.unit]
         reason = _explain_restart(machine, each, present.get(each.unit_file.path), found)
+        is_waiting = pending.has_code or bool(pending.units)  # a service that restarts may still have this one's ports
         if reason and ((is_waiting and each.is_component) or (found.active and found.inputs)):
             pending.units[each.unit], pending.reasons[each.unit] = each.text, reason
             pending.drop_ins += _list_drift(each, found)

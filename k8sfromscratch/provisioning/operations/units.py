@@ -9,7 +9,7 @@ the service, the next one therefore restarts it.
 import hashlib
 import re
 import shlex
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cache
 from typing import Any
@@ -19,6 +19,7 @@ from k8sfromscratch.machine_tool.layout import PYTHON, UNITS, VENV
 from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.cluster.sections.programs import translate_flags
 from k8sfromscratch.provisioning.connections.remote import Check
+from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.files import File, render
 
 PROGRAMS = "/usr/local/lib/k8sfromscratch/programs"
@@ -27,6 +28,8 @@ WATCHDOG_S = 60
 """Time for which an event loop may stand still, also while the service imports its modules. The machine's `patience`
 multiplies it.
 """
+Part = tuple[Flags, Sequence[File]]
+"""The flags of a component, and the files that it reads."""
 
 
 @dataclass(frozen=True)
@@ -87,6 +90,17 @@ def component(
     return python_service(machine, name, description, module, argv, files, stop_s)
 
 
+def combined_service(
+    machine: Machine, name: str, description: str, module: str, parts: Mapping[str, Part], *more: str, **values: Any
+) -> Service:
+    """Returns a service that runs several components in one process (`embedded.parts`), each with the words in `more`."""
+    if replaced := [part for part in parts if machine.find_program(part)]:
+        raise StepFailed(f"programs: {replaced[0]} needs control_plane: separate")
+    argv = [word for part, (flags, _) in parts.items() for word in (part, *machine.build_argv(flags, *more))]
+    files = list(dict.fromkeys(file for _, read in parts.values() for file in read))
+    return python_service(machine, name, description, module, argv, files, **values)
+
+
 def python_service(
     machine: Machine,
     name: str,
@@ -95,6 +109,7 @@ def python_service(
     argv: Sequence[str],
     files: Sequence[File],
     stop_s: int = 20,
+    **values: Any,
 ) -> Service:
     """Returns a service that runs one of our modules. It also restarts if the installed code changes."""
     return service(
@@ -107,6 +122,7 @@ def python_service(
         description=description,
         stop_s=stop_s,
         watchdog_s=round(WATCHDOG_S * max(machine.data.patience, 1)),
+        **values,
     )
 
 

@@ -14,7 +14,8 @@ from tests.e2e.lab.workloads import PORT, service, web
 
 CONTROL_PLANE = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
 DOCKER = ("docker", "cri-dockerd") if load_spec().runtime == "docker" else ()
-NODE = ("kubelet", "kube-proxy", "flanneld", "containerd", *DOCKER)
+NETWORK = () if load_spec().control_plane == "compact" else ("kube-proxy", "flanneld")
+NODE = ("kubelet", *NETWORK, "containerd", *DOCKER)
 
 
 @pytest.fixture
@@ -45,7 +46,7 @@ def apiserver_is_ready(lab: Lab) -> None:
 
 @pytest.mark.parametrize("unit", CONTROL_PLANE)
 def test_a_killed_control_plane_service_recovers_without_data_loss(lab: Lab, deployed: Namespace, unit: str) -> None:
-    if lab.spec.control_plane == "single" and unit in ("kube-controller-manager", "kube-scheduler"):
+    if lab.spec.control_plane != "separate" and unit in ("kube-controller-manager", "kube-scheduler"):
         pytest.skip("part of the service kube-apiserver")
     deployed.kubectl("create", "configmap", f"before-{unit}", "--from-literal=key=value")
     pods = {pod["metadata"]["uid"] for pod in deployed.pods("app=web")}
