@@ -8,7 +8,8 @@ import pytest
 from k8sfromscratch.core.network.gateway.definitions import build_definitions
 from k8sfromscratch.core.network.gateway.listeners import Sources
 from k8sfromscratch.core.network.gateway.nginx_servers import build_extension
-from k8sfromscratch.core.network.gateway.routing import CONTROLLER, build_gateway_routing
+from k8sfromscratch.core.network.gateway.references import CONTROLLER
+from k8sfromscratch.core.network.gateway.routing import build_gateway_routing
 from k8sfromscratch.core.network.gateway.services import plan_services
 from k8sfromscratch.core.network.gateway.statuses import build_class_status, build_gateway_status, build_route_status
 from k8sfromscratch.core.network.ingress.cluster import ObjectLookup

@@ -8,7 +8,8 @@ import pytest
 from k8sfromscratch.core.network.gateway import services
 from k8sfromscratch.core.network.gateway.listeners import Sources
 from k8sfromscratch.core.network.gateway.lua_table import encode_lua
-from k8sfromscratch.core.network.gateway.routing import CONTROLLER, GatewayRouting, build_gateway_routing
+from k8sfromscratch.core.network.gateway.references import CONTROLLER
+from k8sfromscratch.core.network.gateway.routing import GatewayRouting, build_gateway_routing
 from k8sfromscratch.core.network.gateway.services import plan_services, read_ports
 from k8sfromscratch.core.network.gateway.statuses import build_gateway_status, build_route_status
 from k8sfromscratch.core.network.ingress.cluster import ObjectLookup
