@@ -62,8 +62,8 @@ def render_addons(machine: Machine) -> dict[str, str]:
         machine.deployment.machines,
     )
     has_starter = not any(each.find_program("kube-controller-manager") for each in machine.deployment.masters)
-    # Docker cannot pin an image, so the kubelet would delete ours on a node without a pod that uses it.
-    is_pinned = all(each.settings.runtime != "docker" for each in machines)
+    # A kubelet deletes unused images unless they are pinned. Docker has no pins, and containerd 1.6 shows them only to ours.
+    is_pinned = not any(each.settings.runtime == "docker" or each.find_program("kubelet") for each in machines)
     gateway_class = f"{yaml.safe_dump(build_gateway_class())}---\n" if settings.addons.gateway_api else ""
     texts = {
         "administrators": render("manifests/administrators.yaml.j2"),

@@ -22,13 +22,14 @@ spec:
   - name: pair
     expression: "[dyn(object), dyn(oldObject)]"
   validations:
+  # Upstream's apiserver 1.34.3 itself raises the deprecated annotation when a DaemonSet's template changes.
   - message: the starter may only remove the annotation of a waiting workload
     expression: >-
       variables.key in oldObject.metadata.annotations && !(variables.key in object.metadata.?annotations.orValue({}))
       && variables.pair.all(each,
         each.metadata.all(key, key in ['annotations', 'generation', 'managedFields']
           || variables.pair[0].metadata[key] == variables.pair[1].metadata[key])
-        && each.metadata.?annotations.orValue({}).all(key, key == variables.key
+        && each.metadata.?annotations.orValue({}).all(key, key in [variables.key, 'deprecated.daemonset.template.generation']
           || object.metadata.annotations[key] == oldObject.metadata.annotations[key]))
   - message: the starter may only set the declared replicas, or remove the selector of a waiting DaemonSet
     expression: >-
