@@ -52,23 +52,10 @@ def node(machine: Machine) -> None:
         healthy("An apiserver is reachable", http_check("apiserver-balancer", "http://127.0.0.1:10246/healthz"))
     parts = {"kubelet": _kubelet(machine), "kube-proxy": _proxy(machine)}
     parts |= {"flanneld": _flannel(machine)} if machine.settings.cni == "flannel" else {}
-    stop_s, is_compact = (
-        STOP_S + math.ceil(machine.settings.shutdown_grace_s),
-        machine.settings.control_plane == "compact",
-    )
+    is_compact = machine.settings.control_plane == "compact"
+    wanted = [_combine(machine, parts)] if is_compact else [_separate(machine, *each) for each in parts.items()]
     if is_compact:
-        description, module = "Kubernetes node agent and network", "k8sfromscratch.embedded.node"
-        wanted = [
-            combined_service(
-                machine, "kubelet", description, module, parts, stop_s=stop_s, has_flannel="flanneld" in parts
-            )
-        ]
         removed_services("No separate services", "kube-proxy.service", "flanneld.service", with_rollout=True)
-    else:
-        wanted = [
-            component(machine, name, DESCRIPTIONS[name], *part, stop_s=stop_s if name == "kubelet" else STOP_S)
-            for name, part in parts.items()
-        ]
     services("kubelet, kube-proxy and flannel", *wanted)
     checks = (
         http_check("kubelet" if is_compact else name, f"http://127.0.0.1:{health}", timeout_s=WAIT_S)
@@ -76,6 +63,21 @@ def node(machine: Machine) -> None:
         if name in parts
     )
     healthy("kubelet, kube-proxy and flannel are healthy", *checks)
+
+
+def _separate(machine: Machine, name: str, part: Part) -> Service:
+    stop_s = _find_stop_s(machine) if name == "kubelet" else STOP_S
+    return component(machine, name, DESCRIPTIONS[name], *part, stop_s=stop_s)
+
+
+def _combine(machine: Machine, parts: dict[str, Part]) -> Service:
+    description, module = "Kubernetes node agent and network", "k8sfromscratch.embedded.node"
+    values = {"stop_s": _find_stop_s(machine), "has_flannel": "flanneld" in parts}
+    return combined_service(machine, "kubelet", description, module, parts, **values)
+
+
+def _find_stop_s(machine: Machine) -> int:
+    return STOP_S + math.ceil(machine.settings.shutdown_grace_s)
 
 
 def _kubelet(machine: Machine) -> Part:

@@ -46,10 +46,8 @@ def _run_in_one_process(machine: Machine) -> None:
         CONTROLLER_MANAGER: describe_manager(machine, APISERVER),
         SCHEDULER: describe_scheduler(machine, APISERVER),
     }
-    description, module = (
-        "Kubernetes API server, controller manager and scheduler",
-        "k8sfromscratch.embedded.control_plane",
-    )
+    description = "Kubernetes API server, controller manager and scheduler"
+    module = "k8sfromscratch.embedded.control_plane"
     combined = combined_service(machine, APISERVER, description, module, parts, NO_PROFILES)
     removed_services("No separate services", f"{CONTROLLER_MANAGER}.service", f"{SCHEDULER}.service", with_rollout=True)
     _serve(machine, combined)
