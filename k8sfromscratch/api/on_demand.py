@@ -9,7 +9,7 @@ scale a running one, and later manifests do not stop it. `core.controllers.addon
 from collections.abc import Mapping
 from typing import Any
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of
 
 ON_DEMAND = "k8sfromscratch.io/starts-on-demand"
 WAITING = "k8sfromscratch.io/waits-for-demand"
@@ -19,7 +19,7 @@ WAITING = "k8sfromscratch.io/waits-for-demand"
 def build_waiting(manifest: Object) -> Object:
     """Returns the Deployment or DaemonSet in its form without pods."""
     metadata, spec = manifest["metadata"], manifest["spec"]
-    annotations = metadata.get("annotations", {}) | {WAITING: str(spec.get("replicas", 1))}
+    annotations = annotations_of(manifest) | {WAITING: str(spec.get("replicas", 1))}
     if manifest["kind"] == "Deployment":
         spec = spec | {"replicas": 0}
     else:
@@ -29,13 +29,13 @@ def build_waiting(manifest: Object) -> Object:
 
 
 def is_waiting(workload: Mapping[str, Any] | None) -> bool:
-    return workload is not None and WAITING in (workload["metadata"].get("annotations") or {})
+    return workload is not None and WAITING in annotations_of(workload)
 
 
 def build_start(workload: Mapping[str, Any]) -> Object:
     """Returns the merge patch that starts a waiting workload. Replicas that a user has set remain."""
     spec: Object = {"template": {"spec": {"nodeSelector": {WAITING: None}}}}
     if workload["kind"] == "Deployment":
-        wanted = workload["metadata"]["annotations"][WAITING]
+        wanted = annotations_of(workload)[WAITING]
         spec = {"replicas": workload["spec"]["replicas"] or (int(wanted) if wanted.isdecimal() else 1)}
     return {"metadata": {"annotations": {WAITING: None}}, "spec": spec}

@@ -48,7 +48,7 @@ def test_a_machine_that_does_not_fit_on_this_host_counts_as_unreachable(
     monkeypatch.setattr(LabConnector, "_provider", Full())
     monkeypatch.setattr(SSHConnector, "connect", lambda _self: pytest.fail("it is not there"))
     machine = LabConnector.__new__(LabConnector)
-    machine.host = SimpleNamespace(data=SimpleNamespace(node_name="worker-1"))
+    machine.host = SimpleNamespace(data=SimpleNamespace(node_name="worker-1", get={}.get))
     with pytest.raises(ConnectError, match="No space left on device: '/var/cache/wheels'") as raised:
         machine.connect()
     assert "free some space" in find_remedy([str(raised.value)], CONNECT_REMEDY)
@@ -66,7 +66,7 @@ def test_a_machine_with_other_keys_is_reported_with_a_remedy(monkeypatch: pytest
     monkeypatch.setattr(LabConnector, "_provider", provider)
     monkeypatch.setattr(SSHConnector, "connect", refuse)
     machine = LabConnector.__new__(LabConnector)
-    machine.host = SimpleNamespace(data=SimpleNamespace(node_name="worker-1"))
+    machine.host = SimpleNamespace(data=SimpleNamespace(node_name="worker-1", get={}.get))
     with pytest.raises(ConnectError) as raised:
         machine.connect()
     assert ("restore them, or destroy the lab" in str(raised.value)) != isinstance(cause, TimeoutError)

@@ -82,6 +82,7 @@ def _labs() -> tuple[Group, ...]:
             run_in_lab(run_lab_tests(3600), DIRECTORY / "trixie"),
             {**build_lab_variables("nspawn", "kfs13", "10.74.0.0/24", DIRECTORY / "trixie"), "LAB_DEBIAN": "trixie"},
         ),
+        _lab_in_docker(),
         Group(
             "compact",
             "A lab with the compact layout",
@@ -91,7 +92,6 @@ def _labs() -> tuple[Group, ...]:
                 "LAB_CONTROL_PLANE": "compact",
             },
         ),
-        _lab_in_docker(),
     )
 
 

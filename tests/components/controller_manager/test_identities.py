@@ -86,8 +86,9 @@ def play(story: Callable[[World], Awaitable[None]]) -> None:
 
 
 def test_each_controller_has_an_account_with_a_role() -> None:
-    """The roles are the apiserver's, or belong to the definition of the custom resource."""
-    manifest = (Path(__file__).parents[3] / "templates/manifests/service-sla.yaml").read_text()
+    """The roles are the apiserver's, or belong to an add-on."""
+    folder = Path(__file__).parents[3] / "templates/manifests"
+    manifest = "---\n".join((folder / name).read_text() for name in ("service-sla.yaml", "addon-starter.yaml"))
     roles = {each["metadata"]["name"] for each in yaml.safe_load_all(manifest) if each["kind"] == "ClusterRole"}
     roles |= {obj["metadata"]["name"] for _, obj in POLICY}
     accounts = {name.removeprefix("system:controller:") for name in roles}
