@@ -102,6 +102,7 @@ def ensure(debian: str, runtime: str) -> Path:
             make_root(debian, building, (*PACKAGES, *MORE_PACKAGES[runtime]), FILES, SETUP)
             building.rename(image)
             layers.prune(image.parent, [path(release, each) for release in PYTHONS for each in MORE_PACKAGES])
+        layers.hold([image])  # no machine protects it before its creation
     return image
 
 
