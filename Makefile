@@ -23,10 +23,12 @@ export PATH := $(PATH):$(CURDIR)/.cache/bin
 unexport PYTHONDONTWRITEBYTECODE
 # More workers than cores, because many tests wait for other processes.
 PYTEST := $(BIN)/python -m pytest tests --ignore=tests/e2e --ignore=tests/newcomers --dist=loadfile --no-loadscope-reorder
+LOCK := $(BIN)/uv pip compile pyproject.toml --extra node --extra docker --universal --python-version 3.11 \
+	--generate-hashes --no-annotate --quiet --custom-compile-command 'make lock'
 IS_ROOT := $(shell [ "$$(id -u)" = 0 ] && echo yes)
 
 .DEFAULT_GOAL := help
-.PHONY: help venv schemas console clients libvirt-python tools up lab lab-down test e2e check fix box nightly soak conformance bench docs release
+.PHONY: help venv lock schemas console clients libvirt-python tools up lab lab-down test e2e check fix box nightly soak conformance bench docs release
 
 help: ## list these commands
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/\1\t\2/p' Makefile | expand -t 12
@@ -34,12 +36,19 @@ help: ## list these commands
 venv: $(VENV)/ready ## create the Python environment for development in .venv, and build the web console
 	@$(BIN)/python tools/build_console.py || echo "All commands except kfs console work without it." >&2
 
-$(VENV)/ready: pyproject.toml hatch_build.py k8sfromscratch/__init__.py
+$(VENV)/ready: pyproject.toml development.lock hatch_build.py k8sfromscratch/__init__.py
 	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' || { echo "Python 3.11 or later is needed; set PYTHON=..." >&2; exit 1; }
 	@$(PYTHON) -c 'import ensurepip, venv' 2>/dev/null || tools/system-packages python3-venv
 	@[ -x $(BIN)/python ] || $(PYTHON) -m venv $(VENV)
-	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --editable '.[lab,node,docker,docs,test]'
+	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps --requirement development.lock
+	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps --editable .
 	@touch $@
+
+# The nodes get the releases with which the tests run.
+lock: $(VENV)/ready ## pin new dependencies of pyproject.toml; UPGRADE=all or UPGRADE=NAME also raises existing pins
+	@$(LOCK) --extra lab --group docs --group test --group lock --output-file development.lock \
+		$(if $(filter all,$(UPGRADE)),--upgrade,$(UPGRADE:%=--upgrade-package %))
+	@$(LOCK) --constraints development.lock --output-file k8sfromscratch/nodes.lock
 
 schemas: $(VENV)/ready ## pack upstream's schemas for KUBERNETES_VERSION, if `make venv` has not done it
 	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps --upgrade --target .cache/schemas \

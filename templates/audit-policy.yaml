@@ -28,12 +28,23 @@ rules:
   resources:
   - group: ""
     resources: [nodes/status, pods/status]
-# Reads of the cluster's own components.
+# Reads of our add-ons. They are rare, and workers hold most of these credentials.
+- level: Metadata
+  users:
+  - system:kube-proxy
+  - system:serviceaccount:kube-system:addon-starter-controller
+  - system:serviceaccount:kube-system:coredns
+  - system:serviceaccount:kube-system:ingress-nginx
+  - system:serviceaccount:kube-system:local-path-provisioner
+  - system:serviceaccount:kube-system:metrics-api
+  - system:serviceaccount:kube-system:service-sla-controller
+  verbs: [get, list, watch]
+# Reads of the cluster's other components.
 - level: None
   userGroups: [system:nodes]
   verbs: [get, list, watch]
 - level: None
-  users: [system:apiserver, system:kube-controller-manager, system:kube-scheduler, system:kube-proxy]
+  users: [system:apiserver, system:kube-controller-manager, system:kube-scheduler]
   verbs: [get, list, watch]
 - level: None
   userGroups: [system:serviceaccounts:kube-system]

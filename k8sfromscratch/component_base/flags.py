@@ -10,7 +10,7 @@ This module must not import modules that start threads or event loops, because p
 import re
 import types
 import typing
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 from typing import Annotated, Any, ClassVar, Self
 
 from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, ValidationError
@@ -48,12 +48,12 @@ class Flags(BaseModel):
     accepts_one_dash: ClassVar[bool] = False
     """Whether `-name` means the same as `--name`, as in programs that use Go's package flag."""
 
-    def argv(self) -> list[str]:
-        """Returns a command line with the flags that differ from their defaults. Units of systemd services contain it."""
+    def argv(self, always: Container[str] = ()) -> list[str]:
+        """Returns a command line with the flags that differ from their defaults, and with the fields in `always`."""
         words: list[str] = []
         for name, field in type(self).model_fields.items():
             value = getattr(self, name)
-            if value != field.get_default(call_default_factory=True):
+            if name in always or value != field.get_default(call_default_factory=True):
                 words.append(f"--{name.replace('_', '-')}={_text(value)}")
         return words
 

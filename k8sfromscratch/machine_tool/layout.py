@@ -2,6 +2,13 @@
 
 VENV = "/opt/k8sfromscratch"
 PYTHON = f"{VENV}/bin/python"
+PROGRAM_NAMES = (
+    *("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler"),
+    *("kubelet", "kube-proxy", "flanneld"),
+)
+"""Links beside PYTHON, with which these services start. Scanners and `top` find a component by the name of its process."""
+MASTER_PACKAGES = f"{VENV}/masters"
+"""The Python packages that workers do not have."""
 NEXT_VENV = f"{VENV}.next"
 """New code waits here while the services still run the installed one."""
 STATE = "/var/lib/k8sfromscratch"

@@ -30,6 +30,7 @@ GOOD, UNDO, PREVIOUS = STATE / "good", STATE / "undo", STATE / "previous"
 LEFT_OVER = (UNDO_CODE, UNDO, NEXT, STATE / "restored")
 """What `commit` removes."""
 PACKAGES = "lib/python*/site-packages/k8sfromscratch*"
+MASTERS_STAMP = VENV / "masters.stamp"
 UNITS = "etc/systemd/system"
 MANIFESTS = "etc/kubernetes/manifests.d"
 SETTINGS = (
@@ -196,17 +197,19 @@ def read_code(venv: Path) -> dict[str, Any] | None:
 def find_changed_code() -> str:
     """Returns a file or directory that was changed after its installation, or ""."""
     newer = [word for stamp in VENV.glob("*.stamp") for word in ("-newer", str(stamp))]
-    command = ["find", str(VENV / "lib"), "-name", "__pycache__", "-prune", "-o", *newer, "-print"]
+    folders = [VENV / "lib", *([MASTERS_STAMP.with_suffix("")] if MASTERS_STAMP.exists() else [])]
+    command = ["find", *map(str, folders), "-name", "__pycache__", "-prune", "-o", *newer, "-print"]
     return "".join(subprocess.run(command, capture_output=True, text=True, check=False).stdout.splitlines()[-1:])
 
 
 def describe() -> dict[str, Any]:
-    """Returns the fields of `provisioning.connections.observations.Installed`."""
+    """Returns the fields of `provisioning.connections.installation.Installed`."""
     journal, current = read_json(UNDO / "journal.json"), read_code(VENV)
     has_upgrade = (PREVIOUS / "after").exists()
     return {
         "current": current,
         "changed_file": find_changed_code() if current else "",
+        "has_master_packages": MASTERS_STAMP.exists() and MASTERS_STAMP.with_suffix("").exists(),
         "next": read_code(NEXT),
         "earlier": read_code(UNDO_CODE if journal else PREVIOUS_CODE) if journal or has_upgrade else None,
         "units": [Path(name).name for name in list_files(ROOT) if name.startswith(UNITS)],

@@ -1,22 +1,22 @@
 """Installs the project's Python environment, the venv /opt/k8sfromscratch.
 
 It is unpacked from the files that the control host has built (`provisioning.artifacts.environment`), so the machine
-needs no network access. Two stamp files contain the hashes of its parts: the dependencies, and the project's own
-package. If services use the environment, the new one is prepared beside it, and the rollout switches to it.
+needs no network access. Stamp files contain the hashes of its parts: the dependencies, those that only masters have, and
+the project's own package. If services use the environment, the new one is prepared beside it, and the rollout switches
+to it.
 """
 
 from pathlib import Path
 
 from pyinfra.api import FileUploadCommand
 
-from k8sfromscratch.machine_tool.layout import (
-    NEXT_VENV,
-    VENV,
-)
+from k8sfromscratch.machine_tool.layout import MASTER_PACKAGES, NEXT_VENV, PROGRAM_NAMES, VENV
 from k8sfromscratch.provisioning.artifacts.environment import Environment
 from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.operations.decorators import Commands, machine_operation
 from k8sfromscratch.provisioning.operations.files import Steps
+
+_LINK = f"for name in {' '.join(PROGRAM_NAMES)}; do ln -sf python {{venv}}/bin/$name || exit; done"
 
 
 @machine_operation()
@@ -28,6 +28,11 @@ def environment(machine: Machine) -> Commands:
     if is_in_use and not installed.has_checkpoint and machine.deployment.is_executing:
         # An interrupted first deployment has left no copy of the settings, which the next roles overwrite.
         machine.remote.checkpoint()
+    has_dependencies = current is not None and current.identity.split()[0] == wanted.dependencies_hash
+    is_master = machine.is_master or machine.installation.has_control_plane  # it may lose that role later in this run
+    if is_master and has_dependencies and not installed.has_master_packages:
+        machine.announce("install", MASTER_PACKAGES, "the Python packages of masters")
+        yield from _unpack_for_masters(wanted, VENV)
     if current == release and not installed.changed_file:
         return
     machine.pending.has_code = is_in_use
@@ -37,16 +42,27 @@ def environment(machine: Machine) -> Commands:
     machine.announce("install", f"k8sfromscratch {release}", cause)
     place = NEXT_VENV if is_in_use else VENV
     site = wanted.site.replace(VENV, place, 1)
-    if current and current.identity.split()[0] == wanted.dependencies_hash and not installed.changed_file:
+    if has_dependencies and not installed.changed_file:
         before = [f"rm -rf {place} && mkdir -p {site} && cp {VENV}/dependencies.stamp {place}"] if is_in_use else []
     else:
         fresh = f"rm -rf {place} && {wanted.interpreter} -m venv --without-pip {place}"
         stamp = f"echo {wanted.dependencies_hash} > {place}/dependencies.stamp"
-        yield from _unpack(wanted.dependencies, wanted, site, site, before=[fresh], after=stamp)
+        # A member of etcd that gets another address starts with its new unit before the rollout.
+        links = [_LINK.format(venv=venv) for venv in sorted({place, VENV})]
+        yield from _unpack(wanted.dependencies, wanted, site, site, before=[fresh, *links], after=stamp)
+        if is_master:
+            yield from _unpack_for_masters(wanted, place)
         before = []
     before.append(f"rm -rf {place}/project.stamp {site}/k8sfromscratch {site}/k8sfromscratch-*")
     stamp = f"echo {wanted.project_hash} > {place}/project.stamp"
     yield from _unpack(wanted.project, wanted, site, f"{site}/k8sfromscratch", before=before, after=stamp)
+
+
+def _unpack_for_masters(wanted: Environment, venv: str) -> Commands:
+    folder = MASTER_PACKAGES.replace(VENV, venv, 1)
+    fresh = [f"rm -rf {folder}.stamp {folder}", f"install -d -m 755 {folder}"]
+    stamp = f"echo {wanted.dependencies_hash} > {folder}.stamp"
+    yield from _unpack(wanted.for_masters, wanted, folder, folder, before=fresh, after=stamp)
 
 
 def _unpack(archive: Path, wanted: Environment, site: str, part: str, *, before: list[str], after: str) -> Commands:

@@ -15,8 +15,6 @@ from k8sfromscratch.provisioning.operations.services import healthy, removed_ser
 from k8sfromscratch.provisioning.operations.units import Service, combined_service, component, http_check
 from k8sfromscratch.roles.control_plane.flags import describe_apiserver, describe_manager, describe_scheduler
 
-NO_PROFILES = "--profiling=false"
-"""The same as the default, but tools that check the CIS benchmark require the flag."""
 WAIT_S = 120
 
 
@@ -26,13 +24,13 @@ def control_plane(machine: Machine) -> None:
     if machine.settings.control_plane != "separate":
         _run_in_one_process(machine)
         return
-    _serve(machine, component(machine, APISERVER, "Kubernetes API server", *describe_apiserver(machine), NO_PROFILES))
+    _serve(machine, component(machine, APISERVER, "Kubernetes API server", *describe_apiserver(machine)))
     manager, scheduler = describe_manager(machine, CONTROLLER_MANAGER), describe_scheduler(machine, SCHEDULER)
     address = manager[0].bind_address.replace("0.0.0.0", "127.0.0.1")
     services(
         "kube-controller-manager and kube-scheduler",
-        component(machine, CONTROLLER_MANAGER, "Kubernetes controller manager", *manager, NO_PROFILES),
-        component(machine, SCHEDULER, "Kubernetes scheduler", *scheduler, NO_PROFILES),
+        component(machine, CONTROLLER_MANAGER, "Kubernetes controller manager", *manager),
+        component(machine, SCHEDULER, "Kubernetes scheduler", *scheduler),
         checks=[
             http_check(CONTROLLER_MANAGER, f"https://{address}:10257/healthz", ca="-"),
             http_check(SCHEDULER, f"https://{address}:10259/healthz", ca="-"),
@@ -48,7 +46,7 @@ def _run_in_one_process(machine: Machine) -> None:
     }
     description = "Kubernetes API server, controller manager and scheduler"
     module = "k8sfromscratch.embedded.control_plane"
-    combined = combined_service(machine, APISERVER, description, module, parts, NO_PROFILES)
+    combined = combined_service(machine, APISERVER, description, module, parts)
     removed_services("No separate services", f"{CONTROLLER_MANAGER}.service", f"{SCHEDULER}.service", with_rollout=True)
     _serve(machine, combined)
 

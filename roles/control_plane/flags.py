@@ -3,6 +3,7 @@
 from pathlib import Path
 from typing import Any
 
+from k8sfromscratch.component_base.tls.protocol import DEFAULT_SUITES
 from k8sfromscratch.components.apiserver.config import ApiServerFlags
 from k8sfromscratch.components.controller_manager.config import ControllerManagerFlags
 from k8sfromscratch.components.scheduler.config import SchedulerFlags
@@ -46,6 +47,7 @@ def describe_apiserver(machine: Machine) -> tuple[ApiServerFlags, list[File]]:
         **etcd_flags,
         tls_cert_file=f"{PKI}/apiserver.crt",
         tls_private_key_file=f"{PKI}/apiserver.key",
+        tls_cipher_suites=[*DEFAULT_SUITES],
         client_ca_file=f"{PKI}/trusted-ca.crt",
         authorization_mode=["Node", "RBAC"],
         enable_bootstrap_token_auth=settings.kubeadm_join,

@@ -31,22 +31,19 @@ metadata:
 rules:
 - apiGroups: [k8sfromscratch.io]
   resources: [serviceslas]
-  verbs: [get, list, watch]
+  verbs: [list, watch]
 - apiGroups: [k8sfromscratch.io]
   resources: [serviceslas/status]
   verbs: [patch]
 - apiGroups: [apps]
   resources: [deployments]
-  verbs: [get, update]
+  verbs: [update]
 - apiGroups: [metrics.k8s.io]
   resources: [pods]
   verbs: [list]
 - apiGroups: [""]
   resources: [events]
-  verbs: [create, patch, update]
-- apiGroups: [events.k8s.io]
-  resources: [events]
-  verbs: [create, patch, update]
+  verbs: [create, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

@@ -144,7 +144,7 @@ def test_wheels_and_inputs_depend_on_the_python_version(python: str, tmp_path: P
     options = Wheelhouse(python).pip_options
     assert f"--python-version={python}" in options and f"--abi=cp{python.replace('.', '')}" in options
     assert not any("2_36" in option for option in options), "glibc of Ubuntu 22.04 is 2.35"
-    made = Environment(python, tmp_path, "d", tmp_path, "p", True)
+    made = Environment(python, tmp_path, tmp_path, "d", tmp_path, "p", True)
     assert made.interpreter == f"/usr/bin/python{python}" and f"/python{python}/" in made.site
 
 

@@ -213,17 +213,30 @@ def test_only_the_changed_parts_of_unused_code_are_installed(fresh: SimulatedHos
         assert not any(NEXT_VENV in command or "compileall" in command for command in commands)
         return re.findall(r"upload /var/tmp/(\S+).tar.gz", "\n".join(commands))
 
-    assert list_uploads("p1", "d1") == ["dependencies-d1", "project-p1"]
+    everything = ["dependencies-d2", "masters-d2", "project-p2"]
+    assert list_uploads("p1", "d1") == ["dependencies-d1", "masters-d1", "project-p1"]
     assert list_uploads("p2", "d1") == ["project-p2"]
-    assert list_uploads("p2", "d2") == ["dependencies-d2", "project-p2"]
+    assert list_uploads("p2", "d2") == everything
     del fresh.contents[f"{VENV}/project.stamp"]
-    assert list_uploads("p2", "d2") == ["dependencies-d2", "project-p2"], "an interrupted installation begins again"
+    assert list_uploads("p2", "d2") == everything, "an interrupted installation begins again"
+
+
+def test_a_worker_gets_the_packages_of_masters_only_when_it_becomes_one(tmp_path: Path) -> None:
+    master, worker = build_hosts(cluster_data(tmp_path))
+    run_cluster([master, worker])
+    upload = "upload /var/tmp/masters-d1.tar.gz"
+    assert upload in master.ran and upload not in worker.ran
+    worker.groups = ["masters"]
+    commands = run_role(base, worker)
+    assert [each for each in commands if each.startswith(("upload", "rollout"))] == [upload]
+    assert run_role(base, worker) == []
 
 
 def test_a_machine_compiles_the_bytecode_that_the_control_host_could_not(fresh: SimulatedHost) -> None:
     commands = run_role(base, fresh, artifacts=build_artifacts(python="3.13", is_compiled=False))
-    compiling = f"/usr/bin/python3.13 -m compileall -q -j 0 {VENV}/lib/python3.13/site-packages"
-    assert [each for each in commands if "compileall" in each] == [compiling, f"{compiling}/k8sfromscratch"]
+    site = f"{VENV}/lib/python3.13/site-packages"
+    compiled = re.findall(r"/usr/bin/python3.13 -m compileall -q -j 0 (.+)", "\n".join(commands))
+    assert compiled == [site, f"{VENV}/masters", f"{site}/k8sfromscratch"]
     assert "python3.13" in fresh.packages
 
 

@@ -1,7 +1,7 @@
 """Builds the steps that `make nightly` and `make soak` share: a lab's creation and removal, and runs of pytest."""
 
 import sys
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from tests.runners.steps import Step
@@ -14,11 +14,12 @@ def build_lab_variables(provider: str, name: str, cidr: str, directory: Path) ->
     return {"LAB_PROVIDER": provider, "LAB_NAME": name, "LAB_MACHINE_CIDR": cidr, "KFS_LAB_DIR": str(directory)}
 
 
-def run_in_lab(tests: Step, directory: Path, up_s: float = 1200) -> tuple[Step, ...]:
-    """Returns the steps that create a lab, run the tests, and remove it."""
+def run_in_lab(tests: Step, directory: Path, up_s: float = 1200, *, after: Sequence[Step] = ()) -> tuple[Step, ...]:
+    """Returns the steps that create a lab, run the tests and the steps `after`, and remove it."""
     return (
         Step("make lab", (*_LAB, "up"), up_s, deploys=True, phases=directory / "logs" / "phases.json"),
         tests,
+        *after,
         Step("make lab-down", (*_LAB, "down"), 300, cleans_up=True),
     )
 

@@ -18,6 +18,7 @@ from tests.support.docker_host import DockerHost
 DIRECTORY = ROOT / ".soak"
 _TENANT = (sys.executable, "-m", "tests.runners.hostile_tenant")
 _SAMPLE = ("--match=^(?!combination|many)", "--once", "--every=47")
+_UNUSED_RIGHTS = Step("unused rights of add-ons", (sys.executable, "-m", "tests.runners.unused_rights"), 300)
 _NODE = (sys.executable, "-m", "tests.runners.hostile_node")
 
 
@@ -40,7 +41,7 @@ def _labs() -> tuple[Group, ...]:
         Group(
             "masters",
             "A lab of three masters",
-            run_in_lab(run_lab_tests(3600), masters),
+            run_in_lab(run_lab_tests(3600), masters, after=[_UNUSED_RIGHTS]),
             {
                 **build_lab_variables("nspawn", "kfs3", "10.82.0.0/24", masters),
                 "LAB_MASTERS": "3",

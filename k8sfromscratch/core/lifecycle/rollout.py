@@ -31,6 +31,10 @@ class Release:
     def minor(self) -> int:
         return int(self.version.split(".")[1])
 
+    def is_same_code(self, other: "Release | None") -> bool:
+        """Ignores the first word of `identity`: the hash of the wheels differs between architectures and Pythons."""
+        return other is not None and self.identity.split()[1:] == other.identity.split()[1:]
+
     def __str__(self) -> str:
         return f"{self.version} ({self.identity[-16:][:8]})"
 
@@ -98,13 +102,14 @@ def check_quorum(name: str, is_healthy: Mapping[str, bool]) -> str | None:
 def needs_drain(running: Sequence[str], wanted: Sequence[str]) -> bool:
     """Returns whether the containers of a node must restart if its kubelet gets the command line `wanted`.
 
-    Another program cannot continue the pods either: our kubelet and upstream's keep different records of them.
+    Another program cannot continue the pods either: our kubelet and upstream's keep different records of them. Each
+    program has its own directory.
     """
 
     def select(words: Iterable[str]) -> dict[str, str]:
         return {flag: value for flag, _, value in (word.partition("=") for word in words) if flag in CONTAINER_FLAGS}
 
-    return running[0] != wanted[0] or select(running) != select(wanted)
+    return running[0].rpartition("/")[0] != wanted[0].rpartition("/")[0] or select(running) != select(wanted)
 
 
 def describe_effect(unit: str, *, masters: int, is_drained: bool) -> str:
@@ -138,9 +143,13 @@ def plan_rollback(machines: Mapping[str, History]) -> list[str] | str:
     if first is None or (target := first.earlier or first.current) is None:
         return "no machine has an earlier version: the cluster has had no upgrade, or has gone back already"
     instead = f"install {target.version} on this host and deploy instead"
-    chosen = {name: each for name, each in machines.items() if each.is_going_back or each.current not in (None, target)}
+    chosen = {
+        name: each
+        for name, each in machines.items()
+        if each.is_going_back or (each.current and not target.is_same_code(each.current))
+    }
     for name, each in chosen.items():
-        if not each.is_going_back and each.earlier != target:
+        if not each.is_going_back and not target.is_same_code(each.earlier):
             return f"{name} has not run {target} before its present version: {instead}"
         if not each.is_going_back and each.changed_since:
             return (

@@ -43,7 +43,7 @@ def ensure(python: str = NODE_PYTHON, architecture: str = "amd64", *, monitoring
 def _ensure_environment(wheels: Wheelhouse) -> Environment:
     with cache_lock("environment"):
         built = environment.ensure(wheels, read_project())
-        layers.hold((built.dependencies, built.project, *built.trees))
+        layers.hold((*built.archives, *built.trees))
         return built
 
 

@@ -48,14 +48,14 @@ class BundledSystem:
 
     def list_files(self) -> list[Path]:
         environment, images = self.artifacts.environment, self.artifacts.images
-        archives = [environment.dependencies, environment.project, *(image.archive for image in images)]
+        archives = [*environment.archives, *(image.archive for image in images)]
         return [*archives, *(deb for _, deb in self.packages)]
 
     def relocate(self, directory: Path) -> "BundledSystem":
         """Returns a copy whose files have the same names in another directory."""
         old = self.artifacts.environment
-        dependencies, project = directory / old.dependencies.name, directory / old.project.name
-        environment = replace(old, dependencies=dependencies, project=project, trees=())
+        project, dependencies, for_masters = (directory / archive.name for archive in old.archives)
+        environment = replace(old, project=project, dependencies=dependencies, for_masters=for_masters, trees=())
         images = tuple(replace(image, archive=directory / image.archive.name) for image in self.artifacts.images)
         packages = [(fields | {"Filename": deb.name}, directory / deb.name) for fields, deb in self.packages]
         return BundledSystem(self.release, Artifacts(environment, images), packages)

@@ -1,6 +1,6 @@
 """Builds the Python environment of the nodes once on this host, instead of installing it on each machine.
 
-    wheels ─► pip install --target, compileall ─► dependencies-HASH/
+    wheels ─► pip install --target, compileall ─► dependencies-HASH/, and masters-HASH/ with those that workers do not need
     this package ─► copy, compileall ─► project-HASH/
                   directories ─► lower layers of nspawn machines, layers of container images
                   .tar.gz     ─► unpacked on other machines
@@ -8,9 +8,11 @@
 Installing on the machines took longer than all other steps, and minutes on a virtual machine without KVM. If this host
 can run the nodes' Python version, the bytecode is also compiled here. It depends only on that version. Modification times
 do not matter, because the directories are always replaced as a whole. There is one environment for each Python version
-and architecture of the machines.
+and architecture of the machines. Its archives have the same bytes in each build.
 """
 
+import gzip
+import hashlib
 import os
 import shutil
 import sys
@@ -21,7 +23,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from k8sfromscratch import __version__
-from k8sfromscratch.machine_tool.layout import VENV
+from k8sfromscratch.machine_tool.layout import MASTER_PACKAGES, PROGRAM_NAMES, VENV
 from k8sfromscratch.provisioning.artifacts import layers
 from k8sfromscratch.provisioning.artifacts.bytecode import Compiler, compile_files, find_compiler
 from k8sfromscratch.provisioning.artifacts.cache_lock import UNFINISHED, new_directory, new_file
@@ -30,23 +32,41 @@ from k8sfromscratch.provisioning.artifacts.wheelhouse import Wheelhouse
 from k8sfromscratch.provisioning.paths import CACHE_DIR, SHIPPED
 from k8sfromscratch.provisioning.shell import run
 
+FOR_MASTERS = ("bcrypt", "numpy", "obstore", "pynacl", "pyrage")
+"""Half of the environment's size. A contract in pyproject.toml ensures that no program of a worker imports them."""
+UNUSED = (
+    "*.c",
+    "*.cpp",
+    "*.h",
+    "*.a",
+    "*.pyx",
+    "*.pxd",
+    "*.pxi",
+    "*.pyi",
+    "numpy/**/tests",
+    "RECORD",
+    "direct_url.json",
+)
+"""Files for compilers, type checkers and tests, and pip's records, which depend on the paths of this host."""
+
 
 @dataclass(frozen=True)
 class Environment:
-    """Two archives with the contents of site-packages for the Python version `python` ("3.11"): the dependencies and
-    the project. The hashes identify their sources.
+    """Three archives with packages for the Python version `python` ("3.11"): the dependencies of all machines, those
+    that only masters have, and the project. The hashes identify their sources.
     """
 
     python: str
     dependencies: Path
+    for_masters: Path
     dependencies_hash: str
     project: Path
     project_hash: str
     compiled: bool
     """False if the machines must compile the bytecode."""
     trees: tuple[Path, ...] = ()
-    """The project and the dependencies as directory trees, with their stamps and with paths relative to a machine's
-    root.
+    """The project, the dependencies and those for masters as directory trees, with their stamps and with paths
+    relative to a machine's root.
     """
     version: str = __version__
     """The project's version."""
@@ -64,6 +84,15 @@ class Environment:
         return f"{VENV}/lib/python{self.python}/site-packages"
 
     @property
+    def archives(self) -> tuple[Path, ...]:
+        """In the order of `trees`."""
+        return self.project, self.dependencies, self.for_masters
+
+    @property
+    def worker_trees(self) -> tuple[Path, ...]:
+        return self.trees[:-1]
+
+    @property
     def identity(self) -> str:
         """Identifies the code that a service runs. The service restarts if it changes."""
         return f"{self.dependencies_hash} {self.project_hash}"
@@ -76,25 +105,30 @@ def ensure(wheels: Wheelhouse, code: Project) -> Environment:
     # The name states whether a part has bytecode, because the user can install the machines' Python later.
     label = wheels.python if compiler else f"source-{wheels.python}"
     architecture = "" if wheels.architecture == "amd64" else f"{wheels.architecture}-"
-    dependencies = directory / f"dependencies-{architecture}{label}-{wheels.hash}"
+    digest = hashlib.sha256(repr((wheels.hash, FOR_MASTERS, UNUSED, PROGRAM_NAMES)).encode()).hexdigest()[:16]
+    dependencies = directory / f"dependencies-{architecture}{label}-{digest}"
+    for_masters = directory / f"masters-{architecture}{label}-{digest}"
     project = directory / f"project-{label}-{code.hash}"
     environment = Environment(
         wheels.python,
         SHIPPED / f"{dependencies.name}.tar.gz",
-        wheels.hash,
+        SHIPPED / f"{for_masters.name}.tar.gz",
+        digest,
         SHIPPED / f"{project.name}.tar.gz",
         code.hash,
         compiler is not None,
-        (project, dependencies),
+        (project, dependencies, for_masters),
         architecture=wheels.architecture,
     )
     if not dependencies.exists():
         _build_dependencies(wheels, environment, dependencies, compiler)
+    if not for_masters.exists():
+        _build_for_masters(wheels, environment, for_masters, compiler)
     if not project.exists():
         _build_project(code, environment, project, compiler)
-    for tree, archive in ((dependencies, environment.dependencies), (project, environment.project)):
+    for tree, archive in zip(environment.trees, environment.archives, strict=True):
         if not archive.exists():
-            _write_archive(tree / environment.site[1:], archive)
+            _write_archive(tree / (MASTER_PACKAGES if tree == for_masters else environment.site)[1:], archive)
         layers.prune(directory, (tree,), _match_siblings(tree))
         layers.prune_files(archive, _match_siblings(tree))
     return environment
@@ -106,12 +140,12 @@ def _match_siblings(tree: Path) -> str:
 
 
 @contextmanager
-def _new_tree(tree: Path, environment: Environment) -> Iterator[tuple[Path, Path]]:
-    """Yields the root of the unfinished tree, and site-packages in it. Afterwards, it makes all files readable for the
-    users of the components, whatever this host's umask is.
+def _new_tree(tree: Path, packages: str) -> Iterator[tuple[Path, Path]]:
+    """Yields the root of the unfinished tree, and the directory `packages` in it. Afterwards, it makes all files readable
+    for the users of the components, whatever this host's umask is.
     """
     with new_directory(tree) as root:
-        site = root / environment.site[1:]
+        site = root / packages[1:]
         site.mkdir(parents=True)
         yield root, site
         for path in (root, *root.rglob("*")):
@@ -120,16 +154,22 @@ def _new_tree(tree: Path, environment: Environment) -> Iterator[tuple[Path, Path
 
 
 def _build_dependencies(wheels: Wheelhouse, environment: Environment, tree: Path, compiler: Compiler | None) -> None:
-    with _new_tree(tree, environment) as (root, site):
-        install(wheels.ensure(), wheels, site)
-        if compiler is not None:
-            compile_files(compiler, root, site.rglob("*.py"))
+    with _new_tree(tree, environment.site) as (root, site):
+        files = [file for name, file in wheels.ensure().items() if name not in FOR_MASTERS]
+        _install(files, wheels, root, site, compiler)
+        (site / "masters.pth").write_text(f"{os.path.relpath(MASTER_PACKAGES, environment.site)}\n")
         _make_venv(environment, root)
         (root / VENV[1:] / "dependencies.stamp").write_text(f"{environment.dependencies_hash}\n")
 
 
-def install(files: Sequence[Path], wheels: Wheelhouse, site: Path) -> None:
-    """Unpacks wheel files into a site-packages directory."""
+def _build_for_masters(wheels: Wheelhouse, environment: Environment, tree: Path, compiler: Compiler | None) -> None:
+    with _new_tree(tree, MASTER_PACKAGES) as (root, site):
+        _install([file for name, file in wheels.ensure().items() if name in FOR_MASTERS], wheels, root, site, compiler)
+        site.with_suffix(".stamp").write_text(f"{environment.dependencies_hash}\n")
+
+
+def _install(files: Sequence[Path], wheels: Wheelhouse, root: Path, site: Path, compiler: Compiler | None) -> None:
+    """Unpacks wheel files into the directory `site` of a tree, and compiles them."""
     options = (
         *("--quiet", "--no-index", "--no-deps", "--no-compile", "--no-user"),
         *("--root-user-action=ignore", "--disable-pip-version-check"),
@@ -140,6 +180,13 @@ def install(files: Sequence[Path], wheels: Wheelhouse, site: Path) -> None:
         [sys.executable, "-m", "pip", "install", *options, *wheels.pip_options, "--target", site, *files], timeout_s=600
     )
     shutil.rmtree(site / "bin", ignore_errors=True)  # scripts for this host's Python
+    for path in (path for pattern in UNUSED for path in sorted(site.rglob(pattern), reverse=True)):
+        if path.is_dir():
+            shutil.rmtree(path)
+        else:
+            path.unlink()
+    if compiler is not None:
+        compile_files(compiler, root, sorted(site.rglob("*.py")))
 
 
 def _build_project(code: Project, environment: Environment, tree: Path, compiler: Compiler | None) -> None:
@@ -148,7 +195,7 @@ def _build_project(code: Project, environment: Environment, tree: Path, compiler
         each for each in tree.parent.glob(_match_siblings(tree)) if not each.name.endswith((UNFINISHED, layers.USERS))
     ]
     newest = max(earlier, key=lambda each: each.stat().st_mtime, default=tree) / environment.site[1:]
-    with _new_tree(tree, environment) as (root, site):
+    with _new_tree(tree, environment.site) as (root, site):
         changed = []
         for name, content in code.files.items():
             path = Path(name)
@@ -169,11 +216,11 @@ def _build_project(code: Project, environment: Environment, tree: Path, compiler
 
 
 def _make_venv(environment: Environment, root: Path) -> None:
-    """Creates the files that `python3 -m venv --without-pip` would create on a machine."""
+    """Creates the files that `python3 -m venv --without-pip` would create on a machine, and our names of Python."""
     venv = root / VENV[1:]
     (venv / "bin").mkdir()
     (venv / "bin/python").symlink_to(environment.interpreter)
-    for name in ("python3", f"python{environment.python}"):
+    for name in ("python3", f"python{environment.python}", *PROGRAM_NAMES):
         (venv / "bin" / name).symlink_to("python")
     (venv / "lib64").symlink_to("lib")
     (venv / "pyvenv.cfg").write_text(
@@ -182,9 +229,13 @@ def _make_venv(environment: Environment, root: Path) -> None:
 
 
 def _write_archive(site: Path, archive: Path) -> None:
-    def set_owner(entry: tarfile.TarInfo) -> tarfile.TarInfo:
-        entry.uid, entry.gid, entry.uname, entry.gname = 0, 0, "root", "root"
+    def normalize(entry: tarfile.TarInfo) -> tarfile.TarInfo:
+        entry.uid, entry.gid, entry.uname, entry.gname, entry.mtime = 0, 0, "root", "root", 0
         return entry
 
-    with new_file(archive) as fresh, tarfile.open(fresh, "w:gz", compresslevel=1, format=tarfile.GNU_FORMAT) as tar:
-        tar.add(site, arcname=".", filter=set_owner)
+    with (
+        new_file(archive) as fresh,
+        gzip.GzipFile(fresh, "wb", compresslevel=1, mtime=0) as compressed,
+        tarfile.open(fileobj=compressed, mode="w", format=tarfile.GNU_FORMAT) as tar,
+    ):
+        tar.add(site, arcname=".", filter=normalize)

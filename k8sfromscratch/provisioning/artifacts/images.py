@@ -28,7 +28,6 @@ from k8sfromscratch.provisioning.artifacts.debian import Archive
 from k8sfromscratch.provisioning.artifacts.environment import Environment
 from k8sfromscratch.provisioning.artifacts.layers import prune_files
 from k8sfromscratch.provisioning.artifacts.tree import DIRECTORY, Tree, make_file, make_link
-from k8sfromscratch.provisioning.artifacts.wheelhouse import Wheelhouse
 from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.paths import CACHE_DIR, PACKAGE, SHIPPED
 
@@ -96,7 +95,7 @@ def ensure(environment: Environment, optional: Iterable[str] = ()) -> list[Image
         recipe = load_recipe(file)
         inputs = [file.read_bytes()]
         if recipe.wheels:
-            inputs.append(f"{Wheelhouse().hash} {environment.project_hash}".encode())
+            inputs.append(environment.project_hash.encode())  # it covers the lock
         digest = hashlib.sha256(b"\0".join(inputs)).hexdigest()[:12]
         reference = recipe.reference.replace("{hash}", digest)
         prefix = f"{file.stem}-{environment.architecture}"
@@ -126,7 +125,7 @@ def _build(recipe: Recipe, reference: str, archive: Path, environment: Environme
     with tempfile.TemporaryDirectory() as work:
         if recipe.wheels:
             # Two layers, so that a change of our source changes only the small one.
-            project, dependencies = environment.trees
+            project, dependencies = environment.worker_trees
             without = [f"{environment.site[1:]}/{pattern}" for pattern in recipe.without]
             layers.append(oci.make_layer(dependencies, _name_layer(dependencies.name, *without), without))
             layers.append(oci.make_layer(project, Path(work, "project.tar.gz"), without))

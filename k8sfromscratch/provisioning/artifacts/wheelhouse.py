@@ -1,26 +1,27 @@
 """Collects the wheels of the project's dependencies once on the control host, so that nodes need no network access.
 
-The requirements come from the metadata of the installed package. The wheels are for the nodes' Python version and
-architecture, which can differ from the control host's. There is one directory for each combination.
+    pyproject.toml ─► make lock ─► nodes.lock ─► the pins for one Python and architecture ─► pip download ─► the cache
+
+The lock has the release and the hashes of each package, so all control hosts install the same files. It is a file of the
+package: a changed pin is new code for the machines, which a plan shows and a rollback takes back.
 """
 
 import hashlib
+import re
 import sys
-from collections.abc import Iterable
 from dataclasses import dataclass
 from functools import cached_property
-from importlib import metadata
 from pathlib import Path
 
 from packaging.requirements import Requirement
-from packaging.utils import canonicalize_name
+from packaging.utils import parse_wheel_filename
 
 from k8sfromscratch.provisioning.artifacts.cache_lock import new_directory
-from k8sfromscratch.provisioning.errors import CommandFailed
-from k8sfromscratch.provisioning.paths import CACHE_DIR
+from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.provisioning.paths import CACHE_DIR, PACKAGE
 from k8sfromscratch.provisioning.shell import run
 
-NODE_EXTRAS = ("node", "docker")
+LOCK = PACKAGE / "nodes.lock"
 NODE_PYTHON = "3.11"
 """Python of Debian 12, which the container images use."""
 MACHINES = {"amd64": "x86_64", "arm64": "aarch64"}
@@ -28,6 +29,19 @@ MACHINES = {"amd64": "x86_64", "arm64": "aarch64"}
 ARCHITECTURES = {machine: name for name, machine in MACHINES.items()}
 GLIBC_MINORS = (35, 34, 31, 28, 27, 24, 17)
 """Up to the glibc of the oldest supported release, Ubuntu 22.04."""
+
+
+@dataclass(frozen=True)
+class Pin:
+    """One release of a package. `hashes` has the SHA-256 of each of its files, as hexadecimal digits."""
+
+    name: str
+    version: str
+    hashes: tuple[str, ...]
+
+    def __str__(self) -> str:
+        """Returns its line in a requirements file."""
+        return " --hash=sha256:".join((f"{self.name}=={self.version}", *self.hashes))
 
 
 @dataclass(frozen=True)
@@ -42,15 +56,38 @@ class Wheelhouse:
         machine = MACHINES[self.architecture]
         return [*(f"manylinux_2_{minor}_{machine}" for minor in GLIBC_MINORS), f"manylinux2014_{machine}"]
 
-    @property
-    def requirements(self) -> list[str]:
-        return self._select(metadata.requires("k8sfromscratch") or (), NODE_EXTRAS)
+    @cached_property
+    def pins(self) -> list[Pin]:
+        """The entries of the lock whose conditions are true on the nodes. pip would evaluate them for this host.
+
+        Raises LabError for an entry without a release or a hash.
+        """
+        nodes = {
+            "python_version": self.python,
+            "python_full_version": f"{self.python}.0",
+            "platform_machine": MACHINES[self.architecture],
+            "platform_system": "Linux",
+            "sys_platform": "linux",
+            "os_name": "posix",
+            "implementation_name": "cpython",
+            "platform_python_implementation": "CPython",
+        }
+        selected = []
+        for line in re.findall(r"^[^#\s].*", LOCK.read_text().replace("\\\n", " "), re.MULTILINE):
+            text, *hashes = map(str.strip, line.split("--hash=sha256:"))
+            try:
+                requirement = Requirement(text)
+                (release,) = (each.version for each in requirement.specifier if each.operator == "==" and hashes)
+            except ValueError:
+                raise LabError(f"{LOCK}: `{text}` is not one release with its hashes: run `make lock`") from None
+            if requirement.marker is None or requirement.marker.evaluate(nodes):
+                selected.append(Pin(requirement.name, release, tuple(hashes)))
+        return selected
 
     @cached_property
     def hash(self) -> str:
-        """Identifies the requirements, not the releases that pip chose for them."""
-        # Earlier releases included pip. With the same hash, their machines keep the installed dependencies.
-        inputs = (self.python, *self.platforms, *sorted([*self.requirements, "pip"]))
+        """Identifies the content of the wheels."""
+        inputs = (self.python, *self.platforms, *map(str, self.pins))
         return hashlib.sha256("\n".join(inputs).encode()).hexdigest()[:16]
 
     @property
@@ -66,52 +103,22 @@ class Wheelhouse:
             *(f"--platform={platform}" for platform in self.platforms),
         ]
 
-    def ensure(self) -> list[Path]:
-        """Returns the wheel files. Downloads them if the cache does not have them."""
+    def ensure(self) -> dict[str, Path]:
+        """Returns the wheel file of each package. Downloads the files if the cache does not have them.
+
+        Raises LabError if a file has another hash than the lock.
+        """
         if not self.directory.exists():
             self._download()
-        return sorted(self.directory.iterdir())
+        files = {str(parse_wheel_filename(file.name)[0]): file for file in self.directory.glob("*.whl")}
+        for pin in self.pins:
+            if pin.name not in files or hashlib.sha256(files[pin.name].read_bytes()).hexdigest() not in pin.hashes:
+                raise LabError(f"{self.directory} lacks the locked file of {pin.name}: delete this folder")
+        return {pin.name: files[pin.name] for pin in self.pins}
 
     def _download(self) -> None:
-        """pip evaluates conditions such as `python_version < "3.13"` for the control host. Requirements that only the
-        nodes have are therefore added, until none is missing.
-        """
-        requirements = self.requirements
         with new_directory(self.directory) as fresh:
-            download = ("download", "--quiet", "--disable-pip-version-check", f"--dest={fresh}")
-            while True:
-                run([sys.executable, "-m", "pip", *download, *self.pip_options, *requirements], timeout_s=900)
-                wheels = list(fresh.iterdir())
-                if not (missing := self.find_missing(wheels)):
-                    return
-                if set(missing) <= set(requirements):
-                    raise CommandFailed(f"pip did not download {', '.join(missing)}")
-                requirements = [*requirements, *missing]
-                for wheel in wheels:  # pip may choose other releases now
-                    wheel.unlink()
-
-    def find_missing(self, wheels: list[Path]) -> list[str]:
-        """Returns what the wheels require on the nodes and no wheel provides."""
-        packages = list(metadata.distributions(path=list(map(str, wheels))))
-        present = {canonicalize_name(package.name) for package in packages}
-        required = {text for package in packages for text in self._select(package.requires or (), ("",))}
-        return sorted(text for text in required if canonicalize_name(Requirement(text).name) not in present)
-
-    def _select(self, requirements: Iterable[str], extras: Iterable[str]) -> list[str]:
-        """Returns the requirements whose conditions are true on the nodes, without these conditions."""
-        nodes = {
-            "python_version": self.python,
-            "python_full_version": f"{self.python}.0",
-            "platform_machine": MACHINES[self.architecture],
-            "platform_system": "Linux",
-            "sys_platform": "linux",
-            "os_name": "posix",
-            "implementation_name": "cpython",
-            "platform_python_implementation": "CPython",
-        }
-        selected = set()
-        for requirement in map(Requirement, requirements):
-            marker, requirement.marker = requirement.marker, None
-            if marker is None or any(marker.evaluate({**nodes, "extra": extra}) for extra in extras):
-                selected.add(str(requirement))
-        return sorted(selected)
+            listed = fresh / "requirements.txt"
+            listed.write_text("".join(f"{pin}\n" for pin in self.pins))
+            options = ("--quiet", "--disable-pip-version-check", "--no-deps", "--require-hashes", *self.pip_options)
+            run([sys.executable, "-m", "pip", "download", *options, f"--dest={fresh}", "-r", listed], timeout_s=900)

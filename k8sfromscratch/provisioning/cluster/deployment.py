@@ -199,17 +199,16 @@ class Machine(Node):
         """Returns upstream's program for a service, such as `kubelet`, or None if ours runs."""
         return (self.settings.programs | self._own_settings.programs).get(service)
 
-    def build_argv(self, flags: Flags, *more: str) -> list[str]:
+    def build_argv(self, flags: Flags) -> list[str]:
         """Returns the arguments of a component, with the user's flags for it."""
-        argv = [*flags.argv(), *more]
-        for setting in (name for name, each in COMPONENTS.items() if each.model == type(flags).__name__):
-            try:
-                argv = merge_flags(
-                    setting, argv, [getattr(self.settings, setting), getattr(self._own_settings, setting)]
-                )
-            except ValueError as error:
-                raise StepFailed(f"{setting} of {self.name}: {error}") from None
-        return argv
+        setting = next((name for name, each in COMPONENTS.items() if each.model == type(flags).__name__), None)
+        if setting is None:
+            return flags.argv()
+        texts = [getattr(self.settings, setting), getattr(self._own_settings, setting)]
+        try:
+            return merge_flags(setting, flags.argv(always=COMPONENTS[setting].scanned), texts)
+        except ValueError as error:
+            raise StepFailed(f"{setting} of {self.name}: {error}") from None
 
 
 @dataclass(eq=False)

@@ -36,6 +36,7 @@ class Installed:
     current: Release | None = None
     changed_file: str = ""
     """A path in the installed code that somebody has changed."""
+    has_master_packages: bool = False
     next: Release | None = None
     """Code that is prepared and does not run yet."""
     earlier: Release | None = None

@@ -15,7 +15,7 @@ from functools import cache
 from typing import Any
 
 from k8sfromscratch.component_base.flags import Flags
-from k8sfromscratch.machine_tool.layout import PYTHON, UNITS, VENV
+from k8sfromscratch.machine_tool.layout import PROGRAM_NAMES, PYTHON, UNITS, VENV
 from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.cluster.sections.programs import translate_flags
 from k8sfromscratch.provisioning.connections.remote import Check
@@ -75,14 +75,14 @@ def service(name: str, files: Sequence[File] = (), *, code: str = "", **values: 
 
 
 def component(
-    machine: Machine, name: str, description: str, flags: Flags, files: Sequence[File], *more: str, stop_s: int = 20
+    machine: Machine, name: str, description: str, flags: Flags, files: Sequence[File], stop_s: int = 20
 ) -> Service:
-    """Returns the service of the component that has these flags, with the words in `more` and the user's flags.
+    """Returns the service of the component that has these flags, with the user's flags.
 
     If the setting `programs` names a program for NAME, the service runs that one. systemd kills the process if it has not
     ended `stop_s` seconds after SIGTERM.
     """
-    module, argv = type(flags).__module__.rpartition(".")[0], machine.build_argv(flags, *more)
+    module, argv = type(flags).__module__.rpartition(".")[0], machine.build_argv(flags)
     if program := machine.find_program(name):
         command = f"{PROGRAMS}/{hash_file(program.path)[:16]}/{name}"
         values: dict[str, Any] = {"command": command, "argv": translate_flags(name, argv, program), "is_upstream": True}
@@ -91,12 +91,12 @@ def component(
 
 
 def combined_service(
-    machine: Machine, name: str, description: str, module: str, parts: Mapping[str, Part], *more: str, **values: Any
+    machine: Machine, name: str, description: str, module: str, parts: Mapping[str, Part], **values: Any
 ) -> Service:
-    """Returns a service that runs several components in one process (`embedded.parts`), each with the words in `more`."""
+    """Returns a service that runs several components in one process (`embedded.parts`)."""
     if replaced := [part for part in parts if machine.find_program(part)]:
         raise StepFailed(f"programs: {replaced[0]} needs control_plane: separate")
-    argv = [word for part, (flags, _) in parts.items() for word in (part, *machine.build_argv(flags, *more))]
+    argv = [word for part, (flags, _) in parts.items() for word in (part, *machine.build_argv(flags))]
     files = list(dict.fromkeys(file for _, read in parts.values() for file in read))
     return python_service(machine, name, description, module, argv, files, **values)
 
@@ -112,11 +112,12 @@ def python_service(
     **values: Any,
 ) -> Service:
     """Returns a service that runs one of our modules. It also restarts if the installed code changes."""
+    python = f"{VENV}/bin/{name}" if name in PROGRAM_NAMES else PYTHON
     return service(
         name,
         files,
         code=machine.artifacts.environment.identity,
-        command=f"{PYTHON} -m {module}",
+        command=f"{python} -m {module}",
         argv=argv,
         is_upstream=False,
         description=description,

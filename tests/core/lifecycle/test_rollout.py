@@ -50,7 +50,8 @@ def test_a_restart_is_refused_exactly_if_it_costs_the_majority(members: int) -> 
 def test_only_flags_that_containers_cannot_follow_need_a_drain() -> None:
     assert not needs_drain(["kubelet", "--max-pods=10"], ["kubelet", "--max-pods=20"])
     assert needs_drain(["kubelet"], ["kubelet", "--cgroup-driver=systemd"])
-    assert needs_drain(["python", "-m", "kubelet"], ["kubelet"])
+    assert needs_drain(["/venv/bin/kubelet", "-m", "kubelet"], ["/programs/1/kubelet"])
+    assert not needs_drain(["/venv/bin/python", "-m", "kubelet"], ["/venv/bin/kubelet", "-m", "kubelet"])
 
 
 @pytest.mark.parametrize(
@@ -58,6 +59,9 @@ def test_only_flags_that_containers_cannot_follow_need_a_drain() -> None:
     [
         ({"m": MASTER, "w": WORKER}, ["w", "m"]),
         ({"m": MASTER, "w": History(False, OLD, None)}, ["m"]),
+        # The worker has another architecture or Python.
+        ({"m": MASTER, "w": History(False, replace(NEW, identity="e p2"), replace(OLD, identity="e p1"))}, ["w", "m"]),
+        ({"m": MASTER, "w": History(False, replace(OLD, identity="e p1"), None)}, ["m"]),
         # The worker was left out of the last upgrade, and must not lose the one before.
         ({"m": MASTER, "w": History(False, OLD, replace(OLD, identity="d p0"))}, ["m"]),
         ({"m": replace(MASTER, is_unfinished=True, earlier=None), "w": WORKER}, ["m"]),

@@ -37,7 +37,8 @@ def test_the_dry_run_lists_no_changes(lab: Lab) -> None:
 def test_a_second_run_changes_and_restarts_nothing(lab: Lab) -> None:
     before = lab.invocations()
     # The other services depend on the lab's options.
-    nodes = {(machine.name, "kubelet.service") for machine in lab.spec.machines}
+    units = ["kubelet.service", *["kube-proxy.service"] * (lab.spec.control_plane != "compact")]
+    nodes = {(machine.name, unit) for machine in lab.spec.machines for unit in units}
     assert before.keys() >= nodes | {(master, "etcd.service") for master in lab.masters}
     output = pyinfra(lab, "-y")
     total = re.search(r"Grand total +(\d+) +(-|\d+) +(-|\d+) +(\d+)", output)

@@ -26,7 +26,8 @@ def file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
         return tmp_path / name
 
     def describe(architecture: str) -> BundledSystem:
-        environment = Environment("3.13", write(f"d-{architecture}"), "d1", write("project"), PROJECT.hash, True)
+        dependencies = write(f"d-{architecture}"), write(f"m-{architecture}")
+        environment = Environment("3.13", *dependencies, "d1", write("project"), PROJECT.hash, True)
         images = [
             Image(name, f"{name}:1", write(f"{name}-{architecture}"), "sha256:1") for name in ("user", "prometheus")
         ]
@@ -47,6 +48,7 @@ def test_each_machine_gets_the_files_of_its_architecture(file: Path, architectur
     system = open_bundle(file).select("debian 13", architecture)
     artifacts = system.get_artifacts(monitoring=False)
     assert artifacts.environment.dependencies.read_text() == f"content of d-{architecture}"
+    assert artifacts.environment.for_masters.read_text() == f"content of m-{architecture}"
     assert artifacts.environment.identity == f"d1 {PROJECT.hash}"
     assert [image.archive.read_text() for image in artifacts.images] == [f"content of user-{architecture}"]
     assert system.get_artifacts(monitoring=True).image("prometheus").reference == "prometheus:1"

@@ -1,6 +1,8 @@
 """Environments are built from the installed package, for the machines' Python and architecture."""
 
+import hashlib
 import os
+import shutil
 import subprocess
 import sys
 import tarfile
@@ -14,36 +16,45 @@ from k8sfromscratch.provisioning.artifacts import build, bytecode, environment, 
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 from k8sfromscratch.provisioning.artifacts.project import HOST_ONLY, Project, read_project
 from k8sfromscratch.provisioning.artifacts.wheelhouse import Wheelhouse
+from k8sfromscratch.provisioning.errors import LabError
 
 THIS = f"{sys.version_info.major}.{sys.version_info.minor}"
 OTHER = f"{sys.version_info.major}.{sys.version_info.minor + 20}"
 """A Python version that this host does not have."""
 
 
-def write_wheel(directory: Path, python: str, *requirements: str) -> Path:
-    file = directory / f"only_newer-1.0-cp{python.replace('.', '')}-none-manylinux_2_28_x86_64.whl"
+def write_wheel(directory: Path, name: str, answer: int = 42) -> str:
+    """Returns its entry for the lock."""
+    file = directory / f"{name}-1.0-py3-none-manylinux_2_28_x86_64.whl"
     described = {
-        "METADATA": f"Metadata-Version: 2.1\nName: only-newer\nVersion: 1.0\nRequires-Python: >={python}\n"
-        + "".join(f"Requires-Dist: {requirement}\n" for requirement in requirements),
+        "METADATA": f"Metadata-Version: 2.1\nName: {name}\nVersion: 1.0\n",
         "WHEEL": "Wheel-Version: 1.0\nGenerator: test\nRoot-Is-Purelib: false\n",
         "RECORD": "",
     }
     with zipfile.ZipFile(file, "w") as wheel:
-        wheel.writestr("only_newer.py", "answer = 42\n")
-        for name, text in described.items():
-            wheel.writestr(f"only_newer-1.0.dist-info/{name}", text)
-    return file
+        wheel.writestr(f"{name}.py", f"answer = {answer}\n")
+        for part, text in described.items():
+            wheel.writestr(f"{name}-1.0.dist-info/{part}", text)
+    return f"{name}==1.0 \\\n    --hash=sha256:{hashlib.sha256(file.read_bytes()).hexdigest()}\n"
+
+
+def use_cache(folder: Path, index: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(environment, "CACHE_DIR", folder)
+    monkeypatch.setattr(environment, "SHIPPED", folder / "shipped")
+    monkeypatch.setattr(wheelhouse, "CACHE_DIR", folder)
+    for python in (THIS, OTHER):
+        shutil.copytree(index, Wheelhouse(python).directory)
 
 
 @pytest.fixture
 def cache(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """An empty cache that has one small wheel for each Python."""
-    monkeypatch.setattr(environment, "CACHE_DIR", tmp_path)
-    monkeypatch.setattr(environment, "SHIPPED", tmp_path / "shipped")
-    monkeypatch.setattr(wheelhouse, "CACHE_DIR", tmp_path)
-    for python in (THIS, OTHER):
-        Wheelhouse(python).directory.mkdir(parents=True)
-        write_wheel(Wheelhouse(python).directory, python)
+    """A cache that has only two small wheels. pip finds them in its folder `index`."""
+    (index := tmp_path / "index").mkdir()
+    monkeypatch.setenv("PIP_NO_INDEX", "1")
+    monkeypatch.setenv("PIP_FIND_LINKS", str(index))
+    monkeypatch.setattr(wheelhouse, "LOCK", tmp_path / "nodes.lock")
+    wheelhouse.LOCK.write_text(write_wheel(index, "common") + write_wheel(index, "numpy"))
+    use_cache(tmp_path, index, monkeypatch)
     return tmp_path
 
 
@@ -55,7 +66,7 @@ def test_a_host_without_the_machines_python_sends_sources_that_everyone_can_read
         os.umask(umask)
     assert not made.compiled
     with tarfile.open(made.dependencies) as dependencies, tarfile.open(made.project) as project:
-        assert "./only_newer.py" in dependencies.getnames()
+        assert [name for name in dependencies.getnames() if name.endswith(".py")] == ["./common.py"]
         assert project.getnames() == [".", "./k8sfromscratch", "./k8sfromscratch/a.py"]
         found = {(entry.isdir(), entry.mode, entry.uid) for entry in (*dependencies, *project)}
     assert found == {(True, 0o755, 0), (False, 0o644, 0)}
@@ -98,23 +109,42 @@ def test_the_machines_get_the_components_and_the_schemas() -> None:
     assert any(name.startswith("k8sfromscratch/api/data/schemas-") for name in files)
 
 
-def test_requirements_are_those_of_nodes() -> None:
-    names = {requirement.partition(">")[0] for requirement in Wheelhouse().requirements}
-    assert {"aiohttp", "grpcio", "docker"} <= names and not {"pyinfra", "pytest"} & names
+def test_a_changed_pin_is_new_code_for_the_machines() -> None:
+    assert read_project().files["k8sfromscratch/nodes.lock"] == wheelhouse.LOCK.read_bytes()
 
 
-def test_conditions_of_requirements_are_evaluated_for_the_nodes(tmp_path: Path) -> None:
-    wheel = write_wheel(
-        tmp_path,
-        THIS,
-        'old>=2; python_version < "3.12"',
-        'arm; platform_machine == "aarch64"',
-        'mac; sys_platform == "darwin"',
-        'speed; extra == "fast"',
-        "Only.Newer",
-    )
-    assert Wheelhouse("3.11", "amd64").find_missing([wheel]) == ["old>=2"]
-    assert Wheelhouse("3.13", "arm64").find_missing([wheel]) == ["arm"]
+def test_conditions_of_the_lock_are_evaluated_for_the_nodes(cache: Path) -> None:
+    conditions = {"old": "python_version < '3.12'", "arm": "platform_machine == 'aarch64'", "mac": "os_name == 'nt'"}
+    wheelhouse.LOCK.write_text("".join(f"{name}==1 ; {each} --hash=sha256:0\n" for name, each in conditions.items()))
+    assert [str(pin) for pin in Wheelhouse("3.11", "amd64").pins] == ["old==1 --hash=sha256:0"]
+    assert [pin.name for pin in Wheelhouse("3.13", "arm64").pins] == ["arm"]
+
+
+@pytest.mark.parametrize("line", ["a==1", "a>=1 --hash=sha256:0", "<<<<<<< HEAD"])
+def test_each_entry_of_the_lock_needs_a_release_and_a_hash(cache: Path, line: str) -> None:
+    wheelhouse.LOCK.write_text(line)
+    with pytest.raises(LabError, match="make lock"):
+        Wheelhouse().ensure()
+
+
+def test_a_file_with_another_hash_is_used_only_after_the_lock_has_changed(cache: Path) -> None:
+    wheels = Wheelhouse(THIS)
+    write_wheel(wheels.directory, "common", answer=43)
+    with pytest.raises(LabError, match="lacks the locked file of common"):
+        wheels.ensure()
+    shutil.rmtree(wheels.directory)
+    entry = write_wheel(cache / "index", "common", answer=43)
+    with pytest.raises(LabError, match="DO NOT MATCH THE HASHES"):
+        wheels.ensure()
+    wheelhouse.LOCK.write_text(entry)
+    assert list(Wheelhouse(THIS).ensure()) == ["common"] and Wheelhouse(THIS).hash != wheels.hash
+
+
+def test_builds_in_two_directories_have_the_same_bytes(cache: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    first = environment.ensure(Wheelhouse(THIS), code := Project({"p/a.py": b"x = 1\n"}))
+    use_cache(cache / "elsewhere", cache / "index", monkeypatch)
+    second = environment.ensure(Wheelhouse(THIS), code)
+    assert [file.read_bytes() for file in first.archives] == [file.read_bytes() for file in second.archives]
 
 
 def test_another_version_removes_no_file_of_a_running_deployment(cache: Path, monkeypatch: pytest.MonkeyPatch) -> None:

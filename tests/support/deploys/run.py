@@ -49,12 +49,13 @@ def build_artifacts(
     project: str = "p1", dependencies: str = "d1", *, image: str = "1", python: str = "3.11", is_compiled: bool = True
 ) -> build.Artifacts:
     """The arguments are the hashes of the parts. `image` is the digest of the add-ons' image."""
-    archives = Path(f"dependencies-{dependencies}.tar.gz"), Path(f"project-{project}.tar.gz")
+    archives = Path(f"dependencies-{dependencies}.tar.gz"), Path(f"masters-{dependencies}.tar.gz")
     images = tuple(
         Image(name, f"docker.io/k8sfromscratch/{name}:1", Path(f"{name}@{digest}.tar"), digest)
         for name, digest in {"addons": image, "prometheus": "2"}.items()
     )
-    return build.Artifacts(Environment(python, archives[0], dependencies, archives[1], project, is_compiled), images)
+    environment = Environment(python, *archives, dependencies, Path(f"project-{project}.tar.gz"), project, is_compiled)
+    return build.Artifacts(environment, images)
 
 
 ARTIFACTS = build_artifacts()

@@ -13,7 +13,7 @@ from typing import Any
 
 from k8sfromscratch import DATA_FORMAT, __version__
 from k8sfromscratch.core.lifecycle.rollout import Release
-from k8sfromscratch.machine_tool.layout import NEXT_VENV, VENV
+from k8sfromscratch.machine_tool.layout import MASTER_PACKAGES, NEXT_VENV, VENV
 from k8sfromscratch.provisioning import system
 from k8sfromscratch.provisioning.connections.installation import Installed
 from k8sfromscratch.provisioning.operations.facts import FileState, UnitState
@@ -109,7 +109,13 @@ class SimulatedHost:
             stamps = [self.contents.get(f"{venv}/{part}.stamp", b"").decode() for part in ("dependencies", "project")]
             return Release(__version__, DATA_FORMAT, " ".join(stamps)) if all(stamps) else None
 
-        return Installed(read_code(VENV), next=read_code(NEXT_VENV), units=tuple(self.units), has_checkpoint=True)
+        return Installed(
+            read_code(VENV),
+            next=read_code(NEXT_VENV),
+            units=tuple(self.units),
+            has_checkpoint=True,
+            has_master_packages=f"{MASTER_PACKAGES}.stamp" in self.contents,
+        )
 
     def switch(self, units: Mapping[str, str], *, has_code: bool) -> None:
         """Does the work that the roles leave to the rollout."""
@@ -197,7 +203,7 @@ _COMMANDS: dict[str, Callable[..., object]] = {
         names.split()
     ),
     r"ctr --namespace k8s.io images import (?:--no-unpack )?(\S+) && ctr .* label .* && rm \S+": SimulatedHost._import,
-    r"mkdir -p /opt/cni/bin && for plugin .+": _ignore,
+    r"mkdir -p /opt/cni/bin && for plugin .+|for name in .+ ln -sf python .+|install -d -m 755 \S+": _ignore,
     r"docker load --quiet --input (\S+) && rm \S+": SimulatedHost._import,
     r"rm -rf (\S+) && /usr/bin/python3[.]\d+ -m venv .+": SimulatedHost._delete,
     r"rm -rf \S+ && mkdir -p \S+ && cp (\S+) (\S+)": SimulatedHost._copy,

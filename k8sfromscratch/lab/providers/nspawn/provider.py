@@ -183,7 +183,8 @@ class NspawnProvider(Provider):
         built_artifacts = artifacts.ensure(node_image.PYTHONS[self.spec.debian], monitoring=self.spec.monitoring)
         environment = built_artifacts.environment
         is_compatible = environment.compiled and (image / environment.interpreter.lstrip("/")).exists()
-        trees = [*(environment.trees if is_compatible else ()), image]
+        code = environment.trees if machine.role == "master" else environment.worker_trees
+        trees = [*(code if is_compatible else ()), image]
         fresh = machine_directory.with_suffix(".new")
         shutil.rmtree(fresh, ignore_errors=True)
         for part in ("upper", "work", "root", "containerd", "docker"):

@@ -27,6 +27,8 @@ class Component:
     model: str
     reserved: Mapping[str, str] = field(default_factory=dict)
     """Flag → why the user cannot set it. Other values would lose data or split the cluster."""
+    scanned: Sequence[str] = ()
+    """Flags that a unit has even with their default. Scanners for the CIS benchmark would assume an unsafe one."""
 
     def load(self) -> type[Flags]:
         """Imports the class only now, because most clusters have no additional flags."""
@@ -56,15 +58,20 @@ COMPONENTS = {
             etcd_servers="external_etcd",
             service_cluster_ip_range="service_cidr",
         ),
+        ("profiling",),
     ),
     "controller_manager_flags": Component(
         "controller_manager",
         "ControllerManagerFlags",
         _reserve("", cluster_cidr="pod_cidr", service_cluster_ip_range="service_cidr"),
+        ("profiling", "terminated_pod_gc_threshold"),
     ),
-    "scheduler_flags": Component("scheduler", "SchedulerFlags"),
+    "scheduler_flags": Component("scheduler", "SchedulerFlags", scanned=("profiling",)),
     "kubelet_flags": Component(
-        "kubelet", "KubeletFlags", _reserve("hostname_override cluster_dns", cluster_domain="cluster_domain")
+        "kubelet",
+        "KubeletFlags",
+        _reserve("hostname_override cluster_dns", cluster_domain="cluster_domain"),
+        ("anonymous_auth", "authorization_mode", "read_only_port"),
     ),
     "kube_proxy_flags": Component("proxy", "ProxyFlags", _reserve("hostname_override", cluster_cidr="pod_cidr")),
     "flannel_flags": Component(
