@@ -1,7 +1,8 @@
 """Client for gRPC services on a Unix socket, such as container runtimes and storage drivers."""
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterator
+from contextlib import contextmanager
 from typing import Any
 
 import grpc
@@ -53,24 +54,10 @@ class SocketChannel:
         call = self._channel.unary_unary(
             method, request_serializer=type(request).SerializeToString, response_deserializer=response.FromString
         )
-        task = asyncio.current_task()
-        assert task is not None
-        cancellations = task.cancelling()
-        try:
+        with _keep_cancellations_apart():
             return _check_decoded(
                 await call(request, timeout=timeout_s, metadata=metadata, wait_for_ready=wait_for_ready)
             )
-        except grpc.aio.AioRpcError as error:
-            if task.cancelling() > cancellations:
-                # If the call ends at the same moment, grpc hides the cancellation. Without this, the caller's timeout
-                # would be lost.
-                raise asyncio.CancelledError from error
-            raise
-        except (asyncio.CancelledError, grpc.aio.UsageError) as error:
-            if task.cancelling() > cancellations:
-                raise
-            # `close` cancels running calls, not their callers. Without this, the tasks of the callers would end silently.
-            raise _build_error(grpc.StatusCode.CANCELLED, "the connection was closed") from error
 
     async def stream(self, method: str, request: Any, response: Any) -> AsyncIterator[Any]:
         """Yields the responses of a method that returns a stream. Ends when the server ends the stream.
@@ -81,13 +68,35 @@ class SocketChannel:
             method, request_serializer=type(request).SerializeToString, response_deserializer=response.FromString
         )(request)
         try:
-            async for answer in call:
-                yield _check_decoded(answer)
+            with _keep_cancellations_apart():
+                async for answer in call:
+                    yield _check_decoded(answer)
         finally:
             call.cancel()
 
     async def close(self) -> None:
         await self._channel.close()
+
+
+@contextmanager
+def _keep_cancellations_apart() -> Iterator[None]:
+    """Raises CancelledError if the calling task was canceled, and AioRpcError if only the call was."""
+    task = asyncio.current_task()
+    assert task is not None
+    cancellations = task.cancelling()
+    try:
+        yield
+    except grpc.aio.AioRpcError as error:
+        if task.cancelling() > cancellations:
+            # If the call ends at the same moment, grpc hides the cancellation. Without this, the caller's timeout
+            # would be lost.
+            raise asyncio.CancelledError from error
+        raise
+    except (asyncio.CancelledError, grpc.aio.UsageError) as error:
+        if task.cancelling() > cancellations:
+            raise
+        # `close` cancels running calls, not their callers. Without this, the tasks of the callers would end silently.
+        raise _build_error(grpc.StatusCode.CANCELLED, "the connection was closed") from error
 
 
 def _check_decoded(answer: Any) -> Any:

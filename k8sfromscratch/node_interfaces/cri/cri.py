@@ -7,7 +7,7 @@ manages the connection, timeouts and errors.
 import json
 import math
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from typing import Any
 
 import grpc
@@ -19,6 +19,7 @@ from k8sfromscratch.core.kubelet.containers.runtime_config import ContainerConfi
 from k8sfromscratch.core.kubelet.images.registry_credentials import RegistryCredentials
 from k8sfromscratch.core.kubelet.runtime_state import Container, Sandbox
 from k8sfromscratch.node_interfaces.cri import cri_convert as convert
+from k8sfromscratch.node_interfaces.cri.containerd_events import subscribe
 from k8sfromscratch.node_interfaces.cri.containerd_layers import find_layers
 from k8sfromscratch.node_interfaces.cri.cri_messages import messages
 from k8sfromscratch.node_interfaces.cri.interface import (
@@ -99,6 +100,13 @@ class CriRuntime:
 
     async def set_pod_cidr(self, pod_cidr: str) -> None:
         await self._runtime("UpdateRuntimeConfig", runtime_config={"network_config": {"pod_cidr": pod_cidr}})
+
+    async def watch_events(self) -> AsyncIterator[None]:
+        try:
+            async for _ in subscribe(self._channel):
+                yield
+        except grpc.aio.AioRpcError as error:
+            raise _convert_error("Subscribe", error, self._endpoint) from error
 
     # Sandboxes
 

@@ -10,7 +10,7 @@ interface for containerd and all other CRI runtimes. `core.kubelet.containers.ru
     └── NotInRuntime          the sandbox, container or image does not exist
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Protocol
@@ -114,6 +114,10 @@ class Runtime(Protocol):
     async def readiness(self) -> RuntimeReadiness: ...
 
     async def set_pod_cidr(self, pod_cidr: str) -> None: ...
+
+    def watch_events(self) -> AsyncIterator[None]:
+        """Yields when a sandbox or container changes. Fails at once if the runtime sends no events."""
+        ...
 
     async def run_sandbox(self, config: SandboxConfig) -> str: ...
 

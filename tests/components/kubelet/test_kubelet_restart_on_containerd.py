@@ -5,7 +5,7 @@ import os
 
 from k8sfromscratch.client import Informer
 from k8sfromscratch.components.kubelet.node.pod_groups import locate_pod_group
-from k8sfromscratch.components.kubelet.pods.node_workers import RELIST_S
+from k8sfromscratch.components.kubelet.pods import relist_timer
 from k8sfromscratch.core.kubelet.containers import container_config
 from k8sfromscratch.linux.cgroup_usage import GroupReader
 
@@ -44,7 +44,7 @@ def test_a_restarted_kubelet_ends_no_pod_before_it_has_read_all_pods(run_story, 
 
     async def wait_longer(informer: Informer) -> None:
         await wait_synced(informer)
-        await asyncio.sleep(2 * RELIST_S)
+        await asyncio.sleep(2 * relist_timer.RELIST_S)
 
     async def story(made):
         await made.create("app")
@@ -52,10 +52,31 @@ def test_a_restarted_kubelet_ends_no_pod_before_it_has_read_all_pods(run_story, 
         await made.stop_kubelet()
         monkeypatch.setattr(Informer, "wait_synced", wait_longer)
         await made.start_kubelet()
-        await asyncio.sleep(3 * RELIST_S)
+        await asyncio.sleep(3 * relist_timer.RELIST_S)
         (kept,) = [container for _, container in await made.runtime.list_containers(before["metadata"]["uid"])]
         assert before["status"]["containerStatuses"][0]["containerID"].endswith(f"://{kept.id}")
         assert kept.alive
+
+    run_story(story)
+
+
+def test_an_idle_kubelet_notices_the_end_of_a_container(run_story, monkeypatch, tmp_path):
+    """Without an event of the runtime, the kubelet would list the containers only after an hour."""
+    for name, value in {"QUIET_S": 3600, "RELIST_S": 0.5, "SUBSCRIBE_S": 1}.items():
+        monkeypatch.setattr(relist_timer, name, value)
+    waiting = {
+        "name": "app",
+        "command": ["sh", "-c", "until [ -e /signal/end ]; do sleep 0.2; done"],
+        "volumeMounts": [{"name": "signal", "mountPath": "/signal"}],
+    }
+
+    async def story(made):
+        volumes = [{"name": "signal", "hostPath": {"path": str(tmp_path)}}]
+        await made.create("app", waiting, restartPolicy="Never", volumes=volumes)
+        await made.running("app")
+        await asyncio.sleep((relist_timer.RELISTS_AFTER_EVENT + 4) * relist_timer.RELIST_S)
+        (tmp_path / "end").touch()
+        await made.ended("app", "Succeeded")
 
     run_story(story)
 

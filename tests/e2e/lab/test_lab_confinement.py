@@ -29,3 +29,9 @@ def test_the_confined_renewal_runs_on_masters_and_workers(lab: Lab) -> None:
     for machine in (lab.masters[0], *lab.workers[:1]):
         lab.ssh(machine, f"systemctl start --wait {RENEWAL} || {{ journalctl -n 30 -u {RENEWAL}; exit 1; }}")
         assert "pki/kubelet.crt" in str(lab.get("node", machine)["metadata"]["annotations"])
+
+
+def test_the_services_trust_the_authorities_of_the_system(lab: Lab) -> None:
+    variables = lab.ssh(lab.masters[0], "systemctl show --value --property=Environment kube-apiserver").strip()
+    verified = lab.ssh(lab.masters[0], f"env {variables} openssl verify /etc/ssl/certs/ISRG_Root_X1.pem")
+    assert verified.endswith(": OK\n")

@@ -1,7 +1,7 @@
 """Manages all pods of the node, with one worker for each.
 
 Changes in the API (informer), in the manifests of static pods and in the runtime (PLEG) trigger the workers. PLEG, the pod lifecycle event generator,
-lists the runtime's containers every second and triggers the workers of changed pods. This also works with runtimes that
+lists the runtime's containers (`relist_timer`) and triggers the workers of changed pods. This also works with runtimes that
 send no events. The runtime can contain pods that were deleted from the API while the kubelet was down. They get a
 worker that ends and removes them. So no other program may use the same runtime.
 
@@ -25,13 +25,13 @@ from k8sfromscratch.components.kubelet.pods.context import Context
 from k8sfromscratch.components.kubelet.pods.manifests import Manifests
 from k8sfromscratch.components.kubelet.pods.mirror_pods import MirrorPods
 from k8sfromscratch.components.kubelet.pods.pod_worker import PodWorker
+from k8sfromscratch.components.kubelet.pods.relist_timer import RelistTimer
 from k8sfromscratch.core.kubelet.runtime_state import Container, ContainerState, Ending, PodRuntime
 from k8sfromscratch.node_interfaces.cri.interface import PodIdentity, RuntimeFailure
 
 log = logging.getLogger(__name__)
 
 
-RELIST_S = 1.0
 HOUSEKEEPING_S = 60.0
 REPLACE_S = 5.0
 
@@ -53,6 +53,7 @@ class Pods:
         self._workers: dict[str, PodWorker] = {}
         self._tasks: asyncio.TaskGroup | None = None
         self._seen: dict[str, frozenset[tuple[str, object]]] = {}
+        self._relist_timer = RelistTimer(context.runtime.watch_events)
         context.admission.on_resize = self._poke
         context.claims.on_health = self._poke
 
@@ -64,7 +65,12 @@ class Pods:
             if self._manifests is not None:
                 tasks.create_task(self._manifests.run(self._on_manifests))
             await run_supervised(
-                self._context.env, "kubelet", self._mirrors.run, self._watch_runtime, self._release_orphans
+                self._context.env,
+                "kubelet",
+                self._mirrors.run,
+                self._relist_timer.run,
+                self._watch_runtime,
+                self._release_orphans,
             )
 
     async def _follow_api(self) -> None:
@@ -241,7 +247,7 @@ class Pods:
             except RuntimeFailure as error:
                 log.warning("cannot list the runtime's containers: %s", error)
             measurements.relist_s.observe(clock.monotonic() - began_s)
-            await asyncio.sleep(RELIST_S)
+            await self._relist_timer.wait()
 
     async def _relist(self) -> None:
         found: dict[str, set[tuple[str, object]]] = {}

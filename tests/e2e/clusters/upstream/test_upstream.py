@@ -17,15 +17,9 @@ from tests.e2e.clusters.conftest import Cluster, Clusters, Machines, run
 from tests.e2e.clusters.guides import Guide
 from tests.e2e.clusters.waiting import wait_until
 from tests.support.programs import conda
+from tests.support.programs.upstream_kubelet import PREPARE_CONTAINER
 
 PACKAGES = ("kubernetes-server=1.34.3", "kubernetes-node=1.34.3")
-PREPARE_CONTAINER = """
-ln -sf /dev/null /dev/kmsg
-for each in kernel/panic=10 kernel/panic_on_oops=1 vm/overcommit_memory=1; do
-    file=$(mktemp -p /run) && echo ${each#*=} >$file && mount --bind $file /proc/sys/${each%=*}
-done
-"""
-"""Upstream's kubelet needs the kernel's log and these values, which a container cannot change."""
 INSTALL_KUBELET = """
 cat >/etc/systemd/system/kubelet.service <<'END'
 [Service]

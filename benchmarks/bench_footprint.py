@@ -1,0 +1,170 @@
+"""Measures what the default lab costs: its start, an idle minute, its memory, the start of 40 pods, and a worker's files.
+
+    python benchmarks/bench_footprint.py [--runs 3] [--baseline CHECKOUT] [--upstream FOLDER] [--labs default,floor]
+
+These labs of three machines take turns:
+
+    default, compact   this checkout, with each layout
+    floor              no cluster: only systemd, sshd and containerd
+    baseline           a checkout of commit b80ec526 with its `.venv`
+    upstream           the five programs in FOLDER instead of ours
+
+Private memory is memory that no file backs. A program's processor time includes its ended children. Needs root and an idle
+host. The first start of each checkout fills its caches and is not counted. Exits with 1 if a ratio to the baseline is missed.
+"""
+
+import argparse
+import json
+import os
+import re
+import sys
+import tempfile
+import time
+from collections import defaultdict
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+
+from bench_lab import OWN, ROOT, Lab
+from measuring import Figures, Wanted, cpu_s, figure, medians_of
+
+from k8sfromscratch.lab.providers.base import Access
+from k8sfromscratch.lab.providers.nspawn import cgroups
+from k8sfromscratch.lab.spec import load_spec
+from k8sfromscratch.machine_tool.layout import VENV
+from k8sfromscratch.provisioning import kubectl
+from k8sfromscratch.provisioning.cluster.sections.programs import FLAG_SETTINGS
+from k8sfromscratch.provisioning.shell import run
+from tests.support.programs.upstream_kubelet import PREPARE_CONTAINER
+
+PODS, SETTLE_S, IDLE_S = 40, 20, 60
+MACHINES = {each.name: str(each.address) for each in load_spec(environ=OWN | {"LAB_WORKERS": "2"}).machines}
+TARGETS = (
+    ("default", Wanted("start_s", "new lab, until DNS answers", 0.5, False, "s")),
+    ("default", Wanted("idle_percent", "idle processor time", 0.33, False, "% of a core")),
+    ("default", Wanted("private_mb", "private memory", 0.6, False, "MB")),
+    ("compact", Wanted("private_mb", "private memory", 0.4, False, "MB")),
+    ("default", Wanted("pods_s", f"the host's processor time for {PODS} pods", 0.6, False, "s")),
+    ("default", Wanted("files_mb", "environment of a worker", 0.5, False, "MB")),
+)
+
+
+def ssh(lab: Lab, machine: str, command: str) -> str:
+    keys = lab.directory / "ssh"
+    return run(Access(MACHINES[machine], keys / "id_ed25519", keys / "known_hosts").argv(command))
+
+
+def sum_by_program(read: Callable[[int], float]) -> Figures:
+    sums: Figures = defaultdict(float)
+    for pid in (pid for machine in MACHINES for pid in cgroups.processes(f"{OWN['LAB_NAME']}-{machine}")):
+        with suppress(OSError, IndexError):  # it has ended
+            words = Path(f"/proc/{pid}/cmdline").read_text().replace("\0", " ").split()
+            sums[words[2].rpartition(".")[2] if words[1:2] == ["-m"] else Path(words[0]).name] += read(pid)
+    return sums
+
+
+def read_private_mb(pid: int) -> float:
+    return int(re.findall(r"Pss_Anon:\s+(\d+)", Path(f"/proc/{pid}/smaps_rollup").read_text())[0]) / 1024
+
+
+def read_times_s(since: Figures | None = None) -> Figures:
+    times_s = sum_by_program(lambda pid: cpu_s(pid, with_children=True))
+    return {name: spent_s - (since or {}).get(name, 0) for name, spent_s in times_s.items()}
+
+
+def read_host_s() -> float:
+    user, nice, system, _, _, hard, soft = map(int, Path("/proc/stat").read_text().split()[1:8])
+    return (user + nice + system + hard + soft) / os.sysconf("SC_CLK_TCK")
+
+
+def start_pods(lab: Lab) -> None:
+    client = [str(kubectl.ensure()), f"--kubeconfig={lab.directory / 'admin.kubeconfig'}"]
+    container = {"name": "a", "image": "busybox", "imagePullPolicy": "Never", "command": ["sleep", "9999"]}
+    template = {"metadata": {"labels": {"app": "a"}}, "spec": {"containers": [container]}}
+    spec = {"replicas": PODS, "selector": {"matchLabels": {"app": "a"}}, "template": template}
+    deployment = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "a"}, "spec": spec}
+    run([*client, "create", "--validate=false", "--filename=-"], stdin=json.dumps(deployment))
+    run([*client, "rollout", "status", "deployment/a"], timeout_s=600)
+
+
+def measure(name: str, lab: Lab) -> Figures:
+    """Creates the lab, prints the budget of its programs, and returns the totals."""
+    began_s = time.monotonic()
+    if command := {"floor": "systemctl start containerd", "upstream": PREPARE_CONTAINER}.get(name):
+        for machine in MACHINES:
+            lab.command("start", machine)
+            ssh(lab, machine, command)
+    if name != "floor":
+        lab.command("up")
+    totals, budget = {"start_s": time.monotonic() - began_s}, {"start_cpu_s": read_times_s()}
+    time.sleep(SETTLE_S)
+    before = read_times_s()
+    time.sleep(IDLE_S)
+    budget["idle_percent"] = {program: 100 * spent_s / IDLE_S for program, spent_s in read_times_s(before).items()}
+    budget["private_mb"] = sum_by_program(read_private_mb)
+    if name != "floor":
+        before, host_s = read_times_s(), read_host_s()
+        start_pods(lab)
+        totals["pods_s"], budget["pods_cpu_s"] = read_host_s() - host_s, read_times_s(before)
+        totals["files_mb"] = int(ssh(lab, "worker-1", f"du -sk {VENV}").split()[0]) / 1024
+    print(f"\n{name:28}" + "".join(f"{column:>14}" for column in budget))
+    for program in sorted({program for column in budget.values() for program in column}):
+        print(f"  {program:26}" + "".join(f"{column.get(program, 0):14.2f}" for column in budget.values()), flush=True)
+    return totals | {column: sum(values.values()) for column, values in budget.items()}
+
+
+def describe_labs(directory: Path, arguments: argparse.Namespace) -> dict[str, Lab]:
+    """All labs have the same name, so only one can exist at a time."""
+    variables = {"default": {}, "compact": {"LAB_CONTROL_PLANE": "compact"}, "floor": {}}
+    if arguments.baseline:
+        variables["baseline"] = {}
+    if arguments.upstream:
+        programs = {name: str(arguments.upstream.resolve() / name) for name in FLAG_SETTINGS}
+        variables["upstream"] = {"LAB_PROGRAMS": json.dumps(programs)}
+    labs = {}
+    for name in arguments.labs.split(",") if arguments.labs else variables:
+        if name not in variables:
+            raise SystemExit(f"bench_footprint: --labs: with these options, choose from {', '.join(variables)}")
+        checkout = arguments.baseline.resolve() if name == "baseline" else ROOT
+        labs[name] = Lab(directory / "clusters" / OWN["LAB_NAME"], 2, checkout)
+        labs[name].environment |= variables[name]
+    return labs
+
+
+def report(medians: dict[str, Figures]) -> bool:
+    """Prints the totals. Returns whether all measured targets are met."""
+    for name, totals in medians.items():
+        print(f"{name}: " + ", ".join(f"{column} {figure(totals, column)}" for column in totals))
+    judged = [(name, wanted) for name, wanted in TARGETS if {name, "baseline"} <= medians.keys()]
+    for name, wanted in judged:
+        print(f"{name}, {wanted.text}:", *wanted.columns(medians[name], medians["baseline"]))
+    return all(wanted.judge(medians[name], medians["baseline"])[1] for name, wanted in judged)
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--runs", type=int, default=3)
+    parser.add_argument("--baseline", type=Path)
+    parser.add_argument("--upstream", type=Path)
+    parser.add_argument("--labs", default="")
+    arguments = parser.parse_args()
+    if os.geteuid() != 0:
+        print("bench_footprint: needs root, for nspawn machines", file=sys.stderr)
+        return 2
+    runs: dict[str, list[Figures]] = defaultdict(list)
+    with tempfile.TemporaryDirectory(prefix="kfs-bench-", dir="/var/tmp") as directory:
+        labs = describe_labs(Path(directory), arguments)
+        first = [("", lab) for lab in {lab.checkout: lab for lab in labs.values()}.values()]
+        for name, lab in (*first, *[*labs.items()] * arguments.runs):
+            try:
+                if name:
+                    runs[name].append(measure(name, lab))
+                else:
+                    lab.command("start", "master-1")
+            finally:
+                lab.command("down")
+    return int(not report({name: medians_of(each) for name, each in runs.items()}))
+
+
+if __name__ == "__main__":
+    sys.exit(main())
