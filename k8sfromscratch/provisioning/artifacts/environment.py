@@ -24,7 +24,7 @@ from pathlib import Path
 
 from k8sfromscratch import __version__
 from k8sfromscratch.machine_tool.layout import MASTER_PACKAGES, PROGRAM_NAMES, VENV
-from k8sfromscratch.provisioning.artifacts import layers
+from k8sfromscratch.provisioning.artifacts import elf, layers
 from k8sfromscratch.provisioning.artifacts.bytecode import Compiler, compile_files, find_compiler
 from k8sfromscratch.provisioning.artifacts.cache_lock import UNFINISHED, new_directory, new_file
 from k8sfromscratch.provisioning.artifacts.project import Project
@@ -33,7 +33,7 @@ from k8sfromscratch.provisioning.paths import CACHE_DIR, SHIPPED
 from k8sfromscratch.provisioning.shell import run
 
 FOR_MASTERS = ("bcrypt", "numpy", "obstore", "pynacl", "pyrage")
-"""Half of the environment's size. A contract in pyproject.toml ensures that no program of a worker imports them."""
+"""A third of the environment's size. A contract in pyproject.toml ensures that no program of a worker imports them."""
 UNUSED = (
     "*.c",
     "*.cpp",
@@ -185,6 +185,8 @@ def _install(files: Sequence[Path], wheels: Wheelhouse, root: Path, site: Path, 
             shutil.rmtree(path)
         else:
             path.unlink()
+    for library in site.rglob("*.so"):
+        library.write_bytes(elf.strip(library.read_bytes()))
     if compiler is not None:
         compile_files(compiler, root, sorted(site.rglob("*.py")))
 
