@@ -19,6 +19,7 @@ DIRECTORY = ROOT / ".soak"
 _TENANT = (sys.executable, "-m", "tests.runners.hostile_tenant")
 _SAMPLE = ("--match=^(?!combination|many)", "--once", "--every=47")
 _UNUSED_RIGHTS = Step("unused rights of add-ons", (sys.executable, "-m", "tests.runners.unused_rights"), 300)
+_SLOW = (sys.executable, "-m", "tests.runners.slow_clients")
 _NODE = (sys.executable, "-m", "tests.runners.hostile_node")
 
 
@@ -230,7 +231,11 @@ _SLOW_TESTS = (
     Group(
         "slow-clients",
         "Clients that are slow or abort",
-        (Step("500 of each kind", (sys.executable, "-m", "tests.runners.slow_clients"), 1800),),
+        (
+            Step("500 of each kind", _SLOW, 1800),
+            *run_in_lab(Step("on a master with 2 GB", (*_SLOW, "--lab"), 1800), DIRECTORY / "slow"),
+        ),
+        {**build_lab_variables("nspawn", "kfssl", "10.71.0.0/24", DIRECTORY / "slow"), "LAB_MEMORY_MB": "2048"},
     ),
     Group(
         "churn",

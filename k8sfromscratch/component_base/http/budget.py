@@ -5,7 +5,7 @@ without credentials.
 
     reserve   before the server reads or builds a large body     without room, the request waits, and then gets 429
     charge    for buffers that wait for the client               without room, the largest owner loses a connection
-    stream    before an upgrade, for its idle buffers            without room, the request gets 429
+    hold      before a request that stays open, such as a watch  without room, the request gets 429
 
 An owner can reserve only less than what then stays free. With 64 MiB, the first owner gets up to 32, the next 16, and
 so on. Small bodies need no reservation, so leases and most other requests never wait. Each `Party` has a budget of its
@@ -29,8 +29,10 @@ RESERVED_MAX_BYTES = 64 * 1024**2
 """Lets one user send nine bodies of the largest size at the same time."""
 CHARGED_MAX_BYTES = 48 * 1024**2
 """Enough for the buffers of about 250 clients that do not read."""
-UPGRADES_MAX = 1000
-"""An upgraded connection keeps the buffers of TLS on two sides. One user gets half of them, such as a runner of CI jobs."""
+OPEN_BYTES, RELAYED_BYTES = 12 * 1024, 120 * 1024
+"""The memory of an idle watch, and of an upgraded or relayed request, which keeps the buffers of TLS on two sides."""
+HELD_MAX_BYTES = 10_000 * OPEN_BYTES
+"""One user gets half: 5,000 watches of an operator, or 500 commands of a runner of CI jobs."""
 PARTS_MIN = 4
 """One connection counts as at most a quarter of a limit, because a list can be larger than the whole budget."""
 WAIT_S = 15.0
@@ -80,8 +82,7 @@ class Budget:
 
     def __init__(self) -> None:
         self.reserved, self.charged = _Ledger(RESERVED_MAX_BYTES), _Ledger(CHARGED_MAX_BYTES)
-        self.upgrades = _Ledger(UPGRADES_MAX)
-        """Counts connections instead of bytes."""
+        self.held = _Ledger(HELD_MAX_BYTES)
         self.waiting: dict[str, dict[Account, tuple[int, asyncio.Future[None]]]] = {}
         """The requests of each owner, the oldest first."""
 
@@ -115,7 +116,7 @@ class Account:
         self._budgets, self._budget, self._parent = budgets, budgets["strangers"], parent
         self._abort: Callable[[], None] | None = abort
         self.owner, self.is_stranger = address, True
-        self.reserved = self.charged = 0
+        self.reserved = self.charged = self.held = 0
         self.charged_at_s = 0.0
         self.is_answered = False
         """Whether the last response is sent. Such a connection is the first that its owner loses."""
@@ -125,7 +126,7 @@ class Account:
         if owner != self.owner or self._budget is not self._budgets[party]:
             charged = self.charged
             self.charge(0)
-            self._budget.upgrades.enter(self, 0)
+            self.end_hold()
             self.owner, self._budget, self.is_stranger = owner, self._budgets[party], False
             self.charge(charged)
             if self._parent is not None:
@@ -167,12 +168,17 @@ class Account:
                 del budget.waiting[self.owner]
             budget.grant()
 
-    def require_upgrade(self) -> None:
-        """Counts the connection as upgraded until it is closed. Raises TooManyRequests if its owner has too many."""
-        if not self._budget.upgrades.has_room(self.owner, 1):
+    def hold(self, size_bytes: int) -> None:
+        """Counts the memory of a request until it ends. Raises TooManyRequests if its owner has too many open."""
+        if not self._budget.held.has_room(self.owner, size_bytes):
             raise TooManyRequests("Too many streams are open, please try again later.", retry_after_s=1)
         if self._abort is not None:
-            self._budget.upgrades.enter(self, 1)
+            self.held = size_bytes
+            self._budget.held.enter(self, size_bytes)
+
+    def end_hold(self) -> None:
+        self.held = 0
+        self._budget.held.enter(self, 0)
 
     def set_reserved(self, size_bytes: int) -> None:
         self.reserved = size_bytes
@@ -205,5 +211,5 @@ class Account:
     def close(self) -> None:
         """Ends all charges."""
         self.charge(0)
-        self._budget.upgrades.enter(self, 0)
+        self.end_hold()
         self._abort = None

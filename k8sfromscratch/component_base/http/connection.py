@@ -226,6 +226,8 @@ class HttpConnection(asyncio.Protocol):
         try:
             while self._waiting and await self._answer(self._waiting.popleft()):
                 self._served_bytes = 0
+                if self._account.held:
+                    self._account.end_hold()
                 if self._account.reserved:
                     self._account.release()
                 if len(self._waiting) < PIPELINED_MAX and (self._account.charged or self._is_read_paused):

@@ -37,8 +37,12 @@ OVERHEAD_MAX, OVERHEAD_PER_S = 1000, 200
 """Limits the frames that no request needs, and the requests that are reset before their response (CVE-2023-44487). A
 client that stops cancels each of its streams once, and sends a ping for each.
 """
-IDLE_RESPONDERS_MAX = 32
-"""Responders that wait for the next stream. Starting a task costs a quarter of a GET."""
+IDLE_RESPONDERS_MAX, SERVER_IDLE_MAX = 32, 1000
+"""Responders that wait for the next stream, in one connection and in all. Starting a task costs a quarter of a GET."""
+SERVER_STARTING_MAX = 1000
+"""The streams that all connections can begin in one turn of the event loop. A connection with one of them then gets
+REFUSED_STREAM, after which clients repeat the request (RFC 9113 §8.7).
+"""
 BACKLOG_MAX_BYTES = 256 * 1024
 """Limits the output for a client that does not read. Streams wait then, so it consists of answers to pings and the like."""
 
@@ -135,10 +139,16 @@ class Http2ServerConnection(asyncio.Protocol):
             self.http.overhead += 1
             return responder.add_data(b"", event.ended)
         if event.is_first and not self._is_lost:
+            starting = self.shared.starting
             if self._idle:
                 responder = self._idle.pop()
+                self.shared.idle.discard(responder)
+            elif len(starting) >= SERVER_STARTING_MAX and next(reversed(self._streams.values()), None) in starting:
+                self.http.overhead += 1
+                return self.http.reset(event.stream, frames.REFUSED_STREAM)
             else:
                 self._responders.add(responder := Responder(self))
+                starting.add(responder)
             self._streams[event.stream] = responder
             responder.begin(event)
         return None
@@ -199,18 +209,21 @@ class Http2ServerConnection(asyncio.Protocol):
 
     def keep(self, responder: Responder) -> bool:
         """Returns true if the responder must wait for a further stream."""
-        if self._is_going_away or len(self._idle) >= IDLE_RESPONDERS_MAX:
+        if self._is_going_away or len(self._idle) >= IDLE_RESPONDERS_MAX or len(self.shared.idle) >= SERVER_IDLE_MAX:
             return False
         self._idle.append(responder)
+        self.shared.idle.add(responder)
         return True
 
     def dismiss(self, responder: Responder) -> None:
         """Passes no further stream to the responder."""
         if responder in self._idle:
             self._idle.remove(responder)
+            self.shared.idle.discard(responder)
 
     def forget(self, responder: Responder) -> None:
         self._responders.discard(responder)
+        self.shared.starting.discard(responder)
 
     # -- idle time and closing
 

@@ -124,6 +124,7 @@ class Responder:
 
     async def _serve(self) -> None:
         connection, account = self._connection, self._account
+        connection.shared.starting.discard(self)
         try:
             while True:
                 await self._answer()
@@ -134,6 +135,8 @@ class Responder:
                 self._refusal, self._announced_bytes = None, 0
                 if self._body:
                     self._body = bytearray()
+                if account.held:
+                    account.end_hold()
                 if account.reserved:
                     account.release()
                 if account.charged:

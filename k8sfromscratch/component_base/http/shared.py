@@ -53,6 +53,10 @@ class Shared:
     body_max_bytes: int
     open: set[OpenConnection] = field(default_factory=set)
     budgets: dict[Party, Budget] = field(default_factory=lambda: {party: Budget() for party in get_args(Party)})
+    starting: set[object] = field(default_factory=set)
+    """The responders of HTTP/2 whose task has not run yet, so that no budget knows their request."""
+    idle: set[object] = field(default_factory=set)
+    """The responders of HTTP/2 that wait for their next stream."""
     draining: bool = False
     empty: asyncio.Event = field(default_factory=asyncio.Event)
     """Set when the last connection of a draining server is closed."""

@@ -23,7 +23,7 @@ from k8sfromscratch.components.apiserver.requests.access import AccessControl
 from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.requests.deadlines import Deadlines
 from k8sfromscratch.components.apiserver.requests.flow_control import FlowControl
-from k8sfromscratch.components.apiserver.requests.inflight import Streams, is_long_running
+from k8sfromscratch.components.apiserver.requests.inflight import Streams, hold_open, is_long_running
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
 from k8sfromscratch.components.apiserver.requests.metrics import Metrics
 from k8sfromscratch.components.apiserver.requests.negotiation import PROTOBUF, Endpoint
@@ -144,7 +144,7 @@ class RequestHandler:
             self.access.authorize(request, info, user)
             await request.read_body()
         if is_long_running(info):
-            self.streams.check(request, user)
+            self.streams.check(request, user, info)
             self.revoked_streams.follow(request, user)
             response = await self._dispatch(request, info, user)
             if info.verb == "watch":
@@ -167,6 +167,7 @@ class RequestHandler:
                 self.inflight[kind] -= 1
                 self.flow_control.leave(flow, ticket, self.clock.monotonic() - started_s)
             assert request.account is not None
+            hold_open(request, user)
             await request.account.reserve(missing_bytes)  # without a seat. The second attempt has its room.
 
     async def _dispatch(self, request: Request, info: RequestInfo, user: UserInfo) -> Response | Upgrade:

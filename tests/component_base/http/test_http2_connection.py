@@ -67,6 +67,7 @@ def play(story: Callable[[Site], Awaitable[None]]) -> None:
             await asyncio.sleep(0.01)
         assert not cycles.keys() & {"Request", "Response", "Responder", "Http2ServerConnection", "Account"}
         assert not any(each.reserved.sums or each.charged.sums or each.waiting for each in site.shared.budgets.values())
+        assert not site.shared.starting and not site.shared.idle
         assert not site.open and not site.shared.open and asyncio.all_tasks() == tasks
 
     run_virtual(main)
@@ -372,5 +373,22 @@ def test_any_order_of_frames_leaves_nothing_behind(steps):
                 peer.request(*step[:2], end=step[2])
             else:
                 peer.send(*step)
+
+    play(story)
+
+
+def test_all_connections_share_the_limits_for_new_and_idle_responders(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(http2_connection, "SERVER_STARTING_MAX", 12)
+    monkeypatch.setattr(http2_connection, "SERVER_IDLE_MAX", 5)
+
+    async def story(site: Site) -> None:
+        tasks, peers = len(asyncio.all_tasks()), [site.connect() for _ in range(3)]
+        answers = [[peer.answers[peer.request("GET", "/")] for _ in range(10)] for peer in peers]
+        await asyncio.sleep(1)
+        assert [sum(answer.statuses == [401] for answer in each) for each in answers] == [10, 2, 1]
+        assert answers[2][1].reset == frames.REFUSED_STREAM and len(asyncio.all_tasks()) == tasks + 5
+        repeated = [peers[2].answers[peers[2].request("GET", "/")] for _ in range(9)]
+        await asyncio.sleep(1)
+        assert all(answer.statuses == [401] for answer in repeated)
 
     play(story)

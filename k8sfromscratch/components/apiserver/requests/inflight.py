@@ -1,11 +1,15 @@
 """Limits the number of long-running requests of each user: watches, exec, attach, port-forward, proxy, logs.
 
-These requests take no seats of `flow_control`, because they run for a long time.
+These requests take no seats of `flow_control`, because they run for a long time. Their memory counts in the `budget`,
+which all users share.
 """
 
+from k8sfromscratch.component_base.http.budget import OPEN_BYTES, RELAYED_BYTES
 from k8sfromscratch.component_base.http.messages import Connection, Request, Upgrade
+from k8sfromscratch.component_base.http.shared import PARSED_FACTOR
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
 from k8sfromscratch.components.apiserver.requests.metrics import Metrics
+from k8sfromscratch.components.apiserver.requests.owners import is_part_of_cluster
 from k8sfromscratch.components.apiserver.requests.request_metrics import build_kind
 from k8sfromscratch.components.apiserver.requests.terminations import Overloaded
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
@@ -21,6 +25,17 @@ def is_long_running(info: RequestInfo) -> bool:
     return info.verb == "watch" or info.subresource in _STREAMS
 
 
+def hold_open(request: Request, user: UserInfo, *, is_relayed: bool = False) -> None:
+    """Counts a request that stays open or waits. Raises TooManyRequests.
+
+    Of administrators and of the cluster's own identities, only upgrades count: their watches grow with the cluster.
+    """
+    is_upgrade = "upgrade" in request.headers
+    if request.account is not None and (is_upgrade or not (_EXEMPT in user.groups or is_part_of_cluster(user))):
+        head_bytes = len(request.raw_path) + sum(len(name) + len(value) for name, value in request.headers.items())
+        request.account.hold(max(RELAYED_BYTES if is_upgrade or is_relayed else OPEN_BYTES, PARSED_FACTOR * head_bytes))
+
+
 class Streams:
     """Counts the open watches and streams of each user."""
 
@@ -28,13 +43,12 @@ class Streams:
         self._metrics = metrics
         self._open: dict[str, int] = {}
 
-    def check(self, request: Request, user: UserInfo) -> None:
+    def check(self, request: Request, user: UserInfo, info: RequestInfo) -> None:
         """Raises TooManyRequests if the user has reached a limit. Members of system:masters have one only for upgrades."""
         if self._open.get(user.name, 0) >= STREAMS_PER_USER_MAX and _EXEMPT not in user.groups:
             self._metrics.count_rejected("longRunning")
             raise Overloaded()
-        if request.account is not None and "upgrade" in request.headers:
-            request.account.require_upgrade()
+        hold_open(request, user, is_relayed=info.subresource in _STREAMS)
 
     def add(self, user: UserInfo, info: RequestInfo) -> None:
         """Counts a stream that has begun."""

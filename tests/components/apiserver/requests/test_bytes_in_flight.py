@@ -20,6 +20,13 @@ from tests.support.growth.cycles import find_cycles
 
 MAPS = "/api/v1/namespaces/default/configmaps"
 USERS = {name: UserInfo(name, ("system:masters",)) for name in (*"abcdefghijkl", "system:node:a")}
+ACCOUNTS = [f"system:serviceaccount:default:{number}" for number in range(8)]
+USERS |= {name: UserInfo(name, ("tenants",)) for name in (*ACCOUNTS, "neighbor", "system:kube-proxy")}
+BINDING = {
+    "metadata": {"name": "tenants"},
+    "roleRef": {"kind": "ClusterRole", "name": "cluster-admin"},
+    "subjects": [{"kind": "Group", "name": "tenants"}],
+}
 UPLOAD = "Content-Length: 50000\r\nExpect: 100-continue\r\n\r\n"
 LARGE = {
     "object": (f"GET {MAPS}/large", "\r\n"),
@@ -69,13 +76,14 @@ def play(api_server: ServeApi, monkeypatch: pytest.MonkeyPatch) -> Callable[...,
                 (await api.json("POST", MAPS, api.config_map("large", a="x" * 100_000)))["metadata"]["resourceVersion"]
             )
             await api.json("POST", MAPS, api.config_map("small"))
+            await api.json("POST", "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings", BINDING)
             with find_cycles() as cycles:
                 await story(connect)
                 while peers:
                     vars(peers.pop()).pop("connection").connection_lost(None)
                 await asyncio.sleep(1)
             assert not cycles.keys() & {"Request", "Response", "HttpConnection"}
-            assert not any(each.upgrades.sums for each in shared.budgets.values())
+            assert not any(each.held.sums for each in shared.budgets.values())
             assert not any(each.reserved.sums or each.charged.sums or each.waiting for each in shared.budgets.values())
 
     return lambda story: run_virtual(lambda env: main(env, story))
@@ -140,7 +148,7 @@ WEBSOCKET = "Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Key: a2V
 
 
 def test_a_user_gets_half_of_the_upgraded_connections_and_again_after_closing_one(play, monkeypatch):
-    monkeypatch.setattr(budget, "UPGRADES_MAX", 12)
+    monkeypatch.setattr(budget, "HELD_MAX_BYTES", 12 * budget.RELAYED_BYTES)
 
     async def story(connect):
         async def open_watches(user: str, count: int) -> list[Peer]:
@@ -156,5 +164,34 @@ def test_a_user_gets_half_of_the_upgraded_connections_and_again_after_closing_on
         await asyncio.sleep(1)
         assert (await open_watches("a", 1))[0].sent.startswith(b"HTTP/1.1 429")
         assert (await open_watches("b", 1))[0].sent.startswith(b"HTTP/1.1 101")
+
+    play(story)
+
+
+def test_the_accounts_of_a_tenant_share_half_of_the_watches_until_these_end(play, monkeypatch):
+    monkeypatch.setattr(budget, "HELD_MAX_BYTES", 12 * budget.OPEN_BYTES)
+
+    async def story(connect):
+        async def count_accepted(users: list[str], headers: str = "") -> int:
+            peers = [connect(user, "GET /api/v1/nodes?watch=1&timeoutSeconds=10", f"{headers}\r\n") for user in users]
+            await asyncio.sleep(1)
+            assert {bytes(peer.sent[9:12]) for peer in peers} <= {b"200", b"429"}
+            return sum(peer.sent.startswith(b"HTTP/1.1 200") for peer in peers)
+
+        clients = (ACCOUNTS, ["neighbor"] * 8, ["system:kube-proxy"] * 20)
+        assert [await count_accepted(users) for users in clients] == [5, 3, 20]
+        await asyncio.sleep(10)
+        assert await count_accepted(ACCOUNTS, f"Long: {'x' * 7000}\r\n") == 2
+
+    play(story)
+
+
+def test_the_requests_that_wait_for_room_are_limited(play, monkeypatch):
+    monkeypatch.setattr(budget, "HELD_MAX_BYTES", 12 * budget.OPEN_BYTES)
+
+    async def story(connect):
+        peers = [connect("neighbor", *LARGE["object"], reads=False) for _ in range(20)]
+        await asyncio.sleep(1)
+        assert sum(not peer.sent for peer in peers) == 5 and peers[-1].sent.startswith(b"HTTP/1.1 429")
 
     play(story)

@@ -1,0 +1,1 @@
+"""The `cases` and the `servers` of `tests.runners.slow_clients`."""
