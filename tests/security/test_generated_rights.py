@@ -18,6 +18,7 @@ def test_no_request_reaches_a_foreign_object(tmp_path: Path) -> None:
     with run_server(tmp_path, OURS) as server:
         outcomes = asyncio.run(play(server, attempts))
     assert list(judge.find_faults(outcomes, recorded["statuses"], server.logs)) == []
+    assert {outcome.protocol for outcome in outcomes} == {b"HTTP/1.1", b"HTTP/2"}
     # The credentials work, and the test notices marks and changes.
     assert all(outcome.status != 401 for outcome in outcomes)
     assert {outcome.attempt.user for outcome in outcomes if outcome.seen} == USERS.keys() - {"anonymous", "bootstrap"}

@@ -1,23 +1,25 @@
 """Sends requests to a server, and notes what each has returned and changed.
 
 The player reads the changes from etcd, and undoes them there. Each request thus meets the same objects on each server.
-A watch stays open for a second, and also receives the events of the following requests.
+A watch stays open for a second, and also receives the events of the following requests. Every second request uses
+HTTP/2 if the server has it.
 """
 
 import asyncio
 import re
-from collections.abc import Iterable
-from contextlib import suppress
+from collections.abc import Awaitable, Iterable
+from contextlib import aclosing, suppress
 from dataclasses import dataclass, field
 from typing import Any
 from urllib.parse import urlencode
 
 import aiohttp
-from yarl import URL
+import httpcore
 
 from k8sfromscratch.core.etcd.mvcc.types import DeleteOp, PutOp, RangeOp, prefix_end
 from k8sfromscratch.storage.interface import Storage
 from k8sfromscratch.storage.remote import RemoteStorage
+from tests.support.rights.connections import WITHIN_S, Connections
 from tests.support.rights.requests import LISTS, Attempt
 from tests.support.rights.servers import Server
 from tests.support.rights.world import Place, find_marks, list_objects
@@ -31,13 +33,13 @@ _BY_SERVER = re.compile(
 _ROUND = 2000
 """The number of requests after which versions and tokens are renewed, before they expire."""
 _ADMIN = {"Authorization": "Bearer admin-token"}
-_WITHIN_S = 300
 
 
 @dataclass(slots=True)
 class Outcome:
     attempt: Attempt
     status: int
+    protocol: bytes
     error: str = ""
     seen: set[Place] = field(default_factory=set)
     changed: set[Place] = field(default_factory=set)
@@ -50,8 +52,10 @@ async def play(server: Server, attempts: Iterable[Attempt], *, settle_s: float =
         connector = aiohttp.TCPConnector(ssl=False, limit=0)
         async with (
             aiohttp.ClientSession(
-                connector=connector, timeout=aiohttp.ClientTimeout(total=None, sock_read=_WITHIN_S)
+                connector=connector, timeout=aiohttp.ClientTimeout(total=None, sock_read=WITHIN_S)
             ) as session,
+            aclosing(Connections(server.url, is_http2=False)) as http1,
+            aclosing(Connections(server.url, is_http2=True)) as http2,
             asyncio.TaskGroup() as watches,
         ):
             player, outcomes = _Player(server, session, storage, settle_s), []
@@ -59,7 +63,7 @@ async def play(server: Server, attempts: Iterable[Attempt], *, settle_s: float =
             for index, attempt in enumerate(attempts):
                 if index % _ROUND == 0:
                     await player.renew_values()
-                outcomes.append(await player.send(attempt, watches))
+                outcomes.append(await player.send(attempt, http2 if attempt.number % 2 else http1, watches))
         return outcomes
     finally:
         await storage.close()
@@ -89,20 +93,15 @@ class _Player:
             self._values[f"$TOKEN:{path}"] = (await self._administer("GET", f"{path}?limit=1"))["metadata"]["continue"]
         await asyncio.sleep(20 * self._settle_s)
 
-    async def send(self, attempt: Attempt, watches: asyncio.TaskGroup) -> Outcome:
+    async def send(self, attempt: Attempt, connections: Connections, watches: asyncio.TaskGroup) -> Outcome:
         query = urlencode([(name, self._values.get(value, value)) for name, value in attempt.query])
-        response = await self._session.request(
-            attempt.method,
-            URL(f"{self._server.url}{attempt.path}?{query}", encoded=True),
-            headers={**attempt.headers, "Audit-Id": str(attempt.number)},
-            data=attempt.body or None,
-            allow_redirects=False,
-        )
-        outcome = Outcome(attempt, response.status)
-        if response.content_length is None:
-            watches.create_task(_read_answer(response, outcome))
+        headers = {**attempt.headers, "Audit-Id": str(attempt.number)}
+        response, body = await connections.send(attempt.method, f"{attempt.path}?{query}", headers, attempt.body)
+        outcome = Outcome(attempt, response.status, response.extensions["http_version"])
+        if any(name.lower() == b"content-length" for name, _ in response.headers):
+            await _read_answer(response, body, outcome)
         else:
-            await _read_answer(response, outcome)
+            watches.create_task(_read_answer(response, body, outcome))
         if keys := await self._find_changes():
             outcome.changed = set(map(_locate, keys))
             await self._restore(keys)
@@ -126,7 +125,7 @@ class _Player:
 
     async def _administer(self, method: str, path: str, body: object = None) -> Any:
         """Repeats a request until the server has started, and serves the resource. Returns the answer if it is JSON."""
-        end_s, answer = asyncio.get_running_loop().time() + _WITHIN_S, ""
+        end_s, answer = asyncio.get_running_loop().time() + WITHIN_S, ""
         while self._server.process.poll() is None and asyncio.get_running_loop().time() < end_s:
             with suppress(aiohttp.ClientConnectionError):
                 async with self._session.request(
@@ -141,11 +140,10 @@ class _Player:
         raise AssertionError(f"{method} {path} failed: {answer}\n{(self._server.logs / 'output').read_text()[-2000:]}")
 
 
-async def _read_answer(response: aiohttp.ClientResponse, outcome: Outcome) -> None:
-    async with response:
-        body = await response.read()
-    outcome.seen = find_marks(body + b"".join(value for _, value in response.raw_headers))
-    outcome.error = "" if response.ok else body[:400].decode(errors="replace")
+async def _read_answer(response: httpcore.Response, reading: Awaitable[bytes], outcome: Outcome) -> None:
+    body = await reading
+    outcome.seen = find_marks(body + b"".join(value for _, value in response.headers))
+    outcome.error = "" if response.status < 400 else body[:400].decode(errors="replace")
 
 
 def _locate(key: bytes) -> Place:
