@@ -14,7 +14,8 @@ own: strangers cannot displace users, and users cannot displace nodes.
 
 import asyncio
 import logging
-from collections.abc import Callable
+import math
+from collections.abc import Callable, Collection
 from typing import Literal
 
 from k8sfromscratch.api.errors import TooManyRequests
@@ -39,6 +40,8 @@ WAIT_S = 15.0
 """How long a request waits for room. It waits as long for a seat of priority and fairness."""
 STALLED_S = 5.0
 """While requests wait, the largest owner loses each reservation whose client has made no progress for this time."""
+LOG_EVERY_S = 1.0
+"""A client can lose thousands of streams in a second, and must not fill the log."""
 
 
 class NoRoom(TooManyRequests):
@@ -72,9 +75,9 @@ class _Ledger:
     def has_room(self, owner: str, size_bytes: int) -> bool:
         return self.sums.get(owner, 0) + 2 * min(size_bytes, self.part_max) < self.free
 
-    def list_largest(self) -> "list[Account]":
+    def find_largest(self) -> "Collection[Account]":
         """Returns the accounts of the owner with the most bytes."""
-        return list(self.accounts[max(self.sums, key=self.sums.__getitem__)]) if self.sums else []
+        return self.accounts[max(self.sums, key=self.sums.__getitem__)] if self.sums else ()
 
 
 class Budget:
@@ -82,6 +85,9 @@ class Budget:
 
     def __init__(self) -> None:
         self.reserved, self.charged = _Ledger(RESERVED_MAX_BYTES), _Ledger(CHARGED_MAX_BYTES)
+        self.answered: dict[Account, None] = {}
+        """The connections whose last response is sent. They are the first that their owner loses."""
+        self.logged_at_s = -math.inf
         self.held = _Ledger(HELD_MAX_BYTES)
         self.waiting: dict[str, dict[Account, tuple[int, asyncio.Future[None]]]] = {}
         """The requests of each owner, the oldest first."""
@@ -99,7 +105,7 @@ class Budget:
 
     def evict_stalled(self) -> None:
         before_s = asyncio.get_running_loop().time() - STALLED_S
-        for account in self.reserved.list_largest():
+        for account in list(self.reserved.find_largest()):
             if account.charged and account.charged_at_s <= before_s:
                 account.evict("it makes no progress while other requests wait")
 
@@ -118,8 +124,6 @@ class Account:
         self.owner, self.is_stranger = address, True
         self.reserved = self.charged = self.held = 0
         self.charged_at_s = 0.0
-        self.is_answered = False
-        """Whether the last response is sent. Such a connection is the first that its owner loses."""
 
     def identify(self, owner: str, party: Party = "users") -> None:
         """Moves the account to an authenticated owner. Call it before the request reserves anything."""
@@ -198,18 +202,27 @@ class Account:
         self.charged, self.charged_at_s = size_bytes, asyncio.get_running_loop().time()
         ledger.enter(self, size_bytes)
         while size_bytes and ledger.free < 0:
-            max(ledger.list_largest(), key=lambda each: each.is_answered).evict("too many bytes wait for this client")
+            largest = ledger.find_largest()
+            chosen = next(filter(largest.__contains__, self._budget.answered), None) or next(iter(largest))
+            chosen.evict("too many bytes wait for this client")
+
+    def mark_answered(self) -> None:
+        if self._abort is not None:
+            self._budget.answered[self] = None
 
     def evict(self, reason: str) -> None:
         """Closes the connection. Its task ends the reservation."""
         abort = self._abort
         self.close()
         if abort is not None:
-            log.info("closing a connection or stream of %s: %s", self.owner, reason)
+            if (now_s := asyncio.get_running_loop().time()) >= self._budget.logged_at_s + LOG_EVERY_S:
+                self._budget.logged_at_s = now_s
+                log.info("closing a connection or stream of %s: %s", self.owner, reason)
             abort()
 
     def close(self) -> None:
         """Ends all charges."""
         self.charge(0)
         self.end_hold()
+        self._budget.answered.pop(self, None)
         self._abort = None

@@ -316,7 +316,7 @@ class HttpConnection(asyncio.Protocol):
                 self._transport.write_eof()
         self._upgrade_input, self.is_busy, end_s = None, False, self._loop.time() + BODY_READ_S
         self._account.release()
-        self._account.is_answered = True
+        self._account.mark_answered()
         while self._loop.time() < end_s:
             self._has_dropped_input, self._next = False, self._loop.create_future()
             self._regulate()

@@ -8,7 +8,7 @@ Clients in Go choose it with ALPN. They then share one connection, and notice by
 A stream sends only what its flow-control window and the transport accept. The other bytes stay with its responder, so a
 client that does not read one watch delays no other stream. Blocked streams take turns.
 
-The connection's account in the `budget` has the bytes that all streams share: incomplete frames and unsent output.
+The connection's account in the `budget` has the bytes that all streams share: input buffers and unsent output.
 """
 
 import asyncio
@@ -39,10 +39,12 @@ client that stops cancels each of its streams once, and sends a ping for each.
 """
 IDLE_RESPONDERS_MAX, SERVER_IDLE_MAX = 32, 1000
 """Responders that wait for the next stream, in one connection and in all. Starting a task costs a quarter of a GET."""
-SERVER_STARTING_MAX = 1000
+SERVER_STARTING_MAX = 250
 """The streams that all connections can begin in one turn of the event loop. A connection with one of them then gets
 REFUSED_STREAM, after which clients repeat the request (RFC 9113 §8.7).
 """
+RECEIVING_BYTES = 160 * 1024
+"""The buffers of TLS for a connection that receives large bodies."""
 BACKLOG_MAX_BYTES = 256 * 1024
 """Limits the output for a client that does not read. Streams wait then, so it consists of answers to pings and the like."""
 
@@ -68,7 +70,7 @@ class Http2ServerConnection(asyncio.Protocol):
         """All whose task has not ended."""
         self._streams: dict[int, Responder] = {}
         self._idle: list[Responder] = []
-        self._is_flush_due = self._is_going_away = self._is_lost = False
+        self._has_large_buffers = self._is_flush_due = self._is_going_away = self._is_lost = False
         self._unflushed_bytes = self._backlog_bytes = 0
         self._overhead = 0.0
         self._overhead_at_s = self._idle_since_s = self.loop.time()
@@ -119,7 +121,8 @@ class Http2ServerConnection(asyncio.Protocol):
             self.flush()
         if self.blocked:
             self.wake_next()
-        if self.account.charged or http.unfinished_bytes:
+        self._has_large_buffers |= len(data) >= frames.DEFAULT_FRAME_BYTES
+        if self.account.charged or http.unfinished_bytes or len(data) >= frames.DEFAULT_FRAME_BYTES:
             self._charge()
         return None
 
@@ -167,6 +170,8 @@ class Http2ServerConnection(asyncio.Protocol):
 
     def _charge(self) -> None:
         size_bytes = self.http.unfinished_bytes + (STRANGER_BYTES if self.account.is_stranger else 0)
+        if self._has_large_buffers and any(responder.is_receiving for responder in self._streams.values()):
+            size_bytes += RECEIVING_BYTES
         self.account.charge(size_bytes + (UNSENT_BYTES + self._backlog_bytes if self.is_paused else 0))
 
     # -- calls of the responders
@@ -206,6 +211,8 @@ class Http2ServerConnection(asyncio.Protocol):
             self._idle_since_s = self.loop.time()
             if self._is_going_away:
                 self._set_timer(LINGER_S)
+        if self._has_large_buffers and self.account.charged:
+            self.loop.call_soon(self._charge)  # the budget may be evicting this stream now
 
     def keep(self, responder: Responder) -> bool:
         """Returns true if the responder must wait for a further stream."""

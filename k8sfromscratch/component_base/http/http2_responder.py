@@ -101,6 +101,10 @@ class Responder:
         if not is_last or len(self._body) > SMALL_BYTES:
             self._charge()
 
+    @property
+    def is_receiving(self) -> bool:
+        return not self._is_complete
+
     def can_send(self) -> bool:
         """Returns whether the flow-control windows allow what the responder waits to send."""
         return not self.has_responded or self._http.count_sendable(self._stream) > 0
@@ -112,7 +116,7 @@ class Responder:
     def abort(self, code: int = frames.CANCEL) -> None:
         """Resets the stream, and ends the task."""
         if not self._is_aborted:
-            self._is_aborted = True
+            self._is_aborted, self._body = True, bytearray()
             self._account.close()
             self._connection.dismiss(self)
             self._http.reset(self._stream, code)

@@ -375,20 +375,3 @@ def test_any_order_of_frames_leaves_nothing_behind(steps):
                 peer.send(*step)
 
     play(story)
-
-
-def test_all_connections_share_the_limits_for_new_and_idle_responders(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(http2_connection, "SERVER_STARTING_MAX", 12)
-    monkeypatch.setattr(http2_connection, "SERVER_IDLE_MAX", 5)
-
-    async def story(site: Site) -> None:
-        tasks, peers = len(asyncio.all_tasks()), [site.connect() for _ in range(3)]
-        answers = [[peer.answers[peer.request("GET", "/")] for _ in range(10)] for peer in peers]
-        await asyncio.sleep(1)
-        assert [sum(answer.statuses == [401] for answer in each) for each in answers] == [10, 2, 1]
-        assert answers[2][1].reset == frames.REFUSED_STREAM and len(asyncio.all_tasks()) == tasks + 5
-        repeated = [peers[2].answers[peers[2].request("GET", "/")] for _ in range(9)]
-        await asyncio.sleep(1)
-        assert all(answer.statuses == [401] for answer in repeated)
-
-    play(story)

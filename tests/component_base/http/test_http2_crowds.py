@@ -1,0 +1,41 @@
+"""The limits that all HTTP/2 connections of a server share."""
+
+import asyncio
+import logging
+
+import pytest
+
+from k8sfromscratch.component_base.http import budget, http2_connection
+from k8sfromscratch.core.protocols.rpc import frames
+from tests.component_base.http.test_http2_connection import Site, play
+
+
+def test_all_connections_share_the_limits_for_new_and_idle_responders(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(http2_connection, "SERVER_STARTING_MAX", 12)
+    monkeypatch.setattr(http2_connection, "SERVER_IDLE_MAX", 5)
+
+    async def story(site: Site) -> None:
+        tasks, peers = len(asyncio.all_tasks()), [site.connect() for _ in range(3)]
+        answers = [[peer.answers[peer.request("GET", "/")] for _ in range(10)] for peer in peers]
+        await asyncio.sleep(1)
+        assert [sum(answer.statuses == [401] for answer in each) for each in answers] == [10, 2, 1]
+        assert answers[2][1].reset == frames.REFUSED_STREAM and len(asyncio.all_tasks()) == tasks + 5
+        repeated = [peers[2].answers[peers[2].request("GET", "/")] for _ in range(9)]
+        await asyncio.sleep(1)
+        assert all(answer.statuses == [401] for answer in repeated)
+
+    play(story)
+
+
+def test_the_buffers_of_unfinished_uploads_count_and_evictions_do_not_fill_the_log(monkeypatch, caplog) -> None:
+    monkeypatch.setattr(budget, "CHARGED_MAX_BYTES", 1_000_000)
+    caplog.set_level(logging.INFO, budget.__name__)
+
+    async def story(site: Site) -> None:
+        for _ in range(10):
+            peer = site.connect()
+            peer.upload(peer.request("POST", "/echo", end=False), bytes(20_000), end=False)
+        assert [peer.aborted for peer in site.peers] == [True] * 6 + [False] * 4
+        assert len(caplog.records) == 1
+
+    play(story)
