@@ -127,6 +127,8 @@ class CustomBuildHook(BuildHookInterface):
         # An editable install must work without npm's packages. `make venv` builds its console afterward.
         if version != "editable":
             subprocess.run([sys.executable, Path(self.root) / "tools/build_console.py"], check=True)
+            links = [Path(link.lstrip("/")) for link in self.metadata.config["tool"]["hatch"]["build"]["exclude"]]
+            build_data["force_include"] |= {link.name: link.as_posix() for link in links}
 
 
 if __name__ == "__main__":
