@@ -22,5 +22,6 @@ def renewal(machine: Machine) -> None:
     lifetime_s = round(machine.pki.lifetime.total_seconds())
     interval_s = min(INTERVAL_MAX_S, lifetime_s // RUNS_PER_LIFETIME)
     flags = RenewFlags(node_name=machine.name, lifetime=lifetime_s, interval=interval_s)
-    renewing = service("renew-certificates", python=PYTHON, argv=flags.argv())
+    restarts_registry = machine.is_master and machine.settings.registry
+    renewing = service("renew-certificates", python=PYTHON, argv=flags.argv(), restarts_registry=restarts_registry)
     timer("Certificates renew themselves", renewing, first_s=min(FIRST_RUN_S, interval_s), interval_s=interval_s)

@@ -148,6 +148,8 @@ def plan_rollback(machines: Mapping[str, History]) -> list[str] | str:
         for name, each in machines.items()
         if each.is_going_back or (each.current and not target.is_same_code(each.current))
     }
+    if first.earlier and target.is_same_code(first.current):  # the upgrade has only rebuilt the wheels
+        chosen = {name: each for name, each in machines.items() if name in chosen or target.is_same_code(each.earlier)}
     for name, each in chosen.items():
         if not each.is_going_back and not target.is_same_code(each.earlier):
             return f"{name} has not run {target} before its present version: {instead}"

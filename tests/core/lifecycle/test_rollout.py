@@ -62,6 +62,7 @@ def test_only_flags_that_containers_cannot_follow_need_a_drain() -> None:
         # The worker has another architecture or Python.
         ({"m": MASTER, "w": History(False, replace(NEW, identity="e p2"), replace(OLD, identity="e p1"))}, ["w", "m"]),
         ({"m": MASTER, "w": History(False, replace(OLD, identity="e p1"), None)}, ["m"]),
+        ({"m": History(True, replace(OLD, identity="e p1"), OLD), "w": History(False, OLD, None)}, ["m"]),
         # The worker was left out of the last upgrade, and must not lose the one before.
         ({"m": MASTER, "w": History(False, OLD, replace(OLD, identity="d p0"))}, ["m"]),
         ({"m": replace(MASTER, is_unfinished=True, earlier=None), "w": WORKER}, ["m"]),

@@ -25,7 +25,7 @@ ip -o address | awk '{ print $2, $4 }' | tag address
 ! command -v nft >/dev/null || nft --stateless list ruleset 2>/dev/null | tag rule
 grep -r . /proc/sys/net/ipv4/ip_forward /proc/sys/net/ipv6/conf/all/forwarding /proc/sys/net/bridge 2>/dev/null | tag sysctl
 find /sys/fs/cgroup -name 'kubepods*' -prune | tag cgroup
-ps -eo comm= | grep -E 'python|containerd|pause|sleep|docker' | tag process
+ps -eo comm= | grep -E 'python|etcd|kube|flanneld|containerd|pause|sleep|docker' | tag process
 true
 """
 

@@ -14,7 +14,8 @@ import aiohttp
 import pytest
 import yaml
 
-from k8sfromscratch.api.registry import NODES, PODS, SERVICE_ACCOUNTS
+from k8sfromscratch.api.registry import NODES, PODS, SERVICE_ACCOUNTS, find_kind
+from k8sfromscratch.client import Client, DirectTransport
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.component_base.http.server import serve
@@ -23,7 +24,9 @@ from k8sfromscratch.component_base.tls.contexts import TlsFiles, client_context
 from k8sfromscratch.components.apiserver.metrics_server import app
 from k8sfromscratch.components.apiserver.metrics_server.config import MetricsServerFlags
 from k8sfromscratch.components.apiserver.nodes import node_usage
+from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from k8sfromscratch.embedded.keys import Keys
+from k8sfromscratch.provisioning.files import render
 from k8sfromscratch.provisioning.paths import ROOT
 from tests.components.apiserver.conftest import Api, ServeApi
 
@@ -76,7 +79,7 @@ async def wait_for_success(port: int, path: str, files: TlsFiles | None = None) 
 
 @asynccontextmanager
 async def running(api: Api, directory: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[int]:
-    """Yields the port of a server that trusts the CA in the file `proxy-ca`."""
+    """Yields the port of a server that trusts the CA in the file `proxy-ca`, and has the rights of its manifest."""
     keys, readings = Keys.ensure(directory, "127.0.0.1", durable=False), itertools.count(1)
     (directory / "token").write_text("secret\n")
 
@@ -86,7 +89,12 @@ async def running(api: Api, directory: Path, monkeypatch: pytest.MonkeyPatch) ->
         number = next(readings)
         return Response(200, SAMPLES.format(seconds=number, time_ms=10_000 * number).encode())
 
-    monkeypatch.setattr(app, "client_for_addon", lambda kubeconfig, user_agent: api.client)
+    for manifest in yaml.safe_load_all(render("manifests/metrics-server.yaml.j2", image="i")):
+        if manifest["kind"].startswith("ClusterRole"):
+            await api.client.create(find_kind(manifest["apiVersion"], manifest["kind"]), manifest)
+    account = UserInfo("system:serviceaccount:kube-system:metrics-api", ("system:authenticated",))
+    client = Client(DirectTransport(api.server.handle, account))
+    monkeypatch.setattr(app, "client_for_addon", lambda kubeconfig, user_agent: client)
     monkeypatch.setattr(app, "RELOAD_EVERY_S", 0.02)
     monkeypatch.setattr(node_usage, "FIRST_WINDOW_S", 0.0)
     with socket.create_server(("127.0.0.1", 0)) as free:
