@@ -47,6 +47,34 @@ TARGETS = (
     ("default", Wanted("pods_s", f"the host's processor time for {PODS} pods", 0.6, False, "s")),
     ("default", Wanted("files_mb", "environment of a worker", 0.5, False, "MB")),
 )
+CREATE = "create --validate=false --filename=-"
+CONTAINERS = "containers: [{name: a, image: busybox, imagePullPolicy: Never, command: [sleep, '9999']}]"
+DEPLOYMENT = f"""
+apiVersion: apps/v1
+kind: Deployment
+metadata: {{name: a}}
+spec:
+  replicas: {PODS}
+  selector: {{matchLabels: {{app: a}}}}
+  template: {{metadata: {{labels: {{app: a}}}}, spec: {{{CONTAINERS}}}}}
+"""
+INGRESS = """
+apiVersion: networking.k8s.io/v1
+kind: Ingress
+metadata: {name: a}
+spec: {defaultBackend: {service: {name: a, port: {number: 80}}}}
+"""
+CLAIM = f"""
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata: {{name: a}}
+spec: {{accessModes: [ReadWriteOnce], resources: {{requests: {{storage: 1Mi}}}}}}
+---
+apiVersion: v1
+kind: Pod
+metadata: {{name: a}}
+spec: {{{CONTAINERS}, volumes: [{{name: a, persistentVolumeClaim: {{claimName: a}}}}]}}
+"""
 
 
 def ssh(lab: Lab, machine: str, command: str) -> str:
@@ -77,14 +105,30 @@ def read_host_s() -> float:
     return (user + nice + system + hard + soft) / os.sysconf("SC_CLK_TCK")
 
 
-def start_pods(lab: Lab) -> None:
-    client = [str(kubectl.ensure()), f"--kubeconfig={lab.directory / 'admin.kubeconfig'}"]
-    container = {"name": "a", "image": "busybox", "imagePullPolicy": "Never", "command": ["sleep", "9999"]}
-    template = {"metadata": {"labels": {"app": "a"}}, "spec": {"containers": [container]}}
-    spec = {"replicas": PODS, "selector": {"matchLabels": {"app": "a"}}, "template": template}
-    deployment = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "a"}, "spec": spec}
-    run([*client, "create", "--validate=false", "--filename=-"], stdin=json.dumps(deployment))
-    run([*client, "rollout", "status", "deployment/a"], timeout_s=600)
+def call(lab: Lab, command: str, stdin: str = "") -> None:
+    run(
+        [kubectl.ensure(), f"--kubeconfig={lab.directory / 'admin.kubeconfig'}", *command.split()],
+        stdin=stdin,
+        timeout_s=600,
+    )
+
+
+def start_addons(lab: Lab) -> Figures:
+    """Returns the times from the first Ingress to a ready controller, and from the first claim to its volume."""
+    times_s = {}
+    for name, manifest, awaited in (
+        (
+            "ingress_s",
+            INGRESS,
+            "-n kube-system deployment/ingress-nginx-controller --for=jsonpath={.status.readyReplicas}",
+        ),
+        ("volume_s", CLAIM, "pvc/a --for=jsonpath={.status.phase}=Bound"),
+    ):
+        call(lab, CREATE, manifest)
+        began_s = time.monotonic()
+        call(lab, f"wait --timeout=300s {awaited}")
+        times_s[name] = time.monotonic() - began_s
+    return times_s
 
 
 def measure(name: str, lab: Lab) -> Figures:
@@ -104,9 +148,11 @@ def measure(name: str, lab: Lab) -> Figures:
     budget["private_mb"] = sum_by_program(read_private_mb)
     if name != "floor":
         before, host_s = read_times_s(), read_host_s()
-        start_pods(lab)
+        call(lab, CREATE, DEPLOYMENT)
+        call(lab, "rollout status deployment/a")
         totals["pods_s"], budget["pods_cpu_s"] = read_host_s() - host_s, read_times_s(before)
         totals["files_mb"] = int(ssh(lab, "worker-1", f"du -sk {VENV}").split()[0]) / 1024
+        totals |= start_addons(lab)
     print(f"\n{name:28}" + "".join(f"{column:>14}" for column in budget))
     for program in sorted({program for column in budget.values() for program in column}):
         print(f"  {program:26}" + "".join(f"{column.get(program, 0):14.2f}" for column in budget.values()), flush=True)

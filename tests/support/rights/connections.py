@@ -24,7 +24,7 @@ class Connections:
         pool = self._idle.pop() if self._idle else self._connect()
         fields = {"Host": self.url.partition("//")[2], **headers} | ({"Content-Length": str(len(body))} if body else {})
         options = {"target": target.encode(), "timeout": {"read": WITHIN_S}}
-        request = httpcore.Request(method, self.url, headers=fields, content=body, extensions=options)
+        request = httpcore.Request(method, self.url, headers=[*fields.items()], content=body, extensions=options)
         response = await pool.handle_async_request(request)
 
         async def read() -> bytes:

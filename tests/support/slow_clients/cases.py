@@ -40,7 +40,7 @@ def build_streams(count: int, path: str, token: str, *, sent_bytes: int = 0, win
     parts.append(frames.frame(frames.WINDOW_UPDATE, 0, 0, struct.pack("!L", 2**30)))
     for stream in range(1, 2 * count, 2):
         flags = frames.END_HEADERS | (0 if sent_bytes else frames.END_STREAM)
-        parts.append(frames.frame(frames.HEADERS, flags, stream, encoder.encode(fields)))
+        parts.append(frames.frame(frames.HEADERS, flags, stream, encoder.encode(fields.items())))
         parts += [frames.frame(frames.DATA, 0, stream, bytes(10_000))] * (sent_bytes // 10_000)
     return b"".join(parts)
 
