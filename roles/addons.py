@@ -181,7 +181,10 @@ def _applied(machine: Machine, manifests: Sequence[File]) -> Commands:
             raise
         machine.announce("apply", "the add-ons", "the apiserver does not respond", place=CLUSTER)
         changes = []
+    # A new machine's kubelet may have registered its Node earlier in this run. The plan calls that a creation too.
+    api = machine.installation.api
+    new_nodes = {each.name for each in deployment.machines} - {each.name for each in api.nodes} if api else ()
     for action, _, subject in (change.partition(" ") for change in changes):
-        machine.announce(action, subject, place=CLUSTER)
+        machine.announce("create" if subject.removeprefix("Node/") in new_nodes else action, subject, place=CLUSTER)
     if changes:
         yield FunctionCommand(lambda state, host: None, (), {})  # pyinfra counts a command as a change

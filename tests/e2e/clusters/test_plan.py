@@ -61,7 +61,7 @@ CHANGES: dict[str, list[Step]] = {
     "setting of an add-on": [in_file(load_balancer_addresses="192.0.2.200-192.0.2.210")],
     "label of a node": [in_file(node_labels={"rack": "a"})],
     "service on and off": [in_file(log_endpoint="http://192.0.2.1:3100/loki/api/v1/push"), in_file(log_endpoint=None)],
-    "worker added and removed": [in_file(workers=1), in_file(workers=0)],
+    "worker added and removed": [in_file(workers=1, node_labels={"rack": "a"}), in_file(workers=0)],
 }
 
 
