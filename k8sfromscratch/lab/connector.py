@@ -20,6 +20,7 @@ from pyinfra.api.exceptions import ConnectError, InventoryError
 from pyinfra.connectors.ssh import SSHConnector
 from pyinfra.connectors.util import CommandOutput
 
+from k8sfromscratch.lab import fixed_fields
 from k8sfromscratch.lab.providers.base import Provider
 from k8sfromscratch.lab.providers.table import provider_for
 from k8sfromscratch.lab.spec import ClusterSpec, load_spec
@@ -70,6 +71,7 @@ class LabConnector(SSHConnector):
         try:
             is_running = self._provider.names().get(self.host.data.node_name)
             if is_dry_run():
+                fixed_fields.check(self._provider.spec, self._provider.home)
                 if not is_running:
                     setattr(self.host.data, ABSENCE, "create" if is_running is None else "start")
                     return

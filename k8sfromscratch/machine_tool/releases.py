@@ -197,7 +197,7 @@ def read_code(venv: Path) -> dict[str, Any] | None:
 def find_changed_code() -> str:
     """Returns a file or directory that was changed after its installation, or ""."""
     newer = [word for stamp in VENV.glob("*.stamp") for word in ("-newer", str(stamp))]
-    folders = [VENV / "lib", *([MASTERS_STAMP.with_suffix("")] if MASTERS_STAMP.exists() else [])]
+    folders = [VENV / "bin", VENV / "lib", *([MASTERS_STAMP.with_suffix("")] if MASTERS_STAMP.exists() else [])]
     command = ["find", *map(str, folders), "-name", "__pycache__", "-prune", "-o", *newer, "-print"]
     return "".join(subprocess.run(command, capture_output=True, text=True, check=False).stdout.splitlines()[-1:])
 

@@ -16,7 +16,7 @@ from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.operations.decorators import Commands, machine_operation
 from k8sfromscratch.provisioning.operations.files import Steps
 
-_LINK = f"for name in {' '.join(PROGRAM_NAMES)}; do ln -sf python {{venv}}/bin/$name || exit; done"
+_LINK = f"for name in {' '.join(PROGRAM_NAMES)}; do link={{venv}}/bin/$name; [ -L $link ] || ln -sf python $link || exit; done"
 
 
 @machine_operation()

@@ -32,8 +32,8 @@ def control_plane(machine: Machine) -> None:
         component(machine, CONTROLLER_MANAGER, "Kubernetes controller manager", *manager),
         component(machine, SCHEDULER, "Kubernetes scheduler", *scheduler),
         checks=[
-            http_check(CONTROLLER_MANAGER, f"https://{address}:10257/healthz", ca="-"),
-            http_check(SCHEDULER, f"https://{address}:10259/healthz", ca="-"),
+            http_check(CONTROLLER_MANAGER, f"https://{address}:10257/healthz", ca="-", timeout_s=WAIT_S),
+            http_check(SCHEDULER, f"https://{address}:10259/healthz", ca="-", timeout_s=WAIT_S),
         ],
     )
 

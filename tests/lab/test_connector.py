@@ -11,6 +11,7 @@ from pyinfra.api.exceptions import ConnectError, InventoryError
 from k8sfromscratch.lab import connector
 from k8sfromscratch.lab.connector import LabConnector
 from k8sfromscratch.lab.providers.table import load_provider_class
+from k8sfromscratch.lab.record import LabRecord
 from k8sfromscratch.lab.spec import load_spec
 from k8sfromscratch.provisioning.cluster.home import KEEPS_STOPPED, ClusterHome
 
@@ -55,4 +56,16 @@ def test_a_refused_connection_creates_no_machine(tmp_path: Path, monkeypatch, da
     inventory = Inventory((["@lab/master-1"], {}), data)
     State(inventory, Config())
     with pytest.raises(ConnectError, match=problem):
+        inventory.get_host("@lab/master-1").connector.connect()
+
+
+def test_a_dry_run_refuses_a_setting_that_cannot_change(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("KFS_LAB_DIR", str(tmp_path))
+    monkeypatch.setattr(connector, "_get_provider", connector._get_provider.__wrapped__)
+    monkeypatch.setattr(connector, "is_dry_run", lambda: True)
+    with LabRecord.locked(ClusterHome.of_lab()) as record:
+        record.made_with = {"runtime": "containerd"}
+    inventory = Inventory((["@lab/master-1"], {}), {"runtime": "docker"})
+    State(inventory, Config())
+    with pytest.raises(ConnectError, match="runtime: the existing lab was created with 'containerd'"):
         inventory.get_host("@lab/master-1").connector.connect()

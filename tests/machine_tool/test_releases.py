@@ -168,8 +168,9 @@ def test_addons_that_follow_an_upgrade_with_a_limit_do_not_prevent_a_rollback(tr
         assert tree.status().changed_since == changed
 
 
-def test_edited_code_is_noticed(tree: Tree) -> None:
+@pytest.mark.parametrize("name", ["lib/python3.11/site-packages/k8sfromscratch/more.py", "bin/kubelet"])
+def test_edited_code_is_noticed(tree: Tree, name: str) -> None:
     assert tree.status().changed_file == ""
-    edited = tree.write("opt/k8sfromscratch/lib/python3.11/site-packages/k8sfromscratch/more.py", "")
+    edited = tree.write(f"opt/k8sfromscratch/{name}", "")
     os.utime(edited, (2**33, 2**33))
     assert tree.status().changed_file == str(edited)

@@ -293,6 +293,12 @@ def test_a_role_waits_until_its_services_are_healthy(
     assert [check.words for check in master.waited] == awaited
 
 
+def test_a_deployment_waits_for_a_scheduler_that_it_has_started(master: SimulatedHost) -> None:
+    master.units["kube-scheduler.service"].is_active = False
+    run_role(lambda: (control_plane(), runtime(), node_ready()), master)
+    assert [check.unit for check in master.waited].count("kube-scheduler.service") == 1
+
+
 def test_health_is_not_awaited_before_a_pending_restart(master: SimulatedHost) -> None:
     master.data["kubelet_flags"] = "--max-pods=9"
     run_role(node, master)

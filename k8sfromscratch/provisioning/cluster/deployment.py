@@ -78,6 +78,8 @@ class Machine(Node):
         self.pending = Pending()
         self.problems: list[str] = []
         """The requirements that it does not meet. Only a dry run and a rehearsal continue with any."""
+        self.unchecked: list[Check] = []
+        """The checks of services that this run has started, and has not waited for yet."""
         self.is_moving = False
         """True if its member of etcd gets another address. It needs its old certificates until then."""
         self.member_files: Sequence[File] = ()

@@ -8,10 +8,12 @@ is never replaced. `kfs cluster apply` must deploy the same cluster from a recor
 to host data and compared before it is written.
 """
 
+import hashlib
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
+import yaml
 from pyinfra.api import Host
 from pyinfra.connectors.ssh import SSHConnector
 
@@ -24,7 +26,10 @@ from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
 from k8sfromscratch.provisioning.connections.own_connector import UNSUPPORTED, OwnConnector
 from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.provisioning.notices import notify
+from k8sfromscratch.provisioning.permissions import write_private
 
+HEADER = """# Do not edit: `make lab`, Vagrant and pyinfra write this file again with each deployment.
+# Change your inventory or inventories/lab.yaml instead. Checksum: """
 MACHINE_FIELDS = {"node_labels": "labels", "node_taints": "taints", "programs": "programs"} | {
     name: name for name in COMPONENTS
 }
@@ -53,7 +58,7 @@ def _record_lab(host: Host) -> None:
     home = ClusterHome(Path(lab["home"]))
     if not _has_users_file(home):
         overridden = {name: value for name, value in overrides.items() if name in ClusterSettings.model_fields}
-        ClusterFile(home.applied_file).save(home.applied_file, lab["values"] | overridden)
+        _save(home.applied_file, lab["values"] | overridden)
     home.register(host.data.cluster_name)
 
 
@@ -70,7 +75,25 @@ def _record_machines(hosts: Sequence[Host], first: Host) -> None:
     values = _describe_cluster(hosts, first) | ({} if directory == home.path else {"directory": str(directory)})
     file = ClusterFile(home.applied_file, values=values)
     _compare(parse_machines(file), hosts)
-    file.save(home.applied_file, values)
+    _save(home.applied_file, values)
+
+
+def _save(path: Path, values: dict[str, Any]) -> None:
+    """Writes a recorded file. If the user has edited the last one, a copy of that stays."""
+    earlier = path.read_text(errors="replace") if path.exists() else ""
+    if HEADER in earlier and earlier != _add_header(earlier.partition(HEADER)[2].partition("\n")[2]):
+        kept = path.with_name(f"edited-{_hash(earlier)}.yaml")
+        write_private(kept, earlier)
+        notify(f"This deployment ignores your changes in {path}. Move them from {kept} to your inventory or lab.yaml")
+    ClusterFile(path, _add_header(yaml.safe_dump(values))).save(path)
+
+
+def _add_header(text: str) -> str:
+    return f"{HEADER}{_hash(text)}\n{text}"
+
+
+def _hash(text: str) -> str:
+    return hashlib.sha256(text.encode()).hexdigest()[:8]
 
 
 def _has_users_file(home: ClusterHome) -> bool:

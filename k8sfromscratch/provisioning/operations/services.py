@@ -50,7 +50,10 @@ def _explain_restart(machine: Machine, wanted: Service, written: FileState | Non
 
 @machine_operation(lambda *wanted, **_: {Files: _list_paths(wanted), Units: [each.unit for each in wanted]})
 def services(machine: Machine, *wanted: Service, checks: Sequence[Check] = ()) -> Commands:
-    """Writes the services' files and units, and enables and starts them. A rollout runs the `checks` after a restart."""
+    """Writes the services' files and units, and enables and starts them.
+
+    A rollout runs the `checks` after a restart. After a start, the machine's next `healthy` runs them.
+    """
     present = read_fact(machine, Files, _list_paths(wanted))
     states = read_fact(machine, Units, [each.unit for each in wanted])
     written = select_changed(machine, {file.path: file for each in wanted for file in each.files}.values(), present)
@@ -71,6 +74,8 @@ def services(machine: Machine, *wanted: Service, checks: Sequence[Check] = ()) -
         if reason:
             started[each.unit] = "restart" if found.active else "start"
             drop_ins += _list_drift(each, found)
+    if machine.deployment.is_executing:
+        machine.unchecked += [check for check in checks if check.unit in started]
     fresh = [each.unit_file for each in now if each.unit_file in changed_units]
     disabled = [each.unit for each in now if not states[each.unit].enabled]
     needs_reload = fresh or drop_ins or disabled or any(states[each.unit].needs_reload for each in now)
@@ -126,7 +131,8 @@ def healthy(machine: Machine, *checks: Check) -> Commands:
     if machine.deployment.is_executing:
         machine.pending.checks += checks
         if not machine.deployment.is_rolling and not get_session().read_ahead.is_healthy(machine, checks):
-            machine.remote.wait_until_healthy(checks)
+            machine.remote.wait_until_healthy([*checks, *machine.unchecked])
+            machine.unchecked.clear()
     yield from ()
 
 

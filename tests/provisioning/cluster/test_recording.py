@@ -149,3 +149,14 @@ def test_a_plain_inventory_of_a_labs_machines_leaves_it_a_lab(notices: list[str]
     ClusterFile(home.applied_file).save(home.applied_file, {"name": "mine", "provider": "nspawn"})
     record_plain()
     assert select().spec.provider == "nspawn" and "the cluster mine is a lab" in notices[0]
+
+
+def test_changes_in_a_recorded_file_are_kept_and_reported(notices: list[str]) -> None:
+    record_plain()
+    record_plain(worker="gamma")
+    file = ClusterHome.find("mine").applied_file
+    assert file.read_text().startswith("# Do not edit") and notices == []
+    file.write_text(edited := f"{file.read_text()}registry: true\n")
+    record_plain()
+    (kept,) = file.parent.glob("edited-*.yaml")
+    assert kept.read_text() == edited and str(kept) in notices[0]
