@@ -23,7 +23,8 @@ RELEASES = sorted(path.name for path in DATA.glob("*.tar.xz"))
 @pytest.fixture(params=RELEASES)
 def written(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
     with tarfile.open(DATA / request.param) as archive:
-        archive.extractall(tmp_path, filter="data")
+        archive.extraction_filter = getattr(tarfile, "data_filter", None)  # Debian 12's Python has no filters
+        archive.extractall(tmp_path)
     return tmp_path
 
 

@@ -37,7 +37,8 @@ def _needs_qemu(needs: Callable[..., None]) -> None:
 
 def unpack(archive: bytes, root: Path) -> None:
     with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
-        tar.extractall(root, filter="fully_trusted")
+        tar.extraction_filter = lambda member, _: member  # Debian 12's Python lacks the argument `filter`
+        tar.extractall(root)
 
 
 def unpack_image(image: Image, root: Path) -> None:
