@@ -22,7 +22,7 @@ from k8sfromscratch.provisioning.paths import CACHE_DIR
 
 TARGETS = {"upgrade": 2.0, "restore": 1.5}
 """Largest ratio to the time of creating the cluster."""
-FILE = "name: kfsday\nprovider: nspawn\nmachine_cidr: 10.88.2.0/24\nmasters: 3\nworkers: 2\n"
+FILE = "name: kfsday\nprovider: nspawn\nmachine_cidr: 10.86.2.0/24\nmasters: 3\nworkers: 2\n"
 
 
 def measure(directory: Path) -> dict[str, float]:

@@ -36,7 +36,7 @@ TARGETS = (
 """A kind of run, the kind that it is compared with, and the largest ratio of their times."""
 OWN = {
     "LAB_NAME": os.environ.get("LAB_NAME", "kfsben"),
-    "LAB_MACHINE_CIDR": os.environ.get("LAB_MACHINE_CIDR", "10.88.0.0/24"),
+    "LAB_MACHINE_CIDR": os.environ.get("LAB_MACHINE_CIDR", "10.86.0.0/24"),
     "LAB_PROVIDER": "nspawn",
 }
 CPUACCT = Path("/sys/fs/cgroup/cpuacct")
