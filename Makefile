@@ -31,7 +31,7 @@ IS_ROOT := $(shell [ "$$(id -u)" = 0 ] && echo yes)
 .PHONY: help venv lock schemas console clients libvirt-python tools up lab lab-down test e2e check fix box nightly soak conformance bench docs release
 
 help: ## list these commands
-	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/\1\t\2/p' Makefile | expand -t 12
+	@sed -n 's/^\([a-z0-9-]*\):.*## \(.*\)/\1\t\2/p' Makefile | expand -t 12
 
 venv: $(VENV)/ready ## create the Python environment for development in .venv, and build the web console
 	@$(BIN)/python tools/build_console.py || echo "All commands except kfs console work without it." >&2
@@ -58,9 +58,8 @@ schemas: $(VENV)/ready ## pack upstream's schemas for KUBERNETES_VERSION, if `ma
 console: $(VENV)/ready ## build the web console; downloads Node.js if it is not installed
 	@$(BIN)/python tools/build_console.py
 
-clients: $(VENV)/ready # download kubectl and helm, unless they are installed
-	@$(BIN)/python -m k8sfromscratch.lab kubectl >/dev/null
-	@$(BIN)/python -m k8sfromscratch.lab helm >/dev/null
+clients: $(VENV)/ready # download kubectl and helm for the tests, unless they are installed
+	@$(BIN)/python -m tests.support.programs.clients
 
 libvirt-python: $(VENV)/ready # install the Python bindings that the libvirt provider needs
 	@tools/libvirt-python $(BIN)/python

@@ -32,9 +32,9 @@ from k8sfromscratch.lab.providers.base import Access
 from k8sfromscratch.lab.providers.nspawn import cgroups
 from k8sfromscratch.lab.spec import load_spec
 from k8sfromscratch.machine_tool.layout import VENV
-from k8sfromscratch.provisioning import kubectl
 from k8sfromscratch.provisioning.cluster.sections.programs import FLAG_SETTINGS
 from k8sfromscratch.provisioning.shell import run
+from tests.support.programs import clients
 from tests.support.programs.upstream_kubelet import PREPARE_CONTAINER
 
 PODS, SETTLE_S, IDLE_S = 40, 20, 60
@@ -107,7 +107,7 @@ def read_host_s() -> float:
 
 def call(lab: Lab, command: str, stdin: str = "") -> None:
     run(
-        [kubectl.ensure(), f"--kubeconfig={lab.directory / 'admin.kubeconfig'}", *command.split()],
+        [clients.ensure(), f"--kubeconfig={lab.directory / 'admin.kubeconfig'}", *command.split()],
         stdin=stdin,
         timeout_s=600,
     )

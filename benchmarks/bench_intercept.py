@@ -24,7 +24,7 @@ from measuring import Figures, Wanted, figure, free_port, medians_of, process
 
 from k8sfromscratch.api.registry import CONFIG_MAPS, PODS, SERVICES
 from k8sfromscratch.client import Client
-from k8sfromscratch.provisioning import kubectl
+from tests.support.programs import clients
 
 WANTED = (
     Wanted("kept", "on an open connection", 1.5, False, "ms"),
@@ -104,7 +104,7 @@ def compare(kubeconfig: Path, addresses: dict[str, Address], rounds: int, reques
             stack.enter_context(process([*kfs, "--", sys.executable, "-c", SERVER, port, "program"], None))
             wait_for(*ways[name])
         local = free_port()
-        forward = [str(kubectl.ensure()), *cluster, "port-forward", "pod/server", f"{local}:{POD_PORT}"]
+        forward = [str(clients.ensure()), *cluster, "port-forward", "pod/server", f"{local}:{POD_PORT}"]
         stack.enter_context(process(forward, subprocess.DEVNULL))
         ways["port-forward"] = ("127.0.0.1", local), "pod"
         wait_for(*ways["port-forward"])

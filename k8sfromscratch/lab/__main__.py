@@ -12,7 +12,6 @@ from k8sfromscratch.lab.command import run_command
 from k8sfromscratch.lab.fixed_fields import load_existing_spec, load_spec_for_removal
 from k8sfromscratch.lab.providers.table import provider_for
 from k8sfromscratch.lab.spec import load_spec
-from k8sfromscratch.provisioning import kubectl
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
 
 USAGE = """usage: python -m k8sfromscratch.lab COMMAND
@@ -25,9 +24,6 @@ Creates and removes a Kubernetes cluster on machines of this host.
   status        list the machines with their state and address
   stop NAME     power a machine off at once
   start NAME    start a machine; a new one has no cluster, for example to try the provider ssh
-  kubectl       print the path of kubectl; download it if it is not installed
-  kubectl 1.34  the same for a certain release
-  helm          print the path of helm; download it if it is not installed
 
 inventories/lab.yaml and the variables LAB_* configure the lab, for example LAB_WORKERS=3.
 """
@@ -69,10 +65,6 @@ def _run(argv: Sequence[str], home: ClusterHome) -> int:
         case ["start", name]:
             provider = provider_for(load_existing_spec(home), home)
             provider.ensure(provider.spec.machine(name))
-        case [("kubectl" | "helm") as program]:
-            print(kubectl.ensure(program))
-        case ["kubectl", release]:
-            print(kubectl.ensure_release(release))
         case ["-h" | "--help" | "help"]:
             print(USAGE, end="")
         case _:

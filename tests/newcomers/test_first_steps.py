@@ -11,9 +11,9 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.provisioning import kubectl
 from tests.docs.pages import Reader, follow
 from tests.support.clean_root import ENTER, PATH, copy_download_settings, make_clean_root
+from tests.support.programs import clients
 
 ROOT = Path(__file__).resolve().parents[2]
 PACKAGES = "python3,make"
@@ -40,7 +40,7 @@ def clone(machine: Path, name: str, path: str = PATH) -> Reader:
 
 def test_readme_leads_to_running_pods(machine: Path) -> None:
     (machine / "opt/kubectl").mkdir()
-    shutil.copy(kubectl.ensure(), machine / "opt/kubectl/kubectl")
+    shutil.copy(clients.ensure(), machine / "opt/kubectl/kubectl")
     follow(ROOT / "README.md", clone(machine, "readme", f"/opt/kubectl:{PATH}"))
     assert (machine / "root/readme/k8sfromscratch/cli/console/assets/index.html").exists(), "the machine has no Node.js"
 

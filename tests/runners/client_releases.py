@@ -13,8 +13,8 @@ import tempfile
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from k8sfromscratch.provisioning.kubectl import ensure_helm
 from k8sfromscratch.provisioning.paths import ROOT
+from tests.support.programs.clients import ensure_helm
 
 TESTS = {
     "kubernetes": "tests/real_clients/libraries/test_python_client.py",

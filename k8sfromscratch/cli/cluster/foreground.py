@@ -24,7 +24,7 @@ def run_ssh(arguments: argparse.Namespace) -> NoReturn:
 def run_kubectl(arguments: argparse.Namespace) -> NoReturn:
     """Runs kubectl as the cluster's administrator."""
     kubeconfig = selection.select_any(arguments).require_kubeconfig()
-    _execute([str(kubectl.ensure()), *selection.drop_separator(arguments.words)], KUBECONFIG=str(kubeconfig))
+    _execute([str(kubectl.find()), *selection.drop_separator(arguments.words)], KUBECONFIG=str(kubeconfig))
 
 
 def _execute(command: list[str], **variables: str) -> NoReturn:

@@ -131,7 +131,7 @@ def _add_access(group: Any) -> None:
         help="add the context kfs-NAME to the first file in $KUBECONFIG or to ~/.kube/config, and select it",
     )
 
-    summary = "run kubectl with the cluster's kubeconfig; download kubectl if it is not installed"
+    summary = "run kubectl with the cluster's kubeconfig"
     kubectl = _add(group, "kubectl", "foreground:run_kubectl", summary, add_cluster, _allow_processes)
     kubectl.add_argument(
         "words",

@@ -23,6 +23,7 @@ from rich.console import Console
 
 from k8sfromscratch import __version__
 from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.provisioning.kubectl import GUIDES
 from k8sfromscratch.provisioning.paths import IS_CHECKOUT, ROOT
 from k8sfromscratch.provisioning.permissions import ensure_private_directory
 from k8sfromscratch.provisioning.plan import Plan, describe_readiness
@@ -54,9 +55,9 @@ class Outcome:
     def describe_success(self, name: str, cni: str, kubeconfig: Path) -> str:
         """Returns the last lines of a deployment: its changes, the cluster's state and version, and the next command."""
         result = f"Deployed version {__version__} in {self.took_s:.1f} s ({self.applied.describe_count()})."
-        state = f"The cluster {name} {describe_readiness(cni)}. Use it with:\n"
-        kubectl = "kubectl" if shutil.which("kubectl") else f"{_find_kfs()} cluster kubectl --name {name}"
-        commands = f"    export KUBECONFIG={shlex.quote(str(kubeconfig))}\n    {kubectl} get nodes\n"
+        advice = "Use it with" if shutil.which("kubectl") else f"Install kubectl ({GUIDES['kubectl']}), and run"
+        state = f"The cluster {name} {describe_readiness(cni)}. {advice}:\n"
+        commands = f"    export KUBECONFIG={shlex.quote(str(kubeconfig))}\n    kubectl get nodes\n"
         return "\n".join((result, *self.applied.summarize(), state, commands))
 
 
@@ -200,12 +201,6 @@ def build_call(function: str, arguments: Mapping[str, Any]) -> list[str]:
 def _encode_path(path: Path) -> str:
     """pyinfra has another working directory."""
     return str(path.absolute())
-
-
-def _find_kfs() -> str:
-    """Returns the command `kfs`. The environment that `make lab` uses is rarely on PATH."""
-    script = Path(sys.executable).with_name("kfs")
-    return shlex.quote(str(script)) if script.is_file() and not shutil.which("kfs") else "kfs"
 
 
 def _read_tail(log: Path) -> str:

@@ -14,6 +14,7 @@ import yaml
 from k8sfromscratch.cli.cluster import subcommands
 from k8sfromscratch.cli.cluster.selection import drop_separator
 from k8sfromscratch.cli.main import build_parser
+from k8sfromscratch.provisioning import kubectl
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.errors import MissingTool
 from k8sfromscratch.provisioning.paths import ROOT
@@ -171,6 +172,13 @@ def test_without_the_extra_the_help_works_and_a_subcommand_names_the_remedy() ->
     assert subprocess.run([*command, "apply", "--help"], cwd=ROOT, capture_output=True, check=False).returncode == 0
     done = subprocess.run([*command, "list"], cwd=ROOT, capture_output=True, text=True, check=False)
     assert done.returncode == 1 and done.stderr.endswith("-m pip install 'k8sfromscratch[lab]'\n")
+
+
+@pytest.mark.parametrize("name", kubectl.GUIDES)
+def test_a_missing_client_is_not_downloaded(name: kubectl.Program, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("PATH", "")
+    with pytest.raises(MissingTool, match=f"^{name} is not on PATH: install it as https://"):
+        kubectl.find(name)
 
 
 def test_missing_programs_are_reported_with_their_packages() -> None:

@@ -14,7 +14,7 @@ from k8sfromscratch.api.quantity import parse_bytes
 from k8sfromscratch.api.volume_fields import SIZE_BEFORE_EXPANSION
 from k8sfromscratch.core.volumes.csi import MANAGED_ATTACHMENT
 from k8sfromscratch.embedded.python_api import BlockingCluster
-from k8sfromscratch.provisioning import kubectl
+from tests.support.programs import clients
 from tests.support.programs.etcd_cluster import until
 
 EXAMPLE = Path(__file__).resolve().parents[3] / "examples" / "csi_driver"
@@ -78,7 +78,7 @@ def finish_expansion(cluster: BlockingCluster, name: str, size: str) -> None:
     """Does what a kubelet does after it has extended the file system."""
     status = {"capacity": {"storage": size}, "allocatedResourceStatuses": None, "conditions": None}
     patch = ["patch", "pvc", name, "--subresource=status", "--type=merge", "--patch", json.dumps({"status": status})]
-    subprocess.run([kubectl.ensure(), "--kubeconfig", cluster.kubeconfig, *patch], check=True)
+    subprocess.run([clients.ensure(), "--kubeconfig", cluster.kubeconfig, *patch], check=True)
 
 
 def read_reasons(cluster: BlockingCluster, name: str) -> set[str]:

@@ -32,9 +32,9 @@ import yaml
 from k8sfromscratch.lab.providers.base import Access
 from k8sfromscratch.lab.providers.table import provider_for
 from k8sfromscratch.lab.spec import load_spec
-from k8sfromscratch.provisioning import kubectl
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.paths import ROOT
+from tests.support.programs import clients
 
 NAME = os.environ.get("LAB_NAME", "kfsc")[:6]
 NETWORK = IPv4Network(os.environ.get("LAB_MACHINE_CIDR", "10.76.0.0/24"))
@@ -149,7 +149,7 @@ class Cluster:
             provider.remove(name)
 
     def kubectl(self, *words: str, **options: Any) -> str:
-        return run([str(kubectl.ensure()), f"--kubeconfig={self.kubeconfig}", *words], **options).stdout
+        return run([str(clients.ensure()), f"--kubeconfig={self.kubeconfig}", *words], **options).stdout
 
     def get(self, *words: str) -> Any:
         return json.loads(self.kubectl("get", *words, "--output=json"))
@@ -223,6 +223,8 @@ class Clusters:
 @pytest.fixture(scope="module")
 def clusters(needs: Callable[..., None]) -> Iterator[Clusters]:
     needs("systemd-nspawn", "ip", "nft", "ssh", root=True)
+    clients.ensure("kubectl")
+    clients.ensure("helm")
     with ExitStack() as cleanup:
         yield Clusters(cleanup)
     if not IS_KEPT and not any([*DIRECTORY.glob("*/record.json"), *DIRECTORY.glob("state/clusters/*/record.json")]):

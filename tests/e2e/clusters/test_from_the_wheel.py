@@ -18,6 +18,7 @@ from tests.e2e.clusters.conftest import DIRECTORY, IS_KEPT, NETWORK, Clusters, r
 from tests.e2e.clusters.machine_state import compare, read_state
 from tests.support.clean_root import ENTER, PATH, copy_download_settings, make_clean_root
 from tests.support.docker_host import DockerHost
+from tests.support.programs import clients
 
 TUTORIAL = ROOT / "docs" / "tutorials" / "three_machines.md"
 USER_ID, HOME = 4321, Path("/srv/reader")
@@ -34,6 +35,7 @@ def root(needs: Callable[..., None]) -> Iterator[Path]:
         shutil.rmtree(directory, ignore_errors=True)
         DIRECTORY.mkdir(parents=True, exist_ok=True)
         make_clean_root(directory, "python3-venv,openssh-client,curl")
+        shutil.copy(clients.ensure_release(clients.RELEASE), directory / "usr/bin/kubectl")
         run(["chroot", str(directory), "useradd", f"--uid={USER_ID}", f"--home-dir={HOME}", "reader"])
     yield directory
     if not IS_KEPT:

@@ -17,11 +17,11 @@ from typing import Any
 import pytest
 import yaml
 
-from k8sfromscratch.provisioning import kubectl
 from k8sfromscratch.provisioning.paths import ROOT
 from tests.docs.pages import blocks_of, missing_line
 from tests.e2e.clusters.conftest import Cluster, Clusters, run
 from tests.e2e.clusters.waiting import wait_until
+from tests.support.programs import clients
 
 EXAMPLE = ROOT / "examples" / "local_development"
 GUIDE = list(blocks_of((ROOT / "docs/howto/workloads/local_development.md").read_text()))
@@ -57,7 +57,7 @@ class Shop:
         (self.directory / user).write_text(yaml.safe_dump(config))
 
     def build_options(self, user: str) -> dict[str, Any]:
-        path = os.pathsep.join((str(Path(sys.executable).parent), str(kubectl.ensure().parent), os.environ["PATH"]))
+        path = os.pathsep.join((str(Path(sys.executable).parent), str(clients.ensure().parent), os.environ["PATH"]))
         return {"cwd": EXAMPLE, "env": {**os.environ, "PATH": path, "KUBECONFIG": str(self.directory / user)}}
 
     def run(self, script: str, status: int = 0) -> str:

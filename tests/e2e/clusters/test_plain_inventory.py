@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.provisioning import kubectl
 from k8sfromscratch.provisioning.artifacts import build as artifacts
 from k8sfromscratch.provisioning.paths import ROOT
 from tests.e2e.clusters.conftest import Clusters, build_environment, run
+from tests.support.programs import clients
 
 EXAMPLE = ROOT / "examples" / "own_deploy"
 PROTECT_CACHE = """
@@ -42,7 +42,7 @@ def test_aliases_of_ssh_and_a_user_with_sudo(clusters: Clusters, tmp_path: Path)
 
     assert f"--kubeconfig {kubeconfig}" in pyinfra("deploy.py", "-y").splitlines()[-1]
     columns = "--output=custom-columns=:.metadata.name,:.status.addresses[0].address"
-    nodes = run([str(kubectl.ensure()), f"--kubeconfig={kubeconfig}", "get", "nodes", columns]).stdout
+    nodes = run([str(clients.ensure()), f"--kubeconfig={kubeconfig}", "get", "nodes", columns]).stdout
     assert nodes.split() == [word for pair in machines.addresses.items() for word in pair]
     assert machines.ssh("worker-1", "cat /etc/motd").startswith("Node worker-1 of the cluster kubernetes.")
 

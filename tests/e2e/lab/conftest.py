@@ -26,11 +26,11 @@ import yaml
 from k8sfromscratch.lab.providers.base import Provider
 from k8sfromscratch.lab.providers.table import provider_for
 from k8sfromscratch.lab.spec import load_spec
-from k8sfromscratch.provisioning import kubectl
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.connections.remote import Remote
 from k8sfromscratch.provisioning.connections.shell import Shell, SshCommand
 from tests.conftest import skip_or_fail
+from tests.support.programs import clients
 
 collect_ignore = [] if load_spec().masters > 1 else ["test_lab_masters.py"]
 if load_spec().ip_families == "ipv4":
@@ -231,7 +231,7 @@ def lab() -> Lab:
     provider = provider_for(load_spec(), ClusterHome.of_lab())
     if not provider.kubeconfig.exists() or not provider.names():
         skip_or_fail("a running lab: `make lab` first")
-    return Lab(provider, kubectl.ensure())
+    return Lab(provider, clients.ensure())
 
 
 @pytest.fixture(scope="session")

@@ -12,9 +12,9 @@ from typing import Any
 
 import yaml
 
-from k8sfromscratch.provisioning import kubectl
 from tests.e2e.lab.conftest import Lab
 from tests.e2e.lab.workloads import IMAGE
+from tests.support.programs import clients
 
 EXAMPLE = Path(__file__).resolve().parents[3] / "examples" / "csi_driver"
 DRIVER = "files.example.com"
@@ -53,7 +53,7 @@ def build_manifests(*, is_shared: bool) -> list[dict[str, Any]]:
     """
     text = (EXAMPLE / "deploy.yaml").read_text()
     if is_shared:
-        command = [kubectl.ensure(), "kustomize", EXAMPLE]
+        command = [clients.ensure(), "kustomize", EXAMPLE]
         text = subprocess.run(command, capture_output=True, text=True, check=True).stdout
     manifests = list(yaml.safe_load_all(text))
     for manifest in manifests:

@@ -17,8 +17,8 @@ from typing import Any
 import pytest
 import yaml
 
-from k8sfromscratch.provisioning import kubectl
 from k8sfromscratch.provisioning.paths import ROOT
+from tests.support.programs import clients
 
 pytestmark = [pytest.mark.vm, pytest.mark.timeout(2400)]
 
@@ -66,7 +66,7 @@ class Own:
 
     def kubectl(self, *words: str) -> str:
         done = self.run(
-            kubectl.ensure(), f"--kubeconfig={self.directory}/cluster/admin.kubeconfig", *words, timeout_s=120
+            clients.ensure(), f"--kubeconfig={self.directory}/cluster/admin.kubeconfig", *words, timeout_s=120
         )
         assert done.returncode == 0, done.stderr
         return done.stdout
@@ -100,7 +100,7 @@ def own(needs: Callable[..., None], tmp_path_factory: pytest.TempPathFactory) ->
         "LAB_MACHINE_CIDR": "10.81.0.0/24",
         "LAB_WORKERS": "1",
         "LAB_MASTERS": "1",
-        "PATH": f"{os.environ['PATH']}:{kubectl.ensure().parent}",
+        "PATH": f"{os.environ['PATH']}:{clients.ensure().parent}",
         "PYINFRA_PROGRESS": "off",
     }
     made = Own(directory, environment, "")

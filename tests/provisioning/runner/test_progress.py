@@ -48,8 +48,13 @@ def test_by_default_only_changes_and_failures_are_lines(tmp_path: Path) -> None:
     assert text.splitlines()[:2] == ["master-1: etcd", "worker-1: Machine | boot failed"]
 
 
-def test_the_last_lines_have_the_changes_the_version_and_the_state() -> None:
+def test_the_last_lines_have_the_changes_the_version_and_the_state(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     outcome = Outcome(0, 2, applied=Plan(tuple(Change("m", "update", name) for name in "aab")))
+    monkeypatch.setenv("PATH", str(tmp_path))
+    assert "is ready. Install kubectl (https://" in outcome.describe_success("a", "flannel", tmp_path)
+    (tmp_path / "kubectl").touch(0o755)
     lines = outcome.describe_success("a", "flannel", Path("/my home/admin.kubeconfig")).splitlines()
     assert lines[:2] == [f"Deployed version {__version__} in 2.0 s (2 changes).", "  m: update (2)"]
     assert lines[2:5] == [

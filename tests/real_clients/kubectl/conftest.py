@@ -38,8 +38,8 @@ from cryptography.x509.oid import NameOID
 from k8sfromscratch.api.registry import NAMESPACES, SERVICE_ACCOUNTS
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.provisioning.errors import LabError
-from k8sfromscratch.provisioning.kubectl import ensure_release
 from tests.conftest import skip_or_fail
+from tests.support.programs.clients import ensure_release
 from tests.support.programs.kubectl import RELEASES, Kubectl
 from tests.support.programs.ports import free_port
 

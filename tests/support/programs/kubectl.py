@@ -27,7 +27,7 @@ from typing import IO, Any
 import yaml
 
 from k8sfromscratch.api.registry import RESOURCES
-from k8sfromscratch.provisioning.kubectl import RELEASE, release_path
+from tests.support.programs.clients import RELEASE, release_path
 
 LINE_TIMEOUT_S = 60
 
@@ -36,7 +36,7 @@ def find_releases(wanted: str = os.environ.get("KFS_KUBECTL", RELEASE)) -> dict[
     """Returns release → program, the oldest first. `wanted` is like `1.34,1.37`; `all` selects the installed releases.
 
     If a machine has several releases, they are next to the kubectl on PATH, or in the lab's cache. The file of a wanted
-    release may be missing; `provisioning.kubectl.ensure_release` provides it.
+    release may be missing; `clients.ensure_release` provides it.
     """
     folders = [release_path(RELEASE).parent]
     if found := shutil.which("kubectl"):

@@ -65,7 +65,7 @@ def run_program(
         server = urlsplit(yaml_limits.load(kubeconfig.read_text())["clusters"][0]["cluster"]["server"]).hostname
         direct = ",".join(filter(None, (variables.get("NO_PROXY") or variables.get("no_proxy"), server)))
         variables |= {"KUBECONFIG": str(kubeconfig), "NO_PROXY": direct}
-    done = attempt([kubectl.ensure(name), *words], stdin=stdin, timeout_s=timeout_s, env=variables)
+    done = attempt([kubectl.find(name), *words], stdin=stdin, timeout_s=timeout_s, env=variables)
     if done.returncode != 0:
         raise CommandFailed(f"{name}: {done.stderr.strip() or done.stdout.strip()}")
     return done.stdout

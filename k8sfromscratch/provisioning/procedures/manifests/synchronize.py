@@ -30,8 +30,8 @@ def _check(master: Machine) -> None:
     if master is master.deployment.masters[0]:
         steps.list_contents(None, master.settings.manifests)
         if any(source.chart for source in master.settings.manifests):
-            kubectl.ensure("kubectl")
-            kubectl.ensure("helm")
+            kubectl.find("kubectl")
+            kubectl.find("helm")
 
 
 def _has_record(master: Machine) -> bool:

@@ -14,9 +14,9 @@ from typing import Any
 import pytest
 import yaml
 
-from k8sfromscratch.provisioning import kubectl
 from tests.e2e.clusters.conftest import Cluster, Clusters, run
 from tests.e2e.clusters.waiting import wait_until
+from tests.support.programs import clients
 
 PASSWORD = "pass%24word"
 ODD_VALUE = "a b$HOME%h\"'\\"
@@ -132,7 +132,7 @@ def cluster(clusters: Clusters) -> Iterator[Cluster]:
 
         def run_kubectl(*words: str, **options: Any) -> str:
             return run(
-                [*with_names, str(kubectl.ensure()), f"--kubeconfig={cluster.kubeconfig}", *words], **options
+                [*with_names, str(clients.ensure()), f"--kubeconfig={cluster.kubeconfig}", *words], **options
             ).stdout
 
         with pytest.MonkeyPatch.context() as patch:

@@ -11,12 +11,11 @@ from pathlib import Path
 
 import yaml
 
-from k8sfromscratch.provisioning import kubectl
 from k8sfromscratch.provisioning.cluster.sections.programs import FLAG_SETTINGS
 from tests.e2e.clusters.conftest import Cluster, Clusters, Machines, run
 from tests.e2e.clusters.guides import Guide
 from tests.e2e.clusters.waiting import wait_until
-from tests.support.programs import conda
+from tests.support.programs import clients, conda
 from tests.support.programs.upstream_kubelet import PREPARE_CONTAINER
 
 PACKAGES = ("kubernetes-server=1.34.3", "kubernetes-node=1.34.3")
@@ -82,7 +81,7 @@ class Lab:
         Guide("upstream.md").follow(
             self.cluster,
             word,
-            PATH=os.pathsep.join((str(folder), str(kubectl.ensure().parent), os.environ["PATH"])),
+            PATH=os.pathsep.join((str(folder), str(clients.ensure().parent), os.environ["PATH"])),
             KUBECONFIG=str(self.cluster.kubeconfig),
             PROGRAMS=str(self.programs),
             MASTER=f"root@{machines.addresses['master-1']}",

@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.provisioning import kubectl
 from tests.e2e.lab.conftest import Lab, Namespace
 from tests.e2e.lab.workloads import IMAGE
+from tests.support.programs import clients
 
 CHART = Path(__file__).parents[3] / "real_clients" / "libraries" / "database"
 
@@ -102,7 +102,7 @@ def test_a_chart_with_claims_is_installed(lab: Lab, namespace: Namespace) -> Non
         ["sh", "-c", "trap 'exit 0' TERM; echo data >/var/lib/data/file || exit 1; sleep 86400 & wait"]
     )
     values = (f"--set=image={IMAGE}", f"--set-json=command={command}")
-    base = [kubectl.ensure("helm"), f"--kubeconfig={lab.provider.kubeconfig}", f"--namespace={namespace.name}"]
+    base = [clients.ensure("helm"), f"--kubeconfig={lab.provider.kubeconfig}", f"--namespace={namespace.name}"]
     for words in (("install", "shop", CHART, *values, "--wait", "--timeout=120s"), ("uninstall", "shop", "--wait")):
         done = subprocess.run([*base, *words], capture_output=True, text=True, timeout=150 * lab.patience)
         assert done.returncode == 0, done.stderr

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.provisioning import kubectl
+from tests.support.programs import clients
 
 
 def test_two_callers_share_one_download(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -20,9 +20,9 @@ def test_two_callers_share_one_download(tmp_path: Path, monkeypatch: pytest.Monk
         has_second_download.wait(1)  # time for the other caller to interfere
         (downloads[0] / "package.whl").touch()
 
-    monkeypatch.setattr(kubectl, "CACHE_DIR", tmp_path)
-    monkeypatch.setattr(kubectl, "run", download)
-    monkeypatch.setattr(kubectl, "_extract_program", lambda *_: b"program")
+    monkeypatch.setattr(clients, "CACHE_DIR", tmp_path)
+    monkeypatch.setattr(clients, "run", download)
+    monkeypatch.setattr(clients, "_extract_program", lambda *_: b"program")
     with ThreadPoolExecutor(2) as callers:
-        programs = list(callers.map(kubectl.ensure_release, ["1.37"] * 2))
+        programs = list(callers.map(clients.ensure_release, ["1.37"] * 2))
     assert ([program.read_bytes() for program in programs], len(downloads)) == ([b"program"] * 2, 1)
