@@ -46,7 +46,7 @@ $(VENV)/ready: pyproject.toml development.lock hatch_build.py k8sfromscratch/__i
 
 # The nodes get the releases with which the tests run.
 lock: $(VENV)/ready ## pin new dependencies of pyproject.toml; UPGRADE=all or UPGRADE=NAME also raises existing pins
-	@$(LOCK) --extra lab --group docs --group test --group lock --output-file development.lock \
+	@$(LOCK) --extra provisioner --group docs --group test --group lock --output-file development.lock \
 		$(if $(filter all,$(UPGRADE)),--upgrade,$(UPGRADE:%=--upgrade-package %))
 	@$(LOCK) --constraints development.lock --output-file k8sfromscratch/nodes.lock
 

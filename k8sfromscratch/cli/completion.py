@@ -12,7 +12,7 @@ def run(arguments: argparse.Namespace) -> int:
     try:
         import shtab
     except ImportError:
-        print("kfs: the command `completion` needs more packages: install k8sfromscratch[lab]", file=sys.stderr)
+        print("kfs: the command `completion` needs more packages: install k8sfromscratch[provisioner]", file=sys.stderr)
         return 2
     from k8sfromscratch.cli.main import COMMANDS, build_parser
 

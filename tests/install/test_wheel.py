@@ -54,6 +54,6 @@ def test_a_released_wheel_works_without_the_repository(tmp_path: Path) -> None:
     assert "1 passed" in run(python, "-m", "pytest", folder=suite, PYTHONPATH="")
     assert __version__ in run(machine / "bin" / "kfs", "--version", folder=suite, PYTHONPATH="")
     listed = run(machine / "bin" / "kfs", "cluster", "list", folder=suite, PYTHONPATH="", KFS_STATE_DIR=str(suite))
-    assert "There are no clusters" in listed, "the clusters of `kfs up` do not need the extra `lab`"
+    assert "There are no clusters" in listed, "the clusters of `kfs up` do not need the extra `provisioner`"
     page = "from k8sfromscratch.cli.console.assets import load_assets; print(load_assets()['/'].status)"
     assert run(python, "-c", page, folder=suite, PYTHONPATH="") == "200\n"

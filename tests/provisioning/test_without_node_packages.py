@@ -1,4 +1,4 @@
-"""The control host installs only the extra `lab`, so the provisioner must not import the packages of the extra `node`."""
+"""The control host installs only the extra `provisioner`, so the provisioner must not import the packages of the extra `node`."""
 
 import subprocess
 import sys

@@ -16,7 +16,7 @@ DEVELOPMENT = ROOT / "development.lock"
 FILE = tomllib.loads((ROOT / "pyproject.toml").read_text())
 EXTRAS = FILE["project"]["optional-dependencies"]
 OF_NODES = [*FILE["project"]["dependencies"], *EXTRAS["node"], *EXTRAS["docker"]]
-OF_DEVELOPERS = [*OF_NODES, *EXTRAS["lab"], *chain(*FILE["dependency-groups"].values())]
+OF_DEVELOPERS = [*OF_NODES, *EXTRAS["provisioner"], *chain(*FILE["dependency-groups"].values())]
 
 
 def read_pins(lock: Path) -> set[tuple[str, str]]:

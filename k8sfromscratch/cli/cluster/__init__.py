@@ -29,9 +29,8 @@ def run(arguments: argparse.Namespace) -> int:
         if not error.name or error.name.startswith("k8sfromscratch"):
             raise
         # A provider's library has the provider's name, and so has its extra.
-        command = (
-            f"{sys.executable} -m pip install 'k8sfromscratch[{error.name if error.name in PROVIDERS else 'lab'}]'"
-        )
+        extra = error.name if error.name in PROVIDERS else "provisioner"
+        command = f"{sys.executable} -m pip install 'k8sfromscratch[{extra}]'"
         status, message = FAILED, f"this command needs the Python package {error.name}. Install it with: {command}"
     except BrokenPipeError:
         raise

@@ -107,7 +107,7 @@ def refuse_process(name: str | None) -> None:
 
 
 def require_provisioner() -> None:
-    """Raises ModuleNotFoundError without the extra `lab`."""
+    """Raises ModuleNotFoundError without the extra `provisioner`."""
     if find_spec("pyinfra") is None:
         raise ModuleNotFoundError(name="pyinfra")
 

@@ -35,7 +35,7 @@ def run(arguments: argparse.Namespace) -> int:
         from k8sfromscratch.cli.cluster import sources
         from k8sfromscratch.provisioning.errors import LabError
     except ImportError:
-        print("kfs: the command `image` needs more packages: install k8sfromscratch[lab]", file=sys.stderr)
+        print("kfs: the command `image` needs more packages: install k8sfromscratch[provisioner]", file=sys.stderr)
         return 2
     try:
         # Other tools also have files with this name, so one that was never applied selects nothing.

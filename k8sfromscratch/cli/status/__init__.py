@@ -27,7 +27,7 @@ def run(arguments: argparse.Namespace) -> int:
 
         from k8sfromscratch.cli.status.view import draw
     except ImportError:
-        print("kfs: the command `status` needs the package rich: install k8sfromscratch[lab]", file=sys.stderr)
+        print("kfs: the command `status` needs the package rich: install k8sfromscratch[provisioner]", file=sys.stderr)
         return 2
     try:
         status = asyncio.run(_fetch_status([arguments.kubeconfig] if arguments.kubeconfig else find_kubeconfig()))
