@@ -45,10 +45,11 @@ $(VENV)/ready: pyproject.toml development.lock hatch_build.py k8sfromscratch/__i
 	@touch $@
 
 # The nodes get the releases with which the tests run.
-lock: $(VENV)/ready ## pin new dependencies of pyproject.toml; UPGRADE=all or UPGRADE=NAME also raises existing pins
+lock: $(VENV)/ready ## pin new dependencies of pyproject.toml; UPGRADE=all, images or NAME also raises existing pins
 	@$(LOCK) --extra provisioner --group docs --group test --group lock --output-file development.lock \
 		$(if $(filter all,$(UPGRADE)),--upgrade,$(UPGRADE:%=--upgrade-package %))
 	@$(LOCK) --constraints development.lock --output-file k8sfromscratch/nodes.lock
+	$(if $(filter all images,$(UPGRADE)),@$(BIN)/python tools/lock_images.py)
 
 schemas: $(VENV)/ready ## pack upstream's schemas for KUBERNETES_VERSION, if `make venv` has not done it
 	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps --upgrade --target .cache/schemas \

@@ -8,6 +8,7 @@
     members, store   changes the members of etcd; reads its content and snapshots
     nodes, objects   drains and removes nodes; applies the add-ons. Both use the client in `api`
     cluster_state    collects objects for a bug report
+    packages         lists the software of the machine and of its images
 
 `packing` builds a zip application that contains all our modules that the tool imports. It therefore works with any
 installed release, and also while the installed code is being replaced.

@@ -14,6 +14,8 @@ PYTHONS = {
 """ID and VERSION_ID of os-release → Python version of the environment. The components need Python 3.11 or later. The
 version depends only on the release, not on the programs that the owner has installed.
 """
+SUITES = {"12": "bookworm", "13": "trixie"}
+"""The releases of Debian from which images and bundles get their packages."""
 
 PACKAGES = ("libstdc++6", "ca-certificates", "iproute2", "nftables", "iptables", "conntrack", "procps")
 CONTAINERD_PACKAGES = ("containerd", "runc", "containernetworking-plugins")

@@ -11,7 +11,6 @@ from dataclasses import replace
 from pathlib import Path
 
 from k8sfromscratch.cli.cluster import selection
-from k8sfromscratch.cli.cluster.subcommands import SUITES
 from k8sfromscratch.cli.image_transfer.sources import find_images
 from k8sfromscratch.cli.image_transfer.transfer import write_images
 from k8sfromscratch.provisioning.artifacts import build
@@ -19,7 +18,7 @@ from k8sfromscratch.provisioning.artifacts.bundle import BundledSystem, write_bu
 from k8sfromscratch.provisioning.artifacts.debian import Archive
 from k8sfromscratch.provisioning.artifacts.images import Image
 from k8sfromscratch.provisioning.errors import LabError, SpecError
-from k8sfromscratch.provisioning.system import PYTHONS, list_all_packages
+from k8sfromscratch.provisioning.system import PYTHONS, SUITES, list_all_packages
 
 
 def run(arguments: argparse.Namespace) -> int:

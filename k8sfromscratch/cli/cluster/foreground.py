@@ -8,15 +8,12 @@ from typing import NoReturn
 
 from k8sfromscratch.cli.cluster import selection
 from k8sfromscratch.provisioning import kubectl
-from k8sfromscratch.provisioning.errors import SpecError
 
 
 def run_ssh(arguments: argparse.Namespace) -> NoReturn:
     """Runs OpenSSH with the address and the key of a machine."""
     cluster = selection.select(arguments, as_applied=True)
-    if arguments.node not in cluster.machine_names:
-        names = ", ".join(cluster.machine_names)
-        raise SpecError(f"the cluster {cluster.name} has no machine {arguments.node!r}; it has {names}")
+    cluster.require_machine_name(arguments.node)
     command = " ".join(selection.drop_separator(arguments.words))
     _execute(cluster.build_ssh_command(arguments.node, command))
 

@@ -13,9 +13,7 @@ from pkgutil import resolve_name
 from typing import Any
 
 from k8sfromscratch.cli.cluster.selection import FILE_NAME, HAS_CHANGES, drop_separator
-
-SUITES = {"12": "bookworm", "13": "trixie"}
-"""The releases of Debian for which a bundle has packages."""
+from k8sfromscratch.provisioning.system import SUITES
 
 Parser = argparse.ArgumentParser
 
@@ -222,6 +220,11 @@ def _add_files(group: Any) -> None:
     summary = "collect states and logs for a bug report, without secrets"
     support = _add(group, "support", "maintenance:collect_report", summary, add_cluster)
     support.add_argument("archive", type=Path, nargs="?", metavar="FILE", help="default: CLUSTER-support-TIME.tar.gz")
+
+    summary = "list the packages and images that the machines have"
+    packages = _add(group, "packages", "packages:run", summary, add_cluster, _add_json)
+    packages.add_argument("nodes", nargs="*", metavar="NODE", help="names of machines (default: all)")
+    packages.add_argument("--cyclonedx", action="store_true", help="print a software bill of materials instead")
 
     summary = "write a file with all packages and images, for networks without internet access"
     bundle = _add(group, "bundle", "bundle:run", summary, _add_json)

@@ -70,9 +70,9 @@ class Archive:
 
     def extract(self, names: Iterable[str]) -> Tree:
         """Returns the files of the packages and of their dependencies. No maintainer scripts run."""
-        tree = Tree()
-        for file in self.download(names):
-            unpack(file.read_bytes(), tree)
+        tree, packages = Tree(), self.index.resolve(names)
+        for package, file in zip(packages, self.download_packages(packages), strict=True):
+            unpack(package["Package"], file.read_bytes(), tree)
         return tree
 
     def _read_packages(self, mirror: str, suite: str) -> str:

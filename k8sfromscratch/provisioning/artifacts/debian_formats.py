@@ -12,6 +12,7 @@ from collections.abc import Iterable, Iterator
 from functools import cached_property
 from itertools import zip_longest
 
+from k8sfromscratch.machine_tool.packages import DebianPackage
 from k8sfromscratch.provisioning.artifacts.tree import Entry, Tree, make_link
 from k8sfromscratch.provisioning.errors import LabError
 
@@ -27,6 +28,13 @@ _AR_MAGIC_BYTES, _AR_HEADER_BYTES = 8, 60
 
 def parse_fields(paragraph: str) -> Fields:
     return dict(_FIELD.findall(paragraph))
+
+
+def describe_package(fields: Fields) -> DebianPackage:
+    """The field `Source` has the name and the version only if they differ from the package's (Policy §5.6.1)."""
+    name, version = fields["Package"], fields["Version"]
+    source, _, source_version = fields.get("Source", name).removesuffix(")").partition(" (")
+    return DebianPackage(name, version, fields["Architecture"], source, source_version or version)
 
 
 def compare_versions(first: str, second: str) -> int:
@@ -120,7 +128,7 @@ def _parse_relations(text: str) -> Iterator[list[tuple[str, str, str]]]:
             yield alternatives
 
 
-def unpack(deb: bytes, tree: Tree) -> None:
+def unpack(name: str, deb: bytes, tree: Tree) -> None:
     """Adds the files of a package to the tree. Files of the directories `MERGED` go below /usr."""
     with tarfile.open(fileobj=io.BytesIO(_find_data(deb)), mode="r|*") as tar:
         for member in tar:
@@ -134,10 +142,11 @@ def unpack(deb: bytes, tree: Tree) -> None:
             elif path != "." and (member.isreg() or member.isdir()):
                 stream = tar.extractfile(member)
                 kind = tarfile.REGTYPE if stream else tarfile.DIRTYPE
-                tree.add(path, Entry(kind, member.mode, stream.read() if stream else b"", "", member.uid, member.gid))
-    for name in MERGED:
-        if f"usr/{name}" in tree.entries:
-            tree.add(name, make_link(f"usr/{name}"))
+                content, package = (stream.read(), name) if stream else (b"", "")
+                tree.add(path, Entry(kind, member.mode, content, "", member.uid, member.gid, package))
+    for directory in MERGED:
+        if f"usr/{directory}" in tree.entries:
+            tree.add(directory, make_link(f"usr/{directory}"))
 
 
 def _merge(name: str) -> str:

@@ -9,11 +9,15 @@ do not import.
 An archive is cached under a hash of all its inputs. `:{hash}` in the image's reference is replaced with that hash. A
 changed image therefore has a new name, and nodes load only changed images again. The name is the same for all
 architectures, so that a cluster can have nodes of several.
+
+One input is `images/debian.lock`, so a security fix in it gives a new image. It has the lowest version of each source package.
+An exact one would fail after some weeks, because Debian's mirrors keep only the latest.
 """
 
 import hashlib
+import json
 import tempfile
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from functools import cache, partial
 from pathlib import Path
@@ -22,16 +26,22 @@ import yaml
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 from k8sfromscratch.api.encoding import yaml_limits
+from k8sfromscratch.machine_tool.packages import DebianPackage, build_project_url, list_wheels
 from k8sfromscratch.provisioning.artifacts import oci
 from k8sfromscratch.provisioning.artifacts.bytecode import Compiler, compile_files, find_compiler
 from k8sfromscratch.provisioning.artifacts.debian import Archive
+from k8sfromscratch.provisioning.artifacts.debian_formats import compare_versions, describe_package
 from k8sfromscratch.provisioning.artifacts.environment import Environment
 from k8sfromscratch.provisioning.artifacts.layers import prune_files
+from k8sfromscratch.provisioning.artifacts.mirror import VARIABLE as MIRROR_VARIABLE
 from k8sfromscratch.provisioning.artifacts.tree import DIRECTORY, Tree, make_file, make_link
-from k8sfromscratch.provisioning.errors import SpecError
+from k8sfromscratch.provisioning.errors import LabError, SpecError
 from k8sfromscratch.provisioning.paths import CACHE_DIR, PACKAGE, SHIPPED
+from k8sfromscratch.provisioning.system import SUITES
 
 RECIPES = PACKAGE / "images"
+LOCK = RECIPES / "debian.lock"
+"""JSON: the name of an image → the name of a source package → its lowest version."""
 
 
 class Links(BaseModel):
@@ -89,19 +99,21 @@ def ensure(environment: Environment, optional: Iterable[str] = ()) -> list[Image
     """Returns the images of every cluster and the `optional` ones, for the architecture of the environment. Builds those
     whose archive does not exist.
     """
-    images = []
+    images, lock = [], json.loads(LOCK.read_text())
     debian = cache(partial(Archive, architecture=environment.architecture))
     for file in (*sorted(RECIPES.glob("*.yaml")), *(RECIPES / "optional" / f"{name}.yaml" for name in optional)):
         recipe = load_recipe(file)
-        inputs = [file.read_bytes()]
+        if file.stem not in lock:
+            raise SpecError(f"{LOCK} lacks the image {file.stem}: run `make lock UPGRADE=images`")
+        inputs = [file.read_bytes(), json.dumps(lock[file.stem]).encode()]
         if recipe.wheels:
-            inputs.append(environment.project_hash.encode())  # it covers the lock
+            inputs.append(environment.project_hash.encode())  # it covers the lock of the wheels
         digest = hashlib.sha256(b"\0".join(inputs)).hexdigest()[:12]
         reference = recipe.reference.replace("{hash}", digest)
         prefix = f"{file.stem}-{environment.architecture}"
         archive = SHIPPED / f"{prefix}-{digest}{'' if environment.compiled else '-source'}.tar"
         if not archive.exists():
-            _build(recipe, reference, archive, environment, debian(recipe.debian))
+            _build(recipe, reference, archive, environment, debian(recipe.debian), lock[file.stem])
             prune_files(archive, f"{prefix}-*.tar")
         images.append(Image(file.stem, reference, archive, oci.manifest_digest(archive)))
     return images
@@ -114,14 +126,11 @@ def load_recipe(file: Path) -> Recipe:
         raise SpecError(f"{file}: {error}") from error
 
 
-def _build(recipe: Recipe, reference: str, archive: Path, environment: Environment, debian: Archive) -> None:
-    compiler = find_compiler(environment.python) if recipe.bytecode else None
-    files = recipe.model_dump_json(exclude={"reference", "entrypoint", "cmd", "env", "user", "wheels", "without"})
-    base = _name_layer(files, environment.architecture, str(compiler is None))
-    layers = [oci.ensure_layer(base, lambda: build_base(recipe, debian, compiler))]
-    config = oci.ImageConfig(
-        recipe.entrypoint, recipe.cmd, recipe.env, recipe.user, architecture=environment.architecture
-    )
+def _build(
+    recipe: Recipe, reference: str, archive: Path, environment: Environment, debian: Archive, lowest: Mapping[str, str]
+) -> None:
+    base, urls = _ensure_base(recipe, debian, find_compiler(environment.python) if recipe.bytecode else None, lowest)
+    layers = [base]
     with tempfile.TemporaryDirectory() as work:
         if recipe.wheels:
             # Two layers, so that a change of our source changes only the small one.
@@ -129,7 +138,36 @@ def _build(recipe: Recipe, reference: str, archive: Path, environment: Environme
             without = [f"{environment.site[1:]}/{pattern}" for pattern in recipe.without]
             layers.append(oci.make_layer(dependencies, _name_layer(dependencies.name, *without), without))
             layers.append(oci.make_layer(project, Path(work, "project.tar.gz"), without))
+            wheels = (dependencies / environment.site[1:]).glob("*.dist-info")
+            urls += list_wheels(each for each in wheels if not any(map(each.match, recipe.without)))
+            urls.append(build_project_url(environment.version, environment.project_hash))
+        process = recipe.entrypoint, recipe.cmd, recipe.env, recipe.user
+        config = oci.ImageConfig(*process, architecture=environment.architecture, comment=" ".join(urls))
         oci.write_archive(archive, reference, layers, config)
+
+
+def _ensure_base(
+    recipe: Recipe, debian: Archive, compiler: Compiler | None, lowest: Mapping[str, str]
+) -> tuple[oci.Layer, list[str]]:
+    """Returns the layer with Debian's files, and the URLs of its packages. Raises LabError if one is too old."""
+    files = recipe.model_dump_json(exclude={"reference", "entrypoint", "cmd", "env", "user", "wheels", "without"})
+    file = _name_layer(files, json.dumps(lowest), debian.architecture, str(compiler is None))
+    listing = file.with_suffix(".packages")
+
+    def build() -> Tree:
+        tree, packages = build_base(recipe, debian, compiler)
+        for each in packages:
+            if each.source in lowest and compare_versions(each.source_version, lowest[each.source]) < 0:
+                raise LabError(
+                    f"the mirror has {each.source} {each.source_version}, but {LOCK} requires {lowest[each.source]}:"
+                    f" try again later, or set {MIRROR_VARIABLE} to a mirror that is up to date"
+                )
+        release = {suite: number for number, suite in SUITES.items()}[recipe.debian]
+        listing.parent.mkdir(parents=True, exist_ok=True)
+        listing.write_text("\n".join(each.build_url("debian", release) for each in packages))
+        return tree
+
+    return oci.ensure_layer(file, build), listing.read_text().split()
 
 
 def _name_layer(*inputs: str) -> Path:
@@ -137,8 +175,8 @@ def _name_layer(*inputs: str) -> Path:
     return CACHE_DIR / "images" / f"layer-{digest}.tar.gz"
 
 
-def build_base(recipe: Recipe, debian: Archive, compiler: Compiler | None = None) -> Tree:
-    """Returns the files of the recipe's packages with the recipe's changes."""
+def build_base(recipe: Recipe, debian: Archive, compiler: Compiler | None = None) -> tuple[Tree, list[DebianPackage]]:
+    """Returns the files of the recipe's packages with the recipe's changes, and the packages of which a file remains."""
     tree = debian.extract(recipe.packages)
     if recipe.keep:
         extracted, tree = tree.entries, Tree()
@@ -157,7 +195,10 @@ def build_base(recipe: Recipe, debian: Archive, compiler: Compiler | None = None
     if recipe.links is not None:
         for name in recipe.links.names.split():
             tree.add(f"{recipe.links.into}/{name}", make_link(recipe.links.program))
-    return tree
+    remaining = {entry.package for entry in tree.entries.values()}
+    return tree, [
+        describe_package(each) for each in debian.index.resolve(recipe.packages) if each["Package"] in remaining
+    ]
 
 
 def _add_bytecode(tree: Tree, directory: str, compiler: Compiler) -> None:

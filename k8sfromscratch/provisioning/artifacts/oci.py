@@ -33,6 +33,7 @@ class ImageConfig:
     env: Mapping[str, str] = field(default_factory=dict)
     user: str = ""
     architecture: str = "amd64"
+    comment: str = ""
 
 
 @dataclass(frozen=True)
@@ -87,7 +88,7 @@ def write_archive(archive: Path, reference: str, image_layers: Sequence[Layer], 
     }
     rootfs = {"type": "layers", "diff_ids": [layer.diff_id for layer in image_layers]}
     platform = {"architecture": config.architecture, "os": "linux"}
-    image = Blob(CONFIG, _json({**platform, "config": process, "rootfs": rootfs}))
+    image = Blob(CONFIG, _json({**platform, "comment": config.comment, "config": process, "rootfs": rootfs}))
     parts = {"config": image.descriptor(), "layers": [layer.descriptor() for layer in layers]}
     manifest = Blob(MANIFEST, _json({"schemaVersion": 2, "mediaType": MANIFEST, **parts}))
     # containerd uses the first annotation as the image's name, other tools the second.

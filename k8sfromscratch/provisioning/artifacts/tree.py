@@ -23,6 +23,8 @@ class Entry:
     target: str = ""
     uid: int = 0
     gid: int = 0
+    package: str = ""
+    """The Debian package from which a regular file comes."""
 
 
 DIRECTORY = Entry(tarfile.DIRTYPE, 0o755)

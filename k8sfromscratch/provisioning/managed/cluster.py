@@ -71,6 +71,10 @@ class ManagedCluster(ABC):
     def machine_names(self) -> list[str]:
         """The names of the machines in the file, masters first."""
 
+    def require_machine_name(self, name: str) -> None:
+        if name not in self.machine_names:
+            raise SpecError(f"the cluster {self.name} has no machine {name!r}; it has {', '.join(self.machine_names)}")
+
     @abstractmethod
     def build_ssh_command(self, machine: str, command: str) -> list[str]:
         """Returns the command line that runs a shell command on a machine, or a login shell if it is empty."""

@@ -1,15 +1,19 @@
-"""`kfs cluster` upgrades the lab of `make lab`, goes back, and restores it from a backup.
+"""`kfs cluster` lists the software of the lab of `make lab`, upgrades it, goes back, and restores it from a backup.
 
 `tests/e2e/clusters` does the same with three masters, under load and with interruptions.
 """
 
+import json
 import os
+import re
 import sys
 from pathlib import Path
 
 import pytest
 
 from k8sfromscratch import __version__
+from k8sfromscratch.provisioning.artifacts.wheelhouse import Wheelhouse
+from k8sfromscratch.provisioning.paths import ROOT
 from tests.e2e.clusters.conftest import run
 from tests.e2e.clusters.versions import NEXT, using_version
 from tests.e2e.lab.conftest import Lab, Namespace
@@ -37,6 +41,19 @@ def read_versions(lab: Lab) -> set[str]:
 
 def list_containers(namespace: Namespace) -> set[str]:
     return {pod["status"]["containerStatuses"][0]["containerID"] for pod in namespace.pods("app=web")}
+
+
+def test_the_list_of_packages_has_the_versions_of_the_machines_and_the_images(lab: Lab, tmp_path: Path) -> None:
+    (script,) = re.findall(r"(?ms)^```sh\n(.+?)^```$", (ROOT / "docs/howto/clusters/packages.md").read_text())
+    variables = os.environ | {"PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"}
+    script = script.replace("--name kfs", f"--name {lab.spec.name}")
+    table = run(["sh", "-ec", script], cwd=tmp_path, env=variables).stdout
+    assert all(place in table for place in ("addons:", *(machine.name for machine in lab.spec.machines)))
+    components = json.loads((tmp_path / "sbom.json").read_text())["components"]
+    versions = {(each["name"], each.get("version")) for each in components}
+    assert tuple(lab.ssh("master-1", "dpkg-query --show runc").split()) in versions
+    assert {(pin.name, pin.version) for pin in Wheelhouse().pins if pin.name in ("aiohttp", "pyrage")} < versions
+    assert {"nginx", "k8sfromscratch"} < {name for name, _ in versions}
 
 
 def test_an_upgrade_and_its_rollback_keep_the_pods_running(lab: Lab, namespace: Namespace, tmp_path: Path) -> None:

@@ -3,6 +3,7 @@
 import hashlib
 import io
 import itertools
+import json
 import lzma
 import subprocess
 import tarfile
@@ -12,8 +13,9 @@ from pathlib import Path
 import pysequoia
 import pytest
 
-from k8sfromscratch.provisioning.artifacts import debian
+from k8sfromscratch.provisioning.artifacts import debian, images
 from k8sfromscratch.provisioning.artifacts.debian_formats import Index, compare_versions
+from k8sfromscratch.provisioning.artifacts.environment import Environment
 from k8sfromscratch.provisioning.artifacts.images import Recipe, build_base
 from k8sfromscratch.provisioning.artifacts.tree import Tree, make_file, make_link
 from k8sfromscratch.provisioning.errors import LabError
@@ -48,7 +50,9 @@ class Mirror:
         for paragraph, files in packages.items():
             name, deb = f"{paragraph.split()[1]}.deb", make_deb(files)
             (root / name).write_bytes(deb)
-            index += f"{paragraph}\nFilename: {name}\nSHA256: {hashlib.sha256(deb).hexdigest()}\n\n"
+            index += (
+                f"{paragraph}\nArchitecture: arm64\nFilename: {name}\nSHA256: {hashlib.sha256(deb).hexdigest()}\n\n"
+            )
         packed = lzma.compress(index.encode())
         (lists / "Packages.xz").write_bytes(packed)
         release = (
@@ -85,7 +89,7 @@ def mirror(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Mirror:
 
 def test_an_image_has_the_dependencies_with_security_updates_below_usr(mirror: Mirror) -> None:
     recipe = Recipe(reference="x", packages=["tool"], drop=["usr/share/[!l]*"], directories=["tmp"])
-    with tarfile.open(fileobj=io.BytesIO(build_base(recipe, debian.Archive("bookworm", "arm64")).pack())) as tar:
+    with tarfile.open(fileobj=io.BytesIO(build_base(recipe, debian.Archive("bookworm", "arm64"))[0].pack())) as tar:
         assert {each.name: tar.extractfile(each).read() for each in tar if each.isreg()} == {
             "usr/bin/tool": b"tool",
             "usr/lib/libc.so": b"fixed",
@@ -94,6 +98,31 @@ def test_an_image_has_the_dependencies_with_security_updates_below_usr(mirror: M
         }
         assert {each.name: each.linkname for each in tar if each.issym()} == {"bin": "usr/bin", "lib": "usr/lib"}
         assert tar.getmember("tmp").mode == 0o1777 and "usr/share/doc" not in tar.getnames()
+
+
+def test_a_fix_in_the_lock_gives_a_new_image_that_names_its_packages(
+    mirror: Mirror, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for name, path in {"RECIPES": ".", "LOCK": "lock", "SHIPPED": "shipped", "CACHE_DIR": "cache"}.items():
+        monkeypatch.setattr(images, name, tmp_path / path)
+    (tmp_path / "a.yaml").write_text("{reference: 'example.org/a:{hash}', packages: [tool], keep: [lib/libc.so]}")
+    environment = Environment("3.11", tmp_path, tmp_path, "", tmp_path, "", True, architecture="arm64")
+
+    def build(lowest: str) -> tuple[str, str]:
+        images.LOCK.write_text(json.dumps({"a": {"libc": lowest}}))
+        (image,) = images.ensure(environment)
+        with tarfile.open(image.archive) as tar:
+            config = json.load(tar.extractfile(f"blobs/{image.config_digest.replace(':', '/')}"))
+        return image.reference, config["comment"]
+
+    first = build("1")
+    with pytest.raises(LabError, match=r"the mirror has libc 1\+deb12u1, but .* requires 2: try again later"):
+        build("2")
+    mirror.publish("-security", {"Package: libc\nVersion: 2+b1\nSource: libc (2)": {"lib/libc.so": b"fixed again"}})
+    assert build("1") == first
+    reference, comment = build("2")
+    assert reference != first[0]
+    assert comment == "pkg:deb/debian/libc@2%2Bb1?arch=arm64&distro=debian-12&upstream=libc%402"
 
 
 @pytest.mark.parametrize(

@@ -1,5 +1,6 @@
 """All recipes in images/ are valid. Errors name the field."""
 
+import json
 import os
 import socket
 import subprocess
@@ -11,7 +12,7 @@ import pytest
 from k8sfromscratch.lab import node_image
 from k8sfromscratch.provisioning.artifacts.bytecode import compile_files, unpack_python
 from k8sfromscratch.provisioning.artifacts.debian import Archive
-from k8sfromscratch.provisioning.artifacts.images import RECIPES, build_base, load_recipe
+from k8sfromscratch.provisioning.artifacts.images import LOCK, RECIPES, build_base, load_recipe
 from k8sfromscratch.provisioning.errors import CommandFailed, MissingTool, SpecError
 
 
@@ -20,7 +21,7 @@ def test_recipes_are_valid_and_have_complete_names(file: Path) -> None:
     recipe = load_recipe(file)
     registry, _, rest = recipe.reference.partition("/")
     assert "." in registry and ":" in rest
-    assert recipe.packages
+    assert recipe.packages and json.loads(LOCK.read_text())[file.stem]
 
 
 def test_an_image_that_changes_with_the_source_changes_its_name() -> None:
@@ -41,7 +42,7 @@ def test_busybox_has_all_its_programs_and_its_wget_takes_a_timeout(needs: Callab
     needs("unshare", root=True)
     recipe, base = load_recipe(RECIPES / "busybox.yaml"), tmp_path
     subprocess.run(
-        ["tar", "-x", "-C", base], input=build_base(recipe, Archive(recipe.debian, "amd64")).pack(), check=True
+        ["tar", "-x", "-C", base], input=build_base(recipe, Archive(recipe.debian, "amd64"))[0].pack(), check=True
     )
     programs = subprocess.run([base / "bin/busybox", "--list"], capture_output=True, text=True, check=True).stdout
     assert {*programs.split(), "busybox"} == {link.name for link in (base / "bin").iterdir()}
