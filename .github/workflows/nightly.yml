@@ -1,4 +1,4 @@
-# For those who host the repository where such workflows run: the nightly tests on a machine of one's own with libvirt.
+# Runs the nightly tests. It needs a self-hosted runner with libvirt.
 name: nightly
 on:
   schedule:
@@ -15,4 +15,9 @@ jobs:
         if: always()
         with:
           name: nightly
-          path: .nightly
+          include-hidden-files: true
+          # The other folders can contain the keys of a lab.
+          path: |
+            .nightly/index.html
+            .nightly/junit
+            .nightly/logs

@@ -23,3 +23,11 @@ def test_make_targets_and_test_folders_exist(path: Path) -> None:
     for command in commands:
         assert set(re.findall(r"\bmake ([a-z-]+)", command)) <= targets, command
         assert all((ROOT / folder).is_dir() for folder in re.findall(r"\btests/[\w/]+", command)), command
+
+
+@pytest.mark.parametrize("path", WORKFLOWS, ids=lambda path: path.name)
+def test_uploads_include_hidden_folders(path: Path) -> None:
+    """Since release 4.4, the action skips them by default."""
+    for job in yaml.safe_load(path.read_text())["jobs"].values():
+        uploads = [step["with"] for step in job["steps"] if "upload-artifact" in step.get("uses", "")]
+        assert all(each.get("include-hidden-files") for each in uploads if re.search(r"(?m)^\.\w", each["path"]))
