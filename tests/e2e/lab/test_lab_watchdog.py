@@ -20,7 +20,7 @@ def test_services_that_stand_still_are_restarted_and_log_their_stack(lab: Lab) -
     """
     stopped, running = {}, lab.invocations()
     for machine in (*lab.masters[:1], *lab.workers[:1]):
-        ours = lab.ssh(machine, "cd /etc/systemd/system && grep -l 'python -m k8sfromscratch' *.service").split()
+        ours = lab.ssh(machine, "cd /etc/systemd/system && grep -l ' -m k8sfromscratch' *.service").split()
         units = [unit for unit in ours if (machine, unit) in running]
         assert "kubelet.service" in units
         for unit in units:
