@@ -28,6 +28,13 @@ REASONS = {
     "* get nodes/metrics": "a kubelet serves the request",
     "*:coredns * pods": "for `pods verified` in the user's Corefile",
     "*:ingress-nginx read-for-ingress secrets": "the log has the verbs of the requests: get, list and watch",
+    "*:ingress-nginx create gatewayclasses.*": "the controller creates its class again if it is missing",
+    "*:ingress-nginx patch gatewayclasses/status.*": "for the user's own classes",
+    "*:ingress-nginx patch grpcroutes/status.*": "the lab's tests have only HTTPRoutes",
+    "*:ingress-nginx patch tlsroutes/status.*": "the lab's tests have only HTTPRoutes",
+    "*:ingress-nginx update services": "a Gateway's Service changes with its listeners",
+    "*:local-path-provisioner update persistentvolumeclaims": "selects a node if no scheduler does, and after a failure",
+    "*:service-sla-controller list pods.metrics.*": "reads the load when it decides whether more replicas help",
 }
 """Patterns for `USER VERB RESOURCE.GROUP` → why the right stays."""
 
