@@ -81,6 +81,7 @@ class Site:
 
 @pytest.fixture
 def site(needs: Callable[..., None], tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Site]:
+    needs("kubectl", "helm")
     monkeypatch.setenv("HOME", str(tmp_path))  # for the caches of kubectl and helm
     with Cluster(nodes=1) as cluster:
         yield Site(cluster, tmp_path)
