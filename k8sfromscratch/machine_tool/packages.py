@@ -64,7 +64,7 @@ def read() -> dict[str, Any]:
         raise ToolError(f"the installation in {venv} is incomplete: run `kfs cluster apply`")
     sites = [*venv.glob("lib/python*/site-packages"), Path(layout.MASTER_PACKAGES)]
     wheels = list_wheels(folder for site in sites for folder in site.glob("*.dist-info"))
-    images = _read_docker() if Path(layout.UNITS, "cri-dockerd.service").exists() else _read_containerd()
+    images = read_docker() if Path(layout.UNITS, "cri-dockerd.service").exists() else _read_containerd()
     return {
         "packages": [build_project_url(code["version"], code["identity"].split()[-1]), *wheels, *list_installed()],
         "images": [
@@ -99,7 +99,8 @@ def _read_blob(digest: str) -> dict[str, Any]:
     return dict(json.loads(_run(*CTR, "content", "get", digest)))
 
 
-def _read_docker() -> Iterator[tuple[str, str, object]]:
+def read_docker() -> Iterator[tuple[str, str, object]]:
+    """Yields the name, the id and the comment of each image."""
     ids = sorted(set(_run("docker", "images", "--quiet", "--no-trunc").split()))
     for image in json.loads(_run("docker", "image", "inspect", *ids)) if ids else ():
         for name in image["RepoTags"] or image["RepoDigests"] or [image["Id"]]:

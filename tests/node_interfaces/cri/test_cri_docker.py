@@ -7,6 +7,7 @@ import pytest
 
 from k8sfromscratch.cli.image_transfer.transfer import DockerImages, send_images
 from k8sfromscratch.components.kubelet.images.image_service import ImageService
+from k8sfromscratch.machine_tool.packages import parse_comment, read_docker
 from k8sfromscratch.native_runtime.image_archive import read_images
 from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
 from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, make_layer, write_archive
@@ -63,3 +64,11 @@ def test_kfs_image_load_sends_only_missing_layers(containerd: PrivateContainerd,
 
     assert [send("a", "b"), send("a", "b"), send("a", "b", "c"), send("c", "b")] == [2, 0, 1, 2]
     assert "docker.io/library/app:1" in {image.reference for image in DockerImages().list_images(command)}
+
+
+def test_our_images_keep_the_list_of_their_packages(
+    containerd: PrivateContainerd, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("DOCKER_HOST", f"unix://{containerd.base}/docker.sock")
+    (url,) = next(parse_comment(comment) for name, _, comment in read_docker() if name == "busybox:latest")
+    assert url.startswith("pkg:deb/debian/busybox-static@")
