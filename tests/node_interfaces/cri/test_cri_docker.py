@@ -12,6 +12,7 @@ from k8sfromscratch.native_runtime.image_archive import read_images
 from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
 from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, make_layer, write_archive
 from tests.node_interfaces.cri.test_cri_containerd import against, running, sandbox, start
+from tests.support.runtimes.busybox_image import make_busybox_layer
 from tests.support.runtimes.private_containerd import PrivateContainerd
 
 __all__ = ["sandbox"]
@@ -66,9 +67,12 @@ def test_kfs_image_load_sends_only_missing_layers(containerd: PrivateContainerd,
     assert "docker.io/library/app:1" in {image.reference for image in DockerImages().list_images(command)}
 
 
-def test_our_images_keep_the_list_of_their_packages(
-    containerd: PrivateContainerd, monkeypatch: pytest.MonkeyPatch
+def test_an_image_keeps_the_list_of_its_packages(
+    containerd: PrivateContainerd, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("DOCKER_HOST", f"unix://{containerd.base}/docker.sock")
-    (url,) = next(parse_comment(comment) for name, _, comment in read_docker() if name == "busybox:latest")
-    assert url.startswith("pkg:deb/debian/busybox-static@")
+    reference, url = "docker.io/library/listed:1", "pkg:pypi/a@1"
+    write_archive(tmp_path / "image.tar", reference, [make_busybox_layer(tmp_path)], ImageConfig(comment=url))
+    containerd.load_image(tmp_path / "image.tar")
+    found = {name: parse_comment(comment) for name, _, comment in read_docker()}
+    assert (found["listed:1"], found["busybox:latest"]) == ([url], [])
