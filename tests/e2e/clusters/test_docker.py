@@ -113,15 +113,16 @@ def test_machines_stop_and_start_and_are_destroyed_without_their_state(clusters:
 
 
 def test_a_host_without_apt_takes_the_mirror_from_debians_image(monkeypatch: pytest.MonkeyPatch) -> None:
-    """No registry is needed: the image of the machines gets that name."""
-    client, expected = daemon.connect(), mirror.find_mirror()
+    """No registry is needed: a copy of the machines' image with another mirror gets that name."""
+    client, url = daemon.connect(), "http://mirror.example.org/debian"
     image.ensure(client, "bookworm", "containerd")
-    client.api.tag(image.get_name("bookworm", "containerd"), *image.OFFICIAL.split(":"))
+    base, script = image.get_name("bookworm", "containerd"), f"echo deb {url} bookworm main >/etc/apt/sources.list"
+    daemon.derive_image(client, base, image.OFFICIAL, script, container_name="mirror", files={}, network_mode="none")
     monkeypatch.delenv(mirror.VARIABLE, raising=False)
     monkeypatch.setattr(mirror, "SOURCES", ())
     monkeypatch.setattr(mirror, "_offered", [])
     try:
         DockerProvider(ClusterSpec(provider="docker"), ClusterHome.of_lab())
-        assert mirror.find_mirror() == expected
+        assert mirror.find_mirror() == (url, f"{url}-security")
     finally:
         client.api.remove_image(image.OFFICIAL)
