@@ -20,6 +20,7 @@ from k8sfromscratch.components.apiserver.audit import record
 from k8sfromscratch.components.apiserver.audit.auditor import Auditor, auditor_from_flags
 from k8sfromscratch.components.apiserver.audit.log_file import MB, LogFile, surplus
 from k8sfromscratch.components.apiserver.config import ApiServerFlags
+from k8sfromscratch.core.apiserver.audit.event import list_source_ips
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from tests.components.apiserver.conftest import Api, ServeApi
 from tests.support.faults.virtual import run_virtual
@@ -359,3 +360,8 @@ def test_a_write_is_logged_if_its_client_leaves(audited: Callable[..., None], tm
 
     audited(test, {"level": "Metadata"})
     assert [event["objectRef"]["name"] for event in events(tmp_path, stage="ResponseComplete")] == ["a"]
+
+
+def test_only_the_last_forwarded_addresses_are_recorded() -> None:
+    addresses = [f"192.0.2.{number}" for number in range(100)]
+    assert list_source_ips({"x-forwarded-for": ", ".join(addresses)}, "127.0.0.1") == [*addresses[-32:], "127.0.0.1"]

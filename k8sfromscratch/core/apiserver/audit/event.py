@@ -63,12 +63,17 @@ def build_response_status(code: int, body: object) -> Object:
     return {**status, "code": code}
 
 
+FORWARDED_MAX = 32
+"""More than any chain of proxies. The last entries count, because proxies append theirs to those of the client."""
+
+
 def list_source_ips(headers: Mapping[str, str], remote: str) -> list[str]:
     """Returns the addresses in X-Forwarded-For and X-Real-Ip, then the address of the connection.
 
     Only the last one is reliable, because clients can send any header.
     """
-    addresses = [text.strip() for text in headers.get("x-forwarded-for", "").split(",") if _is_ip(text.strip())]
+    forwarded = headers.get("x-forwarded-for", "").rsplit(",", FORWARDED_MAX)[-FORWARDED_MAX:]
+    addresses = [text for text in map(str.strip, forwarded) if _is_ip(text)]
     real = headers.get("x-real-ip", "").strip()
     if _is_ip(real) and real not in addresses:
         addresses.append(real)
