@@ -95,6 +95,7 @@ async def run(flags: EtcdFlags, env: Env) -> None:
             group=group,
             wal_dir=Path(flags.wal_dir) if flags.wal_dir else None,
             sync=not flags.unsafe_no_fsync,
+            reserved_bytes=flags.reserved_disk_bytes,
         )
     except (WalError, TlsError, StorageError) as error:
         raise StartError(str(error)) from error

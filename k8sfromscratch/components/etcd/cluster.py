@@ -199,7 +199,8 @@ class ClusterServices:
         # A single member may always get a second one. Otherwise no cluster could grow.
         if not new.is_learner and not (started == 1 and len(voters) == 1) and started < _quorum(len(voters) + 1):
             raise group.LastVoter
-        if self._count_healthy(voters) < len(voters):
+        # Upstream has accepted a new member while another one is down since its pull request 21641.
+        if self._count_healthy(voters) < (_quorum(len(voters)) if new.is_learner else len(voters)):
             raise Unhealthy
 
     def _check_remove(self, gone: int) -> None:

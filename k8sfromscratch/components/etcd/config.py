@@ -45,6 +45,11 @@ class EtcdFlags(Flags):
     quota_backend_bytes: int = Field(
         2 * 1024**3, ge=0, description="size of the database from which writes are rejected; 0 means 2 GiB"
     )
+    reserved_disk_bytes: int = Field(
+        0,
+        ge=0,
+        description="disk space that is allocated in advance, so that writes continue on a full disk; needs Linux",
+    )
     max_txn_ops: int = Field(128, gt=0, description="largest number of operations in a transaction")
     max_request_bytes: int = Field(1_572_864, gt=0, le=64 * 1024**2, description="largest size of a client's request")
     # The cluster

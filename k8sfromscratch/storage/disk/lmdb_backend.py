@@ -28,6 +28,7 @@ from k8sfromscratch.core.etcd.mvcc.types import KeyValue
 from k8sfromscratch.core.etcd.raft.raftpb import decode_conf_state, encode_conf_state
 from k8sfromscratch.core.etcd.raft.types import ConfState
 from k8sfromscratch.storage.disk.folders import sync_folders
+from k8sfromscratch.storage.disk.reserve import Reserve
 from k8sfromscratch.storage.interface import StorageError
 
 _REVISION = struct.Struct(">QQ")
@@ -111,7 +112,7 @@ class LmdbBackend:
         self._committing: _Batch | None = None
         self._guard, self._reading = threading.Lock(), threading.Lock()
         """Held while the file is written, and while all of it is read. `close` waits for both."""
-        self._closing = False
+        self._closing, self.reserve = False, Reserve()
         self._open()
 
     def _open(self) -> None:
@@ -209,6 +210,7 @@ class LmdbBackend:
             transaction.put(b"raft", _TERM.pack(meta.term) + encode_conf_state(meta.conf_state), db=self._meta)
             if identity is not None:
                 transaction.put(b"identity", _IDENTITY.pack(*identity), db=self._meta)
+        self.reserve.fill(self._folder / "data.mdb")
 
     def end_commit(self) -> None:
         self._committing = None

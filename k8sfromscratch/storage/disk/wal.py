@@ -26,6 +26,7 @@ from k8sfromscratch.core.etcd.raft.types import Entry, EntryType, HardState
 from k8sfromscratch.storage.disk import frames
 from k8sfromscratch.storage.disk.folders import sync_folders
 from k8sfromscratch.storage.disk.frames import HEADER, RECORD, WalError
+from k8sfromscratch.storage.disk.reserve import Reserve
 
 __all__ = ["Found", "LegacyRecord", "Wal", "WalError"]
 
@@ -81,6 +82,7 @@ class Wal:
         self._size, self._salt = 0, b""
         """The size and salt of the current segment."""
         self._state = HardState()
+        self.reserve = Reserve()
         self.next_index = 1
         self.syncing = threading.Event()
         """Set when a frame is written and only waits for the disk, which does not need Python's interpreter lock."""
@@ -167,11 +169,13 @@ class Wal:
 
     def append(self, entries: Sequence[Entry], state: HardState | None) -> None:
         """Writes entries and hard state. Returns when they are on the disk."""
-        if self._size >= SEGMENT_BYTES:
+        if self._size >= SEGMENT_BYTES and self.reserve.has_room(self._folder):
+            self.reserve.release(self._segments[-1].path)
             self._new_segment(self._segments[-1].sequence + 1)
         if state is not None:
             self._state = state
         self._write(_encode_entries(entries) + (_encode_state(state) if state is not None else b""))
+        self.reserve.fill(self._segments[-1].path)
         if entries:
             self.next_index = entries[-1].index + 1
 

@@ -34,6 +34,7 @@ from k8sfromscratch.core.etcd.raft.node import RawNode, Status
 from k8sfromscratch.core.etcd.raft.state import Config
 from k8sfromscratch.core.etcd.raft.types import ConfChangeV2, Role
 from k8sfromscratch.storage.disk.commit_mark import CommitMark, mark_path
+from k8sfromscratch.storage.disk.reserve import Reserve
 from k8sfromscratch.storage.engine.applier import Applier, Published
 from k8sfromscratch.storage.engine.data_directory import Opened, open_data
 from k8sfromscratch.storage.engine.database import Database
@@ -102,10 +103,12 @@ class Engine:
         group: Group | None = None,
         wal_dir: Path | None = None,
         sync: bool = True,
+        reserved_bytes: int = 0,
     ) -> "Engine":
         """Opens a data directory, which remains locked until `close`, and repairs the end of the log.
 
         A member that is a majority by itself leads when this returns. `open_data` describes `wal_dir` and `sync`.
+        The log and the database each get half of `reserved_bytes` (`storage.disk.reserve`).
         Raises WalError, OSError, and ForeignData if the directory belongs to another member or cluster.
         """
         own, now = group or ALONE, env.clock.monotonic()
@@ -116,9 +119,11 @@ class Engine:
                 continue_alone(open_member, env, own)
             opened = open_member()
             try:
-                for folder in ("incoming", "outgoing"):
-                    shutil.rmtree(data_dir / folder, ignore_errors=True)
-                    (data_dir / folder).mkdir(mode=0o700)
+                opened.wal.reserve, opened.backend.reserve = Reserve(reserved_bytes // 2), Reserve(reserved_bytes // 2)
+                for folder in (data_dir / "incoming", data_dir / "outgoing"):
+                    if any(folder.glob("*")):  # a full disk has no room for a new directory
+                        shutil.rmtree(folder)
+                    folder.mkdir(mode=0o700, exist_ok=True)
                 engine = cls(opened, data_dir, env, quota_bytes, own)
                 engine.replica.settle()
                 if engine.applier.conf_state.voters == (own.member_id,):
