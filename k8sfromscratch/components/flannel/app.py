@@ -35,7 +35,8 @@ from k8sfromscratch.component_base.telemetry.health import Check, health_handler
 from k8sfromscratch.component_base.tls.contexts import TlsError
 from k8sfromscratch.components.flannel.backends import Backend, Place, UnreachablePeers, build_backend
 from k8sfromscratch.components.flannel.config import FlannelFlags
-from k8sfromscratch.components.flannel.policies import PolicyEnforcer, PolicyMetrics, remove_rules
+from k8sfromscratch.components.flannel.host_ports import HostPorts
+from k8sfromscratch.components.flannel.policies import RESULTS, PolicyEnforcer, PolicyMetrics, remove_rules
 from k8sfromscratch.components.flannel.subnet_change import finish_change
 from k8sfromscratch.core.network.families import select_family
 from k8sfromscratch.core.network.overlay import entries as overlay
@@ -63,6 +64,7 @@ class Flannel:
         self._routes: dict[overlay.Family, HostRoutes] = {}
         self._devices: list[VxlanDevice] = []
         self._files: dict[Path, str] = {}
+        self._host_ports = HostPorts(RESULTS, Path(flags.cni_bin_dir))
         self._nodes = informers.get(NODES)
         self._nodes.add_handler(self._on_node)
         self._wake = asyncio.Event()
@@ -151,6 +153,7 @@ class Flannel:
             except UnreachablePeers as error:  # one such node must not keep all others from starting pods
                 unreachable = error
             await self._update_firewall(family, place.cluster_cidr)
+        await self._host_ports.restore()
         mtu = min(mtus)
         conflist = json.dumps(overlay.build_cni_config(subnets, mtu), indent=2) + "\n"
         self._write(Path(self._flags.cni_conf_file), conflist)

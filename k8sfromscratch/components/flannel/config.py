@@ -41,6 +41,7 @@ class FlannelFlags(Flags):
         "unix:///run/containerd/containerd.sock",
         description="the runtime's CRI socket, used when the node's subnet changes",
     )
+    cni_bin_dir: str = Field("/usr/lib/cni", description="directory of the plugin portmap, which restores host ports")
     cni_conf_file: str = Field(
         "/etc/cni/net.d/10-flannel.conflist",
         description="file for the CNI configuration, which is written when the overlay works",

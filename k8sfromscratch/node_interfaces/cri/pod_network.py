@@ -10,7 +10,6 @@ addresses from it.
 import asyncio
 import base64
 import json
-import os
 import socket
 from collections.abc import Mapping, Sequence
 from ipaddress import ip_interface
@@ -20,15 +19,12 @@ from typing import Any
 from grpc import StatusCode
 
 from k8sfromscratch.component_base.grpc.server import Rejected
-from k8sfromscratch.linux.command import CommandError, run_command
 from k8sfromscratch.linux.network_namespaces import entered
+from k8sfromscratch.node_interfaces.cni_plugin import Fields, PluginFailed, read_network, run_plugin
 from k8sfromscratch.node_interfaces.cri.cri_messages import PROTOCOLS
 
 INTERFACE = "eth0"
 PROTOCOL_NAMES = {number: name.lower() for name, number in PROTOCOLS.items()}
-PLUGIN_TIMEOUT_S = 60.0
-
-Fields = dict[str, Any]
 
 
 class PodNetwork:
@@ -87,15 +83,14 @@ class PodNetwork:
         _write(path, cached)
         result: Fields | None = None
         for plugin in config["plugins"]:
-            result = await self._run("ADD", plugin, cached, config, namespace, result)
+            result = await self._run("ADD", plugin, cached, namespace, result)
         _write(path, {**cached, "result": result})
 
     async def remove(self, sandbox_id: str, namespace: str) -> None:
         """Disconnects a sandbox. Does nothing if it is not connected. `namespace` is empty if its process has ended."""
         for path, cached in self._read(sandbox_id):
-            config = json.loads(base64.b64decode(cached["config"]))
-            for plugin in reversed(config["plugins"]):
-                await self._run("DEL", plugin, cached, config, namespace, cached.get("result"))
+            for plugin in reversed(read_network(cached)["plugins"]):
+                await self._run("DEL", plugin, cached, namespace, cached.get("result"))
             path.unlink(missing_ok=True)
 
     def addresses(self, sandbox_id: str) -> list[str]:
@@ -110,42 +105,12 @@ class PodNetwork:
         return [(path, json.loads(path.read_text())) for path in self._results.glob(f"*-{sandbox_id}-{INTERFACE}")]
 
     async def _run(
-        self, command: str, plugin: Fields, cached: Fields, config: Fields, namespace: str, previous: Fields | None
+        self, command: str, plugin: Fields, cached: Fields, namespace: str, previous: Fields | None
     ) -> Fields | None:
-        supported = plugin.get("capabilities") or {}
-        stdin = {
-            **{key: value for key, value in plugin.items() if key != "capabilities"},
-            "name": config["name"],
-            "cniVersion": config["cniVersion"],
-            "runtimeConfig": {key: value for key, value in cached["capabilityArgs"].items() if supported.get(key)},
-            **({"prevResult": previous} if previous else {}),
-        }
-        variables = {
-            "CNI_COMMAND": command,
-            "CNI_CONTAINERID": cached["containerId"],
-            "CNI_NETNS": namespace,
-            "CNI_IFNAME": INTERFACE,
-            "CNI_ARGS": ";".join(f"{key}={value}" for key, value in cached["cniArgs"]),
-            "CNI_PATH": str(self._bin_dir),
-            "PATH": f"{os.environ.get('PATH', '')}:/usr/sbin:/sbin",
-        }
-        program = [
-            "env",
-            *(f"{name}={value}" for name, value in variables.items()),
-            str(self._bin_dir / plugin["type"]),
-        ]
         try:
-            done = await run_command(
-                *program, stdin=json.dumps(stdin).encode(), timeout_s=PLUGIN_TIMEOUT_S, check=False
-            )
-        except CommandError as error:
-            raise Rejected(StatusCode.UNKNOWN, f"plugin {plugin['type']}: {error}") from error
-        if done.code != 0:
-            message = (
-                f"plugin type={plugin['type']!r} failed ({command.lower()}): {_explain(done.stdout or done.stderr)}"
-            )
-            raise Rejected(StatusCode.UNKNOWN, message)
-        return json.loads(done.stdout) if done.stdout else previous
+            return await run_plugin(self._bin_dir, command, plugin, cached, namespace, previous)
+        except PluginFailed as error:
+            raise Rejected(StatusCode.UNKNOWN, str(error)) from error
 
 
 def _write(path: Path, content: Fields) -> None:
@@ -154,15 +119,6 @@ def _write(path: Path, content: Fields) -> None:
     fresh = path.with_name(f".{path.name}")
     fresh.write_text(json.dumps(content))
     fresh.replace(path)
-
-
-def _explain(output: bytes) -> str:
-    """Returns the message of a plugin's error, which is an object with `code`, `msg` and `details`."""
-    try:
-        error = json.loads(output)
-        return ": ".join(filter(None, (error["msg"], error.get("details"))))
-    except (ValueError, TypeError, KeyError):
-        return output.decode(errors="replace").strip()
 
 
 def build_resolv_conf(dns: Any) -> str:
