@@ -10,9 +10,11 @@ from k8sfromscratch.provisioning.procedures.addon_pods import settle_addons
 from k8sfromscratch.provisioning.procedures.external_etcd import use_external_etcd
 from k8sfromscratch.provisioning.procedures.manifests.synchronize import apply_manifests
 from k8sfromscratch.provisioning.procedures.members.changes import join_members, make_way, remove_dead, remove_departed
+from k8sfromscratch.provisioning.procedures.members.full_etcd import repair_etcd
 from k8sfromscratch.provisioning.procedures.preflight.checks import preflight
 from k8sfromscratch.provisioning.procedures.reset import remember_state
-from k8sfromscratch.provisioning.procedures.rollout import confirm_rollout, roll_out
+from k8sfromscratch.provisioning.procedures.rollout import confirm_rollout, report_health, roll_out
+from k8sfromscratch.provisioning.procedures.volumes.moves import move_volumes
 from k8sfromscratch.roles.addons import addons
 from k8sfromscratch.roles.api_address import api_address
 from k8sfromscratch.roles.backup import backup
@@ -45,6 +47,7 @@ def cluster() -> None:
         else:
             etcd()
             procedure(join_members)
+            procedure(repair_etcd)
         control_plane()
         api_address()
     procedure(make_way)
@@ -72,10 +75,12 @@ def cluster() -> None:
     procedure(confirm_rollout)
 
     # The user's own objects, and the machines that have left the inventory.
+    procedure(move_volumes)
     procedure(remove_dead)
     if machine.is_master:
         procedure(apply_manifests)
     procedure(remove_departed)
+    procedure(report_health)
     name_kubeconfig_at_end()
 
 

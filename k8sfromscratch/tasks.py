@@ -14,6 +14,8 @@ from k8sfromscratch.deploy import cluster
 from k8sfromscratch.provisioning.operations.decorators import procedure, rehearsal
 from k8sfromscratch.provisioning.procedures import backups, rotation
 from k8sfromscratch.provisioning.procedures.addon_pods import settle_addons
+from k8sfromscratch.provisioning.procedures.check import check_cluster
+from k8sfromscratch.provisioning.procedures.reboot import reboot_machines
 from k8sfromscratch.provisioning.procedures.reset import reset_machines
 from k8sfromscratch.provisioning.procedures.restore import restore_backup
 from k8sfromscratch.provisioning.procedures.rollback import go_back
@@ -27,6 +29,16 @@ def wait_until_ready() -> None:
     node_ready()
     procedure(settle_addons)
     checks()
+
+
+def check(file: str = "") -> None:
+    """Tests the cluster from end to end, and fails with the causes. With `file`, it writes them there as JSON instead."""
+    procedure(check_cluster(_locate(file) if file else None))
+
+
+def reboot(nodes: str | Sequence[str] = (), update: bool = False) -> None:
+    """Reboots the machines `nodes`, by default all, one at a time. `update` installs the system's updates before."""
+    procedure(reboot_machines(_split(nodes), has_update=update))
 
 
 def rollback() -> None:
@@ -44,13 +56,20 @@ def rotate(parts: str | Sequence[str] = ()) -> None:
     procedure(rotation.end_stage(_split(parts)))
 
 
-def backup(file: str, recipients: str | Sequence[str] = (), final: bool = False) -> None:
+def backup(
+    file: str, recipients: str | Sequence[str] = (), final: bool = False, volumes: bool = False, stop_pods: bool = False
+) -> None:
     """Writes a backup to `file`, which must not exist.
 
     `recipients` are public keys, by default those of the setting `backups`. Without any, the passphrase encrypts the file.
     With `final`, the apiservers stop before the snapshot, and stay stopped until the next deployment.
+    `volumes` adds the files of local volumes. With `stop_pods`, their pods stop while the files are read.
     """
-    procedure(backups.create_backup(_locate(file), _split(recipients), is_final=final))
+    procedure(
+        backups.create_backup(
+            _locate(file), _split(recipients), is_final=final, has_volumes=volumes, stops_pods=stop_pods
+        )
+    )
 
 
 def stored_backups(fetch: str = "", directory: str = ".") -> None:
@@ -59,17 +78,30 @@ def stored_backups(fetch: str = "", directory: str = ".") -> None:
 
 
 def restore(
-    file: str, identity: str = "", replace_keys: bool = False, ignore_addresses: str | Sequence[str] = ()
+    file: str,
+    identity: str = "",
+    replace_keys: bool = False,
+    ignore_addresses: str | Sequence[str] = (),
+    keep_volumes: bool = False,
 ) -> None:
     """Replaces the cluster's state by that of the backup `file`. `deploy.py` then starts the cluster.
 
     `identity` is the file of the private key. `replace_keys` allows a backup whose keys differ from the machines'.
     `ignore_addresses` are those of earlier masters that another cluster now uses.
+    With `keep_volumes`, the files of volumes stay as they are, although the backup has some.
     """
     with rehearsal():  # all checks of that deployment come before the first destructive step
         cluster()
     ignored = _split(ignore_addresses)
-    procedure(restore_backup(_locate(file), identity, may_replace_keys=replace_keys, ignored_addresses=ignored))
+    procedure(
+        restore_backup(
+            _locate(file),
+            identity,
+            may_replace_keys=replace_keys,
+            ignored_addresses=ignored,
+            keeps_volumes=keep_volumes,
+        )
+    )
 
 
 def take_over(backup: str = "", identity: str = "") -> None:

@@ -1,7 +1,7 @@
 """Objects that the cluster needs from its start: the administrators' rights, the nodes' labels, DNS, storage,
 addresses for load balancers, Ingresses, Gateways, metrics, and agreements about services.
 
-The first master applies them. It uses the kubeconfig of the super-administrator, whose rights do not depend on any
+The first master that is up applies them. It uses the kubeconfig of the super-administrator, whose rights do not depend on any
 object. The administrator's kubeconfig is written on the control host only after that: an interrupted upgrade leaves the
 previous one, which still works.
 """
@@ -49,7 +49,7 @@ def addons(machine: Machine) -> None:
     texts = render_addons(machine)
     manifests = [File(f"{MANIFESTS}/{name}.yaml", text, has_secrets=False) for name, text in texts.items()]
     files("Manifests", [machine.kubeconfig("admin"), machine.kubeconfig("super-admin"), *manifests])
-    if machine is machine.deployment.masters[0]:
+    if machine is machine.deployment.leading_master:
         _applied("Objects", manifests)
         control_host_file("The administrator's kubeconfig", machine.pki.administrators_kubeconfig())
 

@@ -10,6 +10,7 @@ from pathlib import Path
 
 from pyinfra.context import host
 
+from k8sfromscratch.api.backup_status import FILE as STATUS
 from k8sfromscratch.components.backup.config import BackupFlags
 from k8sfromscratch.machine_tool.layout import (
     KEYS,
@@ -60,8 +61,23 @@ def backup(machine: Machine) -> None:
         | {flag: file.path for flag, file in inputs.items()}
     )
     # Each backup reads the files again, so they are no inputs of the unit.
-    writing = replace(service(NAME, python=PYTHON, argv=flags.argv()), files=[*inputs.values()])
+    writing = replace(
+        service(NAME, python=PYTHON, argv=flags.argv(), report=_build_report(machine, setting.schedule)),
+        files=[*inputs.values()],
+    )
     timer("Timer", writing, schedule=setting.schedule)
+    _reported("The time of the next backup", setting.schedule)
+
+
+def _build_report(machine: Machine, schedule: str) -> list[str]:
+    return [PYTHON, "-m", "k8sfromscratch.components.backup.status", machine.name, schedule]
+
+
+@machine_operation()
+def _reported(machine: Machine, schedule: str) -> Commands:
+    if not host.get_fact(CommandSucceeds, check=f"grep -qsF {shlex.quote(json.dumps(schedule))} {STATUS}"):
+        machine.announce("update", STATUS, "the schedule")
+        yield shlex.join(_build_report(machine, schedule))
 
 
 @machine_operation(lambda: {Files: [TIMER]})
@@ -70,6 +86,7 @@ def _removed_timer(machine: Machine) -> Commands:
         machine.announce("delete", f"{NAME}.timer", "the stored backups remain")
         yield Steps(
             f"systemctl --quiet disable --now {NAME}.timer",
-            f"rm -rf {DIRECTORY} {UNITS}/{NAME}.service {TIMER}",
+            shlex.join(_build_report(machine, "")),
+            f"rm -rf {DIRECTORY} {STATUS} {UNITS}/{NAME}.service {TIMER}",
             "systemctl daemon-reload",
         )

@@ -14,6 +14,7 @@ from k8sfromscratch.components.cri_dockerd.config import DockerFlags
 from k8sfromscratch.components.flannel.config import FlannelFlags
 from k8sfromscratch.components.kubelet.config import KubeletFlags
 from k8sfromscratch.components.proxy.config import ProxyFlags
+from k8sfromscratch.core.lifecycle.reserves import select_memory_reserve_mib
 from k8sfromscratch.machine_tool.layout import (
     API_PORT,
     BALANCER_PORT,
@@ -21,12 +22,14 @@ from k8sfromscratch.machine_tool.layout import (
     PKI,
 )
 from k8sfromscratch.provisioning.cluster.deployment import Machine
+from k8sfromscratch.provisioning.cluster.health_checks import select_checks
 from k8sfromscratch.provisioning.cluster.sections.nodes import format_taint
 from k8sfromscratch.provisioning.cluster.sections.programs import KUBELET_CONFIGURATION, build_kubelet_configuration
-from k8sfromscratch.provisioning.files import File
+from k8sfromscratch.provisioning.files import PUBLIC, File
 from k8sfromscratch.provisioning.operations.decorators import role
 from k8sfromscratch.provisioning.operations.services import healthy, removed_services, services
-from k8sfromscratch.provisioning.operations.units import Part, Service, combined_service, component, http_check
+from k8sfromscratch.provisioning.operations.units import Part, Service, combined_service, component
+from k8sfromscratch.provisioning.system import PROTECTED_MEMORY
 
 POD_PIDS_MAX = 4096
 """Enough for large application servers, and far below the kernel's limit for the whole machine (32,768 or more)."""
@@ -34,9 +37,6 @@ STOP_S = 20
 """Time of the kubelet to end, in addition to that of the pods."""
 CRITICAL_PART = 1 / 3
 """Part of the time for the pods that only critical ones have, as in upstream's example."""
-WAIT_S = 180
-"""flannel needs the control plane, and a worker may reach this point long before it is ready."""
-HEALTH = {"kubelet": "10248/healthz", "flanneld": "10247/healthz", "kube-proxy": "10256/livez"}
 DESCRIPTIONS = {
     "kubelet": "Kubernetes node agent",
     "kube-proxy": "Kubernetes service proxy",
@@ -49,7 +49,7 @@ def node(machine: Machine) -> None:
     """Runs the kubelet, kube-proxy and flanneld. Call it on all machines, after `runtime` and `control_plane`."""
     if machine.uses_balancer:
         services("apiserver-balancer", _balancer(machine))
-        healthy("An apiserver is reachable", http_check("apiserver-balancer", "http://127.0.0.1:10246/healthz"))
+        healthy("An apiserver is reachable", *select_checks(machine, "apiserver-balancer"))
     parts = {"kubelet": _kubelet(machine), "kube-proxy": _proxy(machine)}
     parts |= {"flanneld": _flannel(machine)} if machine.settings.cni == "flannel" else {}
     is_compact = machine.settings.control_plane == "compact"
@@ -57,12 +57,7 @@ def node(machine: Machine) -> None:
     if is_compact:
         removed_services("No separate services", "kube-proxy.service", "flanneld.service", with_rollout=True)
     services("kubelet, kube-proxy and flannel", *wanted)
-    checks = (
-        http_check("kubelet" if is_compact else name, f"http://127.0.0.1:{health}", timeout_s=WAIT_S)
-        for name, health in HEALTH.items()
-        if name in parts
-    )
-    healthy("kubelet, kube-proxy and flannel are healthy", *checks)
+    healthy("kubelet, kube-proxy and flannel are healthy", *select_checks(machine, "kubelet", "flanneld", "kube-proxy"))
 
 
 def _separate(machine: Machine, name: str, part: Part) -> Service:
@@ -109,11 +104,25 @@ def _kubelet(machine: Machine) -> Part:
         **_select_runtime(machine),
         **(shared_disk if machine.data.shares_disk else {}),
     )
+    flags, protection = _reserve_memory(machine, flags)
     inputs = [machine.pki.authority(), *machine.pki.certificate(f"kubelet-server-{machine.name}", "root", at="kubelet")]
     if machine.find_program("kubelet"):  # upstream's kubelet has some settings only in a file
         configuration = json.dumps(build_kubelet_configuration(machine.build_argv(flags)), indent=2) + "\n"
         inputs.append(File(KUBELET_CONFIGURATION, configuration, has_secrets=False))
-    return flags, [*inputs, access]
+    return flags, [*inputs, protection, access]
+
+
+def _reserve_memory(machine: Machine, flags: KubeletFlags) -> tuple[KubeletFlags, File]:
+    """Returns the flags with the services' reserve, unless the user has set one, and the file that protects it."""
+    users, facts = KubeletFlags.parse(machine.build_argv(flags)), machine.facts
+    reserve_mib = users.count_reserved()["memory"] // 2**20
+    # A flag of the user replaces ours completely, also if it only reserves processors.
+    unused = [name for name in ("kube_reserved", "system_reserved") if not getattr(users, name)]
+    if unused and "memory" not in users.kube_reserved | users.system_reserved and not users.reserved_memory:
+        memory_mib = min(facts.memory_mb, facts.memory_limit_mb or facts.memory_mb)
+        reserve_mib = select_memory_reserve_mib(memory_mib, machine.settings.control_plane, is_master=machine.is_master)
+        flags = flags.model_copy(update={unused[0]: {"memory": f"{reserve_mib}Mi"}})
+    return flags, File(PROTECTED_MEMORY, f"[Slice]\nMemoryMin={reserve_mib}M\n", PUBLIC)
 
 
 def _proxy(machine: Machine) -> Part:

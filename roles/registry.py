@@ -12,11 +12,12 @@ from k8sfromscratch.machine_tool.layout import (
 )
 from k8sfromscratch.provisioning import system
 from k8sfromscratch.provisioning.cluster.deployment import Machine
+from k8sfromscratch.provisioning.cluster.health_checks import http_check
 from k8sfromscratch.provisioning.files import File, render
 from k8sfromscratch.provisioning.operations.decorators import role
 from k8sfromscratch.provisioning.operations.packages import packages
 from k8sfromscratch.provisioning.operations.services import healthy, removed_services, services
-from k8sfromscratch.provisioning.operations.units import http_check, service
+from k8sfromscratch.provisioning.operations.units import service
 
 NAME = "docker-registry"
 """The name of the service and of its user."""

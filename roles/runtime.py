@@ -19,8 +19,10 @@ from k8sfromscratch.machine_tool.layout import (
 from k8sfromscratch.provisioning import system
 from k8sfromscratch.provisioning.cluster import http_proxy
 from k8sfromscratch.provisioning.cluster.deployment import Machine
+from k8sfromscratch.provisioning.cluster.health_checks import select_checks
 from k8sfromscratch.provisioning.cluster.registries import convert_for_docker, read_registries
-from k8sfromscratch.provisioning.connections.remote import Check
+from k8sfromscratch.provisioning.cluster.sections.containerd import merge_config
+from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.files import File, render
 from k8sfromscratch.provisioning.operations.decorators import Commands, machine_operation, role
 from k8sfromscratch.provisioning.operations.facts import CommandSucceeds
@@ -64,8 +66,12 @@ def runtime(machine: Machine) -> None:
         cgroup_driver=settings.cgroup_driver,
         plugins=plugins,
     )
+    try:
+        text = merge_config(text, machine.containerd_configs)
+    except ValueError as error:
+        raise StepFailed(f"containerd_config of {machine.name}: {error}") from None
     services("containerd", service("containerd", [File("/etc/containerd/config.toml", text), *proxy], proxy=proxy))
-    healthy("containerd is healthy", Check("containerd.service", "run ctr version"))
+    healthy("containerd is healthy", *select_checks(machine, "containerd"))
     if settings.runtime == "docker":
         _docker(machine, registries, plugins, proxy)
     else:
@@ -83,11 +89,7 @@ def _docker(machine: Machine, registries: Mapping[str, str], plugins: str, proxy
         service("docker", [File("/etc/docker/daemon.json", text), *proxy], proxy=proxy),
         component(machine, "cri-dockerd", "CRI server for Docker", flags, []),
     )
-    healthy(
-        "Docker is healthy",
-        Check("docker.service", "run docker version"),
-        Check("cri-dockerd.service", "run test -S /run/cri-dockerd.sock"),
-    )
+    healthy("Docker is healthy", *select_checks(machine, "docker", "cri-dockerd"))
     docker_images("Images", machine.artifacts.images)
 
 

@@ -7,6 +7,8 @@
     probe            waits until services are healthy
     members, store   changes the members of etcd; reads its content and snapshots
     nodes, objects   drains and removes nodes; applies the add-ons. Both use the client in `api`
+    volumes          moves the object of a local volume, and hashes its files
+    examination      reads the machine for a diagnosis; `cluster_objects` reads the API, and `pod_test` runs pods
     cluster_state    collects objects for a bug report
     packages         lists the software of the machine and of its images
 

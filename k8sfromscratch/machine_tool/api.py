@@ -11,18 +11,20 @@ import tempfile
 import time
 import urllib.parse
 import weakref
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
 import yaml
 
 from k8sfromscratch.machine_tool import layout
-from k8sfromscratch.machine_tool.errors import ApiFailure
+from k8sfromscratch.machine_tool.errors import ApiFailure, ToolError
 
 ANSWER_S = 30.0
 REUSE_S = 1.0
 """A handshake costs more than a request. But after a longer pause, the server may have closed the connection."""
+EXEC_PROTOCOL, STDOUT, STDERR, STATUS = "v4.channel.k8s.io", 1, 2, 3
+"""The first byte of each message is the number of its channel."""
 Object = dict[str, Any]
 
 
@@ -53,6 +55,10 @@ class Api:
 
         Raises ApiFailure, and OSError if the apiserver does not respond.
         """
+        text = self.request_text(method, path, body, content_type)
+        return None if text is None else json.loads(text)
+
+    def request_text(self, method: str, path: str, body: Any = None, content_type: str = "") -> str | None:
         content_type = content_type or ("application/merge-patch+json" if method == "PATCH" else "application/json")
         data = None if body is None else json.dumps(body).encode()
         if time.monotonic() - self._answered_s > REUSE_S:
@@ -68,10 +74,40 @@ class Api:
         if answer.status == 404:
             return None
         if answer.status < 300:
-            return json.loads(text)
+            return text
         with contextlib.suppress(ValueError, KeyError, TypeError):
             text = json.loads(text)["message"]
         raise ApiFailure(answer.status, text, f"{method} {path.partition('?')[0]}")
+
+    def execute(self, pod: str, command: Sequence[str]) -> str:
+        """Runs a command in the pod with this path, and returns its output. Raises ToolError and OSError."""
+        from wsproto import ConnectionType, WSConnection, events
+
+        query = urllib.parse.urlencode({"command": command, "stdout": "true", "stderr": "true"}, doseq=True)
+        headers = [(name.encode(), value.encode()) for name, value in self._headers.items()]
+        opening = events.Request(
+            self._connection.host, f"{self._prefix}{pod}/exec?{query}", [], headers, [EXEC_PROTOCOL]
+        )
+        protocol, message, channels = WSConnection(ConnectionType.CLIENT), b"", dict.fromkeys(range(4), b"")
+        self._connection.close()
+        with contextlib.closing(self._connection):
+            self._connection.send(protocol.send(opening))
+            while not channels[STATUS] and (data := self._connection.sock.recv(65536)):
+                protocol.receive_data(data)
+                for event in protocol.events():
+                    if isinstance(event, events.RejectData):
+                        raise ToolError(event.data.decode(errors="replace") or "the apiserver rejects the request")
+                    if (
+                        isinstance(event, events.BytesMessage)
+                        and (message := message + event.data)
+                        and event.message_finished
+                    ):
+                        channels[message[0]], message = channels[message[0]] + message[1:], b""
+        if b'"Success"' not in channels[STATUS]:
+            raise ToolError(
+                (channels[STDERR] or channels[STATUS]).decode(errors="replace") or "the stream has ended early"
+            )
+        return channels[STDOUT].decode(errors="replace")
 
     def list_items(self, path: str) -> list[Object]:
         return self.request("GET", path)["items"] or []

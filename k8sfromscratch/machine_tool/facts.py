@@ -7,7 +7,7 @@ from typing import Any
 
 from k8sfromscratch.machine_tool import layout, releases
 
-LIST_NODES_S = 15
+LIST_NODES_S = 8
 """An apiserver whose etcd has no quorum does not respond. The machine's `patience` multiplies this time."""
 
 

@@ -22,6 +22,7 @@ LOCAL = "127.0.0.1"
 CERTIFICATES, DATA = Path(layout.PKI, "etcd"), Path(layout.ETCD_DATA)
 ANSWER_S = 4.0
 """Time limit of a request. It includes an election."""
+MAINTENANCE_S, PEER_S = 280.0, 2.0
 CHANGE_S, POLL_S = 30.0, 0.2
 """etcd rejects a change until all voters have been connected for 5 s, and a promotion until the learner has caught up."""
 
@@ -101,13 +102,44 @@ def describe(patience: float) -> dict[str, Any]:
         return found
 
     def add_health(member: dict[str, Any]) -> dict[str, Any]:
-        status = own if member["id"] == own.header.member_id else _find_status(patience, member["address"])
+        status = (
+            own
+            if member["id"] == own.header.member_id
+            else _find_status(patience * PEER_S / ANSWER_S, member["address"])
+        )
         identity = status and (status.header.cluster_id, status.header.member_id)
         is_healthy = identity == (own.header.cluster_id, member["id"]) and status.leader != 0
         return member | {"is_healthy": is_healthy, "is_leader": member["id"] == own.leader}
 
+    found |= {"used_bytes": own.dbSizeInUse, "is_full": any("NOSPACE" in error for error in own.errors)}
     with ThreadPoolExecutor() as pool:
         return found | {"members": list(pool.map(add_health, members))}
+
+
+def _maintain(method: str, request: Any, response: Any, patience: float) -> Any:
+    try:
+        return _call(method, request, response, patience * MAINTENANCE_S / ANSWER_S)
+    except EtcdError as error:
+        if not str(error).endswith("has been compacted"):
+            raise ToolError(f"etcd rejects {method}: {error}") from error
+
+
+def compact(patience: float) -> None:
+    """Deletes all earlier versions of the keys, on all members."""
+    revision = _maintain("Maintenance/Status", m.StatusRequest(), m.StatusResponse, patience).header.revision
+    _maintain("KV/Compact", m.CompactionRequest(revision=revision, physical=True), m.CompactionResponse, patience)
+
+
+def defragment(patience: float) -> None:
+    _maintain("Maintenance/Defragment", m.DefragmentRequest(), m.DefragmentResponse, patience)
+
+
+def clear_space_alarm(patience: float) -> None:
+    """Leaves an alarm about corrupt data."""
+    for each in _maintain("Maintenance/Alarm", m.AlarmRequest(), m.AlarmResponse, patience).alarms:
+        if each.alarm == m.AlarmMember.NOSPACE:
+            request = m.AlarmRequest(action=m.AlarmRequest.DEACTIVATE, memberID=each.memberID, alarm=each.alarm)
+            _maintain("Maintenance/Alarm", request, m.AlarmResponse, patience)
 
 
 def add(address: str, patience: float) -> str:

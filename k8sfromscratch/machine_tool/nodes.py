@@ -10,11 +10,13 @@ from dataclasses import dataclass
 from functools import wraps
 from typing import Any, Concatenate, ParamSpec, TypeVar
 
+from k8sfromscratch.api import backup_status
 from k8sfromscratch.api.conditions import condition_of, is_condition_true
-from k8sfromscratch.api.objects import controller_of, status_of
+from k8sfromscratch.api.objects import controller_of, key_of, status_of
 from k8sfromscratch.api.pods.spec import is_terminal
 from k8sfromscratch.machine_tool.api import ANSWER_S, Api, Object, connect
 from k8sfromscratch.machine_tool.errors import ApiFailure, ToolError
+from k8sfromscratch.machine_tool.volumes import read_moves
 
 CORDONED = "k8sfromscratch.io/cordoned"
 MASTER = "node-role.kubernetes.io/control-plane"
@@ -52,7 +54,7 @@ def is_ready(found: Object) -> bool:
 
 
 def describe(timeout_s: float) -> dict[str, Any]:
-    """Returns the `nodes`, the `volumes` that are bound to each name, and the `revoked` names with their entries."""
+    """Returns the `nodes`, the `volumes` that are bound to each name, the `revoked` names, and unfinished `moves`."""
     api = connect(timeout_s)
     nodes = api.list_items("/api/v1/nodes")
     volumes: dict[str, list[str]] = {}
@@ -64,7 +66,8 @@ def describe(timeout_s: float) -> dict[str, Any]:
         for term in spec.get("nodeAffinity", {}).get("required", {}).get("nodeSelectorTerms", ()):
             for name in select_nodes(term, nodes):
                 volumes.setdefault(name, []).append(volume["metadata"]["name"] + claim)
-    return {"nodes": list(map(_describe_node, nodes)), "volumes": volumes, "revoked": _read_revocations(api)}
+    found = {"nodes": list(map(_describe_node, nodes)), "volumes": volumes}
+    return found | {"revoked": _read_revocations(api), "moves": read_moves(api)}
 
 
 def _describe_node(node: Object) -> dict[str, Any]:
@@ -160,8 +163,8 @@ class Drain:
     with several pods therefore keeps one, also without a disruption budget.
     """
 
-    def __init__(self, api: Api, names: Sequence[str]) -> None:
-        self._api, self._names = api, names
+    def __init__(self, api: Api, names: Sequence[str], only: Sequence[str] | None = None) -> None:
+        self._api, self._names, self._only = api, names, only
         self._awaited: dict[str, Replacement] = {}
         """By the controller's UID."""
         self._first: dict[str, set[str]] = {}
@@ -175,6 +178,7 @@ class Drain:
             node = self._api.request("GET", f"/api/v1/nodes/{name}")
             if node and is_ready(node):  # otherwise no kubelet would end the pods
                 pods = self._api.list_items(f"/api/v1/pods?fieldSelector=spec.nodeName%3D{name}")
+                pods = [pod for pod in pods if self._only is None or key_of(pod) in self._only]
                 first = self._first.setdefault(name, {pod["metadata"]["uid"] for pod in pods})
                 remaining += [self._evict(pod) for pod in pods if pod["metadata"]["uid"] in first and must_leave(pod)]
         return remaining
@@ -211,11 +215,14 @@ class Drain:
 
 
 @_repeated
-def drain(api: Api, names: Sequence[str], timeout_s: float) -> None:
-    """Cordons the nodes and evicts their pods. If pods remain after the time limit, uncordons the nodes and names them."""
+def drain(api: Api, names: Sequence[str], timeout_s: float, only: Sequence[str] | None = None) -> None:
+    """Cordons the nodes and evicts their pods, or `only` those with these keys.
+
+    If pods remain after the time limit, uncordons the nodes and names them.
+    """
     for name in names:
         _cordon(api, name)
-    work, until_s = Drain(api, names), time.monotonic() + timeout_s
+    work, until_s = Drain(api, names, only), time.monotonic() + timeout_s
     while True:
         try:
             remaining = work.advance()
@@ -261,7 +268,8 @@ def demote(api: Api, name: str) -> None:
     """Removes the label and the taint of a master."""
     if node := api.request("GET", f"/api/v1/nodes/{name}"):
         taints = [taint for taint in node["spec"].get("taints", ()) if taint["key"] != MASTER]
-        metadata = {"labels": {MASTER: None}, "resourceVersion": node["metadata"]["resourceVersion"]}
+        metadata = {"labels": {MASTER: None}, "annotations": {backup_status.ANNOTATION: None}}
+        metadata["resourceVersion"] = node["metadata"]["resourceVersion"]
         api.request("PATCH", f"/api/v1/nodes/{name}", {"metadata": metadata, "spec": {"taints": taints}})
 
 

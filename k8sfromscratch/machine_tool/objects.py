@@ -214,10 +214,15 @@ def list_created(manifests: Sequence[Object], absent: Collection[str]) -> list[s
     return [f"create {each['kind']}/{each['metadata']['name']}" for each in manifests if is_created(each)]
 
 
+def read_installed() -> list[Object]:
+    """Returns the manifests on this master's disk."""
+    files = sorted(Path(layout.MANIFESTS).glob("*.yaml"))
+    return [manifest for file in files for manifest in read_manifests(file.read_text())]
+
+
 def restore() -> None:
     """Applies the manifests on this master's disk, after they have gone back to an earlier release."""
-    files = sorted(Path(layout.MANIFESTS).glob("*.yaml"))
-    manifests = [manifest for file in files for manifest in read_manifests(file.read_text())]
+    manifests = read_installed()
     apply(manifests, (), is_dry=False)
     remove_policies(connect(), manifests)
 

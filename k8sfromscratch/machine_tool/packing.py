@@ -9,6 +9,7 @@ from pathlib import Path
 PACKAGE = Path(__file__).parents[1]
 SHARED = (
     *("api/conditions.py", "api/objects.py", "api/on_demand.py", "api/pods/spec.py", "api/times.py"),
+    "api/backup_status.py",
     "components/backup/etcd_tool.py",
     "core/etcd/rpc/messages.py",
     "core/protocols/rpc/protobuf.py",

@@ -184,6 +184,11 @@ def _repeat(words: str, until_s: float, every_s: float, patience: float, between
         time.sleep(every_s)
 
 
+def explain(words: str, patience: float) -> str:
+    """Runs a check once. Returns its problem in one line, or ""."""
+    return " ".join(_repeat(words, 0, 0, patience, lambda: None).removeprefix("CheckFailed: ").split())
+
+
 def read_log(unit: str) -> str:
     command = ["journalctl", "--no-pager", f"--lines={LOG_LINES}", f"--unit={unit}"]
     try:

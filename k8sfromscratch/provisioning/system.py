@@ -23,6 +23,7 @@ DOCKER_PACKAGE, REGISTRY_PACKAGE, WIREGUARD_PACKAGE = "docker.io", "docker-regis
 DOCKER_CLIENT_PACKAGES = {"debian 13": ("docker-cli",)}
 """Further packages of releases whose `docker.io` does not contain the program `docker`."""
 USERS = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
+PROTECTED_MEMORY = "/etc/systemd/system/system.slice.d/10-k8sfromscratch.conf"
 MODULES = ("overlay", "br_netfilter", "vxlan", "nf_conntrack", "nf_tables")
 SYSCTLS = {
     "net.ipv4.ip_forward": "1",
@@ -74,6 +75,7 @@ RESET = {
         "/run/k8sfromscratch*/",
         *(f"/etc/{folder}.d/*k8sfromscratch*" for folder in ("sysctl", "modules-load", "sysusers", "apt/apt.conf")),
         "/etc/containerd/registries-*",
+        PROTECTED_MEMORY,
         "/etc/cni/net.d/10-flannel.conflist",
         "/var/tmp/dependencies-*-????????????????.tar.gz",
         "/var/tmp/masters-*-????????????????.tar.gz",
@@ -101,7 +103,7 @@ RESET = {
     # Directories that a role creates for its files if they are missing. They are removed again if they are empty.
     "PARENTS": (
         *(f"/etc/{name}" for name in ("sysusers.d", "modules-load.d", "sysctl.d", "docker", "cni/net.d")),
-        "/etc/systemd/system/timers.target.wants",
+        *(f"/etc/systemd/system/{name}" for name in ("timers.target.wants", "system.slice.d")),
         "/usr/local/lib",
         "/opt",
     ),

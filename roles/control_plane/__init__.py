@@ -5,17 +5,12 @@ By default, each is a service with its own user, which can read only its own key
 """
 
 from k8sfromscratch.embedded.control_plane.config import APISERVER, CONTROLLER_MANAGER, SCHEDULER
-from k8sfromscratch.machine_tool.layout import (
-    API_PORT,
-    PKI,
-)
 from k8sfromscratch.provisioning.cluster.deployment import Machine
+from k8sfromscratch.provisioning.cluster.health_checks import select_checks
 from k8sfromscratch.provisioning.operations.decorators import role
 from k8sfromscratch.provisioning.operations.services import healthy, removed_services, services
-from k8sfromscratch.provisioning.operations.units import Service, combined_service, component, http_check
+from k8sfromscratch.provisioning.operations.units import Service, combined_service, component
 from k8sfromscratch.roles.control_plane.flags import describe_apiserver, describe_manager, describe_scheduler
-
-WAIT_S = 120
 
 
 @role("Control plane")
@@ -26,15 +21,11 @@ def control_plane(machine: Machine) -> None:
         return
     _serve(machine, component(machine, APISERVER, "Kubernetes API server", *describe_apiserver(machine)))
     manager, scheduler = describe_manager(machine, CONTROLLER_MANAGER), describe_scheduler(machine, SCHEDULER)
-    address = manager[0].bind_address.replace("0.0.0.0", "127.0.0.1")
     services(
         "kube-controller-manager and kube-scheduler",
         component(machine, CONTROLLER_MANAGER, "Kubernetes controller manager", *manager),
         component(machine, SCHEDULER, "Kubernetes scheduler", *scheduler),
-        checks=[
-            http_check(CONTROLLER_MANAGER, f"https://{address}:10257/healthz", ca="-", timeout_s=WAIT_S),
-            http_check(SCHEDULER, f"https://{address}:10259/healthz", ca="-", timeout_s=WAIT_S),
-        ],
+        checks=select_checks(machine, CONTROLLER_MANAGER, SCHEDULER),
     )
 
 
@@ -54,6 +45,4 @@ def _run_in_one_process(machine: Machine) -> None:
 def _serve(machine: Machine, apiserver: Service) -> None:
     """Starts the apiserver's service. It and etcd load at the same time, so the deployment waits for them together."""
     services(APISERVER, apiserver)
-    member = http_check("etcd", "http://127.0.0.1:2381/health", timeout_s=WAIT_S)
-    api = http_check(APISERVER, f"https://127.0.0.1:{API_PORT}/readyz", ca=f"{PKI}/ca.crt", timeout_s=WAIT_S)
-    healthy("etcd and kube-apiserver are healthy", *([] if machine.settings.external_etcd else [member]), api)
+    healthy("etcd and kube-apiserver are healthy", *select_checks(machine, "etcd", APISERVER))

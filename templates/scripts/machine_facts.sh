@@ -6,6 +6,7 @@ echo "architecture=$(uname -m)"
 echo "uid=$(id -u)"
 echo "systemd=$(cat /proc/1/comm)"
 echo "memory_kb=$(awk '$1 == "MemTotal:" { print $2 }' /proc/meminfo)"
+cat /sys/fs/cgroup/memory.max /sys/fs/cgroup/memory/memory.limit_in_bytes 2>/dev/null | sed -n 's/^[0-9]/memory_limit=&/p'
 [ -s /opt/k8sfromscratch/project.stamp ] && echo "deployed=yes"
 for d in /opt /var/lib; do echo "disk=$d $(df -Pk $d | awk 'NR == 2 { print $4 }')"; done
 echo "clock=$(date +%s.%N)"

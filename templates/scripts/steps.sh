@@ -70,6 +70,19 @@ probe_ports() {
     wait
 }
 
+# Keeps changed configuration files. A new kernel is a new package. apt continues if the connection breaks.
+update_system() {
+    trap '' HUP PIPE
+    export DEBIAN_FRONTEND=noninteractive NEEDRESTART_MODE=l
+    apt='apt-get -qq -y -o DPkg::Lock::Timeout=120 -o DPkg::Options::=--force-confdef -o DPkg::Options::=--force-confold'
+    { dpkg --force-confold --configure -a && $apt --error-on=any update && $apt --with-new-pkgs upgrade; } >/dev/null </dev/null
+}
+
+# A container has the boot ID of its host, but its own process 1.
+identify_boot() { echo "$(cat /proc/sys/kernel/random/boot_id) $(cut -d ' ' -f 22 /proc/1/stat)"; }
+
+reboot_soon() { systemd-run --quiet --on-active=1 --timer-property=AccuracySec=100ms systemctl reboot && identify_boot; }
+
 # Restores
 
 read_free_bytes() {

@@ -121,7 +121,9 @@ class Processes:
         box, pki = self.boxes[name], self.folder / "pki"
         box.stop()
         unit = render("systemd/etcd.service.j2", **dict.fromkeys(UNIT_VALUES, ""))
-        (defaults,) = (line.split("=", 1)[1] for line in unit.splitlines() if line.startswith("Environment=ETCD"))
+        (defaults,) = (
+            line.split("=", 1)[1] for line in unit.splitlines() if line.startswith("Environment=ETCD_INITIAL")
+        )
         flags = [f"--name={name}", f"--data-dir={box.data}", "--election-timeout=2000", "--unsafe-no-fsync"]
         flags += [f"--{flag}-client-urls=https://{box.address}:2379" for flag in ("listen", "advertise")]
         flags += [f"--{flag}-peer-urls=https://{box.address}:2380" for flag in ("listen", "initial-advertise")]

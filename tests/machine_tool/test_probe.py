@@ -11,7 +11,7 @@ import pytest
 
 from k8sfromscratch.machine_tool import probe
 from k8sfromscratch.machine_tool.errors import ToolError
-from k8sfromscratch.provisioning.operations.units import http_check
+from k8sfromscratch.provisioning.cluster.health_checks import http_check
 
 
 class Server(ThreadingHTTPServer):

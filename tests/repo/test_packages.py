@@ -46,6 +46,7 @@ PACKAGES = {
     "ssh": "openssh-client",
     "ssh-keygen": "openssh-client",
     "systemd-analyze": "systemd-container",  # depends on systemd
+    "journalctl": "systemd-container",
     "systemd-detect-virt": "systemd-container",
     "systemd-nspawn": "systemd-container",
     "vagrant": "vagrant",

@@ -12,6 +12,7 @@ from pyinfra.api.exceptions import PyinfraError
 
 from k8sfromscratch.machine_tool.layout import NEXT_VENV, PKI, VENV
 from k8sfromscratch.provisioning.operations.packages import FINISH_DPKG, UPDATE
+from k8sfromscratch.provisioning.system import PROTECTED_MEMORY
 from k8sfromscratch.roles.addons import addons
 from k8sfromscratch.roles.api_address import api_address
 from k8sfromscratch.roles.backup import backup
@@ -115,7 +116,12 @@ REPAIRS: dict[str, tuple[Role, Change, list[str]]] = {
     "compact node": (
         node,
         setting(control_plane="compact"),
-        ["rollout: remove kube-proxy.service", "rollout: remove flanneld.service", *restarts("kubelet")],
+        [
+            f"write {PROTECTED_MEMORY}",
+            "rollout: remove kube-proxy.service",
+            "rollout: remove flanneld.service",
+            *restarts("kubelet"),
+        ],
     ),
     "kubelet's flag": (node, setting(kubelet_flags="--max-pods=9"), restarts("kubelet")),
     "dead proxy": (node, unit("kube-proxy.service", is_active=False), ["systemctl restart kube-proxy.service"]),

@@ -132,6 +132,7 @@ _SLOW_TESTS = (
         "The provisioner's procedures on fake machines",
         (
             run_pytest("interruptions of all shapes", 1800, "tests/provisioning/procedures", "--timeout=900"),
+            Step("5,000 sequences of damage", (sys.executable, "-m", "tests.runners.damage"), 7200),
             Step("mutants", (sys.executable, "-m", "tests.runners.mutants", "--tests-s=60"), 14400),
         ),
         {"KFS_INTERRUPTIONS": "all"},

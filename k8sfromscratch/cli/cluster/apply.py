@@ -22,7 +22,7 @@ def run(arguments: argparse.Namespace) -> int:
         return selection.NOT_CONFIRMED
     data: dict[str, Any] = {"prune": arguments.prune or (arguments.yes and not arguments.limit)}
     data["discard_volumes"] = arguments.discard_volumes
-    data |= selection.read_bundle(arguments, cluster)
+    data |= selection.read_consents(arguments) | selection.read_bundle(arguments, cluster)
     status = cluster.apply(limit=arguments.limit, shows_timings=arguments.timings, **data)
     first = cluster.outcome
     if status == 0 and first.removals and not data["prune"] and not arguments.limit:

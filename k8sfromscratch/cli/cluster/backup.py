@@ -52,7 +52,8 @@ def create(arguments: argparse.Namespace) -> int:
     select_cipher(recipients, cluster.variables)
     cluster.require_machines()
     file = arguments.backup or Path(name_backup(cluster.name, datetime.now(UTC)))
-    return cluster.run_on_running(CREATE, file=file, recipients=recipients, final=arguments.final)
+    options = {name: getattr(arguments, name) for name in ("final", "volumes", "stop_pods")}
+    return cluster.run_on_running(CREATE, file=file, recipients=recipients, **options)
 
 
 def read_stored(arguments: argparse.Namespace) -> int:
@@ -86,7 +87,11 @@ def verify(arguments: argparse.Namespace) -> int:
     print(f"Contains: snapshot, keys{', cluster file' if has_file else ''}\n")
     for resource, count in contents.objects.items():
         print(f"{count:>8}  {resource}")
-    print("\nThe contents of volumes are not included.")
+    print("\nVolumes:" if manifest.volumes else "\nThe contents of volumes are not included.")
+    for each in manifest.volumes.values():
+        print(
+            f"{each.size_bytes / 2**20:>8.0f}  MiB of {each.claim}{'' if each.is_consistent else ', read while in use'}"
+        )
     if contents.unreadable:
         raise LabError("the apiserver cannot read these objects:\n  " + "\n  ".join(contents.unreadable))
     print("An apiserver has started with this backup, and has decrypted all Secrets.")
@@ -95,13 +100,12 @@ def verify(arguments: argparse.Namespace) -> int:
 
 def extract(arguments: argparse.Namespace) -> int:
     directory: Path = arguments.directory
-    if directory.exists() and {path.name for path in directory.iterdir()} & set(archive.FILES):
+    if directory.exists() and archive.list_files(directory):
         raise SpecError(f"{directory} already contains files of a backup: choose a new directory")
     with open_backup(arguments.backup, arguments.identity, ask_passphrase(arguments.backup)) as backup:
         directory.mkdir(mode=0o700, parents=True, exist_ok=True)
-        for name in archive.FILES:
-            if (backup.folder / name).exists():
-                with (backup.folder / name).open("rb") as source, archive.create_file(directory / name) as output:
-                    shutil.copyfileobj(source, output)
-                print(directory / name)
+        for file in archive.list_files(backup.folder):
+            with file.open("rb") as source, archive.create_file(directory / file.name) as output:
+                shutil.copyfileobj(source, output)
+            print(directory / file.name)
     return 0

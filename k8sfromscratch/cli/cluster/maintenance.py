@@ -1,4 +1,4 @@
-"""`kfs cluster rollback`, `take-over` and `support`. Each runs one of the `tasks`, whose procedure does the work."""
+"""`kfs cluster rollback`, `reboot`, `take-over` and `support`. Each runs one of the `tasks`, whose procedure does the work."""
 
 import argparse
 from datetime import UTC, datetime
@@ -7,6 +7,7 @@ from pathlib import Path
 from k8sfromscratch.cli.cluster import selection
 from k8sfromscratch.cli.cluster.backup import ask_passphrase
 
+REBOOT = "k8sfromscratch.tasks.reboot"
 ROLLBACK = "k8sfromscratch.tasks.rollback"
 SUPPORT = "k8sfromscratch.tasks.support"
 TAKE_OVER = "k8sfromscratch.tasks.take_over"
@@ -18,6 +19,23 @@ def roll_back(arguments: argparse.Namespace) -> int:
     if not selection.confirm(f"Restart all services of {cluster.name} with their earlier version?", arguments):
         return selection.NOT_CONFIRMED
     status = cluster.run_deploy(ROLLBACK)
+    if arguments.json:
+        selection.print_json(cluster.describe_outcome())
+    return status
+
+
+def reboot(arguments: argparse.Namespace) -> int:
+    cluster = selection.select(arguments)
+    cluster.require_machines()
+    for name in arguments.nodes:
+        cluster.require_machine_name(name)
+    names, verb = (
+        ", ".join(arguments.nodes or cluster.machine_names),
+        "Update and reboot" if arguments.update else "Reboot",
+    )
+    if not selection.confirm(f"{verb} {names}, one at a time? Their pods restart.", arguments):
+        return selection.NOT_CONFIRMED
+    status = cluster.run_task(REBOOT, nodes=arguments.nodes, update=arguments.update)
     if arguments.json:
         selection.print_json(cluster.describe_outcome())
     return status

@@ -26,7 +26,7 @@ def run(arguments: argparse.Namespace) -> int:
 
 
 def _run_dry(cluster: ManagedCluster, arguments: argparse.Namespace) -> Plan:
-    data = {"prune": arguments.prune, "discard_volumes": arguments.discard_volumes}
+    data = {"prune": arguments.prune, **selection.read_consents(arguments)}
     pyinfra = cluster.build_pyinfra(limit=arguments.limit)
     pyinfra = replace(pyinfra, options=[*pyinfra.options, *["--diff"] * arguments.diff])
     return pyinfra.plan([DEPLOY], data | selection.read_bundle(arguments, cluster))

@@ -29,20 +29,23 @@ def run(arguments: argparse.Namespace) -> int:
     cluster.variables |= passphrase
     cluster.check_deployment()
     bundle = selection.read_bundle(arguments, cluster)
+    claims = [] if arguments.keep_volumes else [each.claim for each in backup.manifest.volumes.values()]
+    volumes = f"also in the volumes of {', '.join(claims)}" if claims else "and volumes stay as they are"
     question = (
         f"Return the cluster {cluster.name} ({', '.join(cluster.machine_names)}) to the backup of"
         f" {backup.manifest.cluster} from {backup.manifest.created:%Y-%m-%d %H:%M:%S %Z}? All later changes are undone,"
-        " and volumes stay as they are."
+        f" {volumes}."
     )
     if not selection.confirm(question, arguments):
         return selection.NOT_CONFIRMED
     began_s = time.monotonic()
     status = cluster.run_task(
         RESTORE,
-        host_data=bundle,
+        host_data=bundle | selection.read_consents(arguments),
         file=arguments.backup,
         identity=arguments.identity,
         replace_keys=arguments.replace_keys,
+        keep_volumes=arguments.keep_volumes,
         ignore_addresses=arguments.ignore_address,
     )
     if status != 0:

@@ -37,6 +37,12 @@ def read_bundle(arguments: argparse.Namespace, cluster: "ManagedCluster") -> dic
     return {"bundle": str(arguments.bundle.absolute())}
 
 
+def read_consents(arguments: argparse.Namespace) -> dict[str, Any]:
+    """Returns the host data for the options with which the user accepts a risk."""
+    names = ("discard_volumes", "skip_unreachable", "allow_downgrade")
+    return {name: True for name in names if getattr(arguments, name, False)}
+
+
 def print_json(value: Any) -> None:
     print(json.dumps(value, indent=2), flush=True)
 

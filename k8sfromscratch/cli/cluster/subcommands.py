@@ -69,6 +69,15 @@ def _add_deployment(group: Any) -> None:
     apply.add_argument("--prune", action="store_true", help="remove machines and objects that have left the file")
     apply.add_argument("--timings", action="store_true", help="print how long each phase has taken on each machine")
 
+    summary = "test the cluster from end to end, and name the cause and the remedy of each failure"
+    check = _add(group, "check", "check:run", summary, add_cluster, _add_json)
+    check.add_argument("--junit", type=Path, metavar="FILE", help="also write the result as JUnit XML")
+
+    summary = "drain and reboot one machine at a time"
+    reboot = _add(group, "reboot", "maintenance:reboot", summary, add_cluster, _add_yes, _add_json)
+    reboot.add_argument("nodes", nargs="*", metavar="NODE", help="names of machines (default: all)")
+    reboot.add_argument("--update", action="store_true", help="install the system's updates before each reboot")
+
     summary = "return to the version before the last upgrade"
     _add(group, "rollback", "maintenance:roll_back", summary, add_cluster, _add_yes, _add_json)
 
@@ -161,6 +170,8 @@ def _add_keys(group: Any) -> None:
 
     summary = "return the cluster to a backup, on the same or on new machines"
     restore = _add(group, "restore", "restore:run", summary, add_cluster, _add_identity, _add_bundle, _add_yes)
+    _add_downgrade(restore)
+    restore.add_argument("--keep-volumes", action="store_true", help="do not restore the files of volumes")
     restore.epilog = f"Without {FILE_NAME}, -f and --name, it writes and uses the backup's cluster file."
     restore.add_argument("backup", type=Path, metavar="FILE", help="the backup")
     restore.add_argument(
@@ -180,7 +191,9 @@ def _add_keys(group: Any) -> None:
 
 
 def _add_backup(parser: Parser) -> None:
-    parser.epilog = "A backup contains the objects, the keys and the cluster file, but not the contents of volumes."
+    parser.epilog = (
+        "A backup contains the objects, the keys and the cluster file. Only --volumes adds the files of volumes."
+    )
     actions = parser.add_subparsers(required=True, metavar="ACTION")
 
     keygen = _add(actions, "keygen", "backup:create_key", "write a private key for backups, and print its public key")
@@ -198,6 +211,10 @@ def _add_backup(parser: Parser) -> None:
     )
     create.add_argument(
         "--final", action="store_true", help="stop the apiservers first, for a move without lost writes"
+    )
+    create.add_argument("--volumes", action="store_true", help="include the files of local volumes")
+    create.add_argument(
+        "--stop-pods", action="store_true", help="stop the pods of each volume while its files are read"
     )
 
     _add(actions, "list", "backup:read_stored", "list the scheduled backups", add_cluster).set_defaults(fetch="")
@@ -269,11 +286,17 @@ def _allow_processes(parser: Parser) -> None:
     parser.set_defaults(needs_machines=False)
 
 
+def _add_downgrade(parser: Parser) -> None:
+    parser.add_argument("--allow-downgrade", action="store_true", help="agree to replace a newer release by this one")
+
+
 def _add_scope(parser: Parser) -> None:
+    _add_downgrade(parser)
+    parser.add_argument("--skip-unreachable", action="store_true", help="continue without the machines that are down")
     parser.add_argument(
         "--discard-volumes",
         action="store_true",
-        help="agree to lose the local volumes of nodes that leave; --yes and --prune do not include this",
+        help="agree to lose the volumes that cannot move from nodes that leave; --yes and --prune do not include this",
     )
     parser.add_argument(
         "--limit",

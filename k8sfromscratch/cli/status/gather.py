@@ -17,6 +17,7 @@ from urllib.parse import urlsplit
 
 from cryptography import x509
 
+from k8sfromscratch.api.backup_status import read_status
 from k8sfromscratch.api.conditions import condition_of, is_condition_true
 from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.nodes import node_addresses
@@ -27,6 +28,8 @@ from k8sfromscratch.cli.status import store
 from k8sfromscratch.cli.status.store import Certificate, Member, days
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.transport import TransportError
+from k8sfromscratch.core.diagnosis.findings import Finding
+from k8sfromscratch.core.diagnosis.objects import judge_backup, judge_nodes
 from k8sfromscratch.storage.interface import StorageError
 
 T = TypeVar("T")
@@ -90,6 +93,8 @@ class ClusterStatus:
     pods: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
     """Number of pods by namespace and by the value of kubectl's STATUS column."""
     problems: Sequence[str] = ()
+    findings: Sequence[Finding] = ()
+    """Those of `kfs cluster check` that the nodes' objects show."""
 
     @property
     def is_healthy(self) -> bool:
@@ -97,7 +102,12 @@ class ClusterStatus:
         running = all(each.well >= each.wanted for each in self.components) and not any(
             member.why for member in self.members
         )
-        return ready and running and all(leader.is_alive for leader in self.leaders) and not self.problems
+        return (
+            ready
+            and running
+            and all(leader.is_alive for leader in self.leaders)
+            and not (self.problems or self.findings)
+        )
 
 
 async def observe(
@@ -158,7 +168,15 @@ async def observe(
         certificates,
         _by_state(pod_list),
         problems,
+        list(_judge((nodes or {}).get("items") or [], now)),
     )
+
+
+def _judge(nodes: Sequence[Object], now: datetime) -> Iterable[Finding]:
+    yield from judge_nodes(nodes)
+    for node in nodes:
+        if backup := read_status(node):
+            yield from judge_backup(node["metadata"]["name"], backup, now.timestamp())
 
 
 def _components(

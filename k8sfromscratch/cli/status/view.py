@@ -19,7 +19,7 @@ def draw(status: ClusterStatus, console: Console) -> None:
 
 def _whole(status: ClusterStatus) -> Group:
     parts: list[RenderableType] = [_headline(status)]
-    parts += [Text(f"  {problem}", style="red") for problem in status.problems]
+    parts += [Text(f"  {problem}", style="red") for problem in (*status.problems, *status.findings)]
     parts += [_warn(each) for each in status.certificates if each.days_left <= DAYS_SOON]
     failed = [name for name, well in status.checks.items() if not well]
     if failed:

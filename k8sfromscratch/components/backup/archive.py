@@ -5,12 +5,14 @@
     encryption.yaml    the apiserver's configuration that decrypts the Secrets in the snapshot
     keys.json          all keys of the cluster (`core.lifecycle.keys`)
     cluster.yaml       the cluster file, if the cluster has one
+    volume-NAME.tar.gz the files of a local volume, if the user has asked for them
 
 `age --decrypt --identity KEY FILE | tar xz` opens it without this project. age authenticates all bytes, so a damaged or
 shortened file is detected. It does not prove the author: a public key is enough to write a backup.
 """
 
 import os
+import re
 import shutil
 import tarfile
 import tempfile
@@ -44,6 +46,22 @@ class BackupError(Fatal):
     """A backup cannot be written or read. The message names the file and the remedy."""
 
 
+class SavedVolume(BaseModel):
+    claim: str
+    size_bytes: int
+    is_consistent: bool
+    """True if no container has used it during the backup."""
+
+
+def name_volume(name: str) -> str:
+    return f"volume-{name}.tar.gz"
+
+
+def list_files(content: Path) -> list[Path]:
+    """Returns the files of a backup that the folder has."""
+    return [*(content / name for name in FILES if (content / name).exists()), *sorted(content.glob(name_volume("*")))]
+
+
 class Manifest(BaseModel):
     """What a restore must know before it reads the snapshot."""
 
@@ -57,6 +75,7 @@ class Manifest(BaseModel):
     masters: dict[str, str]
     """Name → address."""
     workers: dict[str, str]
+    volumes: dict[str, SavedVolume] = {}
 
 
 @dataclass(frozen=True)
@@ -152,7 +171,7 @@ def write_backup(content: Path, manifest: Manifest, file: Path, cipher: Cipher) 
     (content / MANIFEST).write_text(manifest.model_dump_json(indent=1))
     with tempfile.TemporaryFile(dir=content) as packed, create_file(file) as output:
         with tarfile.open(fileobj=packed, mode="w:gz", compresslevel=3) as tar:
-            for path in (content / name for name in FILES if (content / name).exists()):
+            for path in list_files(content):
                 entry = tarfile.TarInfo(path.name)
                 entry.size, entry.mode, entry.mtime = path.stat().st_size, 0o600, int(manifest.created.timestamp())
                 with path.open("rb") as stream:
@@ -180,7 +199,9 @@ def read_backup(file: Path, content: Path, cipher: Cipher) -> Manifest:
             raise BackupError(f"{file} is encrypted with age, but contains no backup of a cluster") from error
     if manifest.format != FORMAT:
         raise BackupError(f"{file} has the format {manifest.format}: use release {manifest.version} or a later one")
-    if missing := [name for name in (SNAPSHOT, KEYS) if not (content / name).exists()]:
+    if missing := [
+        name for name in (SNAPSHOT, KEYS, *map(name_volume, manifest.volumes)) if not (content / name).exists()
+    ]:
         raise BackupError(f"{file} lacks {' and '.join(missing)}: use another backup")
     return manifest
 
@@ -203,9 +224,10 @@ def _decrypt(file: Path, output: IO[bytes], cipher: Cipher) -> None:
 
 
 def _unpack(packed: IO[bytes], content: Path) -> None:
-    """Writes only `FILES`, whatever the archive contains."""
+    """Writes only `FILES` and volumes, whatever the archive contains."""
     with tarfile.open(fileobj=packed, mode="r:gz") as tar:
         for entry in tar:
-            if entry.isfile() and (name := entry.name.removeprefix("./")) in FILES:
+            name = entry.name.removeprefix("./")
+            if entry.isfile() and (name in FILES or re.fullmatch(r"volume-[\w.-]+\.tar\.gz", name)):
                 with cast("IO[bytes]", tar.extractfile(entry)) as source, create_file(content / name) as output:
                     shutil.copyfileobj(source, output)

@@ -8,6 +8,7 @@ from prometheus_client import CollectorRegistry, Counter
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily, Metric
 from prometheus_client.registry import Collector
 
+from k8sfromscratch.api.backup_status import read_status
 from k8sfromscratch.api.objects import Object, annotations_of
 from k8sfromscratch.api.records import mutable_record
 from k8sfromscratch.component_base.telemetry.histogram import FastHistogram
@@ -61,6 +62,33 @@ class WorkQueueMetrics(Collector):
             unfinished.add_metric([name], sum(running_s))
             longest.add_metric([name], max(running_s, default=0.0))
         yield from (adds, retries, depth, waits, work, unfinished, longest)
+
+
+class BackupMetrics(Collector):
+    """The masters' scheduled backups. `list_nodes` reads a cache."""
+
+    def __init__(self, registry: CollectorRegistry, list_nodes: Callable[[], Collection[Object]]) -> None:
+        self._list_nodes = list_nodes
+        registry.register(self)
+
+    def collect(self) -> Iterator[Metric]:
+        failed, succeeded, due = families = [
+            GaugeMetricFamily(f"kfs_backup_{name}", text, labels=("node",))
+            for name, text in (
+                ("failed", "1 if the last scheduled backup of a master has failed"),
+                ("last_success_timestamp_seconds", "End of the last successful backup, or 0"),
+                ("due_timestamp_seconds", "Time of the next backup. It is in the past if that is overdue"),
+            )
+        ]
+        for node in self._list_nodes():
+            if status := read_status(node):
+                for family, value in (
+                    (failed, bool(status.error)),
+                    (succeeded, status.succeeded_s),
+                    (due, status.due_s),
+                ):
+                    family.add_metric([node["metadata"]["name"]], value)
+        yield from families
 
 
 class ClaimMetrics(Collector):

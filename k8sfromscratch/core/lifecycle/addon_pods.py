@@ -33,7 +33,7 @@ class AddonPods:
 
     def list_problems(self) -> list[str]:
         """Returns what each workload still waits for, such as `Deployment/coredns: 1 of 2 pods are …`."""
-        return [f"{describe(each)}: {problem}" for each in self.workloads if (problem := self._find_problem(each))]
+        return [f"{describe(each)}: {problem}" for each in self.workloads if (problem := self.find_problem(each))]
 
     def list_crowded(self) -> Iterator[tuple[Object, Object]]:
         """Yields each Deployment with a pod that should move to a free node. A ready pod moves only if all are ready."""
@@ -58,7 +58,7 @@ class AddonPods:
             and self._is_down(annotations_of(claim).get(SELECTED_NODE, ""))
         ]
 
-    def _find_problem(self, workload: Object) -> str:
+    def find_problem(self, workload: Object) -> str:
         status, pods = status_of(workload), self._list_pods(workload)
         if status.get("observedGeneration", 0) < workload["metadata"]["generation"]:
             return "the controller manager has not processed it yet"

@@ -10,6 +10,8 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
+from k8sfromscratch.core.lifecycle.rollout import parse_version
+
 STEPS = ("stage data", "block deployments", "stop", "install keys", "set aside", "use data", "allow deployments")
 SUFFIX = ".tar.gz.age"
 _NAME = re.compile(r"(?P<cluster>[^.].*)_(?P<time>\d{8}T\d{6}Z)(?:_(?P<master>[^_]+))?" + re.escape(SUFFIX))
@@ -95,7 +97,7 @@ def find_restore_problems(restore: Restore) -> list[str]:
             "the cluster has `external_etcd`, whose members this tool does not manage. Remove the setting to restore"
             " into the masters' own etcd, or restore the snapshot from `kfs cluster backup extract` with etcdutl"
         )
-    saved, own = _parse_version(restore.backup_version), _parse_version(restore.version)
+    saved, own = parse_version(restore.backup_version), parse_version(restore.version)
     if saved > own or own[:2] > [saved[0], saved[1] + 1]:  # an upgrade also skips no minor version
         problems.append(
             f"release {restore.backup_version} wrote the backup, and this is {restore.version}: install that release"
@@ -106,13 +108,13 @@ def find_restore_problems(restore: Restore) -> list[str]:
     for target in restore.targets:
         if target.is_master and not target.is_reached:
             problems.append(
-                f"the master {target.name} is not reached, and could serve the old data: start it and do not use"
+                f"the master {target.name} is not reached, and could serve the old data: start {target.name} and do not use"
                 " --limit, or power it off and replace it in the list"
             )
         elif target.is_master and target.free_bytes < (needed := restore.data_bytes + RESERVE_BYTES):
             problems.append(
                 f"{target.name} has {target.free_bytes // 2**20} MiB for etcd's data, but needs {needed // 2**20} MiB"
-                " beside the old data: free some space"
+                f" beside the old data: free some space on {target.name}"
             )
         if target.other_keys and not restore.may_replace_keys:
             problems.append(
@@ -125,7 +127,3 @@ def find_restore_problems(restore: Restore) -> list[str]:
         for address in restore.serving
     ]
     return problems
-
-
-def _parse_version(version: str) -> list[int]:
-    return [int(number) for number in re.findall(r"\d+", version)[:3]]

@@ -6,7 +6,7 @@
     other address             no step: the kubelet reports it
     other machine, same name  REVOKE, and the new kubelet continues the node
 
-A node with local volumes goes only if the user has also agreed to lose them.
+A node with local volumes goes only if they have moved (`local_volumes`), or if the user has agreed to lose them.
 
 A machine stays FORMER until FORGET, so a killed run continues. Each step can be repeated. Nodes that no deployment has
 installed, such as those of a user's own kubelets, are never removed unless a listed machine needs their address.
@@ -159,8 +159,10 @@ def _discard_volumes(topology: Topology, names: Collection[str]) -> list[Step]:
     if steps and not topology.may_discard_volumes:
         raise Refused(
             *(f"the {step.subject} would be lost with the node {step.name}" for step in steps),
-            "keep these nodes running until you have copied the data and deleted the claims. To agree to the loss, also"
-            " of a dead node, repeat your command with --discard-volumes for kfs, DISCARD_VOLUMES=yes for make, or"
+            *(f"the volume {name} cannot move, because {reason}" for name, reason in topology.unmovable.items()),
+            "the data of local-path volumes move if their node runs, and another one suits their pods. Copy other data"
+            " yourself, and delete their claims. To agree to the loss, also of a dead node,"
+            " repeat your command with --discard-volumes for kfs, DISCARD_VOLUMES=yes for make, or"
             " `--data discard_volumes=true` for pyinfra",
         )
     return steps

@@ -33,9 +33,13 @@ CROSS_CERTIFICATES = "cross.crt"
 """The CA `ca`, signed by the CA that it has replaced. A client that trusts only that one can verify the apiserver."""
 SPEC = "spec.json"
 REVOCATIONS = "revoked-nodes.json"
+MACHINES = "machines.json"
+DUE = "rotation.due"
+"""Has the parts that a master had when it left the cluster, and that no rotation has replaced since."""
 EXPOSED = "rotation.exposed"
 """Exists if a machine has left with the new keys of the rotation in progress."""
 NEXT, PREVIOUS, RETIRING, RETIRED = "next/", "previous/", "retiring/", "retired/"
+_RECORDS = (SPEC, REVOCATIONS, MACHINES, DUE, EXPOSED)
 _AUTHORITY_FILES = {f"{name.rpartition('/')[2]}.crt" for name in AUTHORITIES} | {CROSS_CERTIFICATES}
 
 Part = Literal["certificates", "authorities", "service-account", "encryption"]
@@ -84,9 +88,7 @@ def hash_files(files: Files) -> str:
 def archive_lost_keys(before: Files, after: Files) -> dict[str, str]:
     """Returns `after`, and below `retired/` each key of `before` that `after` does not contain under any name."""
     kept = set(after.values())
-    lost = {
-        path: text for path, text in before.items() if text not in kept and path not in (SPEC, REVOCATIONS, EXPOSED)
-    }
+    lost = {path: text for path, text in before.items() if text not in kept and path not in _RECORDS}
     folder = f"{RETIRED}replaced-{hash_files(lost)[:12]}/"
     return {**after} | {
         path if path.startswith(RETIRED) and path not in after else folder + path: text for path, text in lost.items()

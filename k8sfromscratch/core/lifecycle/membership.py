@@ -32,8 +32,6 @@ from k8sfromscratch.core.lifecycle.topology import (
     Topology,
 )
 
-RESTORE = "start the other masters; if their data are lost, use `kfs cluster restore`"
-
 
 @dataclass(frozen=True)
 class MemberPlan:
@@ -139,10 +137,16 @@ def _plan_without_quorum(topology: Topology) -> list[Step]:
         return [Step(Action.FOUND, machine.name, machine.address) for machine in empty[:1]]
     if any(each.role is Role.MASTER and each.is_usable and not each.is_etcd_started for each in holders):
         return []  # the deployment starts this member, and then observes the cluster again
+    down = [each for each in list_unread_masters(topology) if each.was_master]
+    if empty and len(down) >= len(holders):
+        raise Refused(
+            f"{_join_names(empty)} cannot join etcd, because its members have no quorum: start {_join_names(down)}. If they"
+            " are lost, replace them in the file, and use `kfs cluster restore`"
+        )
     if empty:
         raise Refused(
-            f"{_join_names(empty)} cannot join etcd, because its members have no quorum: {RESTORE}. To deploy the other"
-            " machines, exclude it with --limit"
+            f"{_join_names(empty)} cannot join etcd, because its members have no quorum: first deploy the other machines, and"
+            f" exclude {_join_names(empty)} with --limit. If the data of most masters are lost, use `kfs cluster restore`"
         )
     former = {(machine.name, machine.address) for machine in topology.select(Role.FORMER) if machine.was_master}
     moved = [
@@ -255,7 +259,7 @@ def _list_joins(topology: Topology) -> Iterator[Candidate]:
         if _is_lost(topology, member) or (is_leaving and member.is_learner):
             yield _remove(etcd, member)
         elif is_leaving and not member.is_healthy and topology.may_prune:
-            yield _remove(etcd, member)  # etcd adds no member while one is down
+            yield _remove(etcd, member)  # first, so that the majority does not grow with it
         elif holder and is_ours and member.is_learner:
             is_ready = may_promote(member) and holder.address == member.address
             promotion = explain_lost_address(topology) or Step(Action.PROMOTE, holder.name, holder.address, member.id)
@@ -317,9 +321,8 @@ def _join(topology: Topology, machine: Machine) -> Candidate:
             return f"{problem}, because the member {name} still uses {machine.address}: check the machine's address"
         if not member.is_healthy and _is_leaving(topology, member):
             return f"{problem} while the member {name} is down, which has left the file: {CONFIRM}"
-        if not member.is_healthy or member.is_learner:
-            state = "is down" if not member.is_healthy else "does not vote yet"
-            return f"{problem} while the member {name} {state}: start and deploy it first, or remove it from the file"
+        if member.is_learner:
+            return f"{problem} while the member {name} does not vote yet: start and deploy it first, or remove it from the file"
     if machine.data == EtcdData(0, 0):
         return f"{problem}, because its /var/lib/etcd has unknown data: move them away if they are obsolete"
     return explain_lost_address(topology) or Step(

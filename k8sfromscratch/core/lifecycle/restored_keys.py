@@ -3,7 +3,15 @@
 from collections.abc import Iterable
 from dataclasses import replace
 
-from k8sfromscratch.core.lifecycle.keys import AUTHORITIES, ENCRYPTION_KEY, EXPOSED, SPEC, KeySet, list_encryption_keys
+from k8sfromscratch.core.lifecycle.keys import (
+    AUTHORITIES,
+    ENCRYPTION_KEY,
+    EXPOSED,
+    MACHINES,
+    SPEC,
+    KeySet,
+    list_encryption_keys,
+)
 
 IDENTITY = (*(f"{name}.key" for name in AUTHORITIES), "sa.key")
 
@@ -30,7 +38,8 @@ def select_restored_keys(saved: KeySet, found: Iterable[KeySet | None]) -> KeySe
     copies = [saved, *(keys for keys in found if keys and keys.cluster == saved.cluster)]
     newest = select_newest(copies) or saved
     if list_other_keys(newest, saved):
-        newest = replace(saved, step=newest.step + 1, revision=newest.revision)
+        listed = {name: text for name, text in newest.files.items() if name == MACHINES}
+        newest = replace(saved, step=newest.step + 1, revision=newest.revision, files={**saved.files, **listed})
     files = {name: text for name, text in newest.files.items() if name != SPEC}
     if newest.rotation:
         files[EXPOSED] = ""  # masters may have left since the backup, or leave with this restore

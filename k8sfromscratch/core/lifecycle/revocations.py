@@ -17,6 +17,11 @@ Entries = Mapping[str, str]
 _REMOVED_KEY = re.compile(rf"{RETIRED}removed-\w+/kubelet-server-(.+)\.key")
 
 
+def list_removed_nodes(files: Files) -> set[str]:
+    """Returns the names of all nodes that a deployment has removed. A later machine can have such a name."""
+    return {found[1] for path in files if (found := _REMOVED_KEY.fullmatch(path))}
+
+
 def merge_revocations(*sources: Entries) -> dict[str, str]:
     """Returns the latest entry of each node. Of two with the same time, that of the later source counts."""
     entries = (entry for source in sources for entry in source.items())
@@ -39,6 +44,6 @@ def select_restored_revocations(
     `copies` are the keys of all machines, and `live` is the ConfigMap if an apiserver still responds. Each node that the
     cluster has had and that is not `listed` is revoked now, because all records of its removal may be lost.
     """
-    removed = {found[1] for files in copies for path in files if (found := _REMOVED_KEY.fullmatch(path))}
+    removed = {name for files in copies for name in list_removed_nodes(files)}
     gone = dict.fromkeys({*earlier_nodes, *removed} - {*listed}, format_time(now))
     return merge_revocations(*map(read_revocations, copies), live, gone)

@@ -5,6 +5,7 @@
 Going back uses the opposite order of machines, so that no node is ever newer than the masters.
 """
 
+import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
@@ -76,6 +77,20 @@ def check_version(name: str, installed: Release, wanted: Release) -> str | None:
     return None
 
 
+def parse_version(version: str) -> list[int]:
+    return [int(number) for number in re.findall(r"\d+", version)[:3]]
+
+
+def check_downgrade(name: str, installed: Release, wanted: Release) -> str | None:
+    """Returns the problem if the release is older than the installed one. Two builds of one version have no order."""
+    if parse_version(wanted.version) >= parse_version(installed.version):
+        return None
+    return (
+        f"{name} runs {installed.version}, and this host has the older {wanted.version}: install {installed.version} on this"
+        " host. For a downgrade, add --allow-downgrade (pyinfra: `--data allow_downgrade=true`)"
+    )
+
+
 def order_machines(masters: Sequence[str], workers: Sequence[str], is_healthy: Mapping[str, bool]) -> list[str]:
     """Returns the order of an upgrade. Masters whose member of etcd is not healthy come first, because their restart
     costs no vote and may repair them.
@@ -94,8 +109,8 @@ def check_quorum(name: str, is_healthy: Mapping[str, bool]) -> str | None:
         return None
     sick = ", ".join(other for other, healthy in is_healthy.items() if not healthy)
     return (
-        f"etcd would lose its quorum while {name} restarts, because it is not healthy on {sick}: start these"
-        " masters, or first replace or remove them in a deployment without other changes"
+        f"etcd would lose its quorum while {name} restarts, because it is not healthy on {sick}: start {sick},"
+        " or first replace or remove these masters in a deployment without other changes"
     )
 
 
@@ -142,7 +157,7 @@ def plan_rollback(machines: Mapping[str, History]) -> list[str] | str:
     first = next((each for each in machines.values() if each.earlier or each.is_going_back), None)
     if first is None or (target := first.earlier or first.current) is None:
         return "no machine has an earlier version: the cluster has had no upgrade, or has gone back already"
-    instead = f"install {target.version} on this host and deploy instead"
+    instead = f"install {target.version} on this host and deploy instead, with --allow-downgrade"
     chosen = {
         name: each
         for name, each in machines.items()

@@ -19,6 +19,7 @@ from typing import Literal
 from k8sfromscratch.core.lifecycle.keys import (
     AUTHORITIES,
     CROSS_CERTIFICATES,
+    DUE,
     ENCRYPTION_KEY,
     ENCRYPTION_KEY_NAME,
     EXPOSED,
@@ -54,6 +55,10 @@ _CONDITIONS: Mapping[tuple[Stage, Part], Condition] = {
 def is_exposed_by(running: Rotation | None, *, is_master: bool) -> bool:
     """Returns whether a machine that leaves now has new keys. Of a worker's, only kube-proxy's is not revoked."""
     return running is not None and (is_master or ("authorities" in running.parts and running.stage != "trust"))
+
+
+def list_due_parts(keys: KeySet) -> list[str]:
+    return keys.files.get(DUE, "").split()
 
 
 def find_useful_rotation(keys: KeySet) -> Rotation | None:
@@ -96,7 +101,9 @@ def begin(keys: KeySet, parts: tuple[Part, ...], fresh: Files) -> KeySet:
     """Returns the first stage. `fresh` contains new `FILES` of the parts."""
     assert keys.rotation is None
     added = {NEXT + name: fresh[name] for part in parts for name in FILES[part]}
-    kept = {path: text for path, text in keys.files.items() if path != EXPOSED}
+    kept = {path: text for path, text in keys.files.items() if path not in (EXPOSED, DUE)}
+    if due := [part for part in list_due_parts(keys) if part not in parts]:
+        kept[DUE] = " ".join(due)
     begun = replace(keys, step=keys.step + 1, rotation=Rotation(parts, "trust"), files=kept | added)
     return begun if added else advance(begun)
 
@@ -128,7 +135,7 @@ def list_conditions(rotation: Rotation | None) -> list[Condition]:
 
 def find_missing_machines(listed: Iterable[str], deployed: Collection[str]) -> list[str]:
     """Returns an obstacle for each machine that this run does not deploy. The next stage would lock it out."""
-    remedy = "repair it, or remove it from the cluster"
+    remedy = "repair it, or remove it from the cluster; `kfs cluster check` shows how"
     return [f"{name} is unreachable, has failed or is excluded: {remedy}" for name in listed if name not in deployed]
 
 

@@ -14,6 +14,9 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from functools import cached_property
 
+QUOTA_BYTES = 2 * 2**30
+"""The default of etcd's --quota-backend-bytes."""
+
 
 class Role(Enum):
     MASTER = auto()
@@ -70,6 +73,9 @@ class Etcd:
 
     cluster_id: int
     members: tuple[Member, ...]
+    used_bytes: int = 0
+    is_full: bool = False
+    """True if it has the alarm NOSPACE."""
 
 
 @dataclass(frozen=True)
@@ -96,6 +102,8 @@ class Topology:
     """Name of a node → the PersistentVolumes that are bound to it, with their claims. The Node may be deleted."""
     may_discard_volumes: bool = False
     """True if the user has agreed to lose the volumes of nodes that leave."""
+    unmovable: Mapping[str, str] = field(default_factory=dict)
+    """Name of a volume → why its data cannot move to another node."""
 
     def select(self, *roles: Role) -> list[Machine]:
         return [machine for machine in self.machines if machine.role in roles]

@@ -9,7 +9,7 @@ import gzip
 import secrets
 import shutil
 import uuid
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -19,12 +19,16 @@ from typing import Any
 import lmdb
 import orjson
 
-from k8sfromscratch.api.objects import spec_of
+from k8sfromscratch.api.objects import Object, key_of, spec_of
 from k8sfromscratch.api.times import format_time
+from k8sfromscratch.api.volume_fields import SELECTED_NODE
 from k8sfromscratch.components.etcd.restore import NewMember, RestoreFlags, restore
 from k8sfromscratch.core.apiserver.authn import revocation
+from k8sfromscratch.core.etcd.mvcc.key_index import Revision
 from k8sfromscratch.core.etcd.mvcc.types import KeyValue
+from k8sfromscratch.core.lifecycle.local_volumes import build_moved
 from k8sfromscratch.core.lifecycle.revocations import Entries, merge_revocations
+from k8sfromscratch.machine_tool.volumes import has_claims
 from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.storage.disk.lmdb_backend import CopyFailed, LmdbBackend
 from k8sfromscratch.storage.engine.engine import QUOTA_BYTES
@@ -55,9 +59,12 @@ def build_members(
     bump: int,
     lost_nodes: Collection[str],
     revoked: Entries,
+    place_volumes: Callable[[dict[str, list[Object]]], Mapping[str, str]] = lambda objects: {},
 ) -> RestoredData:
     """Writes the files into `folder`. `lost_nodes` and their pods are left out, so that controllers replace the pods at
     once. `revoked` is added to the revocations of the snapshot. Raises LabError, SnapshotError, OSError.
+
+    `place_volumes` gets the `nodes`, `persistentvolumes` and `pods` with claims, and returns new nodes of volumes.
     """
     token = secrets.token_hex(16)
     cluster = ",".join(f"{name}={url}" for name, url in peer_urls.items())
@@ -76,6 +83,7 @@ def build_members(
         try:
             if revoked:
                 _add_revocations(backend, revoked, revision)
+            _move_volumes(backend, place_volumes(_list_volume_objects(backend)))
             _drop_lost(backend, lost_nodes)
             for name, member in members.items():
                 backend.identify(member.identity)
@@ -101,6 +109,34 @@ def _add_revocations(backend: LmdbBackend, revoked: Entries, revision: int) -> N
                 config_map = orjson.loads(kv.value)
     config_map["data"] = merge_revocations(config_map.get("data") or {}, revoked)
     backend.put((revision, 0), KeyValue(REVOKED, orjson.dumps(config_map), revision, revision, 1))
+
+
+def _read_objects(backend: LmdbBackend, folder: str) -> Iterator[tuple[Revision, KeyValue, Object]]:
+    prefix = f"/registry/{folder}/".encode()
+    for stored_at, kv in backend.values():
+        if kv.key.startswith(prefix) and kv.value.startswith(b"{"):
+            yield stored_at, kv, orjson.loads(kv.value)
+
+
+def _list_volume_objects(backend: LmdbBackend) -> dict[str, list[Object]]:
+    return {
+        "nodes": [node for *_, node in _read_objects(backend, "minions")],
+        "persistentvolumes": [volume for *_, volume in _read_objects(backend, "persistentvolumes")],
+        "pods": [pod for *_, pod in _read_objects(backend, "pods") if has_claims(pod)],
+    }
+
+
+def _move_volumes(backend: LmdbBackend, nodes: Mapping[str, str]) -> None:
+    def write(stored_at: Revision, kv: KeyValue, changed: Object) -> None:
+        backend.put(stored_at, KeyValue(kv.key, orjson.dumps(changed), kv.create_revision, kv.mod_revision, kv.version))
+
+    for stored_at, kv, volume in _read_objects(backend, "persistentvolumes") if nodes else ():
+        if key_of(volume) in nodes:
+            write(stored_at, kv, build_moved(volume, nodes[key_of(volume)]))
+    for stored_at, kv, claim in _read_objects(backend, "persistentvolumeclaims") if nodes else ():
+        if node := nodes.get(spec_of(claim).get("volumeName", "")):
+            claim["metadata"].setdefault("annotations", {})[SELECTED_NODE] = node
+            write(stored_at, kv, claim)
 
 
 def _drop_lost(backend: LmdbBackend, lost_nodes: Collection[str]) -> None:

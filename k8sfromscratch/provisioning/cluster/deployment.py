@@ -18,6 +18,7 @@ from gevent.lock import Semaphore
 from k8sfromscratch import DATA_FORMAT
 from k8sfromscratch.component_base.flags import Flags
 from k8sfromscratch.core.lifecycle.rollout import KUBELET, Release
+from k8sfromscratch.core.lifecycle.topology import QUOTA_BYTES
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning import system
 from k8sfromscratch.provisioning.artifacts import build, mirror
@@ -30,7 +31,7 @@ from k8sfromscratch.provisioning.cluster.known_machines import KnownMachine
 from k8sfromscratch.provisioning.cluster.pki import Pki
 from k8sfromscratch.provisioning.cluster.report import Report
 from k8sfromscratch.provisioning.cluster.sections.addresses import is_ip
-from k8sfromscratch.provisioning.cluster.sections.flags import COMPONENTS, merge_flags
+from k8sfromscratch.provisioning.cluster.sections.flags import COMPONENTS, merge_flags, read_flags
 from k8sfromscratch.provisioning.cluster.sections.nodes import MASTER_ROLE, NodeSettings, parse_taints
 from k8sfromscratch.provisioning.cluster.sections.programs import Program
 from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
@@ -60,6 +61,8 @@ class Pending:
     unfinished: tuple[str, ...] | None = None
     """Units that an interrupted deployment has restarted, perhaps without success."""
     checks: list[Check] = field(default_factory=list)
+    failed_before: frozenset[Check] = frozenset()
+    """The checks that have failed before the first restart. The deployment does not go back because of them."""
 
     @property
     def has_work(self) -> bool:
@@ -95,6 +98,10 @@ class Machine(Node):
     @property
     def is_active(self) -> bool:
         return self.remote.presence is Presence.ACTIVE
+
+    @property
+    def is_unreachable(self) -> bool:
+        return self.remote.presence is Presence.UNREACHABLE
 
     @property
     def is_absent(self) -> bool:
@@ -197,9 +204,22 @@ class Machine(Node):
         role = [f"{MASTER_ROLE}:NoSchedule"] if self.is_master else []
         return parse_taints([*role, *self.settings.node_taints, *self._own_settings.taints])
 
+    @property
+    def containerd_configs(self) -> list[str]:
+        return [self.settings.containerd_config, self._own_settings.containerd_config]
+
     def find_program(self, service: str) -> Program | None:
         """Returns upstream's program for a service, such as `kubelet`, or None if ours runs."""
         return (self.settings.programs | self._own_settings.programs).get(service)
+
+    def read_flag(self, setting: str, name: str) -> str:
+        """Returns the user's value of a flag, or ""."""
+        texts = f"{getattr(self.settings, setting)} {getattr(self._own_settings, setting)}"
+        return read_flags(setting, texts).get(name, [""])[-1]
+
+    @property
+    def etcd_quota_bytes(self) -> int:
+        return int(self.read_flag("etcd_flags", "quota_backend_bytes") or 0) or QUOTA_BYTES
 
     def build_argv(self, flags: Flags) -> list[str]:
         """Returns the arguments of a component, with the user's flags for it."""
@@ -233,6 +253,10 @@ class Deployment:
     report: Report = field(default_factory=Report)
     lasting_steps: list[str] = field(default_factory=list)
     """Completed changes of etcd's members and of nodes, which going back does not undo."""
+    broken_addons: frozenset[str] = frozenset()
+    """The workloads that were not available before the first restart."""
+    old_failures: list[str] = field(default_factory=list)
+    """What has failed before the restarts and after them. The last step reports it."""
     _results: dict[Hashable, tuple[Semaphore, list[Any]]] = field(default_factory=dict)
 
     @property
@@ -247,6 +271,16 @@ class Deployment:
     @property
     def active_masters(self) -> list[Machine]:
         return [machine for machine in self.masters if machine.is_active]
+
+    @property
+    def leading_master(self) -> Machine:
+        """The first master that is not down. It writes the add-ons and the user's manifests, unless `--limit` excludes it."""
+        for each in self.masters:
+            if not each.is_unreachable and (
+                each.remote.presence is not Presence.EXCLUDED or each.installation.has_python
+            ):
+                return each
+        return self.masters[0]
 
     @property
     def data(self) -> HostData:

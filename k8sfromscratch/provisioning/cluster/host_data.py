@@ -31,6 +31,8 @@ class HostData(BaseModel):
     plan_file: Path | None = None
     prune: bool = False
     discard_volumes: bool = False
+    skip_unreachable: bool = False
+    allow_downgrade: bool = False
     deletes_machines: bool = False
     """True if the lab deletes the machines that leave, with their disks."""
 

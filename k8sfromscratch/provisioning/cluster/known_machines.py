@@ -1,8 +1,9 @@
 """The machines that deployments from this control host have installed, and how SSH reaches them.
 
 A machine that has left the inventory must still be cleaned, and may have etcd's data. The file PKI_DIRECTORY.machines.json
-lists it until it is removed. The file contains no password. After a take-over or a restore there is no such file, so the
-certificates show the machines, and SSH reaches them as it reaches the first master. All functions raise StepFailed.
+lists it until it is removed. The file contains no password. The keys have a list too (`core.lifecycle.machine_list`), which
+adds the machines of other administrators. SSH reaches those as it reaches the first master. If both lists are missing, the
+certificates show the machines. All functions raise StepFailed.
 """
 
 import json
@@ -13,6 +14,9 @@ from typing import Any
 
 from cryptography import x509
 
+from k8sfromscratch.core.lifecycle.keys import KeySet
+from k8sfromscratch.core.lifecycle.machine_list import read_machine_list
+from k8sfromscratch.core.lifecycle.revocations import list_removed_nodes
 from k8sfromscratch.provisioning.cluster.host_data import HostData
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.permissions import ensure_private_directory, write_private
@@ -32,7 +36,23 @@ def _locate(data: HostData) -> Path:
     return data.pki_directory.with_name(f"{data.pki_directory.name}.machines.json")
 
 
-def read_known_machines(data: HostData, first_master: KnownMachine) -> list[KnownMachine]:
+def read_known_machines(data: HostData, first_master: KnownMachine, keys: KeySet | None) -> list[KnownMachine]:
+    files = keys.files if keys else {}
+    shared = {(each.name, each.address): each for each in read_machine_list(files)}
+    removed = {name for name in list_removed_nodes(files) if shared and f"kubelet-server-{name}.key" not in files}
+    own = _read_own_list(data, first_master) if _locate(data).exists() or not shared else []
+    known = {(each.name, each.address): each for each in own if each.name not in removed}
+    for key, entry in shared.items():
+        found = known.get(key) or _build_like(first_master, *key, was_master=False)
+        known[key] = replace(found, was_master=found.was_master or entry.was_master)
+    return list(known.values())
+
+
+def _build_like(model: KnownMachine, name: str, address: str, *, was_master: bool) -> KnownMachine:
+    return KnownMachine(name, address, was_master, model.connector, model.access | {"ssh_hostname": address})
+
+
+def _read_own_list(data: HostData, first_master: KnownMachine) -> list[KnownMachine]:
     file = _locate(data)
     try:
         if not data.pki_directory.exists():
@@ -57,12 +77,13 @@ def _read_certificates(directory: Path, model: KnownMachine) -> Iterator[KnownMa
         for address in names.get_values_for_type(x509.IPAddress):
             if address.version == 4 and not str(address).startswith("127."):
                 was_master = (directory / f"etcd/peer-{name}.crt").exists()
-                access = model.access | {"ssh_hostname": str(address)}
-                yield KnownMachine(name, str(address), was_master, model.connector, access)
+                yield _build_like(model, name, str(address), was_master=was_master)
 
 
-def write_known_machines(data: HostData, known: Iterable[KnownMachine], deployed: Iterable[KnownMachine] = ()) -> None:
-    """`deployed` replace their earlier entries. A machine that has been a master keeps this mark."""
+def write_known_machines(
+    data: HostData, known: Iterable[KnownMachine], deployed: Iterable[KnownMachine] = ()
+) -> list[KnownMachine]:
+    """Returns the new list. `deployed` replace their earlier entries. A machine that has been a master keeps this mark."""
     machines = {(each.name, each.address): each for each in known}
     for each in deployed:
         earlier = machines.get((each.name, each.address), each)
@@ -74,3 +95,4 @@ def write_known_machines(data: HostData, known: Iterable[KnownMachine], deployed
             write_private(file, text)
     except OSError as error:
         raise StepFailed(f"{file} cannot be written: {error}") from error
+    return list(machines.values())

@@ -35,6 +35,7 @@ from k8sfromscratch.provisioning.cluster.home import MACHINES_VARIABLE
 from k8sfromscratch.provisioning.cluster.inventory import Group
 from k8sfromscratch.provisioning.cluster.ip_families import select_versions
 from k8sfromscratch.provisioning.cluster.sections.addresses import Host, is_ip, resolve_machine
+from k8sfromscratch.provisioning.cluster.sections.containerd import join_patches
 from k8sfromscratch.provisioning.cluster.sections.flags import COMPONENTS
 from k8sfromscratch.provisioning.cluster.sections.nodes import NodeSettings
 from k8sfromscratch.provisioning.cluster.settings import (
@@ -203,6 +204,7 @@ class OwnMachines(ClusterSettings):
             "node_labels": self.node_labels | machine.labels,
             "node_taints": [*self.node_taints, *machine.taints],
             "programs": {name: each.model_dump() for name, each in (self.programs | machine.programs).items()},
+            "containerd_config": join_patches(self.containerd_config, machine.containerd_config),
             **{name: f"{getattr(self, name)} {getattr(machine, name)}".strip() for name in COMPONENTS},
         }
 

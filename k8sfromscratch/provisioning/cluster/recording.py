@@ -31,7 +31,7 @@ from k8sfromscratch.provisioning.permissions import write_private
 HEADER = """# Do not edit: `make lab`, Vagrant and pyinfra write this file again with each deployment.
 # Change your inventory or inventories/lab.yaml instead. Checksum: """
 MACHINE_FIELDS = {"node_labels": "labels", "node_taints": "taints", "programs": "programs"} | {
-    name: name for name in COMPONENTS
+    name: name for name in (*COMPONENTS, "containerd_config")
 }
 """The settings that may differ between hosts, and their fields in a machine's entry."""
 SSH_FIELDS = {"host": "ssh_hostname", "port": "ssh_port", "user": "ssh_user"}

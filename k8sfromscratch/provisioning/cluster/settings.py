@@ -29,6 +29,7 @@ from k8sfromscratch.provisioning.cluster.ip_families import (
 from k8sfromscratch.provisioning.cluster.registries import check_registries
 from k8sfromscratch.provisioning.cluster.sections.addons import Addons
 from k8sfromscratch.provisioning.cluster.sections.addresses import CertificateName, DirectHost, OptionalHost, ProxyUrl
+from k8sfromscratch.provisioning.cluster.sections.containerd import ContainerdConfig
 from k8sfromscratch.provisioning.cluster.sections.flags import ComponentFlags, read_flags
 from k8sfromscratch.provisioning.cluster.sections.hooks import Hook
 from k8sfromscratch.provisioning.cluster.sections.manifests import Sources
@@ -101,7 +102,15 @@ def _check_file(path: str, model: type[ConfigurationModel]) -> str:
 class ClusterSettings(ComponentFlags):
     """Settings of a cluster that are the same for all kinds of machines. Files are those of the control host."""
 
+    kfs_version: str = Field(
+        "",
+        pattern=r"^(\d+\.\d+\.\d+\S*)?$",
+        description="the only release of k8sfromscratch that may deploy this cluster",
+    )
     runtime: Literal["containerd", "docker"] = Field("containerd", description="container runtime of the kubelets")
+    containerd_config: ContainerdConfig = Field(
+        "", description="TOML that is merged into containerd's config.toml, such as a second runtime"
+    )
     cgroup_driver: Literal["cgroupfs", "systemd"] = Field(
         "cgroupfs",
         description="cgroupfs, or systemd for slices as cgroups of pods; drain the nodes before you change it",

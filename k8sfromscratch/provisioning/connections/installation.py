@@ -7,10 +7,10 @@ an earlier release could lack. `procedures.preflight.guards` decides whether a d
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, Literal
 
 from k8sfromscratch.core.lifecycle.rollout import Release
-from k8sfromscratch.core.lifecycle.topology import Etcd, EtcdData, Member, Node
+from k8sfromscratch.core.lifecycle.topology import QUOTA_BYTES, Etcd, EtcdData, Member, Node
 from k8sfromscratch.provisioning.connections.machine_facts import group_lines
 from k8sfromscratch.provisioning.fingerprints import fingerprint_certificates
 
@@ -24,6 +24,7 @@ SETTINGS = {
 name in the host's data → (unit, flag, default). A unit has only the flags that differ from the defaults.
 """
 FLAGS = (
+    "quota-backend-bytes",
     *("node-name", "public-ip", "public-ipv6", "hostname-override", "node-ip", "etcd-servers", "backends"),
     *(flag for _, flag, _ in SETTINGS.values()),
 )
@@ -55,6 +56,10 @@ class Installed:
     changed_since: tuple[str, ...] = ()
 
     @property
+    def interrupted_command(self) -> Literal["", "apply", "rollback"]:
+        return "rollback" if self.is_rollback else "apply" if self.unfinished is not None or self.is_restored else ""
+
+    @property
     def is_in_use(self) -> bool:
         """Whether services may run the code, so that only a rollout can replace it."""
         return bool(self.current and self.units) and not self.is_restored
@@ -69,6 +74,8 @@ class ApiState:
     """Name of a node → the PersistentVolumes that are bound to it, with their claims."""
     revoked: Mapping[str, str] = field(default_factory=dict)
     """The entries of `core.apiserver.authn.revocation`."""
+    moves: Mapping[str, dict[str, Any]] = field(default_factory=dict)
+    """The result of `machine_tool.volumes.read_moves`."""
 
 
 @dataclass(frozen=True)
@@ -89,6 +96,7 @@ class Installation:
     has_etcd_data: bool = False
     etcd_data: EtcdData = field(default=EtcdData(0, 0))
     is_etcd_started: bool = False
+    etcd_quota_bytes: int = QUOTA_BYTES
     etcd: Etcd | None = None
     """The members, if this machine's member has a quorum."""
     units: frozenset[str] = frozenset()
@@ -126,12 +134,14 @@ def parse_release(found: Mapping[str, Any] | None) -> Installed:
 def parse_etcd(found: Mapping[str, Any]) -> Etcd | None:
     """Converts the result of `machine_tool.members.describe`."""
     members = tuple(Member(**each) for each in found.get("members", ()))
-    return Etcd(found["identity"][0], members) if members else None
+    return Etcd(found["identity"][0], members, found["used_bytes"], found["is_full"]) if members else None
 
 
 def _parse_api(found: Mapping[str, Any]) -> ApiState:
     nodes = tuple(Node(**each | {"addresses": frozenset(each["addresses"])}) for each in found["nodes"])
-    return ApiState(nodes, {name: tuple(each) for name, each in found["volumes"].items()}, found["revoked"])
+    return ApiState(
+        nodes, {name: tuple(each) for name, each in found["volumes"].items()}, found["revoked"], found["moves"]
+    )
 
 
 def _parse_units(lines: Sequence[str]) -> tuple[set[str], dict[tuple[str, str], str]]:
@@ -174,6 +184,7 @@ def parse_installation(lines: Sequence[str], facts: Mapping[str, Any]) -> Instal
         has_etcd_data="etcd_data" in values and not etcd.get("is_blank"),
         etcd_data=EtcdData(*etcd.get("identity", (0, 0))),
         is_etcd_started="etcd_started" in values,
+        etcd_quota_bytes=int(flags.get(("etcd", "quota-backend-bytes"), 0)) or QUOTA_BYTES,
         etcd=parse_etcd(etcd),
         units=frozenset(units),
         api=_parse_api(facts["nodes"]) if facts.get("nodes") else None,

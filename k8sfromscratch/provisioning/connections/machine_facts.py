@@ -14,6 +14,8 @@ class MachineFacts:
     systemd: str = ""
     """Name of process 1."""
     memory_mb: int = 0
+    memory_limit_mb: int = 0
+    """The limit of a machine that is a container, or 0. Its `memory_mb` is that of its host."""
     disk_mb: Mapping[str, int] = field(default_factory=dict)
     deployed: bool = False
     """True if the project's environment is installed and already uses its disk space."""
@@ -76,6 +78,7 @@ def parse_facts(lines: Iterable[str]) -> MachineFacts:
         uid=int(get_value("uid") or 0),
         systemd=get_value("systemd"),
         memory_mb=int(get_value("memory_kb") or 0) // 1024,
+        memory_limit_mb=int(get_value("memory_limit") or 0) // 2**20,
         disk_mb={where: int(free_kb) // 1024 for where, free_kb in pairs("disk") if free_kb.isdigit()},
         deployed=get_value("deployed") == "yes",
         clock_s=float(get_value("clock") or 0),

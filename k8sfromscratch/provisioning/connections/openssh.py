@@ -24,7 +24,7 @@ from k8sfromscratch.provisioning.shell import attempt
 DEFAULTS = {
     "user": "root",
     "stricthostkeychecking": "accept-new",
-    "connecttimeout": "20",
+    "connecttimeout": "8",
     # A machine that ends during a command is detected after a minute.
     "serveraliveinterval": "20",
 }
@@ -93,7 +93,12 @@ def select_options(
 
 
 def build_command(
-    destination: str, options: Mapping[str, str], configuration: str = "", *, is_interactive: bool = False
+    destination: str,
+    options: Mapping[str, str],
+    configuration: str = "",
+    *,
+    is_interactive: bool = False,
+    patience: float = 1,
 ) -> list[str]:
     """Returns the words of `ssh` without the destination. `options` have names in lower case, and override the user's
     configuration. `configuration` is a file that replaces it. Raises SshError if ssh rejects one of them.
@@ -105,17 +110,18 @@ def build_command(
     )
     if configuration and not os.path.isfile(configuration):
         raise SshError(f"the configuration file {configuration} does not exist")
+    ours = DEFAULTS | {"connecttimeout": str(round(int(DEFAULTS["connecttimeout"]) * max(patience, 1)))}
     # ssh uses the first value of each option. So this file shows our default only if the user's files have no value.
     with tempfile.NamedTemporaryFile("w") as combined:
         combined.writelines(f'Include "{file}"\n' for file in files)
-        combined.writelines(f"{name} {value}\n" for name, value in DEFAULTS.items())
+        combined.writelines(f"{name} {value}\n" for name, value in ours.items())
         combined.flush()
         words = ["ssh", "-G", "-F", combined.name, *_format(options), "--", destination]
         done = attempt(words, stdin="")
     if done.returncode != 0:
         raise SshError(_summarize(done.stderr))
     effective = dict(line.partition(" ")[::2] for line in done.stdout.splitlines())
-    defaults = {name: value for name, value in DEFAULTS.items() if effective.get(name) == value}
+    defaults = {name: value for name, value in ours.items() if effective.get(name) == value}
     fixed = FIXED | {name: value for name, value in FIXED_IF_KNOWN.items() if name in effective}
     chosen = {**defaults, **options, **({} if is_interactive else fixed)}
     return ["ssh", *(("-F", configuration) if configuration else ()), *_format(chosen)]

@@ -119,7 +119,9 @@ class OwnConnector(BaseConnector):
     def connect(self) -> None:
         destination = self.host.data.get("ssh_hostname") or self.host.name.removeprefix("@own/")
         try:
-            command = build_command(destination, self._list_options(), self.host.data.get("ssh_config_file") or "")
+            configuration, patience = self.host.data.get("ssh_config_file") or "", self.host.data.get("patience")
+            factor = patience if isinstance(patience, int | float) else 1  # the data are checked later
+            command = build_command(destination, self._list_options(), configuration, patience=factor)
             self._connection, self._sudo_lock = Connection(destination, command), Semaphore()
             self._connection.open()
             self._is_root = self._log_in() == "0"

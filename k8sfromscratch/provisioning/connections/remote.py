@@ -20,21 +20,22 @@ from k8sfromscratch.components.pki.config import Expectation
 from k8sfromscratch.core.lifecycle.keys import KeySet, format_key_set, parse_key_set
 from k8sfromscratch.core.lifecycle.topology import Etcd
 from k8sfromscratch.machine_tool import layout
-from k8sfromscratch.machine_tool.api import Object
 from k8sfromscratch.provisioning import fingerprints, system
 from k8sfromscratch.provisioning.artifacts.mirror import PRINT_SOURCES
 from k8sfromscratch.provisioning.connections import installation
+from k8sfromscratch.provisioning.connections.api_calls import ApiCalls
+from k8sfromscratch.provisioning.connections.diagnosis_calls import DiagnosisCalls
 from k8sfromscratch.provisioning.connections.installation import Installation, Installed
 from k8sfromscratch.provisioning.connections.machine_facts import MachineFacts, parse_facts
-from k8sfromscratch.provisioning.connections.shell import Presence, Shell, build_optional_call, build_script
-from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.connections.shell import Presence, Result, Shell, build_optional_call, build_script
+from k8sfromscratch.provisioning.connections.volume_calls import CHUNK_MIB, VolumeCalls
+from k8sfromscratch.provisioning.errors import StepFailed, Unreachable
 from k8sfromscratch.provisioning.files import File, archive, build_write_commands
 
 LOCK_FILE, LOCK_WAIT_S = "/run/k8sfromscratch.lock", 2
 """The SSH server needs a moment to notice that the previous deployment has ended."""
 POLL_S, DIAGNOSTIC_S, JOIN_S, RESET_S, TRANSFER_S = 0.1, 20, 600, 900, 1800
-CHUNK_MIB = 4
-"""Large files travel as base64 through root's commands. With sudo, pyinfra's transfer leaves a readable copy."""
+RESPONSE_S, UPDATE_S = 14, 7200
 
 
 class Check(NamedTuple):
@@ -51,18 +52,42 @@ class StoreMember(NamedTuple):
     has_quorum: bool
 
 
-class Remote:
+class Remote(ApiCalls, DiagnosisCalls, VolumeCalls):
     def __init__(self, shell: Shell) -> None:
         self._shell, self._patience = shell, shell.patience
 
     @property
     def presence(self) -> Presence:
-        return self._shell.connection.presence
+        presence = self._shell.connection.presence
+        return Presence.UNREACHABLE if self._shell.silence and presence is Presence.ACTIVE else presence
 
     def forward_port(self, port: int) -> AbstractContextManager[int | None]:
         return self._shell.connection.forward_port(port)
 
     # The machine
+
+    def require_response(self) -> None:
+        """Raises Unreachable if the machine is down or hangs. All later calls then fail at once."""
+        self._run_briefly("true")
+
+    def _run_briefly(self, command: str) -> Result:
+        try:
+            return self._shell.attempt(command, timeout_s=RESPONSE_S)
+        except Unreachable as error:
+            self._shell.silence = error.reason
+            raise
+
+    def update_system(self) -> None:
+        self._shell.run_step("update_system", timeout_s=UPDATE_S)
+
+    def reboot(self) -> str:
+        """Returns a text that identifies the boot which ends now."""
+        return self._shell.run_step("reboot_soon")
+
+    def reconnect(self) -> str:
+        """Returns a text that identifies the present boot. The lock ends with the earlier connection."""
+        self._shell.connection.reopen()
+        return self._shell.run_step("identify_boot", timeout_s=RESPONSE_S)
 
     def is_root(self) -> bool:
         return self._shell.succeeds('[ "$(id -u)" = 0 ]')
@@ -70,10 +95,10 @@ class Remote:
     def lock(self, holder: str) -> tuple[str, str] | None:
         """Locks the machine as long as this connection exists. Without `holder`, only reads.
 
-        Returns the process and the holder if another deployment has the lock.
+        Returns the process and the holder if another deployment has the lock. It includes `require_response`.
         """
         words = (LOCK_FILE, holder, str(self._shell.connection.local_process or ""), str(LOCK_WAIT_S * 10))
-        answer = self._shell.run(f"set -- {shlex.join(words)}\n{build_script('lock')}", timeout_s=30)
+        answer = self._shell.check(self._run_briefly(f"set -- {shlex.join(words)}\n{build_script('lock')}"))
         state, *other = answer.rpartition("\n")[2].split(" ", 2)
         if state not in ("free", "held"):
             raise StepFailed(f"{self._shell.name}: only SSH and @local are supported")
@@ -112,7 +137,7 @@ class Remote:
 
     def reset(self, *, keeps_volumes: bool = False) -> list[str]:
         """Removes our software, its data and its pods. Returns what remains, and why."""
-        kept = f"{layout.STATE}/volumes" if keeps_volumes else ""
+        kept = layout.VOLUMES if keeps_volumes else ""
         lines = self._run_reset_script("reset", "remember", "network", "reset", kept=kept).splitlines()
         return [line.removeprefix("kept: ") for line in lines if line.startswith("kept: ")]
 
@@ -280,6 +305,15 @@ class Remote:
     def wait_for_member(self) -> None:
         self._shell.call("members.wait", JOIN_S, patience=self._patience)
 
+    def compact_store(self) -> None:
+        self._shell.call("members.compact", patience=self._patience)
+
+    def defragment_member(self) -> None:
+        self._shell.call("members.defragment", patience=self._patience)
+
+    def clear_space_alarm(self) -> None:
+        self._shell.call("members.clear_space_alarm", patience=self._patience)
+
     def discard_member(self) -> None:
         """Stops the member, and moves its data into a folder `removed-TIME`."""
         self._shell.run_step("discard_member")
@@ -335,44 +369,3 @@ class Remote:
     def set_keys_aside(self, folder: str, *, with_certificates: bool) -> None:
         """Moves the copy of the keys and the access to an external etcd into a folder of /etc/kubernetes."""
         self._shell.run_step("set_keys_aside", folder, *([layout.PKI, layout.ENCRYPTION] if with_certificates else []))
-
-    # The API of this master: `machine_tool.nodes`, `objects` and `cluster_state` describe these steps
-
-    def drain(self, names: Sequence[str], timeout_s: float) -> None:
-        self._shell.call("nodes.drain", timeout_s + 90, names=names, timeout_s=timeout_s)
-
-    def uncordon(self, name: str) -> None:
-        self._shell.call("nodes.uncordon", name=name)
-
-    def list_unmanaged_pods(self, name: str) -> list[str]:
-        return list(self._shell.call("nodes.list_unmanaged_pods", name=name))
-
-    def list_workloads(self, namespaces: Sequence[str]) -> dict[str, list[Object]]:
-        return dict(self._shell.call("nodes.list_workloads", namespaces=namespaces))
-
-    def evict(self, namespace: str, name: str) -> None:
-        self._shell.call("nodes.evict", namespace=namespace, name=name)
-
-    def revoke_node(self, name: str, time_s: float) -> str:
-        return str(self._shell.call("nodes.revoke", name=name, time_s=time_s))
-
-    def admit_node(self, name: str, fingerprint: str) -> str:
-        return str(self._shell.call("nodes.admit", name=name, fingerprint=fingerprint))
-
-    def demote_node(self, name: str) -> None:
-        self._shell.call("nodes.demote", name=name)
-
-    def delete_node(self, name: str) -> None:
-        self._shell.call("nodes.delete", name=name)
-
-    def apply_objects(self, manifests: Sequence[Object], absent: Sequence[str], *, is_dry: bool) -> list[str]:
-        return list(self._shell.call("objects.apply", manifests=manifests, absent=absent, is_dry=is_dry))
-
-    def restore_objects(self) -> None:
-        self._shell.call("objects.restore")
-
-    def has_object(self, path: str) -> bool:
-        return bool(self._shell.call("objects.exists", path=path))
-
-    def read_cluster_state(self) -> dict[str, Any]:
-        return dict(self._shell.call("cluster_state.read"))

@@ -58,6 +58,9 @@ class Connection(Protocol):
     def run(self, command: str, stdin: str, timeout_s: float) -> Result:
         """Runs a shell command as root. Raises Unreachable, also if the command exceeds its time."""
 
+    def reopen(self) -> None:
+        """Connects again, after a reboot. Raises Unreachable."""
+
     def forward_port(self, port: int) -> AbstractContextManager[int | None]:
         """Yields a port of this host's loopback address that leads to the machine's, or None if that is impossible."""
 
@@ -80,6 +83,9 @@ class SshCommand:
             raise Unreachable(self.name, done.stderr.strip())
         return Result(done.returncode == 0, done.stdout.removesuffix("\n"), done.stderr.removesuffix("\n"))
 
+    def reopen(self) -> None:
+        """Each command has its own connection."""
+
     def forward_port(self, port: int) -> AbstractContextManager[int | None]:
         return nullcontext()
 
@@ -100,9 +106,13 @@ class Shell:
 
     def __init__(self, name: str, connection: Connection, patience: float) -> None:
         self.name, self.connection, self.patience = name, connection, patience
+        self.silence = ""
+        """Why the run has given the machine up. Later commands then fail at once."""
 
     def attempt(self, command: str, *, stdin: str = "", timeout_s: float = 300) -> Result:
         """Runs a command that may fail. Raises only Unreachable."""
+        if self.silence:
+            raise Unreachable(self.name, self.silence)
         return self.connection.run(command, stdin, timeout_s * self.patience)
 
     def succeeds(self, command: str) -> bool:
@@ -113,7 +123,7 @@ class Shell:
 
     def run(self, command: str, *, stdin: str = "", timeout_s: float = 300) -> str:
         """Returns the standard output."""
-        return self._check(self.attempt(command, stdin=stdin, timeout_s=timeout_s))
+        return self.check(self.attempt(command, stdin=stdin, timeout_s=timeout_s))
 
     def run_step(self, function: str, *words: str, stdin: str = "", timeout_s: float = 300) -> str:
         """Runs a function of `steps.sh`."""
@@ -132,9 +142,9 @@ class Shell:
         if not result.succeeded and result.stderr.endswith(_NO_TOOL):
             self.run_step("unpack_tool", path, stdin=base64.b64encode(content).decode())
             result = self.attempt(script, stdin=stdin, timeout_s=timeout_s)
-        return self._check(result)
+        return self.check(result)
 
-    def _check(self, result: Result) -> str:
+    def check(self, result: Result) -> str:
         if not result.succeeded:
             raise StepFailed(f"{self.name}: " + "\n".join(filter(None, (result.stdout.strip(), result.stderr))))
         return result.stdout

@@ -114,6 +114,7 @@ class ManagedCluster(ABC):
     def apply(self, *, limit: Sequence[str] = (), shows_timings: bool = False, **data: Any) -> int:
         """Deploys the file with more host data, such as `prune=True`. Returns the exit code."""
         pyinfra = replace(self.build_pyinfra(limit=limit), shows_timings=shows_timings)
+        pyinfra = replace(pyinfra, tolerates_unreachable=bool(data.get("skip_unreachable")))
         self.check_host()
         if not (self.home.applied_file.exists() and self.kubeconfig.exists()):
             self._save_file()

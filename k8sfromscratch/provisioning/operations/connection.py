@@ -85,6 +85,14 @@ class HostConnection:
             raise Unreachable(host.data.node_name, reason) from error
         return Result(succeeded, output.stdout, output.stderr)
 
+    def reopen(self) -> None:
+        """Bypasses the host, whose callbacks would report its end. The connector of a lab also starts the machine."""
+        try:
+            self._host.connector.disconnect()
+            self._host.connector.connect()
+        except (ConnectError, OSError, EOFError, SSHException) as error:
+            raise Unreachable(self._host.data.node_name, str(error)) from error
+
     def forward_port(self, port: int) -> AbstractContextManager[int | None]:
         return forward_port(self._host.connector, port)
 

@@ -112,7 +112,9 @@ def _get_elevation() -> dict[str, Any]:
 def _enter(name: str, work: Callable[[Machine], object]) -> None:
     session, machine = get_session(), get_machine()
     is_rehearsal = ctx_host.get() in session.rehearsing
-    if machine.is_absent or (machine.problems and (is_rehearsal or not session.deployment.is_before_restore)):
+    if machine.is_absent or (machine.is_unreachable and session.deployment.active):
+        return
+    if machine.problems and (is_rehearsal or not session.deployment.is_before_restore):
         return
     for hook in (each for each in machine.settings.hooks if each.before == name):
         local.include(hook.deploy)

@@ -15,6 +15,7 @@ from k8sfromscratch.core.lifecycle.rollout import KUBELET, STOPPED, needs_drain
 from k8sfromscratch.machine_tool.layout import DROP_INS, UNITS
 from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.connections.remote import Check
+from k8sfromscratch.provisioning.diagnosis import wait_or_explain
 from k8sfromscratch.provisioning.files import FRESH, render
 from k8sfromscratch.provisioning.operations.decorators import Commands, machine_operation
 from k8sfromscratch.provisioning.operations.facts import Files, FileState, Units, UnitState, read_fact
@@ -124,14 +125,14 @@ def removed_services(machine: Machine, *units: str, with_rollout: bool = False) 
 
 @machine_operation(lambda *checks: {Check: checks})
 def healthy(machine: Machine, *checks: Check) -> Commands:
-    """Waits until the checks succeed, or fails with the end of a unit's log. Waiting is not a change.
+    """Waits until the checks succeed, or fails with the causes. Waiting is not a change.
 
     While restarts are pending on any machine, the rollout runs the checks instead.
     """
     if machine.deployment.is_executing:
         machine.pending.checks += checks
         if not machine.deployment.is_rolling and not get_session().read_ahead.is_healthy(machine, checks):
-            machine.remote.wait_until_healthy([*checks, *machine.unchecked])
+            wait_or_explain(machine, [*checks, *machine.unchecked])
             machine.unchecked.clear()
     yield from ()
 

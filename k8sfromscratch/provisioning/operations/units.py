@@ -18,7 +18,6 @@ from k8sfromscratch.component_base.flags import Flags
 from k8sfromscratch.machine_tool.layout import PROGRAM_NAMES, PYTHON, UNITS, VENV
 from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.cluster.sections.programs import translate_flags
-from k8sfromscratch.provisioning.connections.remote import Check
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.files import File, render
 
@@ -125,11 +124,6 @@ def python_service(
         watchdog_s=round(WATCHDOG_S * max(machine.data.patience, 1)),
         **values,
     )
-
-
-def http_check(name: str, url: str, *, ca: str = "", timeout_s: int = 60) -> Check:
-    """Returns the check that the URL of a service returns status 200. The CA `-` accepts any certificate."""
-    return Check(f"{name}.service", shlex.join(filter(None, ("http", url, ca))), timeout_s)
 
 
 @cache

@@ -5,12 +5,11 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 
 from k8sfromscratch.core.lifecycle.addon_pods import AddonPods, describe
-from k8sfromscratch.machine_tool.objects import ANNOTATION, LAST_APPLIED
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure
+from k8sfromscratch.provisioning.diagnosis import NAMESPACES, build_addon_pods, fail_with, list_causes
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.plan import CLUSTER, Change
 
-NAMESPACES = ("kube-system", "monitoring")
 WAIT_S, POLL_S = 120.0, 1.0
 """Each reading starts a program on the master, and takes processor time from the pods that start."""
 MOVES_MAX = 2
@@ -23,16 +22,15 @@ def _find_master(deployment: Deployment) -> Machine | None:
 
 
 def _read(master: Machine) -> AddonPods:
-    """Leaves out the workloads that a user has created, or has replaced with kubectl."""
-    found = master.remote.list_workloads(NAMESPACES)
-    workloads = [
-        each | {"kind": kind}
-        for kind in ("Deployment", "DaemonSet")
-        for each in found[f"{kind.lower()}s"]
-        if each["metadata"].get("annotations", {}).keys() & {ANNOTATION, LAST_APPLIED} == {ANNOTATION}
-    ]
-    deployed = {each.name for each in master.deployment.active}
-    return AddonPods(workloads, found["pods"], found["persistentvolumeclaims"], found["nodes"], deployed)
+    return build_addon_pods(master.remote.list_workloads(NAMESPACES), {each.name for each in master.deployment.active})
+
+
+def list_unavailable(deployment: Deployment) -> frozenset[str]:
+    """Returns the workloads that lack pods on nodes that are Ready."""
+    if (master := _find_master(deployment)) is None or master.installation.api is None:
+        return frozenset()
+    found = build_addon_pods(master.remote.list_workloads(NAMESPACES), ())
+    return frozenset(describe(each) for each in found.workloads if found.find_problem(each))
 
 
 def _describe_moves(workloads: Iterable[str]) -> list[Change]:
@@ -67,7 +65,10 @@ def settle(deployment: Deployment) -> None:
             deployment.report.changes[master.name] += _describe_moves(moves)
             return _report_remaining(deployment, found)
     title = f"the add-ons' pods are not available after {within_s:g} s (see `kubectl describe pod`)"
-    raise StepFailed("\n  - ".join((title, *problems)))
+    if all(problem.partition(": ")[0] in deployment.broken_addons for problem in problems):
+        deployment.old_failures += problems
+    else:
+        fail_with("\n  - ".join((title, *problems)), list_causes(deployment, with_pods=False))
 
 
 def _report_remaining(deployment: Deployment, found: AddonPods) -> None:

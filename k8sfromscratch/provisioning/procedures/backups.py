@@ -14,28 +14,46 @@ from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, 
 from k8sfromscratch.provisioning.connections.remote import StoreMember
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.procedures.lock import hold_lock
+from k8sfromscratch.provisioning.procedures.preflight.volume_placement import Objects
+from k8sfromscratch.provisioning.procedures.volumes.backups import save_volumes
 from k8sfromscratch.storage.engine.snapshot import read_revision
 
 SERVICE = "kfs-backup"
 
 
-def create_backup(file: Path, recipients: Sequence[str], *, is_final: bool) -> Procedure:
+def create_backup(
+    file: Path, recipients: Sequence[str], *, is_final: bool, has_volumes: bool = False, stops_pods: bool = False
+) -> Procedure:
     """`k8sfromscratch.tasks.backup` describes the arguments."""
 
     def run(deployment: Deployment) -> None:
+        if stops_pods and (is_final or not has_volumes):
+            raise StepFailed(
+                "--stop-pods needs --volumes, and an API that runs. For --final, scale the workloads to 0 first"
+            )
         scheduled = deployment.settings.backups
-        _create(deployment, file, recipients or (scheduled.recipients if scheduled else ()), is_final)
+        _create(
+            deployment,
+            file,
+            recipients or (scheduled.recipients if scheduled else ()),
+            is_final,
+            has_volumes,
+            stops_pods,
+        )
 
     return Procedure("Backup | Write the file", run, check=lambda machine: hold_lock(machine.deployment))
 
 
-def _create(deployment: Deployment, file: Path, recipients: Sequence[str], is_final: bool) -> None:
+def _create(
+    deployment: Deployment, file: Path, recipients: Sequence[str], is_final: bool, has_volumes: bool, stops_pods: bool
+) -> None:
     cipher, notify = select_cipher(recipients), deployment.report.notify
     if file.exists() or not file.parent.is_dir():
         raise StepFailed(
             f"{file} exists already: choose another name" if file.exists() else f"{file.parent} is missing"
         )
     master, member = _select_source(deployment)
+    objects = _list_volumes(master) if has_volumes else None
     if is_final:
         _stop_apiservers(deployment, member)
         notify("The apiservers are stopped. `kfs cluster apply` or `kfs cluster restore` starts them again.")
@@ -55,10 +73,24 @@ def _create(deployment: Deployment, file: Path, recipients: Sequence[str], is_fi
         for name, text in texts.items():
             if text:
                 (folder / name).write_text(text)
+        if objects:
+            manifest.volumes = save_volumes(master, objects, folder, stops_pods=stops_pods)
         archive.write_backup(folder, manifest, file, cipher)
-    notify(f"Wrote {file} at revision {revision}. It does not contain the contents of volumes.")
+    volumes = (
+        f"contains {len(manifest.volumes)} local volumes" if objects else "does not contain the contents of volumes"
+    )
+    notify(f"Wrote {file} at revision {revision}. It {volumes}.")
     if not member.has_quorum:
         notify(f"etcd has no quorum. The snapshot is from {member.endpoint}, and may lack the last writes.")
+
+
+def _list_volumes(master: Machine) -> Objects:
+    try:
+        return master.remote.list_volume_objects()
+    except StepFailed as error:
+        raise StepFailed(
+            f"only the API knows the volumes ({error}): run `kfs cluster check`, or omit --volumes"
+        ) from error
 
 
 def _select_source(deployment: Deployment) -> tuple[Machine, StoreMember]:
@@ -74,7 +106,9 @@ def _select_source(deployment: Deployment) -> tuple[Machine, StoreMember]:
             return master, member
         found.append((master, member))
     if not found:
-        raise StepFailed("\n".join(("no master can read from etcd: start the cluster", *problems)))
+        raise StepFailed(
+            "\n".join(("no master can read from etcd: start the cluster, or run `kfs cluster check`", *problems))
+        )
     return max(found, key=lambda pair: pair[1].revision)
 
 

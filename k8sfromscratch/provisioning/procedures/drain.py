@@ -1,5 +1,7 @@
 """Drains nodes through a master's apiserver. Both functions raise StepFailed."""
 
+from collections.abc import Sequence
+
 from k8sfromscratch.provisioning.connections.remote import Remote
 from k8sfromscratch.provisioning.errors import StepFailed
 
@@ -12,16 +14,17 @@ def refuse_unmanaged_pods(master: Remote, name: str) -> None:
     if pods := master.list_unmanaged_pods(name):
         raise StepFailed(
             f"{name} must be drained, and no controller would replace its pods {', '.join(pods)}: delete them when"
-            " they may end, and deploy again"
+            " they may end, and run the command again"
         )
 
 
-def drain(master: Remote, *names: str) -> None:
+def drain(master: Remote, *names: str, only: Sequence[str] | None = None) -> None:
     """Cordons the nodes and evicts their pods, except those of DaemonSets and static pods. Respects disruption budgets.
     Nodes that are not ready keep their pods. If pods remain, the nodes are uncordoned again.
+    `only` limits the eviction to the pods with these keys.
     """
     try:
-        master.drain(names, DRAIN_TIMEOUT_S)
+        master.drain(names, DRAIN_TIMEOUT_S, only)
     except StepFailed as error:
         raise StepFailed(
             f"{', '.join(names)} cannot be drained: {error}\nMake room for these pods on other nodes, change their"

@@ -7,10 +7,12 @@ the control host's keys to the masters. Before that, the preflight replaces thes
 import json
 from collections.abc import Iterable
 
-from k8sfromscratch.core.lifecycle.keys import EXPOSED, REVOCATIONS, is_outdated
+from k8sfromscratch.core.lifecycle.keys import DUE, EXPOSED, MACHINES, PARTS, REVOCATIONS, is_outdated
+from k8sfromscratch.core.lifecycle.machine_list import Entry, format_machine_list, read_machine_list
 from k8sfromscratch.core.lifecycle.revocations import Entries, merge_revocations, read_revocations
 from k8sfromscratch.core.lifecycle.rotation import is_exposed_by
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, run_on_all
+from k8sfromscratch.provisioning.cluster.known_machines import KnownMachine
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.notices import logger
 from k8sfromscratch.provisioning.plan import THIS_HOST
@@ -47,7 +49,28 @@ def record_revocations(deployment: Deployment, entries: Entries) -> None:
 
 
 def record_departure(deployment: Deployment, *, is_master: bool) -> None:
-    """Records that the rotation in progress must be repeated. Call it before a machine leaves."""
-    keys = deployment.key_store.read()
+    """Records that a rotation is due, or that the one in progress must be repeated. Call it before a machine leaves."""
+    keys, files = deployment.key_store.read(), {DUE: " ".join(PARTS)} if is_master else {}
     if keys and is_exposed_by(keys.rotation, is_master=is_master):
-        update_copies(deployment, {EXPOSED: ""})
+        files[EXPOSED] = ""
+    if keys and files:
+        update_copies(deployment, files)
+
+
+def record_machines(deployment: Deployment, machines: Iterable[KnownMachine]) -> None:
+    """Stores the list of machines with the keys. If `--limit` excludes all masters, they still get it."""
+    if (keys := deployment.key_store.read()) is None:
+        return
+    skipped = {each.name for each in read_machine_list(keys.files) if each.was_skipped}
+    skipped |= {each.name for each in deployment.machines if each.is_unreachable}
+    skipped -= {each.name for each in deployment.active}
+    text = format_machine_list(
+        Entry(each.name, each.address, each.was_master, each.name in skipped) for each in machines
+    )
+    if keys.files.get(MACHINES) == text:
+        return
+    update_copies(deployment, {MACHINES: text})
+    for master in () if deployment.active_masters else (each for each in deployment.masters if each.installation.keys):
+        theirs, ours = master.remote.read_keys(), deployment.key_store.read()
+        if theirs and ours and is_outdated(theirs, ours):
+            master.remote.write_keys(ours)

@@ -20,8 +20,7 @@ def hold_lock(deployment: Deployment) -> None:
 
     A dry run locks nothing, and names the holder in its plan.
     """
-    since = f"{deployment.clock.now():%Y-%m-%d %H:%M:%S} UTC"
-    holder = "" if deployment.is_dry else f"{_get_user()}@{socket.gethostname()} (process {os.getpid()}, since {since})"
+    holder = "" if deployment.is_dry else _name_holder(deployment)
     machines = sorted(deployment.active, key=lambda each: (not each.is_master, each.name))
     # The first machine is locked before the others, so that one of two simultaneous deployments gets all locks.
     for part in (machines[:1], machines[1:]):
@@ -30,6 +29,17 @@ def hold_lock(deployment: Deployment) -> None:
                 raise StepFailed(problem)
             deployment.report.notes.append(problem)
             return
+
+
+def lock_again(machine: Machine) -> None:
+    """Locks a machine after its reboot. Raises StepFailed."""
+    if problem := _lock(machine, _name_holder(machine.deployment)):
+        raise StepFailed(problem)
+
+
+def _name_holder(deployment: Deployment) -> str:
+    since = f"{deployment.clock.now():%Y-%m-%d %H:%M:%S} UTC"
+    return f"{_get_user()}@{socket.gethostname()} (process {os.getpid()}, since {since})"
 
 
 def _get_user() -> str:

@@ -11,12 +11,11 @@ from k8sfromscratch.machine_tool.layout import ETCD_CLIENT_PORT, PKI
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, run_on_all
 from k8sfromscratch.provisioning.connections.remote import Check, Remote
 from k8sfromscratch.provisioning.connections.shell import Presence
+from k8sfromscratch.provisioning.diagnosis import FIRST_WAIT_S, wait_or_explain
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.notices import logger
 from k8sfromscratch.provisioning.procedures.drain import drain, refuse_unmanaged_pods
 
-CRASHES_MAX = 3
-"""A restarted service that has ended this often is broken. Waiting for its time limit would only prolong an outage."""
 MEMBER_WAIT_S = 10
 """A member that has just restarted, or lost its leader, is healthy again within this time."""
 
@@ -39,9 +38,13 @@ def blaming(machine: Machine) -> Iterator[None]:
 
 
 def wait_until_healthy(machine: Machine, checks: Sequence[Check]) -> None:
-    if checks:
+    """Raises MachineBroken only for a check that has succeeded before the restarts."""
+    old = [check for check in checks if check in machine.pending.failed_before]
+    if new := [check for check in checks if check not in old]:
         with blaming(machine):
-            machine.remote.wait_until_healthy(checks, crashes_max=CRASHES_MAX)
+            wait_or_explain(machine, new)
+    if old:  # the restart may have repaired it, and the next machine may need it
+        machine.remote.test_health(old, FIRST_WAIT_S * machine.data.patience)
 
 
 def _read_health(master: Machine, within_s: float = 0) -> dict[str, bool]:
@@ -58,7 +61,7 @@ def _read_former_voters(master: Machine) -> dict[str, bool]:
     return {each.address: each.is_healthy for each in members if each.address not in listed and not each.is_learner}
 
 
-def _require_quorum(machine: Machine, units: Iterable[str]) -> None:
+def require_quorum(machine: Machine, units: Iterable[str]) -> None:
     def check(within_s: float) -> str | None:
         return check_quorum(machine.name, _read_health(machine, within_s) | _read_former_voters(machine))
 
@@ -102,7 +105,7 @@ def roll_forward(deployment: Deployment) -> None:
     for name in order_machines(masters, [name for name in machines if name not in masters], health):
         machine, pending = machines[name], machines[name].pending
         checks = [check for check in pending.checks if check.unit in {*pending.units, *(pending.unfinished or ())}]
-        _require_quorum(machine, pending.units)
+        require_quorum(machine, pending.units)
         if pending.needs_drain:
             refuse_unmanaged_pods(_find_master(machine), name)
             _drain(machine)
@@ -143,7 +146,7 @@ def roll_back(deployment: Deployment, names: Sequence[str], histories: Mapping[s
         if not histories[name].is_unfinished:
             machine.remote.reopen()
         installed = machine.remote.read_release()
-        _require_quorum(machine, installed.unfinished or ())
+        require_quorum(machine, installed.unfinished or ())
         if installed.was_drained and name != first:
             _drain(machine)
         logger.info(f"{name}: going back")
@@ -152,6 +155,6 @@ def roll_back(deployment: Deployment, names: Sequence[str], histories: Mapping[s
             _find_master(machine).uncordon(name)
     others = [each for name, each in machines.items() if name not in names and not histories[name].is_unfinished]
     run_on_all(lambda each: each.remote.undo(), others)
-    if deployment.masters[0].is_active:  # the manifests of other masters can be outdated
-        deployment.masters[0].remote.restore_objects()
+    if deployment.leading_master.is_active:  # the manifests of other masters can be outdated
+        deployment.leading_master.remote.restore_objects()
     run_on_all(lambda each: each.remote.commit(), deployment.active)

@@ -11,6 +11,7 @@ the checks of that deployment. The machines can be new. All data stay within /va
 import json
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 from k8sfromscratch import __version__
@@ -37,6 +38,7 @@ from k8sfromscratch.provisioning.fingerprints import has_common_authority
 from k8sfromscratch.provisioning.keys import install_key_set, read_key_set
 from k8sfromscratch.provisioning.procedures.lock import hold_lock
 from k8sfromscratch.provisioning.procedures.preflight.survey import get_survey
+from k8sfromscratch.provisioning.procedures.volumes.backups import RestoredVolumes, plan_restore
 
 CONTROL_PLANE = ("kube-controller-manager", "kube-scheduler", "kube-apiserver", "etcd")
 NODE_SERVICES = ("kubelet", "kube-proxy", "flanneld", "apiserver-balancer")
@@ -46,12 +48,19 @@ CONNECT_S = 2
 
 
 def restore_backup(
-    file: Path, identity: str, *, may_replace_keys: bool, ignored_addresses: Collection[str]
+    file: Path,
+    identity: str,
+    *,
+    may_replace_keys: bool,
+    ignored_addresses: Collection[str],
+    keeps_volumes: bool = False,
 ) -> Procedure:
     """`k8sfromscratch.tasks.restore` describes the arguments. The deployment must be `is_before_restore`."""
 
     def run(deployment: Deployment) -> None:
         with open_backup(file, identity) as backup:
+            if keeps_volumes:
+                backup.manifest.volumes = {}
             _restore(deployment, backup, may_replace_keys, ignored_addresses)
 
     return Procedure(
@@ -65,6 +74,7 @@ def _restore(deployment: Deployment, backup: Backup, may_replace_keys: bool, ign
     lost_nodes = sorted(saved_nodes.keys() - {each.name for each in deployment.machines})
     own_keys, copies = read_key_set(directory), run_on_all(lambda each: each.remote.read_keys(), deployment.active)
     revoked = _collect_revocations(deployment, [backup.keys, *copies.values(), own_keys], lost_nodes)
+    volumes = RestoredVolumes()
     data = build_members(
         backup.folder / archive.SNAPSHOT,
         backup.folder,
@@ -72,6 +82,7 @@ def _restore(deployment: Deployment, backup: Backup, may_replace_keys: bool, ign
         bump=choose_bump(backup.revision, now),
         lost_nodes=lost_nodes,
         revoked=revoked,
+        place_volumes=partial(plan_restore, volumes, deployment, manifest.volumes),
     )
     targets = [
         *run_on_all(lambda each: _read_target(each, copies.get(each), backup.keys), deployment.machines).values()
@@ -89,19 +100,31 @@ def _restore(deployment: Deployment, backup: Backup, may_replace_keys: bool, ign
         may_replace_keys,
     )
     kept_nodes = {name: address for name, address in saved_nodes.items() if name not in lost_nodes}
-    if problems := [*find_restore_problems(found), *_list_obstacles(deployment, kept_nodes)]:
+    if problems := [*find_restore_problems(found), *_list_obstacles(deployment, kept_nodes), *volumes.problems]:
         raise StepFailed("\n  - ".join(("the restore stops before any change:", *problems)))
     aside, has_other_keys = f"before-{format_time(now)}", any(target.other_keys for target in targets)
     keys = select_restored_keys(backup.keys, [own_keys, *copies.values()])
     if revoked:
         keys = replace(keys, files={**keys.files, REVOCATIONS: json.dumps(revoked, indent=1)})
-    _replace(deployment, data.files, keys, aside, has_other_keys)
+    machines = {each.name: each for each in deployment.active}
+    uploads = {name: machines[node] for name, node in volumes.uploads.items()}
+    for name, machine in uploads.items():
+        machine.remote.remember_state()
+        machine.remote.upload_volume(name, backup.folder / archive.name_volume(name))
+    _replace(deployment, data.files, keys, uploads, aside, has_other_keys)
 
     notify = deployment.report.notify
+    contents = f"with {len(uploads)} local volumes" if uploads else "without the contents of volumes"
     notify(
-        f"Restored the state of {manifest.created:%Y-%m-%d %H:%M:%S %Z} at revision {data.revision}, without the contents"
-        f" of volumes. If a master had data, they are now in {layout.ETCD_DATA}/{aside}."
+        f"Restored the state of {manifest.created:%Y-%m-%d %H:%M:%S %Z} at revision {data.revision}, {contents}. If a"
+        f" master had data, they are now in {layout.ETCD_DATA}/{aside}."
     )
+    if uploads:
+        notify(f"If a volume had files, they are now in {layout.VOLUMES}/.{aside} of its node.")
+    for each in volumes.lost:
+        notify(
+            f"The {each} was on {each.node}. Its pods cannot start until that returns, or until they get a new claim"
+        )
     if lost_nodes:
         notify(
             f"Left out the nodes {', '.join(lost_nodes)}, which the list lacks, and their pods. They are locked out."
@@ -110,7 +133,14 @@ def _restore(deployment: Deployment, backup: Backup, may_replace_keys: bool, ign
         notify("The cluster has the backup's keys again. If they were replaced after a leak, run `kfs cluster rotate`.")
 
 
-def _replace(deployment: Deployment, files: Mapping[str, Path], keys: KeySet, aside: str, has_other_keys: bool) -> None:
+def _replace(
+    deployment: Deployment,
+    files: Mapping[str, Path],
+    keys: KeySet,
+    volumes: Mapping[str, Machine],
+    aside: str,
+    has_other_keys: bool,
+) -> None:
     def stage(master: Machine) -> None:
         master.remote.remember_state()  # otherwise `reset` would keep the data as the user's
         master.remote.stage_data(files[master.name])
@@ -127,6 +157,8 @@ def _replace(deployment: Deployment, files: Mapping[str, Path], keys: KeySet, as
         machine.remote.forget_kubelet_certificates()
         machine.remote.set_data_aside(aside)
         machine.remote.set_keys_aside(aside, with_certificates=has_other_keys)
+        for name in (name for name, holder in volumes.items() if holder is machine):
+            machine.remote.use_uploaded_volume(name, aside)
 
     masters, machines = deployment.active_masters, deployment.active
     steps: dict[str, Callable[[], object]] = {

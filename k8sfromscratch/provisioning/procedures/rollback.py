@@ -6,8 +6,10 @@ that version. The user's objects, keys and certificates stay as they are.
 
 from collections.abc import Iterator
 
+from k8sfromscratch.core.diagnosis.machines import judge_machines
 from k8sfromscratch.core.lifecycle.rollout import History, plan_rollback
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, once
+from k8sfromscratch.provisioning.diagnosis import fail_with, observe_machines
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.plan import Change
 from k8sfromscratch.provisioning.procedures.lock import hold_lock
@@ -16,16 +18,20 @@ from k8sfromscratch.provisioning.procedures.restarts import read_histories, roll
 
 @once
 def _select_machines(deployment: Deployment) -> tuple[list[str], dict[str, History]]:
-    if missing := [each.name for each in deployment.machines if not each.is_active]:
-        raise StepFailed(
-            f"a rollback needs all machines, so that no node stays newer than the masters: start {', '.join(missing)},"
-            " and use no --limit"
-        )
     hold_lock(deployment)
+    failures = [each for each in judge_machines(list(observe_machines(deployment).values())) if not each.is_warning]
+    if missing := [each.name for each in deployment.machines if not each.is_active]:
+        fail_with(
+            f"a rollback needs all machines, so that no node stays newer than the masters: start {', '.join(missing)},"
+            " and use no --limit. Without a lost machine, deploy the earlier version with --allow-downgrade and --prune",
+            failures,
+        )
     histories = read_histories(deployment)
     names = plan_rollback(histories)
     if isinstance(names, str):
         raise StepFailed(f"the rollback stops before any change: {names}")
+    if lasting := [each for each in failures if each.outlasts_restarts]:
+        fail_with("the rollback stops before any change, because the services would not become healthy", lasting)
     return names, histories
 
 

@@ -4,14 +4,18 @@
                                              └───────────── not healthy ─────────────┴─► all machines go back
 
 The roles start services that do not run, and leave all restarts to these procedures (`Machine.pending`). A deploy that
-ends with pending restarts fails.
+ends with pending restarts fails. What has failed before the restarts is no reason to go back: `report_health` names it.
 """
 
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 
+from k8sfromscratch.core.diagnosis.deployments import judge_rotation
 from k8sfromscratch.core.lifecycle.rollout import STOPPED, check_way_back, describe_effect
 from k8sfromscratch.machine_tool.layout import DROP_INS
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, run_on_all
+from k8sfromscratch.provisioning.cluster.health_checks import list_checks
+from k8sfromscratch.provisioning.diagnosis import CRASHES_MAX, fail_with, list_causes
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.plan import Change
 from k8sfromscratch.provisioning.procedures import addon_pods, restarts
@@ -28,11 +32,49 @@ def _plan(machine: Machine) -> Iterator[Change]:
         yield Change(name, "check", "the services that an interrupted deployment has restarted")
 
 
+def _roll(deployment: Deployment) -> None:
+    run_on_all(_record_health, [each for each in deployment.active if not each.is_new])
+    with suppress(StepFailed):  # then all add-ons must work afterwards
+        deployment.broken_addons = addon_pods.list_unavailable(deployment)
+    _go_back_on_failure(deployment, restarts.roll_forward)
+
+
+def _record_health(machine: Machine) -> None:
+    """A service that is new or stopped, or that an interrupted deployment has restarted, must work afterwards."""
+    pending = machine.pending
+    units = {unit for unit in machine.installation.release.units if pending.reasons.get(unit) != STOPPED}
+    if pending.unfinished is None and (
+        checks := [each for each in list_checks(machine).values() if each.unit in units]
+    ):
+        results = machine.remote.test_health(checks)
+        pending.failed_before = frozenset(
+            each for each, is_healthy in zip(checks, results, strict=True) if not is_healthy
+        )
+
+
+def _report_health(deployment: Deployment) -> None:
+    if keys := deployment.key_store.read():
+        for finding in () if keys.rotation else judge_rotation(keys):
+            deployment.report.notify(f"Warning: {finding}")
+    if deployment.old_failures:
+        title = "all changes are made, but the cluster has failures that it had before them:"
+        fail_with("\n  - ".join((title, *deployment.old_failures)), list_causes(deployment, with_pods=True))
+
+
+def _repeat_old_checks(machine: Machine) -> None:
+    if checks := [each for each in machine.pending.checks if each in machine.pending.failed_before]:
+        try:
+            machine.remote.wait_until_healthy(checks, crashes_max=CRASHES_MAX)
+        except StepFailed as error:
+            machine.deployment.old_failures.append(str(error).partition("; end of its log:")[0])
+
+
 def _check_cluster(deployment: Deployment) -> None:
     run_on_all(lambda each: restarts.wait_until_healthy(each, each.pending.checks), deployment.active)
     for master in deployment.active_masters[:1]:
         with restarts.blaming(master):
             addon_pods.settle(deployment)
+    run_on_all(_repeat_old_checks, deployment.active)
 
 
 def _confirm(deployment: Deployment) -> None:
@@ -51,7 +93,8 @@ def _go_back_on_failure(deployment: Deployment, work: Callable[[Deployment], Non
     except restarts.MachineBroken as error:
         # The progress shows only the last lines, so the first one follows the service's log again.
         headline = str(error).partition("\n")[0].removesuffix("; end of its log:")
-        raise StepFailed(f"{error}\n{headline}\n{_go_back(deployment, error.machine)}") from error
+        repeated = f"{headline}\n" if "; end of its log:" in str(error) else ""
+        raise StepFailed(f"{error}\n{repeated}{_go_back(deployment, error.machine)}") from error
 
 
 def _go_back(deployment: Deployment, broken: str) -> str:
@@ -71,10 +114,12 @@ def _go_back(deployment: Deployment, broken: str) -> str:
 
 roll_out = Procedure(
     "Rollout | Restart one machine at a time",
-    lambda deployment: _go_back_on_failure(deployment, restarts.roll_forward),
+    _roll,
     _plan,
     needs_changes=True,
 )
 """Restarts services and switches to new code. It follows the last role with a service."""
 confirm_rollout = Procedure("Rollout | The cluster is healthy", _confirm)
 """Runs the checks that had to wait for the restarts, and records the state to which a later deployment goes back."""
+report_health = Procedure("Checks | Earlier failures", _report_health)
+"""Fails if the rollout has excused a failure that still exists. It is the last step, so that machines can leave before."""

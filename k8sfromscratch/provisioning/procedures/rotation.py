@@ -58,6 +58,8 @@ def end_stage(names: Sequence[str]) -> Procedure:
             logger.info(f"--> The rotation is not complete: its next stage is `{following.stage}`. Run it again")
         else:
             logger.info("--> The rotation is complete")
+            if {*parts} - {"certificates"}:
+                deployment.report.notify("Make a new backup: a restore of an earlier one would bring the old keys back")
 
     return Procedure("Rotation | The next stage", run, check=lambda machine: select_parts(machine.deployment))
 

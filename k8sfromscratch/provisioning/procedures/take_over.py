@@ -30,7 +30,7 @@ def _take_over(deployment: Deployment, backup: Path | None, identity: str) -> No
     if keys is None:
         raise StepFailed(
             "no master that was reached has a copy of the keys: name a backup with --backup, or deploy once from the"
-            " computer that has the keys"
+            " computer that has the keys. `kfs cluster check` shows whether a master is down or half restored"
         )
     for master in masters:
         authority = master.remote.read_text(f"{PKI}/ca.crt")

@@ -36,8 +36,8 @@ SILENT_REMEDY = (
     " SSH server"
 )
 OWN_REMEDY = (
-    "correct the problem, then run the command again. `apply --limit` and `destroy --skip-unreachable` continue without"
-    " the machine"
+    "correct the problem, then run the command again. With --skip-unreachable, `apply` and `destroy` continue without"
+    " the machine. `kfs cluster check` has the advice for a lost one"
 )
 ctx_host: Any = context.ctx_host
 ctx_state: Any = context.ctx_state

@@ -131,6 +131,10 @@ def _round_span(span: Span) -> dict[str, object]:
 
 CONNECT_REMEDY = "correct the problem, or check the machine's console; then run the command again"
 REMEDIES = (
+    (
+        "\nCause: ",
+        "follow the advice after each cause, then run the command again. `kfs cluster check` repeats the diagnosis",
+    ),
     ("No space left on device", "free some space on its disk (`df -h` shows where), then run the command again"),
     ("Disk quota exceeded", "free some space on its disk, then run the command again"),
     (

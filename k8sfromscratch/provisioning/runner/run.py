@@ -36,6 +36,12 @@ TAIL_LINES = 25
 """Lines of the log that are shown if no event explains a failure."""
 
 
+class NoMachine(LabError):
+    def __init__(self, reasons: Mapping[str, str]) -> None:
+        super().__init__("\n".join(("no machine can be read:", *(f"  {name}: {why}" for name, why in reasons.items()))))
+        self.reasons = reasons
+
+
 @dataclass
 class Outcome:
     status: int
@@ -124,20 +130,35 @@ class Pyinfra:
 
     def plan(self, words: Sequence[str], data: Mapping[str, Any]) -> Plan:
         """Returns the plan of a dry run, which leaves no file on this host. Raises LabError if there is no plan."""
+
+        def is_usable(text: str, progress: Progress) -> bool:
+            is_skipped = all(event.phase == "Machine" for event in progress.failures) and data.get("skip_unreachable")
+            return bool(Plan.parse_json(text).problems or is_skipped)
+
+        dry = replace(self, options=[*self.options, "--dry"])
+        return Plan.parse_json(dry.read_report(lambda file: (words, {**data, "plan_file": file}), is_usable))
+
+    def read_report(
+        self,
+        build_input: Callable[[Path], tuple[Sequence[str], Mapping[str, Any]]],
+        is_usable: Callable[[str, Progress], bool] = lambda text, progress: True,
+    ) -> str:
+        """Returns the text of a temporary file that a run writes. `build_input` returns the words and the data for it.
+
+        `is_usable` judges the file of a run that has failed. Raises LabError.
+        """
         with tempfile.TemporaryDirectory(prefix="kfs-plan-") as directory:
-            report = Path(directory, "plan.json")
-            dry = replace(self, options=[*self.options, "--dry"], variables={**self.variables, "TMPDIR": directory})
+            report = Path(directory, "report.json")
             with Progress(Path(directory, "log"), self.console) as progress:
-                status = dry.follow(words, {**data, "plan_file": report}, progress)
-            plan = Plan.parse_json(report.read_text()) if report.exists() else None
-            if plan is not None and (status == 0 or plan.problems):
-                return plan
+                confined = replace(self, variables={**self.variables, "TMPDIR": directory})
+                status = confined.follow(*build_input(report), progress)
+            if report.exists() and (status == 0 or is_usable(report.read_text(), progress)):
+                return report.read_text()
             if fatal := [event.cause for event in progress.failures if event.host == THIS_HOST]:
                 raise LabError("\n".join(fatal))
             if progress.failures and not progress.has_reached_hosts:
-                reasons = (f"  {event.host}: {event.cause}" for event in progress.failures)
-                raise LabError("\n".join(("no machine can be read:", *reasons)))
-            raise LabError(f"pyinfra ended without a plan:\n{_read_tail(progress.log)}")
+                raise NoMachine({event.host: event.cause for event in progress.failures})
+            raise LabError(f"pyinfra ended without a result:\n{_read_tail(progress.log)}")
 
     def follow(
         self,

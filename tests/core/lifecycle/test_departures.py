@@ -126,7 +126,9 @@ DATA = "pv-1 of the claim shop/data"
 )
 def test_lost_volumes_need_a_consent_of_their_own(machines: list[Machine], nodes: tuple[Node, ...]) -> None:
     options = {"nodes": nodes, "prune": True, "volumes": {"w": (DATA,)}}
-    assert plan(master(1), *machines, **options).startswith(f"the volume {DATA} would be lost with the node w | keep")
+    assert plan(master(1), *machines, **options).startswith(
+        f"the volume {DATA} would be lost with the node w | the data"
+    )
     assert "DISCARD_VOLUME w" in plan(master(1), *machines, **options, may_discard_volumes=True)
 
 
@@ -140,11 +142,6 @@ def test_the_question_names_the_volumes_that_no_other_node_can_use() -> None:
     ("others", "prune", "said"),
     [
         ([unread("m2", "a2"), master(3), machine("m4", "a4", Role.MASTER)], False, "has left the file: confirm"),
-        (
-            [unread("m2", "a2", Role.MASTER), master(3), machine("m4", "a4", Role.MASTER)],
-            True,
-            "while the member m2 is down",
-        ),
         ([unread("m2", "a2", Role.MASTER), replace(master(3), address="a4")], True, "would lose its quorum"),
         (
             [master(2), master(3, Role.FORMER), unread("m4", "a4", Role.MASTER)],
@@ -158,6 +155,11 @@ def test_the_question_names_the_volumes_that_no_other_node_can_use() -> None:
 def test_unsafe_changes_of_the_masters_are_refused(others: list[Machine], prune: bool, said: str) -> None:
     found = plan(master(1), *others, size=3, down=2, prune=prune)
     assert said in found and "REMOVE_MEMBER" not in found
+
+
+def test_a_master_joins_while_one_of_three_is_down() -> None:
+    others = (unread("m2", "a2", Role.MASTER), master(3), machine("m4", "a4", Role.MASTER))
+    assert plan(master(1), *others, size=3, down=2) == "JOIN m4, PROMOTE m4"
 
 
 def test_an_empty_machine_does_not_replace_a_member_that_responds_at_its_address() -> None:

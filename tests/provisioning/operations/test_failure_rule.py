@@ -44,7 +44,9 @@ def test_one_machine_stops_the_run(hosts: list[SimulatedHost], tmp_path: Path, p
 def test_an_unreachable_machine_of_a_plain_inventory_stops_the_run(tmp_path: Path) -> None:
     hosts = build_hosts({"directory": str(tmp_path)})
     hosts[1].is_reachable = False
-    with pytest.raises(PyinfraError, match=r"worker-1: no route to it\n.*exclude them with --limit"):
+    with pytest.raises(
+        PyinfraError, match=r"worker-1: no route to it\n.*start worker-1.*\n.*exclude them with --limit"
+    ):
         run_deploy(deploy, hosts)
     assert hosts[0].ran == []
 
@@ -62,7 +64,7 @@ def test_a_dry_run_lists_the_problem_and_plans_the_other_machines(hosts: list[Si
 def test_an_excluded_machine_is_not_checked(hosts: list[SimulatedHost], excluded: int) -> None:
     hosts[excluded].facts["memory_mb"] = 1
     run_deploy(deploy, hosts, limit=[hosts[1 - excluded].name])
-    assert hosts[1 - excluded].ran and not hosts[excluded].ran
+    assert hosts[1 - excluded].ran and hosts[excluded].ran == ["true"], "it only shows that the machine responds"
 
 
 def test_all_problems_are_reported_together(tmp_path: Path) -> None:

@@ -8,6 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from k8sfromscratch import Cluster
+from k8sfromscratch.core.diagnosis.findings import Diagnosis
 from k8sfromscratch.machine_tool import nodes, objects
 from k8sfromscratch.machine_tool.api import Api, read_manifests
 from k8sfromscratch.machine_tool.errors import ToolError
@@ -52,6 +53,8 @@ class Addons(Running):
             clock=Clock(),
             report=Report(),
             is_dry=True,
+            broken_addons=(),
+            remember=lambda key, work: Diagnosis(),  # there are no machines to examine
         )
         return master
 

@@ -17,6 +17,9 @@ class _LocalConnection:
         done = subprocess.run(["sh", "-c", command], input=stdin, capture_output=True, text=True, check=False)
         return Result(done.returncode == 0, done.stdout.removesuffix("\n"), done.stderr.removesuffix("\n"))
 
+    def reopen(self) -> None:
+        """It has no connection."""
+
     def forward_port(self, port: int) -> AbstractContextManager[int | None]:
         return nullcontext()
 

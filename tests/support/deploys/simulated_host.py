@@ -197,6 +197,7 @@ _COMMANDS: dict[str, Callable[..., object]] = {
         {path.replace("/", "."): value}
     ),
     r"modprobe -a (\S+)": lambda host, module: host.modules.add(module),
+    r"\S+ -m k8sfromscratch.components.backup.status .+": _ignore,
     r"systemd-sysusers": lambda host: host.users.update(system.USERS),
     f"{re.escape(FINISH_DPKG)}|{re.escape(UPDATE)}": _ignore,
     r"DEBIAN_FRONTEND=noninteractive apt-get .*Timeout=\d+ (.+)": lambda host, names: host.packages.update(

@@ -10,4 +10,4 @@ The fake does single steps, and decides nothing. `network` records each call, in
 
 import pytest
 
-pytest.register_assert_rewrite(f"{__name__}.contract", f"{__name__}.site")
+pytest.register_assert_rewrite(f"{__name__}.contract", f"{__name__}.site", f"{__name__}.damage")

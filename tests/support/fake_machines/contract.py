@@ -9,7 +9,8 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch import DATA_FORMAT, __version__
-from k8sfromscratch.core.lifecycle.keys import list_encryption_keys
+from k8sfromscratch.core.diagnosis.pod_tests import judge_pod_test
+from k8sfromscratch.core.lifecycle.keys import MACHINES, list_encryption_keys
 from k8sfromscratch.core.lifecycle.rollout import APISERVER, ETCD, KUBELET
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning.connections.installation import Installed
@@ -156,3 +157,41 @@ class RemoteContract:
         found = machines.master.list_workloads(["kube-system"])
         assert found.keys() == {"nodes", "deployments", "daemonsets", "pods", "persistentvolumeclaims"}
         assert machines.worker_name in [each["metadata"]["name"] for each in found["nodes"]]
+
+    def test_an_examination_shows_the_failed_checks_and_closed_ports(self, machines: Machines) -> None:
+        checks = {"working": WORKING[:2], "broken": BROKEN[:2]}
+        ports = [(machines.master_address, port) for port in (CLOSED_PORT, layout.API_PORT)]
+        found = machines.master.examine(checks, ports, {})
+        assert found and list(found.problems) == ["broken"] and found.closed_ports == [(*ports[0], "refused")]
+        assert (found.services[KUBELET].state, found.services[BROKEN.unit].state) == ("running", "missing")
+        assert found.certificates[layout.KUBELET_KUBECONFIG][1] > found.clock_s[-1] and not found.unfinished
+        assert found.etcd and found.etcd.used_bytes and not found.etcd.is_full and found.has_etcd_data
+        assert found.keys and found.keys.files.keys() == {MACHINES} and not found.changed_files
+
+    def test_healthy_addons_equal_their_manifests(self, machines: Machines) -> None:
+        found = machines.master.read_cluster_objects(["kube-system"])
+        assert not any(found[name] for name in ("missing", "edited", "drained", "moving", "unavailable")), found[
+            "edited"
+        ]
+
+    def test_pods_reach_each_other(self, machines: Machines) -> None:
+        found = machines.master.test_pods([machines.master_name, machines.worker_name], ["dns"])
+        assert found["pods"][machines.worker_name]["received"] == {machines.master_name: ["small", "full"]}
+        assert judge_pod_test(found, "", []) == []
+
+    def test_an_etcd_that_is_not_full_can_be_repaired(self, machines: Machines) -> None:
+        for step in (
+            *[machines.master.compact_store] * 2,
+            machines.master.defragment_member,
+            machines.master.clear_space_alarm,
+        ):
+            step()
+        assert (etcd := machines.master.read_members()) and not etcd.is_full
+
+    def test_a_missing_volume_cannot_be_copied(self, machines: Machines, tmp_path: Path) -> None:
+        worker = machines.worker
+        assert worker.measure_volumes([UNKNOWN]).sizes_bytes == {} and not worker.is_volume_used(UNKNOWN)
+        with (tmp_path / "copy").open("wb") as output, pytest.raises(StepFailed, match="No such file"):
+            worker.download_volume(UNKNOWN, output)
+        with pytest.raises(StepFailed, match="No such file"):
+            worker.use_uploaded_volume(UNKNOWN, "aside")

@@ -15,9 +15,13 @@ from typing import Any
 from unittest.mock import patch
 
 from k8sfromscratch import deploy, tasks
+from k8sfromscratch.core.diagnosis.machines import judge_machines
+from k8sfromscratch.core.diagnosis.observations import Observed
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure
 from k8sfromscratch.provisioning.connections.shell import Presence
+from k8sfromscratch.provisioning.diagnosis import fail_with
 from k8sfromscratch.provisioning.errors import LabError, StepFailed
+from k8sfromscratch.provisioning.runner.callbacks import OWN_REMEDY
 from tests.support.fake_machines.roles import Roles
 
 ROLES = {name: value for name, value in vars(deploy).items() if ".roles." in getattr(value, "__module__", "")}
@@ -34,6 +38,9 @@ class Executor:
     def run(self, task: Callable[[], None]) -> None:
         """Raises LabError."""
         deployment = self._deployment
+        if not deployment.active:  # pyinfra runs no deploy, and `kfs cluster` prints this
+            down = [Observed(each.name, "", each.is_master, None, is_reached=False) for each in deployment.machines]
+            fail_with(OWN_REMEDY, judge_machines(down) if task is tasks.check else [])
         with (
             patch.multiple(deploy, **self._list_replacements(vars(deploy))),
             patch.multiple(tasks, **self._list_replacements(vars(tasks))),
@@ -65,6 +72,8 @@ class Executor:
 
     def _declare(self, step: Procedure | str) -> None:
         machine = self._machine
+        if machine.is_unreachable and self._deployment.active:
+            return
         if machine.problems and (self._is_rehearsing or not self._deployment.is_before_restore):
             return
         if isinstance(step, Procedure):

@@ -80,6 +80,8 @@ class Host:
     facts: dict[str, Any] = field(default_factory=dict)
     """Fields of `MachineFacts` that differ from those of a suitable machine."""
     free_bytes: int = 2**34
+    clock_offset_s: float = 0
+    has_expired_certificates: bool = False
     blocked_ports: tuple[int, ...] = ()
     crashes: dict[str, str] = field(default_factory=dict)
     """Unit → the version or the flag with which it crashes. With "", it always does."""
@@ -106,6 +108,13 @@ class Host:
     is_remembered: bool = False
     has_joined: bool = False
     has_volumes: bool = False
+    volumes: dict[str, bytes] = field(default_factory=dict)
+    uploaded: dict[str, bytes] = field(default_factory=dict)
+    volumes_aside: tuple[bytes, ...] = ()
+    pinned_volumes: tuple[str, ...] = ()
+    """Their pods run despite a drain."""
+    boots: int = 0
+    updates: int = 0
 
     # Releases
     code: Release | None = None
@@ -132,7 +141,7 @@ class Host:
     def find_working(self, name: str) -> Unit | None:
         """Returns what the service runs with, if it has started and does not crash."""
         if name in self.running and self.responds and name not in self.starting and not self.is_crashing(name):
-            return self.running[name].unit
+            return None if self.has_expired_certificates else self.running[name].unit
         return None
 
     def start(self, name: str) -> None:
@@ -142,6 +151,11 @@ class Host:
             self.running[name] = Process(self.config[name], self.code)
             self.starting += (name,)
         self.disabled = tuple(each for each in self.disabled if each != name)
+
+    def boot(self) -> None:
+        self.boots, self.running, self.starting = self.boots + 1, {}, ()
+        for name in sorted(self.config.keys() - {ADDONS, *self.disabled}):
+            self.start(name)
 
     def stop(self, name: str) -> None:
         self.running.pop(name, None)

@@ -31,7 +31,8 @@ def check(world: World, host: Host, method: str, before: Before, pki_directory: 
         yield "a machine has changed without the lock"
     if ETCD in host.running and before.running_data not in (None, host.data):
         yield "the data were replaced under a running etcd"
-    if method == "use_staged_data" and any(ETCD in each.running and each.is_restore_unfinished for each in _all(world)):
+    unfinished = (each for each in _all(world) if each.is_on and each.is_restore_unfinished)
+    if method == "use_staged_data" and any(ETCD in each.running for each in unfinished):
         yield "a master has the restored data while an earlier member runs"
     if method in ("switch", "undo"):
         yield from _check_versions(world, host)

@@ -10,7 +10,7 @@ from typing import IO, Any, TypeVar, cast
 
 from k8sfromscratch.core.lifecycle.keys import KeySet, format_key_set, parse_key_set
 from k8sfromscratch.core.lifecycle.rollout import APISERVER, ETCD, KUBELET
-from k8sfromscratch.core.lifecycle.topology import Etcd, EtcdData, Member, Node
+from k8sfromscratch.core.lifecycle.topology import QUOTA_BYTES, Etcd, EtcdData, Member, Node
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning import fingerprints
 from k8sfromscratch.provisioning.connections.installation import ApiState, Installation, Installed
@@ -20,6 +20,7 @@ from k8sfromscratch.provisioning.connections.shell import Presence
 from k8sfromscratch.provisioning.errors import StepFailed
 from tests.support.fake_machines.host import Host, Unit
 from tests.support.fake_machines.network import Network
+from tests.support.fake_machines.store import Store
 from tests.support.fake_machines.world import BALANCER
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -28,6 +29,7 @@ MASTERS_FILES = (
     *(layout.KEYS, layout.ENCRYPTION, layout.EXTERNAL_ETCD),
     *(f"{layout.PKI}/{name}" for name in ("etcd/", "front-proxy-", "sa.", "signer-ca.")),
 )
+ALWAYS_HEALTHY = ("containerd", "flanneld", "kube-proxy", "kube-controller-manager", "kube-scheduler", "api-address")
 DAMAGE = ("is_on", "hangs", "is_root", "facts", "free_bytes", "blocked_ports", "crashes", "lock")
 """The fields of a machine that a reset keeps."""
 
@@ -68,14 +70,36 @@ class MachineCalls(Remote):
     def _fail(self, problem: str) -> StepFailed:
         return StepFailed(f"{self._name}: {problem}")
 
+    def _get_members(self) -> Store:
+        """The real calls repeat their requests while members start."""
+        self._network.clock.sleep(1)
+        if (store := self._world.find_local_store(self._host)) is None:
+            raise self._fail("etcd does not respond")
+        return store
+
+    def _get_api(self, *, writes: bool = False) -> Store:
+        """The real calls repeat their requests while the apiserver starts."""
+        if self._world.find_api(self._host) is None:
+            self._network.clock.sleep(1)
+        if (store := self._world.find_api(self._host)) is None:
+            raise self._fail("the apiserver does not respond")
+        if writes and store.has_alarm:
+            raise self._fail("etcdserver: mvcc: database space exceeded")
+        return store
+
     @property
     def presence(self) -> Presence:
-        return self._presence
+        is_given_up = self._presence is Presence.ACTIVE and self._name in self._network.given_up
+        return Presence.UNREACHABLE if is_given_up else self._presence
 
     def forward_port(self, port: int) -> AbstractContextManager[int | None]:
         return nullcontext()
 
     # The machine
+
+    @reading
+    def require_response(self) -> None:
+        """The network raises the error."""
 
     def is_root(self) -> bool:
         with suppress(StepFailed), self._call("is_root", changes=False):
@@ -93,7 +117,16 @@ class MachineCalls(Remote):
         host, now_s = self._host, self._network.clock.now().timestamp()
         addresses = tuple((address, "eth0") for address in host.addresses)
         usual = MachineFacts(
-            "debian 12", "x86_64", 0, "systemd", 2048, {"/opt": 9000}, bool(host.code), now_s, addresses=addresses
+            "debian 12",
+            "x86_64",
+            0,
+            "systemd",
+            2048,
+            0,
+            {"/opt": host.free_bytes // 2**20},
+            bool(host.code),
+            now_s + host.clock_offset_s,
+            addresses=addresses,
         )
         return replace(usual, **host.facts)
 
@@ -113,6 +146,7 @@ class MachineCalls(Remote):
             has_etcd_data=host.data is not None,
             etcd_data=host.data if host.data and host.code else EtcdData(0, 0),
             is_etcd_started=ETCD in host.running,
+            etcd_quota_bytes=int((host.find_unit(ETCD) or Unit()).settings.get("quota_bytes", QUOTA_BYTES)),
             etcd=self._describe_members(),
             units=frozenset(name.removesuffix(".service") for name in shown if name in host.config),
             api=self._describe_api() if with_nodes else None,
@@ -144,7 +178,7 @@ class MachineCalls(Remote):
         for number, each in store.members.items():
             is_healthy = self._world.find_member_host(store, number) is not None
             members.append(Member(number, each.name, each.address, each.is_learner, is_healthy, number == store.leader))
-        return Etcd(store.id, tuple(members))
+        return Etcd(store.id, tuple(members), store.used_bytes, store.has_alarm)
 
     def _describe_api(self) -> ApiState | None:
         if (store := self._world.find_api(self._host)) is None:
@@ -153,23 +187,23 @@ class MachineCalls(Remote):
             Node(name, frozenset(each.addresses), each.is_master, each.cordoned_by == "deployment")
             for name, each in store.nodes.items()
         )
-        return ApiState(
-            nodes, {name: each.volumes for name, each in store.nodes.items() if each.volumes}, {**store.revoked}
-        )
+        volumes = {name: each.volumes for name, each in store.nodes.items() if each.volumes}
+        for name, node in store.volumes.items():
+            volumes[node] = (*volumes.get(node, ()), f"{name} of the claim default/{name}")
+        return ApiState(nodes, volumes, {**store.revoked}, {**store.moves})
+
+    def _probe(self, address: str, port: int) -> str:
+        host = self._world.find_host(address)
+        if host is None or not host.is_on or port in host.blocked_ports:
+            return "blocked"
+        return "open" if PORTS.get(port) in host.running else "refused"
 
     @reading
     def probe_ports(
         self, addresses: Collection[str], ports: Sequence[int], timeout_s: float
     ) -> list[tuple[str, int, str]]:
-        found = []
-        for address in addresses:
-            host = self._world.find_host(address)
-            for port in ports:
-                if host is None or not host.is_on or port in host.blocked_ports:
-                    found.append((address, port, "blocked"))
-                elif PORTS.get(port) in host.running:
-                    found.append((address, port, "open"))
-        return sorted(found)
+        found = ((address, port, self._probe(address, port)) for address in addresses for port in ports)
+        return sorted(each for each in found if each[2] != "refused")
 
     @changing
     def remember_state(self) -> None:
@@ -265,14 +299,19 @@ class MachineCalls(Remote):
             return f"{name}.service" in self._host.crashes
         return False
 
+    def _is_simulated(self, unit: str) -> bool:
+        return unit.removesuffix(".service") not in ALWAYS_HEALTHY
+
     def _passes(self, check: Check) -> bool:
         """`machine_tool.probe` has the kinds of checks. Only the client port of etcd belongs to another machine."""
         world, (kind, subject, *_) = self._world, check.words.split()
+        if not self._is_simulated(check.unit):
+            return True
         if kind == "node":
             store = world.find_nodes_api(self._host)
             return store is not None and world.is_ready(store, subject)
         if member := re.fullmatch(rf"https://(.+):{layout.ETCD_CLIENT_PORT}/health", subject):
-            return world.find_local_store(world.find_host(member[1])) is not None
+            return (other := world.find_host(member[1])) is not None and world.is_healthy(other, ETCD)
         return world.is_healthy(self._host, check.unit)
 
     @reading

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import NamedTuple
 
+from k8sfromscratch.provisioning.connections.remote import RESPONSE_S
 from k8sfromscratch.provisioning.errors import StepFailed, Unreachable
 from tests.support.fake_machines import invariants
 from tests.support.fake_machines.host import Host
@@ -38,6 +39,7 @@ class Network:
     after: Mapping[str, Callable[[], object]] = field(default_factory=dict)
     """What happens after a call, such as `worker-1 switch`. The key `*` stands for each call that changes something."""
     calls: list[Call] = field(default_factory=list)
+    given_up: set[str] = field(default_factory=set)
     violations: list[str] = field(default_factory=list)
 
     @contextmanager
@@ -49,8 +51,10 @@ class Network:
         if host is None or not host.is_on:
             raise Unreachable(name, "it could not be reached")
         if host.hangs:
-            self.clock.sleep(HANG_S)
-            raise Unreachable(name, f"the machine does not respond within {HANG_S} s")
+            limit_s = 0 if name in self.given_up else RESPONSE_S if method in ("lock", "require_response") else HANG_S
+            self.clock.sleep(limit_s)
+            self.given_up |= {name} if limit_s == RESPONSE_S else set()
+            raise Unreachable(name, "the machine does not respond")
         if len(self.calls) == self.fails_at or str(call) in self.failing:
             raise StepFailed(f"{name}: {method} has failed")
         if not host.is_root:

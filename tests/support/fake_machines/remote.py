@@ -1,4 +1,4 @@
-"""`FakeRemote`: the calls of `machine_calls`, and those for etcd's members, the cluster's data and the API."""
+"""`FakeRemote`: the calls of `machine_calls` and `repair_calls`, and those for etcd's members, the cluster's data and the API."""
 
 import base64
 import json
@@ -17,21 +17,15 @@ from k8sfromscratch.machine_tool.objects import ANNOTATION
 from k8sfromscratch.provisioning.connections.remote import StoreMember
 from k8sfromscratch.provisioning.files import File
 from tests.support.fake_machines.host import ADDONS, parse_unit
-from tests.support.fake_machines.machine_calls import MachineCalls, changing, reading
+from tests.support.fake_machines.machine_calls import changing, reading
+from tests.support.fake_machines.repair_calls import RepairCalls
 from tests.support.fake_machines.store import FakeMember, FakeNode, Store, read_database
 
 
-class FakeRemote(MachineCalls):
+class FakeRemote(RepairCalls):
     """Reaches the machine that has the address when the run begins."""
 
     # The members of etcd
-
-    def _get_members(self) -> Store:
-        """The real calls repeat their requests while members start."""
-        self._network.clock.sleep(1)
-        if (store := self._world.find_local_store(self._host)) is None:
-            raise self._fail("etcd does not respond")
-        return store
 
     @reading
     def read_members(self) -> Etcd | None:
@@ -43,8 +37,6 @@ class FakeRemote(MachineCalls):
         if all(each.address != address for each in store.members.values()):
             if any(each.is_learner for each in store.members.values()):
                 raise self._fail("etcd rejects Cluster/MemberAdd: too many learner members in cluster")
-            if not all(self._world.find_member_host(store, each) for each in store.voters):
-                raise self._fail("etcd rejects Cluster/MemberAdd: unhealthy cluster")
             store.members[self._world.create_id()] = FakeMember("", address, is_learner=True)
         others = {number: each.address for number, each in store.members.items() if each.address != address}
         return ",".join(f"{number:x}={layout.build_peer_url(each)}" for number, each in others.items())
@@ -170,14 +162,6 @@ class FakeRemote(MachineCalls):
 
     # The API of this master
 
-    def _get_api(self) -> Store:
-        """The real calls repeat their requests while the apiserver starts."""
-        if self._world.find_api(self._host) is None:
-            self._network.clock.sleep(1)
-        if (store := self._world.find_api(self._host)) is None:
-            raise self._fail("the apiserver does not respond")
-        return store
-
     @changing
     def list_rotation_obstacles(self, expected: Expectation) -> list[str]:
         """On a master, it also writes all Secrets again, with the key that its apiserver uses."""
@@ -193,8 +177,8 @@ class FakeRemote(MachineCalls):
         return obstacles
 
     @changing
-    def drain(self, names: Sequence[str], timeout_s: float) -> None:
-        store = self._get_api()
+    def drain(self, names: Sequence[str], timeout_s: float, only: Sequence[str] | None = None) -> None:
+        store = self._get_api(writes=True)
         nodes = {name: store.nodes[name] for name in names if name in store.nodes}
         ready = [node for name, node in nodes.items() if self._world.is_ready(store, name)]
         if protected := [pod for node in ready for pod in node.protected_pods]:
@@ -203,7 +187,7 @@ class FakeRemote(MachineCalls):
         for node in nodes.values():
             node.cordoned_by = node.cordoned_by or "deployment"
         free = [node for node in store.nodes.values() if not node.cordoned_by]
-        for node in ready:
+        for node in ready if only is None else ():
             for other in free[-1:]:
                 other.pods += node.pods
             node.pods = node.unmanaged_pods = ()
@@ -244,7 +228,7 @@ class FakeRemote(MachineCalls):
     @changing
     def revoke_node(self, name: str, time_s: float) -> str:
         moment = time.gmtime(max(time_s, self._network.clock.now().timestamp()))
-        entry = self._get_api().revoked[name] = time.strftime("%Y-%m-%dT%H:%M:%SZ", moment)
+        entry = self._get_api(writes=True).revoked[name] = time.strftime("%Y-%m-%dT%H:%M:%SZ", moment)
         return entry
 
     @changing
@@ -268,7 +252,7 @@ class FakeRemote(MachineCalls):
     @changing
     def apply_objects(self, manifests: Sequence[Object], absent: Sequence[str], *, is_dry: bool) -> list[str]:
         """Knows the kinds Node, with `is_master`, and DaemonSet, with the `version` of the add-ons."""
-        store = self._get_api()
+        store = self._get_api(writes=not is_dry)
         for each in () if is_dry else manifests:
             if each["kind"] == "DaemonSet":
                 store.addons = each["version"]

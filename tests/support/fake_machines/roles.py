@@ -14,8 +14,9 @@ from k8sfromscratch.core.lifecycle.keys import format_key_set, list_encryption_k
 from k8sfromscratch.core.lifecycle.rollout import APISERVER, ETCD, KUBELET, STOPPED, needs_drain
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning.cluster.deployment import Machine
-from k8sfromscratch.provisioning.connections.remote import Check
+from k8sfromscratch.provisioning.cluster.health_checks import select_checks
 from k8sfromscratch.provisioning.connections.shell import Presence
+from k8sfromscratch.provisioning.diagnosis import wait_or_explain
 from k8sfromscratch.provisioning.files import File
 from tests.support.fake_machines.host import ADDONS, Host, Unit
 from tests.support.fake_machines.network import Network
@@ -72,11 +73,12 @@ class Roles:
 
         self._change(role, start)
 
-    def _wait(self, *checks: Check) -> None:
+    def _wait(self, *names: str) -> None:
         """Does what `operations.services.healthy` does."""
+        checks = select_checks(self._machine, *names)
         self._machine.pending.checks += checks
         if not self._machine.deployment.is_rolling:
-            self._machine.remote.wait_until_healthy(checks)
+            wait_or_explain(self._machine, checks)
 
     def _base(self) -> None:
         machine, installed, release = self._machine, self._machine.installation.release, self._machine.wanted_release
@@ -91,9 +93,11 @@ class Roles:
         pki = self._machine.pki
         copy = [File(layout.KEYS, format_key_set(pki.keys))] if self._machine.is_master else []
         self._write("pki", pki.authority(), *copy)
+        if self._host.has_expired_certificates:
+            self._change("pki", lambda: setattr(self._host, "has_expired_certificates", False))
 
     def _etcd(self) -> None:
-        unit = self._describe(ETCD)
+        unit = self._describe(ETCD)._replace(settings={"quota_bytes": str(self._machine.etcd_quota_bytes)})
         self._machine.member_files = [File(f"{layout.UNITS}/{ETCD}", unit.text)]
         self._serve("etcd", ETCD, unit)
 
@@ -111,20 +115,20 @@ class Roles:
             authority=pki.authority().content,
         )
         self._serve("control_plane", APISERVER, unit)
-        self._wait(*(Check(name, "http local") for name in ([APISERVER] if external else [ETCD, APISERVER])))
+        self._wait("etcd", "kube-apiserver")
 
     def _node(self) -> None:
         machine, masters = self._machine, [each.address for each in self._machine.deployment.masters]
         if machine.uses_balancer:
             self._serve("node", BALANCER, self._describe(BALANCER, masters))
-            self._wait(Check(BALANCER, "http local"))
+            self._wait("apiserver-balancer")
         context = f"current-context: system:node:{machine.name}@{machine.data.cluster_name}\n"
         self._write("node", File(layout.KUBELET_KUBECONFIG, context))
         servers = [machine.address] if machine.is_master else [] if machine.uses_balancer else masters
         certificate = _identify((machine.deployment.key_store.place / f"kubelet-{machine.name}.crt").read_bytes())
         settings = ("cni", "pod_cidr", "cluster_domain", "dns_address")
         self._serve("node", KUBELET, self._describe(KUBELET, servers, settings, certificate=certificate))
-        self._wait(Check(KUBELET, "http local"))
+        self._wait("kubelet")
 
     def _addons(self) -> None:
         machine, deployment, version = self._machine, self._machine.deployment, self._machine.wanted_release.version
@@ -133,9 +137,13 @@ class Roles:
             return
         if self._host.config.get(ADDONS) != version:
             self._change("addons", lambda: self._host.config.update({ADDONS: version}))
-        if machine is deployment.masters[0]:
+        if machine is deployment.leading_master:
             nodes = [{"kind": "Node", "name": each.name, "is_master": each.is_master} for each in deployment.machines]
-            absent = [each.name for each in deployment.machines if each.remote.presence is Presence.EXCLUDED]
+            absent = [
+                each.name
+                for each in deployment.machines
+                if each.remote.presence in (Presence.EXCLUDED, Presence.UNREACHABLE)
+            ]
             machine.remote.apply_objects([*nodes, {"kind": "DaemonSet", "version": version}], absent, is_dry=False)
             machine.data.admin_kubeconfig.write_text("the administrator's kubeconfig")
 
@@ -157,7 +165,7 @@ class Roles:
             self._change("backup", lambda: self._host.remove(BACKUP))
 
     def _node_ready(self) -> None:
-        self._wait(Check(KUBELET, f"node {self._machine.name}"))
+        self._wait("node")
 
 
 @lru_cache(maxsize=256)

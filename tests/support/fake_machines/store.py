@@ -7,13 +7,17 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import IO, Any
 
+from k8sfromscratch.api.objects import Object, annotations_of, key_of
+from k8sfromscratch.api.volume_fields import LOCAL_NODE
 from k8sfromscratch.core.etcd.mvcc.types import KeyValue
 from k8sfromscratch.core.lifecycle.topology import EtcdData
+from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning.backup.restored_data import REVOKED
 from k8sfromscratch.storage.disk.lmdb_backend import LmdbBackend, Meta, read_identity
 from k8sfromscratch.storage.engine.snapshot import write_snapshot
 
 NODES, CONTENT = b"/registry/minions/", b"/registry/configmaps/default/content"
+VOLUMES = b"/registry/persistentvolumes/"
 QUOTA_BYTES = 2**24
 
 
@@ -37,6 +41,16 @@ class FakeNode:
     protected_pods: tuple[str, ...] = ()
     """Pods whose disruption budget allows no eviction."""
     volumes: tuple[str, ...] = ()
+    """Those of other provisioners, which cannot move."""
+
+    def build_object(self, name: str) -> Object:
+        keys = ["node-role.kubernetes.io/control-plane"] * self.is_master + ["unschedulable"] * bool(self.cordoned_by)
+        return {"metadata": {"name": name}, "spec": {"taints": [{"key": key, "effect": "NoSchedule"} for key in keys]}}
+
+
+def build_volume_object(name: str, node: str) -> Object:
+    spec = {"local": {"path": f"{layout.VOLUMES}/{name}"}, "claimRef": {"namespace": "default", "name": name}}
+    return {"metadata": {"name": name, "annotations": {LOCAL_NODE: node}}, "spec": spec}
 
 
 @dataclass
@@ -54,6 +68,29 @@ class Store:
     revoked: dict[str, str] = field(default_factory=dict)
     addons: str = ""
     """The version of the add-ons."""
+    volumes: dict[str, str] = field(default_factory=dict)
+    """The node of each local volume."""
+    moves: dict[str, Object] = field(default_factory=dict)
+    objects_bytes: int = 10**6
+    history_bytes: int = 0
+    has_alarm: bool = False
+
+    @property
+    def used_bytes(self) -> int:
+        return self.objects_bytes + self.history_bytes
+
+    def list_volume_pods(self) -> list[Object]:
+        return [
+            {
+                "metadata": {
+                    "name": name,
+                    "namespace": "default",
+                    "ownerReferences": [{"uid": name, "controller": True}],
+                },
+                "spec": {"nodeName": node, "volumes": [{"persistentVolumeClaim": {"claimName": name}}]},
+            }
+            for name, node in self.volumes.items()
+        ]
 
     @property
     def voters(self) -> list[int]:
@@ -67,7 +104,10 @@ class Store:
         """Writes a snapshot in etcd's format, because a restore reads and edits it."""
         content = {name: getattr(self, name) for name in ("objects", "secret_key", "authority", "addons")}
         values = {CONTENT: content, REVOKED: {"data": self.revoked}}
-        values |= {NODES + name.encode(): vars(node) for name, node in self.nodes.items()}
+        values |= {
+            NODES + name.encode(): node.build_object(name) | {"fake": vars(node)} for name, node in self.nodes.items()
+        }
+        values |= {VOLUMES + name.encode(): build_volume_object(name, node) for name, node in self.volumes.items()}
         with tempfile.TemporaryDirectory() as folder, Path(folder, "snapshot").open("w+b") as file:
             backend = LmdbBackend(Path(folder, "db"), QUOTA_BYTES, sync=False)
             for place, (key, value) in enumerate(values.items()):
@@ -91,9 +131,14 @@ def read_database(compressed: Path) -> tuple[EtcdData, Store]:
         backend.close()
     assert identity is not None
     nodes = {
-        key.removeprefix(NODES).decode(): _read_node(each) for key, each in values.items() if key.startswith(NODES)
+        key.removeprefix(NODES).decode(): _read_node(each["fake"])
+        for key, each in values.items()
+        if key.startswith(NODES)
     }
     store = Store(identity.cluster_id, nodes=nodes, revoked=values[REVOKED]["data"], **values[CONTENT])
+    store.volumes = {
+        key_of(each): annotations_of(each)[LOCAL_NODE] for key, each in values.items() if key.startswith(VOLUMES)
+    }
     return EtcdData(identity.cluster_id, identity.member_id), store
 
 

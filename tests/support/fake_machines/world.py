@@ -98,7 +98,7 @@ class World:
 
     def is_healthy(self, host: Host, service: str) -> bool:
         if service == ETCD:
-            return self.find_local_store(host) is not None
+            return (store := self.find_local_store(host)) is not None and not store.has_alarm
         if service == APISERVER:
             return self.find_api(host) is not None
         return (self.find_nodes_api(host, BALANCER) if service == BALANCER else host.find_working(service)) is not None
@@ -110,6 +110,8 @@ class World:
             running = [each for each in store.voters if self.find_member_host(store, each)]
             if running and store.leader not in running:
                 store.leader = running[0]
+            for member in filter(None, (self.find_member_host(store, each) for each in running)):
+                store.has_alarm |= store.used_bytes > int(member.running[ETCD].unit.settings["quota_bytes"])
         is_new = not all(store.secret_key for store in self.stores.values())
         for host in self.hosts.values():
             if is_new and (served := self.find_api(host)) and not served.secret_key:

@@ -19,6 +19,7 @@ from k8sfromscratch.components.controller_manager.controller import (
     index_if,
     own_key,
 )
+from k8sfromscratch.components.controller_manager.metrics import BackupMetrics
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.nodes import node_ipam, node_lifecycle, node_ttl, pod_gc, taint_eviction, taints
 from k8sfromscratch.core.controllers.plan import Emit, Plan
@@ -106,6 +107,7 @@ def node_lifecycle_controller(context: Context) -> Controller:
     nodes, pods = context.informer(NODES), context.informer(PODS)
     heartbeats, zones = _Heartbeats(context), node_lifecycle.Zones()
     nodes.add_handler(zones.replace)
+    BackupMetrics(context.registry, nodes.store.list)
     references: dict[str, Object] = {}
     """The known nodes, for the event about their removal."""
 

@@ -6,6 +6,7 @@ from typing import Annotated, Any
 from pydantic import AfterValidator, BeforeValidator, Field
 
 from k8sfromscratch.api.names import check_label_value, check_qualified_name
+from k8sfromscratch.provisioning.cluster.sections.containerd import ContainerdConfig
 from k8sfromscratch.provisioning.cluster.sections.flags import ComponentFlags
 from k8sfromscratch.provisioning.cluster.sections.programs import Programs
 from k8sfromscratch.provisioning.cluster.sections.section import FROM_COMMAS, FROM_YAML
@@ -75,3 +76,4 @@ class NodeSettings(ComponentFlags):
     labels: Labels = Field({}, description="labels of the node")
     taints: Taints = Field([], description="taints of the node, such as `gpu=true:NoSchedule`")
     programs: Programs = Field({}, description="upstream's programs that replace our components on this node")
+    containerd_config: ContainerdConfig = Field("", description="more TOML for containerd on this node")

@@ -27,7 +27,7 @@ def _explaining() -> Iterator[None]:
 @_explaining()
 def _check(master: Machine) -> None:
     """An invalid file or a missing program ends the deployment before it changes a machine."""
-    if master is master.deployment.masters[0]:
+    if master is master.deployment.leading_master:
         steps.list_contents(None, master.settings.manifests)
         if any(source.chart for source in master.settings.manifests):
             kubectl.find("kubectl")
@@ -45,7 +45,7 @@ def _has_record(master: Machine) -> bool:
 def _plan(master: Machine) -> list[Change]:
     """Also reports the deletions that need `prune`. A cluster without manifests needs no connection from this host."""
     deployment, sources = master.deployment, master.settings.manifests
-    if master is not deployment.masters[0] or not (sources or _has_record(master)):
+    if master is not deployment.leading_master or not (sources or _has_record(master)):
         return []
     try:
         with connect(master) as kubeconfig:
@@ -66,7 +66,7 @@ def _plan(master: Machine) -> list[Change]:
 
 @_explaining()
 def _run(deployment: Deployment) -> None:
-    with connect(deployment.masters[0]) as kubeconfig:
+    with connect(deployment.leading_master) as kubeconfig:
         left = steps.Manifests(kubeconfig, deployment.settings.manifests).apply(prune=deployment.data.prune)
     for change in left:
         if change.action == "forget" and change.reason != steps.GONE:

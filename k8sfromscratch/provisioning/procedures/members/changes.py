@@ -8,15 +8,17 @@ run with --limit.
 """
 
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 
 from k8sfromscratch.core.lifecycle.departures import plan_changes, plan_replacements
+from k8sfromscratch.core.lifecycle.local_volumes import Placement
 from k8sfromscratch.core.lifecycle.topology import Action, Refused, Role, Step
 from k8sfromscratch.machine_tool.layout import KEYS
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, run_on_all
 from k8sfromscratch.provisioning.cluster.known_machines import write_known_machines
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.plan import THIS_HOST, Change
-from k8sfromscratch.provisioning.procedures.key_copies import record_revocations
+from k8sfromscratch.provisioning.procedures.key_copies import record_machines, record_revocations
 from k8sfromscratch.provisioning.procedures.members import node_steps
 from k8sfromscratch.provisioning.procedures.members.etcd_steps import POLL_S, SETTLE_S, converge
 from k8sfromscratch.provisioning.procedures.preflight.survey import Survey, get_survey
@@ -38,7 +40,9 @@ def _describe(deployment: Deployment, steps: Iterable[Step]) -> Iterator[Change]
 
 
 def _remember_machines(survey: Survey) -> None:
-    write_known_machines(survey.deployment.data, survey.known, (each.login for each in survey.deployment.active))
+    deployment = survey.deployment
+    deployed = (each.login for each in deployment.active)
+    record_machines(deployment, write_known_machines(deployment.data, survey.known, deployed))
 
 
 def _read_nodes(survey: Survey) -> Survey:
@@ -105,6 +109,7 @@ def _remove(deployment: Deployment) -> None:
     # A machine is kept despite `prune` if etcd did not respond to the preflight.
     if not (survey.plan.removals or (survey.topology.may_prune and survey.plan.kept)):
         return
+    survey = replace(survey, moves=Placement({}, {}))  # a volume that is still on its node has not moved
     for is_last in deployment.clock.repeat(SETTLE_S * deployment.data.patience, POLL_S):
         survey = _read_nodes(survey)
         plan = plan_changes(survey.topology)

@@ -72,19 +72,19 @@ def _perform(survey: Survey, step: Step, *, is_last: bool) -> None:
     masters, own = {each.name: each for each in deployment.masters}, f"{step.name}={build_peer_url(step.address)}"
     match step.action:
         case Action.FOUND:
-            _start(masters[step.name], ETCD_INITIAL_CLUSTER_STATE="new", ETCD_INITIAL_CLUSTER=own)
+            start_member(masters[step.name], ETCD_INITIAL_CLUSTER_STATE="new", ETCD_INITIAL_CLUSTER=own)
             # A member that is still loading has no data, so the next observation would create the cluster again.
             if not is_last:
                 masters[step.name].remote.wait_for_member()
         case Action.JOIN:
             others = _select_voter(survey, step).add_member(step.address)
-            _start(masters[step.name], ETCD_INITIAL_CLUSTER=f"{own},{others}")
+            start_member(masters[step.name], ETCD_INITIAL_CLUSTER=f"{own},{others}")
             masters[step.name].remote.wait_for_member()
         case Action.PROMOTE:
             _select_voter(survey, step).promote_member(step.member_id)
         case Action.MOVE:
             # In this order, the old address in the list of members shows the next run that the step is not complete.
-            _start(masters[step.name])
+            start_member(masters[step.name])
             _select_voter(survey, step).move_member(step.member_id, step.address)
         case Action.LEAD:
             assert survey.topology.etcd is not None
@@ -101,7 +101,7 @@ def _perform(survey: Survey, step: Step, *, is_last: bool) -> None:
             deployment.report.notify(text)
 
 
-def _start(master: Machine, **variables: str) -> None:
+def start_member(master: Machine, **variables: str) -> None:
     """Restarts the member with its wanted flags, so the rollout need not do that again."""
     master.remote.start_member(master.member_files, variables)
     if not master.pending.has_code and not master.pending.drop_ins:

@@ -9,14 +9,19 @@ from cryptography.hazmat.primitives.serialization import Encoding
 from k8sfromscratch.core.apiserver.authn.revocation import is_covered
 from k8sfromscratch.core.lifecycle.topology import Action, Role, Step
 from k8sfromscratch.provisioning.cluster.deployment import Deployment
-from k8sfromscratch.provisioning.cluster.known_machines import read_known_machines, write_known_machines
+from k8sfromscratch.provisioning.cluster.known_machines import write_known_machines
 from k8sfromscratch.provisioning.connections.remote import Remote
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.keys import retire_certificate
 from k8sfromscratch.provisioning.procedures.drain import drain
-from k8sfromscratch.provisioning.procedures.key_copies import record_departure, record_revocations, update_copies
+from k8sfromscratch.provisioning.procedures.key_copies import (
+    record_departure,
+    record_machines,
+    record_revocations,
+    update_copies,
+)
 from k8sfromscratch.provisioning.procedures.members.etcd_steps import ROTATE, converge, report_step
-from k8sfromscratch.provisioning.procedures.preflight.survey import Survey
+from k8sfromscratch.provisioning.procedures.preflight.survey import Survey, read_known
 from k8sfromscratch.provisioning.procedures.reset import reset_machine
 
 CONTROL_PLANE = ("api-address", "kube-controller-manager", "kube-scheduler", "kube-apiserver")
@@ -114,10 +119,8 @@ def _forget(deployment: Deployment, step: Step) -> None:
         for file in certificates:
             retire_certificate(deployment.data.pki_directory, file)
         update_copies(deployment, {})
-    known = read_known_machines(deployment.data, deployment.masters[0].login)
-    write_known_machines(
-        deployment.data, (each for each in known if (each.name, each.address) != (step.name, step.address))
-    )
+    remaining = [each for each in read_known(deployment) if (each.name, each.address) != (step.name, step.address)]
+    record_machines(deployment, write_known_machines(deployment.data, remaining))
 
 
 def list_locked_out(survey: Survey) -> dict[str, str]:

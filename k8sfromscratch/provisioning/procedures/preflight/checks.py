@@ -3,19 +3,24 @@
     lock ─► `survey`: would the run damage the cluster? ─► each machine's requirements ─► the version of its code
 
 If a machine in the limit is unreachable or has a problem, the deployment changes no machine. A dry run continues
-without such a machine, and its plan names the problem.
+without such a machine, and its plan names the problem. With `skip_unreachable`, a machine that is down is no problem,
+if the API can work without it.
 """
 
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from k8sfromscratch.core.lifecycle.rollout import APISERVER, check_version
+from k8sfromscratch import __version__
+from k8sfromscratch.core.diagnosis.machines import advise_on_lost
+from k8sfromscratch.core.diagnosis.store import describe_lost_quorum
+from k8sfromscratch.core.lifecycle.membership import list_unread_masters
+from k8sfromscratch.core.lifecycle.rollout import APISERVER, check_downgrade, check_version
 from k8sfromscratch.machine_tool.layout import API_PORT, ETCD_CLIENT_PORT, ETCD_PEER_PORT, KUBELET_PORT
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, once, run_on_all
-from k8sfromscratch.provisioning.connections.shell import Presence
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.procedures.lock import hold_lock
 from k8sfromscratch.provisioning.procedures.preflight.requirements import Requirements, find_unmet_requirements
-from k8sfromscratch.provisioning.procedures.preflight.survey import get_survey, refuse
+from k8sfromscratch.provisioning.procedures.preflight.survey import Survey, get_survey, refuse
 
 CONNECT_S = 8
 """The machine's `patience` multiplies this time. It passes only if a port is blocked."""
@@ -24,6 +29,7 @@ CONNECT_S = 8
 @once
 def _check_all(deployment: Deployment) -> None:
     hold_lock(deployment)
+    refuse(_check_pin(deployment))
     survey, problems = get_survey(deployment), deployment.report.problems
 
     def check(machine: Machine) -> list[str]:
@@ -33,16 +39,58 @@ def _check_all(deployment: Deployment) -> None:
         except StepFailed as error:
             return [str(error)]
 
-    unreachable = [each for each in deployment.machines if each.remote.presence is Presence.UNREACHABLE]
+    unreachable = [each for each in deployment.machines if each.is_unreachable]
+    down = [each for each in deployment.masters if isinstance(survey.get_found(each.name, each.address), str)]
+    outage = _explain_outage(survey, [each for each in down if not each.is_active and not each.is_absent])
+    if deployment.data.skip_unreachable and not outage and unreachable:
+        names, unreachable = ", ".join(each.name for each in unreachable), []
+        deployment.report.notify(f"Skipped: {names}. Run `kfs cluster apply` when these machines are back")
     for machine, found in run_on_all(check, [*deployment.active, *unreachable]).items():
         machine.problems = found
         problems |= {machine.name: "; ".join(found)} if found else {}
-    if problems and not (deployment.is_dry or deployment.is_before_restore):
-        advice = [f"to continue without {', '.join(problems)}, exclude them with --limit"]
+    if (outage or (problems and not deployment.is_dry)) and not deployment.is_before_restore:
         lines = [f"{each.name}: {problem}" for each in deployment.machines for problem in each.problems]
-        refuse([*lines, *(advice if any(not each.problems for each in deployment.masters) else ())])
+        refuse([*lines, *(outage or _advise(deployment))])
     if not deployment.is_before_restore:
         refuse([problem for each in deployment.active if not each.problems and (problem := _check_version(each))])
+    refuse(_check_downgrade(deployment))
+
+
+def _explain_outage(survey: Survey, down: Sequence[Machine]) -> list[str]:
+    """Returns the problem if the masters that are down keep the API from working. The run would only wait for it."""
+    masters = survey.deployment.masters
+    holders, unread = sum(bool(each.data) for each in survey.topology.machines), list_unread_masters(survey.topology)
+    may_have_quorum = holders > len(unread) or not survey.topology.is_etcd_unknown
+    if survey.find_apiserver() or not down or (may_have_quorum and len(down) < len(masters)):
+        return []
+    if len(masters) == 1:
+        return [f"the only master is down: {advise_on_lost(down[0].name, is_master=True, is_only_master=True)}"]
+    return [str(describe_lost_quorum([each.name for each in down], len(masters)))]
+
+
+def _advise(deployment: Deployment) -> Iterator[str]:
+    failed = [each for each in deployment.machines if each.problems]
+    yield from (advise_on_lost(each.name, is_master=each.is_master) for each in failed if each.is_unreachable)
+    if any(each not in failed for each in deployment.masters):
+        skip = "add --skip-unreachable, or " if all(each.is_unreachable for each in failed) else ""
+        yield f"to continue without {', '.join(each.name for each in failed)}, {skip}exclude them with --limit"
+
+
+def _check_pin(deployment: Deployment) -> list[str]:
+    pinned = deployment.settings.kfs_version
+    problem = f"kfs_version is {pinned}, but this host has {__version__}: install {pinned}, or change the setting"
+    return [problem] if pinned and pinned != __version__ else []
+
+
+def _check_downgrade(deployment: Deployment) -> list[str]:
+    """The masters have the cluster's version, also if `--limit` excludes them."""
+    usable = [each for each in deployment.active if not each.problems]
+    for master in deployment.masters if usable and not deployment.data.allow_downgrade else ():
+        installed = master.installation.release
+        current = installed.current if installed.is_in_use else None
+        if current and (problem := check_downgrade(master.name, current, usable[0].wanted_release)):
+            return [problem]
+    return []
 
 
 def _check_machine(machine: Machine) -> list[str]:

@@ -13,8 +13,9 @@ a machine may have keys and units although no cluster exists yet. Only `has_join
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
+from k8sfromscratch.core.diagnosis.machines import advise_on_lost
 from k8sfromscratch.core.lifecycle.departures import plan_changes
-from k8sfromscratch.core.lifecycle.topology import Topology
+from k8sfromscratch.core.lifecycle.topology import Plan, Topology
 from k8sfromscratch.provisioning.connections.installation import Installation
 from k8sfromscratch.provisioning.fingerprints import IDENTITY
 from k8sfromscratch.provisioning.procedures.preflight.observed import Observation, build_topology, list_installations
@@ -63,13 +64,18 @@ def check_store(machines: Sequence[Observation], *, has_own_etcd: bool) -> list[
     return problems
 
 
-def find_problems(machines: Sequence[Observation], control_host: ControlHost) -> list[str]:
-    """Returns the problems of the first guard that finds any, because later ones would report their consequences."""
-    guards = (_check_keys, _check_settings, _check_new_cluster, _check_api_address, _check_changes)
+def find_problems(machines: Sequence[Observation], control_host: ControlHost, plan: Plan | None = None) -> list[str]:
+    """Returns the problems of the first guard that finds any, because later ones would report their consequences.
+
+    `plan` is that of the machines' changes, if the caller has it.
+    """
+    guards = (_check_keys, _check_settings, _check_new_cluster, _check_api_address)
     for guard in (_check_settings, _check_api_address) if control_host.is_before_restore else guards:
         if found := list(dict.fromkeys(guard(machines, control_host))):
             return found
-    return []
+    if control_host.is_before_restore:
+        return []
+    return list(dict.fromkeys((plan or plan_changes(control_host.build_topology(machines))).problems))
 
 
 def _check_keys(machines: Sequence[Observation], control_host: ControlHost) -> Iterable[str]:
@@ -112,7 +118,7 @@ def _check_new_cluster(machines: Sequence[Observation], control_host: ControlHos
         for machine in unread:
             yield (
                 f"the master {machine.node.name} may contain the cluster's data and keys, but cannot be read:"
-                f" {machine.found}"
+                f" {machine.found}. To continue, {advise_on_lost(machine.node.name, is_master=True, is_only_master=True)}"
             )
         return
     problem = f"the masters ({', '.join(machine.node.name for machine in masters)}) have no data of etcd"
@@ -143,7 +149,3 @@ def _check_api_address(machines: Sequence[Observation], control_host: ControlHos
                     f"api_address {control_host.api_address} belongs to {machine.node.name}, which is no longer a master"
                     " at this address: change or remove api_address"
                 )
-
-
-def _check_changes(machines: Sequence[Observation], control_host: ControlHost) -> Iterable[str]:
-    return plan_changes(control_host.build_topology(machines)).problems

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 
+from k8sfromscratch.core.diagnosis.machines import FREE_MIN_MB, measure_clock_offset_s
 from k8sfromscratch.provisioning.artifacts.wheelhouse import ARCHITECTURES
 from k8sfromscratch.provisioning.connections.machine_facts import MachineFacts
 from k8sfromscratch.provisioning.system import PYTHONS, describe_supported_releases
@@ -14,12 +15,6 @@ from k8sfromscratch.provisioning.system import PYTHONS, describe_supported_relea
 MEMORY_MB = {"masters": 900, "workers": 450}
 DISK_MB = 1500
 """Required free space below /opt and /var/lib for the environment, images and etcd."""
-DEPLOYED_DISK_MB = 300
-"""Required free space if the project is already installed. Its parts are replaced one after the other."""
-CLOCK_APART_S = 5
-"""Maximum difference to the control host's clock, because certificates and leases depend on the clocks. Two machines
-differ by at most twice this value.
-"""
 PORTS = {
     "masters": {
         2379: "etcd's clients",
@@ -109,18 +104,16 @@ def _check_resources(facts: MachineFacts, requirements: Requirements) -> Iterabl
     memory_mb = max((MEMORY_MB[group] for group in requirements.groups if group in MEMORY_MB), default=0)
     if facts.memory_mb < memory_mb:
         yield f"memory is {facts.memory_mb} MB: at least {memory_mb} MB are needed"
-    needed_mb = DEPLOYED_DISK_MB if facts.deployed else DISK_MB
+    needed_mb = FREE_MIN_MB if facts.deployed else DISK_MB
     for mount_point, free_mb in facts.disk_mb.items():
         if free_mb < needed_mb:
-            yield f"{mount_point} has {free_mb} MB free: at least {needed_mb} MB are needed"
+            yield f"{mount_point} has {free_mb} MB free: at least {needed_mb} MB are needed, so free some space"
     if facts.swap and not requirements.allows_swap:
         yield "swap is on: run `swapoff --all` and remove it from /etc/fstab, or set `swap: allow`"
 
 
 def _check_clock(facts: MachineFacts, asked_s: tuple[float, float]) -> Iterable[str]:
-    before_s, after_s = asked_s
-    apart_s = min(facts.clock_s - before_s, 0.0) or max(facts.clock_s - after_s, 0.0)
-    if abs(apart_s) > CLOCK_APART_S:
+    if apart_s := measure_clock_offset_s([facts.clock_s], asked_s):
         yield f"the clock differs by {apart_s:+.0f} s from this host's: correct it, preferably with NTP on both"
 
 

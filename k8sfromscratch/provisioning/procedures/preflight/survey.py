@@ -8,10 +8,12 @@ the inventory. `procedures.members` continues from the result, and reads the mas
 """
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 
+from k8sfromscratch.api.objects import Object
 from k8sfromscratch.core.lifecycle.departures import plan_changes
+from k8sfromscratch.core.lifecycle.local_volumes import Placement
 from k8sfromscratch.core.lifecycle.topology import Action, Plan, Topology
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, once, run_on_all
 from k8sfromscratch.provisioning.cluster.host_data import Node
@@ -23,8 +25,9 @@ from k8sfromscratch.provisioning.errors import StepFailed, Unreachable
 from k8sfromscratch.provisioning.fingerprints import list_rotated_fingerprints
 from k8sfromscratch.provisioning.procedures.key_copies import take_newer_keys
 from k8sfromscratch.provisioning.procedures.preflight.guards import ControlHost, check_store, find_problems
-from k8sfromscratch.provisioning.procedures.preflight.observed import Observation, find_apiserver
+from k8sfromscratch.provisioning.procedures.preflight.observed import Observation, find_apiserver, list_installations
 from k8sfromscratch.provisioning.procedures.preflight.requirements import NO_SUDO, NOT_ROOT
+from k8sfromscratch.provisioning.procedures.preflight.volume_placement import plan_moves
 
 READINGS, PAUSE_S = 4, 3
 """A member that has just started, or has lost its leader, is healthy within these readings."""
@@ -38,10 +41,27 @@ class Survey:
     """By the name and the address of the machine."""
     known: tuple[KnownMachine, ...]
     control_host: ControlHost
+    moves: Placement = field(default_factory=lambda: Placement({}, {}))
+    """The volumes of machines that leave. `topology` lacks those that will move."""
 
     @cached_property
     def topology(self) -> Topology:
-        return self.control_host.build_topology(self.observations)
+        found, moved = self.control_host.build_topology(self.observations), {each.name for each in self.moves.targets}
+        volumes = {
+            node: tuple(each for each in own if each.split()[0] not in moved) for node, own in found.volumes.items()
+        }
+        return replace(found, volumes=volumes, unmovable={each.name: why for each, why in self.moves.obstacles.items()})
+
+    @property
+    def leaving(self) -> dict[str, Remote]:
+        """The machines that still respond, and whose names have left the file."""
+        listed = {each.name for each in self.deployment.machines}
+        responding = (each for each, _ in list_installations(self.observations) if each.node.name not in listed)
+        return {each.node.name: self.remotes[each.key] for each in responding}
+
+    @property
+    def unfinished_moves(self) -> Mapping[str, Object]:
+        return found[1].moves if (found := find_apiserver(self.observations)) else {}
 
     @cached_property
     def plan(self) -> Plan:
@@ -71,7 +91,7 @@ class Survey:
                 found = _read(remote, with_nodes=with_nodes, with_release=False)
             return replace(each, found=found, is_excluded=not each.is_former and remote.presence is not Presence.ACTIVE)
 
-        known = {(each.name, each.address) for each in _read_known(self.deployment)}
+        known = {(each.name, each.address) for each in read_known(self.deployment)}
         remaining = [index for index, each in enumerate(self.observations) if not each.is_former or each.key in known]
         return replace(self, observations=tuple(run_on_all(update, remaining).values()))
 
@@ -85,10 +105,10 @@ def refuse(problems: Sequence[str]) -> None:
 @once
 def get_survey(deployment: Deployment) -> Survey:
     """Raises StepFailed with all problems."""
-    known = _read_known(deployment)
-    remotes = {(each.name, each.address): each.remote for each in deployment.machines}
-    formers = {(each.name, each.address): each for each in known if (each.name, each.address) not in remotes}
-    remotes |= {key: deployment.connect(each) for key, each in formers.items()}
+    known = read_known(deployment)
+    listed = {(each.name, each.address): each.remote for each in deployment.machines}
+    formers = {(each.name, each.address): each for each in known if (each.name, each.address) not in listed}
+    remotes = listed | {key: deployment.connect(each) for key, each in formers.items()}
     successors = {each.address: f"{each.name} has its address" for each in deployment.machines}
     left_out = [
         each for each in deployment.machines if not each.is_master and each.remote.presence is Presence.EXCLUDED
@@ -115,6 +135,10 @@ def get_survey(deployment: Deployment) -> Survey:
     if not deployment.is_before_restore:
         refuse(check_store(observations, has_own_etcd=deployment.settings.external_etcd is None))
         take_newer_keys(deployment, [each for each in deployment.masters if each.installation.keys])
+        known = read_known(deployment)  # the masters may know more than this host did
+        formers = {(each.name, each.address): each for each in known if (each.name, each.address) not in listed}
+        remotes |= {key: deployment.connect(each) for key, each in formers.items() if key not in remotes}
+        found |= run_on_all(read, formers.keys() - found.keys())
     control_host = _read_control_host(deployment)
     observations += [
         _check_former(each, found[key], deployment.machines, control_host) for key, each in formers.items()
@@ -122,20 +146,31 @@ def get_survey(deployment: Deployment) -> Survey:
     survey = Survey(deployment, tuple(observations), remotes, tuple(known), control_host)
     # A dry run does not start the masters, and the guards need their state.
     if not any(each.remote.presence is Presence.TO_START for each in deployment.masters):
-        survey = _judge(survey)
+        survey = _judge(_add_moves(survey))
     for machine in deployment.masters:
         machine.is_moving = any((step.action, step.name) == (Action.MOVE, machine.name) for step in survey.plan.joins)
     return survey
 
 
-def _read_known(deployment: Deployment) -> list[KnownMachine]:
-    return read_known_machines(deployment.data, deployment.masters[0].login)
+def read_known(deployment: Deployment) -> list[KnownMachine]:
+    return read_known_machines(deployment.data, deployment.masters[0].login, deployment.key_store.read())
+
+
+def _add_moves(survey: Survey) -> Survey:
+    deployment, api = survey.deployment, survey.find_apiserver()
+    leaving = {name: remote for name, remote in survey.leaving.items() if survey.topology.volumes.get(name)}
+    if api is None or not leaving or deployment.is_before_restore or deployment.is_limited:
+        return survey
+    return replace(survey, moves=plan_moves(deployment, api.list_volume_objects(), leaving))
 
 
 def _judge(survey: Survey) -> Survey:
     """Reads the masters again while a member that is starting could explain the problems."""
     for remaining in reversed(range(READINGS)):
-        problems, topology = tuple(find_problems(survey.observations, survey.control_host)), survey.topology
+        problems, topology = (
+            tuple(find_problems(survey.observations, survey.control_host, survey.plan)),
+            survey.topology,
+        )
         is_settled = topology.etcd is not None and all(member.is_healthy for member in topology.etcd.members)
         is_started = any(machine.is_etcd_started for machine in topology.machines)
         if not (remaining and problems and problems == survey.plan.problems and is_started) or is_settled:
@@ -151,6 +186,8 @@ def _read(remote: Remote, *, with_nodes: bool = True, with_release: bool = True)
     if remote.presence in (Presence.TO_CREATE, Presence.TO_START):
         return Installation() if remote.presence is Presence.TO_CREATE else "it does not run"
     try:
+        if remote.presence is Presence.EXCLUDED and with_release:  # the lock has tested the others
+            remote.require_response()
         found = remote.read_installation(with_nodes=with_nodes, with_release=with_release)
     except Unreachable as error:
         return error.reason

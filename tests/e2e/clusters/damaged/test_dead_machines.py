@@ -139,7 +139,9 @@ def test_a_lab_keeps_a_machine_with_a_volume_until_the_user_agrees(clusters: Clu
     cluster.write(workers=1)
     cluster.apply()
     check_spread(cluster)
-    cluster.kubectl("apply", "-f-", stdin=VOLUME)
+    cluster.kubectl(
+        "apply", "-f-", stdin=VOLUME + "  nodeSelector: {kubernetes.io/hostname: worker-1}\n"
+    )  # cannot move
     cluster.kubectl("wait", "pod/holder", "--for=condition=Ready", "--timeout=300s")
     cluster.write(workers=0)
     for words in (["plan"], ["plan", "--prune", "--discard-volumes"]):

@@ -222,7 +222,12 @@ def test_a_restore_keeps_the_ranges_of_the_backup(site: Site) -> None:
 
 def test_a_backup_of_a_later_release_is_refused(site: Site) -> None:
     site["master-1"].code = NEXT_RELEASE
-    refuse(site, f"release {NEXT_RELEASE.version} wrote the backup", build_restore(site, back_up(site)))
+    refuse(
+        site,
+        f"release {NEXT_RELEASE.version} wrote the backup",
+        build_restore(site, back_up(site)),
+        allow_downgrade=True,
+    )
 
 
 @pytest.mark.parametrize("source", ["this host", "balancer"])

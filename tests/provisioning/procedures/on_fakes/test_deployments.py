@@ -44,7 +44,7 @@ def test_the_order_of_a_new_cluster_and_of_an_upgrade(empty: Site) -> None:
     start += ["api_address", "Members | Replaced nodes"]
     nodes = ["registry", "runtime", "node", "log_collector"]
     end = ["renewal", "backup", "node_ready", "Checks | The add-ons' pods are available", "checks"]
-    end += ["Rollout | The cluster is healthy", *["Members | Machines that leave"] * 2]
+    end += ["Rollout | The cluster is healthy", *["Members | Machines that leave"] * 2, "Checks | Earlier failures"]
     empty.list_machines(*ONE)
     empty.apply()
     assert empty.executor.done == [*start, "addons", *nodes, *end]

@@ -27,7 +27,7 @@ def test_the_fake_overrides_each_call_with_the_same_signature() -> None:
     def describe(value: object) -> inspect.Signature:
         return inspect.signature(value.fget if isinstance(value, property) else value)
 
-    names = [name for name in vars(Remote) if not name.startswith("_")]
+    names = [name for name in dir(Remote) if not name.startswith("_")]
     assert [name for name in names if getattr(FakeRemote, name) is getattr(Remote, name)] == []
     assert {name: describe(getattr(FakeRemote, name)) for name in dir(FakeRemote) if not name.startswith("_")} == {
         name: describe(getattr(Remote, name)) for name in names

@@ -145,9 +145,9 @@ def test_the_addons_wait_for_all_machines(site: Site, monkeypatch, code, image: 
 
 
 def test_a_limited_upgrade_does_not_go_back_for_its_last_check(site: Site) -> None:
-    site.world.broken_addons = RELEASE.version
+    breaking = {"master-1 switch": lambda: setattr(site.world, "broken_addons", RELEASE.version)}
     with pytest.raises(StepFailed, match="add-ons' pods are not available"):
-        upgrade(site, without=["worker-1"])
+        upgrade(site, without=["worker-1"], after=breaking)
     assert site.list_calls("undo", "commit") == []
 
 

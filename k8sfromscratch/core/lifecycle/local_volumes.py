@@ -1,0 +1,129 @@
+"""Chooses new nodes for the local volumes of nodes that leave or are lost, and builds their objects.
+
+A node is suitable if it has room, and if the pods of the claim may run on it. Volumes that one pod uses stay together.
+Replicas of one workload get different nodes if possible. Only the directories of our own provisioner move.
+"""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from k8sfromscratch.api import volume_fields
+from k8sfromscratch.api.objects import Object, annotations_of, controller_of, key_of, spec_of
+from k8sfromscratch.api.pods.spec import is_terminal
+from k8sfromscratch.core.pods.node_selection import is_selected_by_pod
+from k8sfromscratch.core.pods.tolerations import find_tolerations
+from k8sfromscratch.core.volumes.provisioning import build_node_affinity, must_delete
+
+DIRECTORY = "/var/lib/k8sfromscratch/volumes"
+SPARE_BYTES = 512 * 2**20
+"""What a node keeps free beside its new volumes."""
+
+
+@dataclass(frozen=True)
+class LocalVolume:
+    name: str
+    node: str
+    claim: str
+    """NAMESPACE/NAME"""
+
+    def __str__(self) -> str:
+        return f"volume {self.name} of the claim {self.claim}"
+
+
+class Storage(NamedTuple):
+    """The directory of the volumes on one machine."""
+
+    free_bytes: int
+    sizes_bytes: Mapping[str, int]
+
+
+class Placement(NamedTuple):
+    targets: dict[LocalVolume, str]
+    obstacles: dict[LocalVolume, str]
+
+
+def list_local_volumes(volumes: Sequence[Object]) -> list[LocalVolume]:
+    """Returns those of our provisioner, unless it is about to delete them."""
+    return [
+        LocalVolume(key_of(each), annotations_of(each)[volume_fields.LOCAL_NODE], _name_claim(each))
+        for each in volumes
+        if volume_fields.LOCAL_NODE in annotations_of(each)
+        and spec_of(each).get("local") == {"path": f"{DIRECTORY}/{key_of(each)}"}
+        and not must_delete(each, volume_fields.LOCAL_PROVISIONER)
+    ]
+
+
+def _name_claim(volume: Object) -> str:
+    claim = spec_of(volume).get("claimRef", {})
+    return f"{claim.get('namespace', '')}/{claim.get('name', '')}"
+
+
+def list_users(volumes: Sequence[LocalVolume], pods: Sequence[Object]) -> list[Object]:
+    """Returns the pods that need one of the volumes."""
+    claims = {each.claim for each in volumes}
+    return [pod for pod in pods if not is_terminal(pod) and not claims.isdisjoint(_list_claims(pod))]
+
+
+def _list_claims(pod: Object) -> Iterator[str]:
+    for each in spec_of(pod).get("volumes", ()):
+        if "persistentVolumeClaim" in each:
+            yield f"{pod['metadata']['namespace']}/{each['persistentVolumeClaim']['claimName']}"
+        elif "ephemeral" in each:
+            yield f"{key_of(pod)}-{each['name']}"
+
+
+def place_volumes(
+    sizes_bytes: Mapping[LocalVolume, int],
+    staying: Sequence[LocalVolume],
+    pods: Sequence[Object],
+    nodes: Sequence[Object],
+    free_bytes: Mapping[str, int],
+) -> Placement:
+    """`sizes_bytes` has the volumes that need one of the `nodes`. `staying` are the cluster's other local volumes."""
+    result, free = Placement({}, {}), dict(free_bytes)
+    places = {key_of(pod): spec_of(pod).get("nodeName") for pod in pods}
+    for group in sorted(_group(list(sizes_bytes), pods), key=lambda each: -sum(map(sizes_bytes.__getitem__, each))):
+        users, size_bytes = list_users(group, pods), sum(map(sizes_bytes.__getitem__, group))
+        owners = [owner for pod in users if (owner := controller_of(pod))]
+        crowded = {places[key_of(pod)] for pod in pods if pod not in users and controller_of(pod) in owners}
+        fixed = {each.node for each in staying if list_users([each], users)}  # an interrupted run has moved these
+        allowed = [key_of(node) for node in nodes if _accepts(node, users, key_of(node) in crowded)]
+        allowed = [name for name in allowed if name in fixed or not fixed]
+        if fitting := [name for name in allowed if free[name] >= size_bytes + SPARE_BYTES]:
+            target = max(fitting, key=lambda name: (name not in crowded, free[name]))
+            free[target] -= size_bytes
+            places |= dict.fromkeys(map(key_of, users), target)
+            result.targets.update(dict.fromkeys(group, target))
+        else:
+            room = f"no node that accepts its pods has {(size_bytes + SPARE_BYTES) // 2**20} MiB free"
+            result.obstacles.update(dict.fromkeys(group, room if allowed else "no other node accepts its pods"))
+    return result
+
+
+def _group(volumes: Sequence[LocalVolume], pods: Sequence[Object]) -> list[list[LocalVolume]]:
+    groups = [[each] for each in volumes]
+    for pod in list_users(volumes, pods):
+        used = [group for group in groups if list_users(group, [pod])]
+        groups = [*(group for group in groups if group not in used), [each for group in used for each in group]]
+    return groups
+
+
+def _accepts(node: Object, pods: Sequence[Object], has_replica: bool) -> bool:
+    """A claim without pods gets a node for a pod without tolerations."""
+    taints = [each for each in spec_of(node).get("taints", ()) if each["effect"] != "PreferNoSchedule"]
+    for spec in [*map(spec_of, pods)] or [{}]:
+        avoids = (
+            spec.get("affinity", {}).get("podAntiAffinity", {}).get("requiredDuringSchedulingIgnoredDuringExecution")
+        )
+        is_tolerated = all(find_tolerations(spec.get("tolerations", ()), taint) for taint in taints)
+        if (avoids and has_replica) or not (is_tolerated and is_selected_by_pod(node, spec)):
+            return False
+    return True
+
+
+def build_moved(volume: Object, node: str) -> Object:
+    """Returns the PersistentVolume with another node."""
+    metadata = volume["metadata"] | {"annotations": {**annotations_of(volume), volume_fields.LOCAL_NODE: node}}
+    affinity = build_node_affinity({"metadata": {"name": node}})
+    return volume | {"metadata": metadata, "spec": volume["spec"] | {"nodeAffinity": affinity}}

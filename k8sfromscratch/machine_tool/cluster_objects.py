@@ -1,0 +1,54 @@
+"""Reads the API's objects for a diagnosis, and compares the add-ons with their manifests. Runs on a master."""
+
+from collections.abc import Sequence
+from typing import Any
+
+from k8sfromscratch.api.conditions import condition_of
+from k8sfromscratch.api.objects import annotations_of, key_of
+from k8sfromscratch.machine_tool import nodes, objects, volumes
+from k8sfromscratch.machine_tool.api import Object, connect
+
+REPLACEABLE_KINDS = ("Deployment", "DaemonSet", "Service", "ConfigMap", "Role", "RoleBinding")
+"""Endings of the kinds whose objects a user can delete and deploy again, without a loss of data."""
+
+
+def read(namespaces: Sequence[str]) -> dict[str, Any]:
+    """Returns the result of `nodes.list_workloads`, and:
+
+    missing, edited    objects of the add-ons, as arguments of kubectl
+    drained, moving    the nodes and volumes that an interrupted command has left
+    unavailable        the name of an APIService → the reason
+    """
+    api, found = connect(), nodes.list_workloads(namespaces)
+    wanted = [each for each in objects.read_installed() if each["kind"] != "Node" and not objects.is_removed(each)]
+    pairs = [(manifest, api.get(manifest)) for manifest in wanted]
+    services = api.list_items("/apis/apiregistration.k8s.io/v1/apiservices")
+    conditions = {key_of(each): condition_of(each, "Available") or {} for each in services}
+    return {
+        **found,
+        "missing": [_describe(manifest) for manifest, live in pairs if live is None],
+        "edited": [_describe(manifest) for manifest, live in pairs if live and is_edited(manifest, live)],
+        "drained": [key_of(node) for node in found["nodes"] if nodes.CORDONED in annotations_of(node)],
+        "moving": list(volumes.read_moves(api)),
+        "unavailable": {
+            name: each.get("message", "") for name, each in conditions.items() if each.get("status") == "False"
+        },
+    }
+
+
+def _describe(manifest: Object) -> str:
+    namespace = manifest["metadata"].get("namespace")
+    return f"{manifest['kind'].lower()}/{manifest['metadata']['name']}" + (f" -n {namespace}" if namespace else "")
+
+
+def is_edited(manifest: Object, live: Object) -> bool:
+    """The replicas belong to the user, and fields that only the live object has may be defaults."""
+    return manifest["kind"].endswith(REPLACEABLE_KINDS) and not _contains(live, manifest)
+
+
+def _contains(live: Any, wanted: Any) -> bool:
+    if isinstance(wanted, dict) and isinstance(live, dict):
+        return all(_contains(live.get(key), value) for key, value in wanted.items() if key != "replicas")
+    if isinstance(wanted, list) and isinstance(live, list):
+        return len(live) == len(wanted) and all(map(_contains, live, wanted))
+    return bool(live == wanted or not (live or wanted))

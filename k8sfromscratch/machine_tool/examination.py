@@ -1,0 +1,166 @@
+"""Reads all that a diagnosis needs from this machine, at the same time. It changes nothing, and needs no API."""
+
+import base64
+import json
+import os
+import re
+import socket
+import subprocess
+import time
+from collections.abc import Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from itertools import pairwise
+from pathlib import Path
+from typing import Any
+
+from k8sfromscratch.api import backup_status
+from k8sfromscratch.machine_tool import facts, layout, probe, releases
+
+CONNECT_S, COMMAND_S, SIZES_S = 3.0, 10.0, 3.0
+CRASH_S, CRASHES_MIN = 20, 2
+"""A service crashes if it has started less than this time ago, and systemd has restarted it this often within a minute."""
+RESTART_MESSAGE = "MESSAGE_ID=5eb03494b6584870a536b337290809b3"
+"""systemd's SD_MESSAGE_UNIT_RESTART_SCHEDULED."""
+DISKS = ("/var/lib", layout.ETCD_DATA, "/var/lib/kubelet", "/var/lib/containerd", layout.VOLUMES, "/var/log", "/opt")
+CROWDED_BYTES = 2**30
+"""With less free space, the volumes are measured."""
+
+
+def read(
+    checks: Mapping[str, Sequence[str]],
+    ports: Sequence[tuple[str, int]],
+    sysctls: Mapping[str, str],
+    records: Sequence[str],
+    patience: float,
+) -> dict[str, Any]:
+    """Returns the fields of `core.diagnosis.observations.Examination`. `records` are names of files among the keys."""
+    began_s = time.time()
+    with ThreadPoolExecutor(len(checks) + len(ports) + 1) as pool:
+        installed = pool.submit(facts.read, patience, with_nodes=False, with_release=True)
+        errors = {name: pool.submit(probe.explain, words, patience) for name, (_, words) in checks.items()}
+        states = [(*each, pool.submit(_connect, *each, CONNECT_S * patience)) for each in ports]
+        services, drop_ins = _read_services({unit for unit, _ in checks.values()}, COMMAND_S * patience)
+        found = {"services": services, "disks": list(_read_disks()), "certificates": dict(_read_certificates())}
+    edited = releases.list_differences(releases.ROOT, releases.GOOD) if releases.GOOD.exists() else []
+    return {
+        **found,
+        **installed.result(),
+        "problems": {name: (checks[name][0], error.result()) for name, error in errors.items() if error.result()},
+        "closed_ports": [(address, port, state.result()) for address, port, state in states if state.result()],
+        "wrong_sysctls": [
+            key for key, value in sysctls.items() if _read(f"/proc/sys/{key.replace('.', '/')}") != value
+        ],
+        "changed_files": [*(f"/{name}" for name in edited), *drop_ins],
+        "is_restore_unfinished": Path(layout.ETCD_DATA, "restore-unfinished").exists(),
+        "has_etcd_data": Path(layout.ETCD_DATA, "db/data.mdb").exists(),
+        "keys": _read_records(records),
+        "backup": _read(backup_status.FILE) if "kfs-backup.timer" in services else "",
+        "clock_s": (began_s, time.time()),
+    }
+
+
+def _read(path: str | Path) -> str:
+    with suppress(OSError):
+        return Path(path).read_text(errors="replace").strip()
+    return ""
+
+
+def _run(timeout_s: float, *argv: str) -> str:
+    try:
+        return subprocess.run(argv, capture_output=True, text=True, errors="replace", timeout=timeout_s).stdout.strip()
+    except subprocess.TimeoutExpired:
+        raise TimeoutError(
+            f"{argv[0]} does not respond within {timeout_s:g} s, so the machine may need a reboot"
+        ) from None
+
+
+def _connect(address: str, port: int, timeout_s: float) -> str:
+    try:
+        socket.create_connection((address, port), timeout_s).close()
+    except OSError as error:
+        return "refused" if isinstance(error, ConnectionRefusedError) else "blocked"
+    return ""
+
+
+def _list_units() -> list[Path]:
+    return [releases.ROOT / name for name in releases.list_files(releases.ROOT) if name.startswith(releases.UNITS)]
+
+
+def _read_services(required: set[str], timeout_s: float) -> tuple[dict[str, tuple[str, bool, str]], list[str]]:
+    """Also returns the drop-ins of our components. A timer stands for its service."""
+    own = {timer.name if (timer := unit.with_suffix(".timer")).exists() else unit.name for unit in _list_units()}
+    names, services, drop_ins = sorted(own | required), {}, []
+    wanted = (
+        "--property=LoadState,ActiveState,SubState,UnitFileState,NRestarts,DropInPaths,ExecMainStartTimestampMonotonic"
+    )
+    for name, block in zip(names, _run(timeout_s, "systemctl", "show", wanted, *names).split("\n\n"), strict=False):
+        unit = dict(line.partition("=")[::2] for line in block.splitlines())
+        state = "running" if unit.get("ActiveState") in ("active", "activating", "reloading") else "stopped"
+        log = _explain_crashes(name, unit, timeout_s) if state == "running" else ""
+        state = "missing" if unit.get("LoadState") == "not-found" else "crashing" if log else state
+        services[name] = state, unit.get("UnitFileState") == "enabled", log
+        if f"ExecStart={layout.VENV}" in _read(Path(layout.UNITS, name)):
+            drop_ins += [path for path in unit.get("DropInPaths", "").split() if f"/{name}.d/" in path]
+    return services, drop_ins
+
+
+def _explain_crashes(name: str, unit: Mapping[str, str], timeout_s: float) -> str:
+    """Returns the last line of the service before its last end, or "" if it does not crash."""
+    age_s = time.monotonic() - int(unit.get("ExecMainStartTimestampMonotonic") or 0) / 1e6
+    if int(unit.get("NRestarts") or 0) < CRASHES_MIN or (age_s > CRASH_S and unit["SubState"] != "auto-restart"):
+        return ""
+    journal = ("journalctl", "--quiet", "--since=-60s")
+    restarts = _run(timeout_s, *journal, "--output=short-unix", f"UNIT={name}", RESTART_MESSAGE).splitlines()
+    times_s = [float(line.split()[0]) for line in restarts]
+    if len(times_s) < CRASHES_MIN:
+        return ""
+    if unit["SubState"] != "auto-restart" and age_s > 2 * max(new - old for old, new in pairwise(times_s)):
+        return ""  # it was repaired: a restart by hand does not always reset NRestarts
+    lines = _run(timeout_s, *journal, "--output=cat", f"--until=@{times_s[-1]}", f"_SYSTEMD_UNIT={name}")
+    return lines.rpartition("\n")[2][-300:] or "it logs nothing"
+
+
+def _read_disks() -> Iterator[tuple[str, int, bool, str]]:
+    """Yields each file system once. An overlay has its own device, but the figures of the file system below it."""
+    seen = set()
+    for path in filter(os.path.isdir, DISKS):
+        found = os.statvfs(path)
+        free_bytes = found.f_bavail * found.f_frsize
+        if (identity := (found.f_blocks, found.f_files, free_bytes >> 26)) not in seen:
+            seen.add(identity)
+            largest = _find_largest_volume() if free_bytes < CROWDED_BYTES else ""
+            yield path, free_bytes, bool(found.f_favail or not found.f_files), largest
+
+
+def _find_largest_volume() -> str:
+    with suppress(TimeoutError):
+        if volumes := [*map(str, Path(layout.VOLUMES).glob("*"))]:
+            sizes = (line.split("\t") for line in _run(SIZES_S, "du", "-smx", *volumes).splitlines())
+            size_mb, path = max(((int(size), path) for size, path in sizes), default=(0, ""))
+            return f"{Path(path).name} with {size_mb} MB"
+    return ""
+
+
+def _read_certificates() -> Iterator[tuple[str, tuple[float, ...]]]:
+    """Yields the files that the units name. Of several CAs in a file, the last one counts."""
+    from cryptography import x509
+
+    units = "\n".join(map(_read, _list_units()))
+    for path in sorted({*re.findall(rf"{layout.KUBERNETES}/[\w/-]+\.(?:crt|kubeconfig)\b", units)}):
+        text = _read(path)
+        try:
+            inline = re.search(r"client-certificate-data: (\S+)", text)
+            held = x509.load_pem_x509_certificates(base64.b64decode(inline[1]) if inline else text.encode())
+        except ValueError:
+            yield path, ()
+        else:
+            used = held[-1 if path.endswith("ca.crt") else 0]
+            yield path, (used.not_valid_before_utc.timestamp(), used.not_valid_after_utc.timestamp())
+
+
+def _read_records(names: Sequence[str]) -> str:
+    with suppress(ValueError, KeyError, TypeError):
+        keys = json.loads(_read(layout.KEYS))
+        return json.dumps(keys | {"files": {name: keys["files"][name] for name in names if name in keys["files"]}})
+    return ""

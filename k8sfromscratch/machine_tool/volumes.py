@@ -1,0 +1,118 @@
+"""Moves the object of a local volume to another node, and hashes a volume's files. `volumes.sh` copies the files.
+
+The API does not let the node of a PersistentVolume change, so `rebind` deletes the object and creates it again. A ConfigMap
+keeps the new object from before the deletion until its files are in place, so that a later run can complete the move.
+All functions raise ToolError and OSError, and can be repeated.
+"""
+
+import errno
+import hashlib
+import json
+import os
+import stat
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+from k8sfromscratch.machine_tool import layout
+from k8sfromscratch.machine_tool.api import ANSWER_S, Api, Object, connect
+from k8sfromscratch.machine_tool.errors import ToolError
+
+VOLUMES, CONFIG_MAPS = "/api/v1/persistentvolumes", "/api/v1/namespaces/kube-system/configmaps"
+JOURNAL = "moving-volumes"
+BLOCK_BYTES, POLL_S = 2**20, 0.2
+
+
+def list_objects() -> dict[str, list[Object]]:
+    """Returns the `nodes`, the `persistentvolumes`, and the `pods` that have claims."""
+    api = connect()
+    found = {plural: api.list_items(f"/api/v1/{plural}") for plural in ("nodes", "persistentvolumes", "pods")}
+    return found | {"pods": list(filter(has_claims, found["pods"]))}
+
+
+def has_claims(pod: Object) -> bool:
+    return any(each.keys() & {"persistentVolumeClaim", "ephemeral"} for each in pod["spec"].get("volumes", ()))
+
+
+def read_moves(api: Api) -> dict[str, Object]:
+    """Returns the new object of each volume whose move has not ended."""
+    journal = api.request("GET", f"{CONFIG_MAPS}/{JOURNAL}") or {}
+    return {name: json.loads(text) for name, text in journal.get("data", {}).items()}
+
+
+def rebind(volume: Object, node: str) -> None:
+    """Replaces the PersistentVolume by `volume`, which belongs to `node`. Its claim stays, and is bound again."""
+    api, name = connect(), volume["metadata"]["name"]
+    path, entry = f"{VOLUMES}/{name}", {"data": {name: json.dumps(volume)}}
+    if api.request("PATCH", f"{CONFIG_MAPS}/{JOURNAL}", entry) is None:
+        api.request("POST", CONFIG_MAPS, {"metadata": {"name": JOURNAL}} | entry)
+    if claim := volume["spec"].get("claimRef"):
+        claim_path = "/api/v1/namespaces/{namespace}/persistentvolumeclaims/{name}".format(**claim)
+        if (bound := api.request("GET", claim_path)) and bound["spec"].get("volumeName") == name:
+            api.request(
+                "PATCH", claim_path, {"metadata": {"annotations": {"volume.kubernetes.io/selected-node": node}}}
+            )
+    until_s = time.monotonic() + ANSWER_S
+    while (live := api.request("GET", path)) and live["metadata"]["uid"] == volume["metadata"]["uid"]:
+        if time.monotonic() > until_s:
+            raise ToolError(f"the PersistentVolume {name} cannot be replaced, because a controller keeps it")
+        api.request("PATCH", path, {"spec": {"persistentVolumeReclaimPolicy": "Retain"}})
+        api.request("DELETE", path)
+        api.request("PATCH", path, {"metadata": {"finalizers": None}})
+        time.sleep(POLL_S)
+    if live is None:
+        kept = volume["metadata"].keys() & {"name", "labels", "annotations", "finalizers", "ownerReferences"}
+        api.request(
+            "POST", VOLUMES, {"metadata": {key: volume["metadata"][key] for key in kept}, "spec": volume["spec"]}
+        )
+
+
+def end_move(name: str) -> None:
+    api, path = connect(), f"{CONFIG_MAPS}/{JOURNAL}"
+    if not (api.request("PATCH", path, {"data": {name: None}}) or {}).get("data"):
+        api.request("DELETE", path)
+
+
+def digest(path: str, directory: str = layout.VOLUMES) -> str:
+    """Returns a hash of names, owners, modes, times, links, attributes and contents. tar copies no sockets."""
+    root, total, first_names = Path(directory, path), hashlib.sha256(), dict[tuple[int, int], str]()
+    waiting = [root]
+    while waiting:
+        file = waiting.pop()
+        found, name = file.lstat(), str(file.relative_to(root))
+        if stat.S_ISSOCK(found.st_mode):
+            continue
+        first = first_names.setdefault((found.st_dev, found.st_ino), name) if found.st_nlink > 1 else name
+        target = os.readlink(file) if stat.S_ISLNK(found.st_mode) else found.st_rdev
+        owners = found.st_mode, found.st_uid, found.st_gid, found.st_mtime_ns // 10**9
+        total.update(ascii((name, first, target, owners, _read_attributes(file))).encode())
+        if stat.S_ISDIR(found.st_mode):
+            waiting += sorted(file.iterdir())
+        elif stat.S_ISREG(found.st_mode):
+            for block in _read_blocks(file, found.st_size):
+                total.update(block)
+    return total.hexdigest()
+
+
+def _read_attributes(file: Path) -> list[tuple[str, bytes]]:
+    """Leaves out those that the machine sets itself."""
+    names = sorted(os.listxattr(file, follow_symlinks=False))
+    copied = (name for name in names if name.startswith(("user.", "system.posix_acl", "security.capability")))
+    return [(name, os.getxattr(file, name, follow_symlinks=False)) for name in copied]
+
+
+def _read_blocks(file: Path, size_bytes: int) -> Iterator[bytes]:
+    """Yields the size, and each block that has data with its offset. File systems differ in the places of holes."""
+    yield b"%d:" % size_bytes
+    with file.open("rb", buffering=0) as stream:
+        offset = 0
+        while offset < size_bytes:
+            try:
+                offset = stream.seek(offset, os.SEEK_DATA) // BLOCK_BYTES * BLOCK_BYTES
+            except OSError as error:
+                if error.errno != errno.ENXIO:
+                    raise
+                return
+            if block := os.pread(stream.fileno(), BLOCK_BYTES, offset).rstrip(b"\0"):
+                yield b"%d+%d:" % (offset, len(block)) + block
+            offset += BLOCK_BYTES

@@ -1,0 +1,59 @@
+"""The checks that show whether a machine is healthy. Roles wait for them, and a diagnosis runs them all."""
+
+import shlex
+
+from k8sfromscratch.machine_tool.layout import API_PORT, PKI
+from k8sfromscratch.provisioning.cluster.deployment import Machine
+from k8sfromscratch.provisioning.connections.remote import Check
+
+CONTROL_PLANE_S, CLUSTER_S = 120, 90
+NODE_S = 180
+"""flannel needs the control plane, and a worker may start it long before that is ready."""
+NODE_PAGES = {"kubelet": "10248/healthz", "flanneld": "10247/healthz", "kube-proxy": "10256/livez"}
+
+
+def http_check(name: str, url: str, *, ca: str = "", timeout_s: int = 60) -> Check:
+    """Returns the check that the URL of a service returns status 200. The CA `-` accepts any certificate."""
+    return Check(f"{name}.service", shlex.join(filter(None, ("http", url, ca))), timeout_s)
+
+
+def select_checks(machine: Machine, *names: str) -> list[Check]:
+    """Returns those of the named checks that the machine has."""
+    checks = list_checks(machine)
+    return [checks[name] for name in names if name in checks]
+
+
+def list_checks(machine: Machine) -> dict[str, Check]:
+    """Returns the check of each component by its name, and those named `node` and `dns`."""
+    settings, data = machine.settings, machine.data
+    is_compact, has_flannel = settings.control_plane == "compact", settings.cni == "flannel"
+    checks = _list_masters_checks(machine) if machine.is_master else {}
+    checks["containerd"] = Check("containerd.service", "run ctr version")
+    if settings.runtime == "docker":
+        checks["docker"] = Check("docker.service", "run docker version")
+        checks["cri-dockerd"] = Check("cri-dockerd.service", "run test -S /run/cri-dockerd.sock")
+    if machine.uses_balancer:
+        checks["apiserver-balancer"] = http_check("apiserver-balancer", "http://127.0.0.1:10246/healthz")
+    for name, page in NODE_PAGES.items():
+        if has_flannel or name != "flanneld":
+            checks[name] = http_check("kubelet" if is_compact else name, f"http://127.0.0.1:{page}", timeout_s=NODE_S)
+    plugins = () if has_flannel else ("/etc/cni/net.d",)
+    checks["node"] = Check("kubelet.service", shlex.join(("node", machine.name, *plugins)), CLUSTER_S)
+    if has_flannel and settings.addons.dns:
+        query = ("dns", data.dns_address, f"kubernetes.default.svc.{settings.cluster_domain}", data.api_service_address)
+        checks["dns"] = Check(checks["kube-proxy"].unit, shlex.join(query), CLUSTER_S)
+    return checks
+
+
+def _list_masters_checks(machine: Machine) -> dict[str, Check]:
+    settings, authority = machine.settings, f"{PKI}/ca.crt"
+    pages = {} if settings.external_etcd else {"etcd": ("http://127.0.0.1:2381/health", "")}
+    pages["kube-apiserver"] = f"https://127.0.0.1:{API_PORT}/readyz", authority
+    if settings.control_plane == "separate":
+        is_local = settings.monitoring or settings.metrics_address.is_unspecified
+        address = "127.0.0.1" if is_local else settings.metrics_address
+        pages["kube-controller-manager"] = f"https://{address}:10257/healthz", "-"
+        pages["kube-scheduler"] = f"https://{address}:10259/healthz", "-"
+    if settings.api_virtual_address:
+        pages["api-address"] = f"https://{settings.api_virtual_address}:{API_PORT}/readyz", authority
+    return {name: http_check(name, url, ca=ca, timeout_s=CONTROL_PLANE_S) for name, (url, ca) in pages.items()}

@@ -1,0 +1,50 @@
+"""The calls of `Remote` for the API of a master. `machine_tool.nodes`, `objects` and `cluster_state` describe them."""
+
+from collections.abc import Sequence
+from typing import Any
+
+from k8sfromscratch.machine_tool.api import Object
+from k8sfromscratch.provisioning.connections.shell import Shell
+
+
+class ApiCalls:
+    _shell: Shell
+
+    def drain(self, names: Sequence[str], timeout_s: float, only: Sequence[str] | None = None) -> None:
+        self._shell.call("nodes.drain", timeout_s + 90, names=names, timeout_s=timeout_s, only=only)
+
+    def uncordon(self, name: str) -> None:
+        self._shell.call("nodes.uncordon", name=name)
+
+    def list_unmanaged_pods(self, name: str) -> list[str]:
+        return list(self._shell.call("nodes.list_unmanaged_pods", name=name))
+
+    def list_workloads(self, namespaces: Sequence[str]) -> dict[str, list[Object]]:
+        return dict(self._shell.call("nodes.list_workloads", namespaces=namespaces))
+
+    def evict(self, namespace: str, name: str) -> None:
+        self._shell.call("nodes.evict", namespace=namespace, name=name)
+
+    def revoke_node(self, name: str, time_s: float) -> str:
+        return str(self._shell.call("nodes.revoke", name=name, time_s=time_s))
+
+    def admit_node(self, name: str, fingerprint: str) -> str:
+        return str(self._shell.call("nodes.admit", name=name, fingerprint=fingerprint))
+
+    def demote_node(self, name: str) -> None:
+        self._shell.call("nodes.demote", name=name)
+
+    def delete_node(self, name: str) -> None:
+        self._shell.call("nodes.delete", name=name)
+
+    def apply_objects(self, manifests: Sequence[Object], absent: Sequence[str], *, is_dry: bool) -> list[str]:
+        return list(self._shell.call("objects.apply", manifests=manifests, absent=absent, is_dry=is_dry))
+
+    def restore_objects(self) -> None:
+        self._shell.call("objects.restore")
+
+    def has_object(self, path: str) -> bool:
+        return bool(self._shell.call("objects.exists", path=path))
+
+    def read_cluster_state(self) -> dict[str, Any]:
+        return dict(self._shell.call("cluster_state.read"))

@@ -1,0 +1,49 @@
+"""The calls of `Remote` for a diagnosis. The modules of `machine_tool` describe their results."""
+
+import json
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from k8sfromscratch.api.backup_status import parse_status
+from k8sfromscratch.core.diagnosis.observations import Disk, Examination, Service
+from k8sfromscratch.core.lifecycle.keys import DUE, MACHINES, parse_key_set
+from k8sfromscratch.provisioning.connections.installation import parse_etcd, parse_release
+from k8sfromscratch.provisioning.connections.shell import Shell, build_optional_call
+
+EXAMINE_S = 45
+
+
+class DiagnosisCalls:
+    _shell: Shell
+
+    def examine(
+        self, checks: Mapping[str, tuple[str, str]], ports: Sequence[tuple[str, int]], sysctls: Mapping[str, str]
+    ) -> Examination | None:
+        """`checks` are units with the words of their check. Returns None if the machine lacks our Python."""
+        arguments: dict[str, Any] = {"checks": checks, "ports": ports, "sysctls": sysctls}
+        arguments |= {"records": (MACHINES, DUE), "patience": self._shell.patience}
+        output = self._shell.run_with_tool(build_optional_call("examination.read"), arguments, EXAMINE_S)
+        found = json.loads(output.rpartition("\n")[2])
+        return _parse_examination(found) if found else None
+
+    def read_cluster_objects(self, namespaces: Sequence[str]) -> dict[str, Any]:
+        return dict(self._shell.call("cluster_objects.read", EXAMINE_S, namespaces=namespaces))
+
+    def test_pods(self, nodes: Sequence[str], addons: Sequence[str]) -> dict[str, Any]:
+        return dict(self._shell.call("pod_test.run", nodes=nodes, addons=addons, patience=self._shell.patience))
+
+
+def _parse_examination(found: Mapping[str, Any]) -> Examination:
+    installed = parse_release(found["release"])
+    return Examination(
+        **{name: found[name] for name in ("clock_s", "problems", "certificates", "wrong_sysctls", "has_etcd_data")},
+        services={name: Service(*each) for name, each in found["services"].items()},
+        disks=[Disk(*each) for each in found["disks"]],
+        closed_ports=[(address, port, state) for address, port, state in found["closed_ports"]],
+        changed_files=[*found["changed_files"], *filter(None, [installed.changed_file])],
+        release=installed.current,
+        unfinished="restore" if found["is_restore_unfinished"] else installed.interrupted_command,
+        etcd=parse_etcd(found["etcd"] or {}),
+        keys=parse_key_set(found["keys"]) if found["keys"] else None,
+        backup=parse_status(found["backup"]),
+    )

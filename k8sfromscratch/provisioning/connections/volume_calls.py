@@ -1,0 +1,79 @@
+"""The calls of `Remote` for the files and the objects of local volumes. `volumes.sh` and `machine_tool.volumes` do them."""
+
+import base64
+import re
+import shlex
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import IO
+
+from k8sfromscratch.core.lifecycle.local_volumes import Storage
+from k8sfromscratch.machine_tool.api import Object
+from k8sfromscratch.provisioning.connections.shell import Shell, build_script
+from k8sfromscratch.provisioning.errors import StepFailed
+
+CHUNK_MIB = 4
+"""Large files travel as base64 through root's commands. With sudo, pyinfra's transfer leaves a readable copy."""
+STEP_S, HASH_S = 900, 6 * 3600
+
+
+class VolumeCalls:
+    _shell: Shell
+
+    def _run_volume_step(self, function: str, *words: str, stdin: str = "") -> str:
+        """A name can come from a backup, and becomes part of a path and of a command."""
+        if invalid := [word for word in words if not re.fullmatch(r"\w[\w.-]*", word, re.ASCII)]:
+            raise StepFailed(f"{invalid[0]!r} is not the name of a volume")
+        return self._shell.run(build_script("volumes") + shlex.join((function, *words)), stdin=stdin, timeout_s=STEP_S)
+
+    def measure_volumes(self, names: Sequence[str]) -> Storage:
+        """Leaves out the volumes that this machine lacks."""
+        free, *lines = self._run_volume_step("measure_volumes", *names).splitlines()
+        return Storage(int(free), {name: int(size) for size, name in map(str.split, lines)})
+
+    def is_volume_used(self, name: str) -> bool:
+        """Returns whether a container has it mounted."""
+        return bool(self._run_volume_step("list_volume_users", name))
+
+    def download_volume(self, name: str, output: IO[bytes]) -> bool:
+        """Writes a compressed tar archive. Returns whether tar has noticed that files changed meanwhile."""
+        self._run_volume_step("begin_download", name, str(CHUNK_MIB))
+        try:
+            while not (chunk := self._run_volume_step("download_chunk")).startswith(":"):
+                output.write(base64.b64decode(chunk))
+        finally:
+            with suppress(StepFailed):
+                self._run_volume_step("end_transfer")
+        return chunk == ":changed"
+
+    def upload_volume(self, name: str, archive: Path) -> None:
+        """Unpacks the result of `download_volume` beside the volumes. Removes the files after a failure."""
+        try:
+            self._run_volume_step("begin_upload", name)
+            with archive.open("rb") as source:
+                while chunk := source.read(CHUNK_MIB * 2**20):
+                    self._run_volume_step("upload_chunk", stdin=base64.b64encode(chunk).decode())
+            self._run_volume_step("end_upload")
+        except StepFailed:
+            with suppress(StepFailed):
+                self._run_volume_step("cancel_upload", name)
+            raise
+
+    def hash_volume(self, name: str, *, is_uploaded: bool) -> str:
+        return str(self._shell.call("volumes.digest", HASH_S, path=f".incoming/{name}" if is_uploaded else name))
+
+    def use_uploaded_volume(self, name: str, folder: str) -> None:
+        """If the volume has files already, kills their containers, and moves them into the hidden `folder`."""
+        self._run_volume_step("use_uploaded_volume", name, folder)
+
+    # The API of this master
+
+    def list_volume_objects(self) -> dict[str, list[Object]]:
+        return dict(self._shell.call("volumes.list_objects"))
+
+    def rebind_volume(self, volume: Object, node: str) -> None:
+        self._shell.call("volumes.rebind", volume=volume, node=node)
+
+    def end_volume_move(self, name: str) -> None:
+        self._shell.call("volumes.end_move", name=name)

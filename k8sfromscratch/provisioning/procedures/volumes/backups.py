@@ -1,0 +1,126 @@
+"""Saves the files of local volumes in a backup, and restores them. All functions raise StepFailed and OSError."""
+
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from k8sfromscratch.api.objects import controller_of, key_of
+from k8sfromscratch.components.backup import archive
+from k8sfromscratch.components.backup.archive import SavedVolume
+from k8sfromscratch.core.lifecycle.local_volumes import SPARE_BYTES, LocalVolume, list_local_volumes, list_users
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, run_on_all
+from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.procedures.drain import drain
+from k8sfromscratch.provisioning.procedures.preflight.volume_placement import Objects, place
+from k8sfromscratch.provisioning.procedures.volumes.moves import require_unused
+
+
+def save_volumes(master: Machine, objects: Objects, folder: Path, *, stops_pods: bool) -> dict[str, SavedVolume]:
+    """Writes an archive of each local volume among the `objects` into the backup's folder, one node after the other."""
+    deployment, volumes = master.deployment, list_local_volumes(objects["persistentvolumes"])
+    machines = {each.name: each for each in deployment.machines}
+    for volume in [each for each in volumes if each.node not in machines]:
+        deployment.report.notify(f"The backup lacks the {volume}, because {volume.node} is not in the file")
+        volumes.remove(volume)
+    if others := {*map(key_of, objects["persistentvolumes"])} - {each.name for each in volumes}:
+        deployment.report.notify(f"The backup does not contain the files of {', '.join(sorted(others))}")
+    if down := sorted({each.node for each in volumes if not machines[each.node].is_active}):
+        raise StepFailed(
+            f"the backup would lack the volumes of {', '.join(down)}: start {', '.join(down)}, or omit --volumes"
+        )
+    if bare := [key_of(pod) for pod in list_users(volumes, objects["pods"]) if stops_pods and not controller_of(pod)]:
+        raise StepFailed(
+            f"no controller would start the pods {', '.join(bare)} again: delete them, or omit --stop-pods"
+        )
+    saved: dict[str, SavedVolume] = {}
+    for node in sorted({each.node for each in volumes}):
+        own = [each for each in volumes if each.node == node]
+        with _stopping_pods(master, node, [*map(key_of, list_users(own, objects["pods"]))] if stops_pods else []):
+            saved |= _save(machines[node], own, folder, must_be_unused=stops_pods)
+    if used := [each.claim for each in saved.values() if not each.is_consistent]:
+        deployment.report.notify(
+            f"Pods have used the volumes of {', '.join(used)} during the backup, so their files are from different moments."
+            " A database may not start with them: use --stop-pods"
+        )
+    return saved
+
+
+@contextmanager
+def _stopping_pods(master: Machine, node: str, pods: Sequence[str]) -> Iterator[None]:
+    """The new pods wait as long as the only node with their volumes is cordoned."""
+    try:
+        if pods:
+            drain(master.remote, node, only=pods)
+        yield
+    finally:
+        if pods:
+            master.remote.uncordon(node)
+
+
+def _save(
+    machine: Machine, volumes: Sequence[LocalVolume], folder: Path, *, must_be_unused: bool
+) -> dict[str, SavedVolume]:
+    remote, saved = machine.remote, {}
+    sizes_bytes = remote.measure_volumes([each.name for each in volumes]).sizes_bytes
+    require_unused(remote, volumes if must_be_unused else [])
+    for volume in volumes:
+        if volume.name not in sizes_bytes:
+            machine.deployment.report.notify(f"The backup lacks the {volume}, which has no files on {volume.node}")
+            continue
+        is_used = remote.is_volume_used(volume.name)
+        with archive.create_file(folder / archive.name_volume(volume.name)) as output:
+            is_used |= remote.download_volume(volume.name, output) or remote.is_volume_used(volume.name)
+        saved[volume.name] = SavedVolume(
+            claim=volume.claim, size_bytes=sizes_bytes[volume.name], is_consistent=not is_used
+        )
+    return saved
+
+
+@dataclass
+class RestoredVolumes:
+    nodes: dict[str, str] = field(default_factory=dict)
+    """The new node of each volume whose node is not in the file."""
+    uploads: dict[str, str] = field(default_factory=dict)
+    """The node of each volume that gets the backup's files."""
+    problems: list[str] = field(default_factory=list)
+    lost: list[LocalVolume] = field(default_factory=list)
+
+
+def plan_restore(
+    plan: RestoredVolumes, deployment: Deployment, saved: Mapping[str, SavedVolume], objects: Objects
+) -> dict[str, str]:
+    """Fills the plan for the snapshot's objects, and returns its `nodes`. A volume that has moved stays on its new node."""
+    volumes = list_local_volumes(objects["persistentvolumes"])
+    listed, taken_bytes = {each.name for each in deployment.machines}, Counter[str]()
+    homeless = [each.name for each in volumes if each.node not in listed]
+    measured = run_on_all(
+        lambda each: each.remote.measure_volumes(homeless), deployment.active if homeless or saved else []
+    )
+    storages, waiting = {each.name: storage for each, storage in measured.items()}, dict[LocalVolume, int]()
+    for volume in volumes:
+        holders = [name for name, storage in storages.items() if volume.name in storage.sizes_bytes]
+        if holders:
+            plan.nodes[volume.name] = holders[0]
+        node = plan.nodes.get(volume.name, volume.node)
+        if volume.name not in saved:
+            plan.lost += [] if node in listed else [volume]
+        elif node in listed:
+            plan.uploads[volume.name] = node
+            taken_bytes[node] += saved[volume.name].size_bytes
+        else:
+            waiting[volume] = saved[volume.name].size_bytes
+    for node, size_bytes in taken_bytes.items():
+        if node not in storages:
+            plan.problems.append(f"{node} is not reached, and has volumes: start {node}, or remove it from the file")
+        elif storages[node].free_bytes < size_bytes + SPARE_BYTES:
+            needed = f"{(size_bytes + SPARE_BYTES) // 2**20} MiB beside its present volumes"
+            plan.problems.append(f"{node} needs {needed}: free some space on {node}, or use --keep-volumes")
+    targets, obstacles = place(deployment, objects, waiting, taken_bytes)
+    for volume, node in targets.items():
+        plan.nodes[volume.name] = plan.uploads[volume.name] = node
+    plan.problems += [
+        f"the {each} has no place, because {why}: add a node to the file" for each, why in obstacles.items()
+    ]
+    return plan.nodes

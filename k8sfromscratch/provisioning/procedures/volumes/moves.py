@@ -1,0 +1,109 @@
+"""Moves the local volumes of machines that leave the cluster to those that stay, through the control host.
+
+    drain ─► stop the kubelet ─► copy ─► compare the hashes ─► replace the PersistentVolume ─► use the copy
+
+No step deletes the source. Its node leaves only when the API shows no volume on it (`core.lifecycle.departures`).
+"""
+
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+
+from k8sfromscratch.api.objects import Object, annotations_of, key_of
+from k8sfromscratch.api.volume_fields import LOCAL_NODE
+from k8sfromscratch.component_base.temporary_folder import temporary_folder
+from k8sfromscratch.core.lifecycle.backups import format_time
+from k8sfromscratch.core.lifecycle.local_volumes import LocalVolume, build_moved, list_local_volumes
+from k8sfromscratch.provisioning.backup.opening import explaining
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure
+from k8sfromscratch.provisioning.connections.remote import Remote
+from k8sfromscratch.provisioning.errors import LabError, StepFailed
+from k8sfromscratch.provisioning.plan import AFTER_CONFIRMATION, Change
+from k8sfromscratch.provisioning.procedures.drain import drain
+from k8sfromscratch.provisioning.procedures.preflight.survey import get_survey
+
+
+def _plan(machine: Machine) -> Iterator[Change]:
+    survey = get_survey(machine.deployment)
+    for name, volume in survey.unfinished_moves.items():
+        yield Change(
+            annotations_of(volume)[LOCAL_NODE], "move", f"volume {name}", "an interrupted deployment has copied it"
+        )
+    for each, target in survey.moves.targets.items():
+        if survey.topology.may_prune:
+            yield Change(each.node, "move", str(each), f"to {target}; its pods stop meanwhile")
+        elif machine.deployment.is_dry:
+            yield Change(each.node, "move", str(each), f"to {target}; {AFTER_CONFIRMATION}")
+
+
+def _move_all(deployment: Deployment) -> None:
+    survey = get_survey(deployment)
+    api, machines = deployment.leading_master.remote, {each.name: each for each in deployment.machines}
+    for name, volume in survey.unfinished_moves.items():
+        if (target := machines.get(annotations_of(volume)[LOCAL_NODE])) is None or not target.is_active:
+            node = annotations_of(volume)[LOCAL_NODE]
+            raise StepFailed(f"the volume {name} is on its way to {node}, so no machine leaves: list and start {node}")
+        _complete(api, volume, target)
+    moves = {each: machines[name] for each, name in survey.moves.targets.items() if survey.topology.may_prune}
+    sources = {each.node: survey.leaving[each.node] for each in moves}
+    if not moves:
+        return
+    if failed := [target.name for target in moves.values() if not target.is_active]:
+        raise StepFailed(f"no volume moves, because the deployment has failed on {failed[0]}")
+    drain(api, *sources)
+    try:
+        remaining = list_local_volumes(api.list_volume_objects()["persistentvolumes"])
+        moves = {
+            each: target for each, target in moves.items() if each in remaining
+        }  # ephemeral ones end with their pods
+        _copy_all(moves, sources)
+    except LabError as error:
+        for name, source in sources.items():
+            with suppress(StepFailed):
+                source.restart_service("kubelet")
+                api.uncordon(name)
+        raise StepFailed(
+            f"{error}\nNo volume has moved, and no machine has left. Repair this and deploy again"
+        ) from error
+    objects = {key_of(each): each for each in api.list_volume_objects()["persistentvolumes"]}
+    for each in (each for each in moves if each.name in objects):
+        _complete(api, build_moved(objects[each.name], moves[each].name), moves[each])
+        deployment.report.notify(f"The {each} has moved from {each.node} to {moves[each].name}")
+
+
+def require_unused(remote: Remote, volumes: Sequence[LocalVolume]) -> None:
+    for volume in volumes:
+        if remote.is_volume_used(volume.name):
+            raise StepFailed(
+                f"a pod still uses the {volume} after its eviction from {volume.node}. It may belong to a DaemonSet, or"
+                " tolerate a cordon, or its kubelet does not run: stop this workload"
+            )
+
+
+def _copy_all(moves: Mapping[LocalVolume, Machine], sources: Mapping[str, Remote]) -> None:
+    for source in sources.values():
+        source.stop_services(["kubelet"])  # no pod can start and write from now on
+    for volume, target in moves.items():
+        source = sources[volume.node]
+        require_unused(source, [volume])
+        with explaining(), temporary_folder() as folder:
+            with (folder / "volume").open("wb") as output:
+                source.download_volume(volume.name, output)
+            target.remote.upload_volume(volume.name, folder / "volume")
+        if source.hash_volume(volume.name, is_uploaded=False) != target.remote.hash_volume(
+            volume.name, is_uploaded=True
+        ):
+            raise StepFailed(
+                f"the copy of the {volume} on {target.name} differs from it: stop the program that writes to it, or use"
+                " a file system with ACLs and extended attributes"
+            )
+
+
+def _complete(api: Remote, volume: Object, target: Machine) -> None:
+    """The copy gets its name last, because the provisioner deletes an empty directory that belongs to another node."""
+    api.rebind_volume(volume, target.name)
+    target.remote.use_uploaded_volume(key_of(volume), f"before-{format_time(target.deployment.clock.now())}")
+    api.end_volume_move(key_of(volume))
+
+
+move_volumes = Procedure("Members | Volumes of machines that leave", _move_all, _plan, needs_changes=True)
+"""It precedes the removal of machines."""

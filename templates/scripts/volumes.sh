@@ -1,0 +1,85 @@
+# Copies the directories of local volumes with GNU tar. `Remote` calls one function, and documents it.
+#
+#   tar | gzip ─► $SPOOL/chunk ─► control host ─► $SPOOL/chunk ─► gzip | tar ─► $VOLUMES/.incoming/NAME ─► $VOLUMES/NAME
+#
+# tar runs as a transient service, and one chunk at a time waits in memory. So a machine with a full disk can send.
+
+SPOOL=/run/k8sfromscratch-volume
+UNIT=kfs-volume-transfer
+OPTIONS='--numeric-owner --acls --xattrs --xattrs-include=user.* --xattrs-include=security.capability'
+# Waits until a condition is true. A transfer ends after ten minutes without the control host.
+AWAIT='await() { n=12000; until eval "$1"; do [ $((n -= 1)) -gt 0 ] || exit 3; sleep 0.05; done; }'
+
+measure_volumes() {
+    directory=$VOLUMES
+    until [ -d "$directory" ]; do directory=${directory%/*}; done
+    df -B1 --output=avail "$directory/" | tail -n 1
+    # du fails if a pod deletes a file meanwhile.
+    for name; do [ ! -d "$VOLUMES/$name" ] || (cd "$VOLUMES" && du -s -B1 "$name" 2>/dev/null) || :; done
+}
+
+end_transfer() {
+    systemctl stop $UNIT 2>/dev/null
+    rm -rf $SPOOL
+}
+
+begin_transfer() {
+    end_transfer
+    mkdir -m 700 $SPOOL && cd $SPOOL || exit
+    printf '%s\n' "set -f -o pipefail; $AWAIT" "( $1 ) 2>errors" 'echo $? >status.new; mv status.new status' >script
+    systemd-run --quiet --collect --unit=$UNIT --working-directory=$SPOOL --setenv=LC_ALL=C bash script
+}
+
+# Waits for the condition, or for the end of the transfer. Fails with the errors of tar.
+await_transfer() {
+    cd $SPOOL && eval "$AWAIT" && await "$1 || [ -e status ]" || exit
+    [ ! -e status ] || [ "$(cat status)" = 0 ] || { tail -n 5 errors >&2; exit 1; }
+}
+
+# tar's exit code 1 means that files have changed while it read them.
+begin_download() {
+    pack="tar --create --format=posix --sparse $OPTIONS --directory=$VOLUMES/$1 . || { [ \$? = 1 ] && touch changed; }"
+    offer="$AWAIT; cat >chunk.new && mv chunk.new chunk && await \"[ ! -e chunk ]\""
+    begin_transfer "{ $pack; } | gzip -1 | SHELL=/bin/sh split --bytes=${2}M --filter='$offer'"
+}
+
+download_chunk() {
+    await_transfer '[ -e chunk ]'
+    if [ -e chunk ]; then base64 -w 8000 chunk && rm chunk; elif [ -e changed ]; then echo :changed; else echo :end; fi
+}
+
+begin_upload() {
+    cancel_upload "$1"
+    mkdir -p "${VOLUMES%/*}" && (umask 077 && mkdir -p "$VOLUMES/.incoming/$1") || exit
+    collect="while await '[ -e chunk ] || [ -e end ]'; [ -e chunk ]; do cat chunk && rm chunk || exit; done"
+    unpack="tar --extract --same-permissions --delay-directory-restore $OPTIONS --directory=$VOLUMES/.incoming/$1"
+    begin_transfer "$collect | gzip -d | { $unpack && cat >/dev/null || { echo 2 >status; exit 2; }; } && sync -f $VOLUMES"
+}
+
+upload_chunk() { cd $SPOOL && base64 -d >chunk.new && await_transfer '[ ! -e chunk ]' && mv chunk.new chunk; }
+
+end_upload() { touch $SPOOL/end && await_transfer false && end_transfer; }
+
+cancel_upload() {
+    end_transfer
+    rm -rf --one-file-system "$VOLUMES/.incoming/$1"
+}
+
+# Prints the processes that have the volume or a part of it mounted. The mounts in the kubelet's directory do not count.
+list_volume_users() {
+    grep -sE "^([^ ]+ ){3}[^ ]*/$1[/ ]" /proc/[0-9]*/mountinfo | grep -v /kubelet/ | cut -d / -f 3 | sort -u |
+        while read -r process; do ! grep -qs kubepods "/proc/$process/cgroup" || echo "$process"; done
+}
+
+# Ends the containers that use the present directory of the volume $1, and moves it into the folder $2.
+use_uploaded_volume() {
+    [ -d "$VOLUMES/.incoming/$1" ] || { ls -d "$VOLUMES/$1" >/dev/null; exit; }
+    cd "$VOLUMES" || exit
+    if [ -e "$1" ]; then
+        for process in $(list_volume_users "$1"); do kill -KILL "$process" 2>/dev/null; done
+        awk -v name="/$1/" 'index($4 "/", name) && index($5, "/kubelet/") { print $5 }' /proc/self/mountinfo |
+            sort -ru | xargs -r umount --lazy || exit
+        mkdir -p -m 700 ".$2" && mv --backup=numbered "$1" ".$2/" || exit
+    fi
+    mv -T ".incoming/$1" "$1" && sync .
+}

@@ -1,0 +1,51 @@
+"""Pods cannot take the memory of a master's services. Only a machine with its own kernel can run out of memory."""
+
+import json
+from collections.abc import Callable
+
+import pytest
+
+from tests.e2e.clusters.conftest import Clusters
+from tests.e2e.clusters.conftest import clusters as clusters
+from tests.e2e.vm.test_vm_day_two import ADDONS, TIMEOUT_S
+
+pytestmark = [pytest.mark.vm, pytest.mark.timeout(7200)]
+PROCESSES = "systemctl show --value --property=MainPID 'kube*.service' '*control-plane.service' etcd containerd"
+HUNGRY = {
+    "apiVersion": "v1",
+    "kind": "Pod",
+    "metadata": {"name": "hungry"},
+    "spec": {
+        # The kubelet never evicts such a pod, and it has the lowest OOM score of all pods.
+        "priorityClassName": "system-node-critical",
+        "restartPolicy": "Never",
+        "containers": [
+            {
+                "name": "main",
+                "image": "busybox",
+                "imagePullPolicy": "Never",
+                "command": ["dd", "if=/dev/zero", "of=/dev/null", "bs=1500M", "count=1"],
+            }
+        ],
+    },
+}
+
+
+def test_a_pod_without_a_limit_ends_before_any_service(clusters: Clusters, needs: Callable[..., None]) -> None:
+    needs("virsh", root=True)
+    cluster = clusters.lab(provider="libvirt", cpus=1, memory_mb=1024, control_plane="compact", addons=ADDONS)
+    cluster.apply(timeout_s=TIMEOUT_S)
+    files = "kubepods*/memory.max system.slice/memory.min system.slice/etcd.service/memory.min"
+    pods_max, services_min, etcd_min = cluster.ssh("master-1", f"cd /sys/fs/cgroup && cat {files}").split()
+    capacity_kib = int(cluster.get("node", "master-1")["status"]["capacity"]["memory"].removesuffix("Ki"))
+    assert (int(services_min), etcd_min) == (320 * 2**20, "max")
+    assert int(pods_max) == capacity_kib * 1024 - int(services_min)
+
+    before = sorted(cluster.ssh("master-1", PROCESSES).split())
+    scores = cluster.ssh("master-1", "cat " + " ".join(f"/proc/{pid}/oom_score_adj" for pid in before))
+    assert set(scores.split()) == {"-999"}
+    cluster.kubectl("create", "-f-", stdin=json.dumps(HUNGRY))
+    cluster.kubectl("wait", "pod/hungry", "--for=jsonpath={.status.phase}=Failed", "--timeout=900s")
+    assert cluster.get("pod", "hungry")["status"]["containerStatuses"][0]["state"]["terminated"]["exitCode"] == 137
+    assert sorted(cluster.ssh("master-1", PROCESSES).split()) == before
+    cluster.kubectl("delete", "pod", "hungry")

@@ -1,0 +1,45 @@
+"""The memory that the pods of a node cannot use."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+from k8sfromscratch.core.lifecycle.reserves import select_memory_reserve_mib
+from k8sfromscratch.provisioning.system import PROTECTED_MEMORY
+from k8sfromscratch.roles.node import node
+from tests.support.deploys.run import build_hosts, cluster_data, run_role
+
+
+def test_the_reserve_follows_the_size_and_the_layout() -> None:
+    sizes_mib = (470, 960, 1975, 1980, 16000)
+    assert [select_memory_reserve_mib(each, "separate", is_master=True) for each in sizes_mib] == [
+        64,
+        320,
+        768,
+        768,
+        1208,
+    ]
+    assert [select_memory_reserve_mib(each, "compact", is_master=False) for each in sizes_mib] == [
+        64,
+        192,
+        224,
+        224,
+        664,
+    ]
+
+
+@pytest.mark.parametrize(
+    ("flags", "wanted"),
+    [
+        ("", ["kube-reserved=memory={}Mi"]),
+        ("--kube-reserved=cpu=1", ["kube-reserved=cpu=1", "system-reserved=memory={}Mi"]),
+        ("--system-reserved=memory=99Mi", ["system-reserved=memory={}Mi"]),
+    ],
+)
+def test_systemd_protects_what_the_kubelet_reserves(tmp_path: Path, flags: str, wanted: list[str]) -> None:
+    (master,) = build_hosts(cluster_data(tmp_path) | {"kubelet_flags": flags}, workers=0)
+    run_role(node, master)
+    (reserve_mib,) = re.findall(r"MemoryMin=([1-9]\d*)M", master.contents[PROTECTED_MEMORY].decode())
+    unit = master.contents["/etc/systemd/system/kubelet.service"].decode()
+    assert sorted(re.findall(r"--(\w+-reserved=\S+)", unit)) == [each.format(reserve_mib) for each in wanted]

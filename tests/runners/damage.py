@@ -1,0 +1,43 @@
+"""Plays random sequences of damage and commands on fake machines, and follows the advice of each failure.
+
+    python -m tests.runners.damage                          5,000 sequences
+    python -m tests.runners.damage --first=17 --count=1     repeats one of them
+
+`tests.support.fake_machines.damage` describes the test.
+"""
+
+import argparse
+import logging
+import random
+import sys
+
+from tests.support.fake_machines.damage import SHAPES, STATES, play
+from tests.support.fake_machines.fast_keys import FastKeys
+from tests.support.fake_machines.operator import COMMANDS
+
+
+def play_random(seed: int) -> None:
+    rng = random.Random(seed)
+    rounds = [(rng.sample([*STATES], rng.randint(1, 3)), rng.choice([*COMMANDS])) for _ in range(rng.randint(1, 2))]
+    play(rng.choice([*SHAPES]), rounds, seed)
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--first", type=int, default=0)
+    parser.add_argument("--count", type=int, default=5000)
+    options, failed, keys = parser.parse_args(), 0, FastKeys()
+    logging.disable()
+    for seed in range(options.first, options.first + options.count):
+        try:
+            with keys.use():
+                play_random(seed)
+        except AssertionError as error:
+            failed += 1
+            print(f"FAILED {seed}: {error}\n", flush=True)
+    print(f"{failed} of {options.count} sequences failed")
+    return int(bool(failed))
+
+
+if __name__ == "__main__":
+    sys.exit(main())

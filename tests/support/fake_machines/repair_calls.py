@@ -1,0 +1,162 @@
+"""The calls of `Remote` for a damaged cluster: its diagnosis, a full etcd, reboots, and the data of volumes."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import IO, Any
+
+from k8sfromscratch.core.diagnosis.observations import Disk, Examination, Service
+from k8sfromscratch.core.lifecycle.keys import DUE, MACHINES, parse_key_set
+from k8sfromscratch.core.lifecycle.local_volumes import Storage
+from k8sfromscratch.machine_tool import layout
+from k8sfromscratch.machine_tool.api import Object
+from k8sfromscratch.provisioning.connections.remote import Check
+from tests.support.fake_machines.host import ADDONS
+from tests.support.fake_machines.machine_calls import MachineCalls, changing, reading
+from tests.support.fake_machines.store import build_volume_object
+
+YEAR_S = 365 * 86400
+
+
+class RepairCalls(MachineCalls):
+    # The diagnosis
+
+    @reading
+    def examine(
+        self, checks: Mapping[str, tuple[str, str]], ports: Sequence[tuple[str, int]], sysctls: Mapping[str, str]
+    ) -> Examination | None:
+        host, now_s = self._host, self._network.clock.now().timestamp()
+        if host.code is None:
+            return None
+        units = {*host.config, *(unit for unit, _ in checks.values() if self._is_simulated(unit))}
+        keys = parse_key_set(host.files[layout.KEYS]) if layout.KEYS in host.files else None
+        records = {name: text for name, text in keys.files.items() if name in (MACHINES, DUE)} if keys else {}
+        end_s, good = now_s - 1 if host.has_expired_certificates else now_s + YEAR_S, host.good or host.config
+        return Examination(
+            [now_s + host.clock_offset_s] * 2,
+            {unit: self._describe_service(unit) for unit in sorted(units - {ADDONS})},
+            {name: (each[0], "refused") for name, each in checks.items() if not self._passes(Check(*each))},
+            [Disk("/var/lib", host.free_bytes)],
+            {layout.KUBELET_KUBECONFIG: (end_s - YEAR_S, end_s)},
+            closed_ports=[(*each, state) for each in ports if (state := self._probe(*each)) != "open"],
+            changed_files=[name for name in sorted({*good, *host.config}) if good.get(name) != host.config.get(name)],
+            release=host.code,
+            unfinished="restore" if host.is_restore_unfinished else host.describe_release().interrupted_command,
+            has_etcd_data=host.data is not None,
+            etcd=self._describe_members(),
+            keys=keys and replace(keys, files=records),
+        )
+
+    def _describe_service(self, unit: str) -> Service:
+        host = self._host
+        if unit not in host.config:
+            return Service("missing", is_enabled=False)
+        if host.is_crashing(unit):
+            return Service("crashing", log="Traceback")
+        return Service("running" if unit in (*host.running, *host.timers) else "stopped", unit not in host.disabled)
+
+    @reading
+    def read_cluster_objects(self, namespaces: Sequence[str]) -> dict[str, Any]:
+        store = self._get_api()
+        drained = [name for name, node in store.nodes.items() if node.cordoned_by == "deployment"]
+        found = {"missing": [] if store.addons else ["daemonset/addons"], "edited": [], "unavailable": {}}
+        return {**self.list_workloads(namespaces), **found, "drained": drained, "moving": list(store.moves)}
+
+    @reading
+    def test_pods(self, nodes: Sequence[str], addons: Sequence[str]) -> dict[str, Any]:
+        """Fake machines have no pod network, so it never fails. `tests/e2e/clusters/damaged` breaks a real one."""
+        self._get_api(writes=True)
+        pods = {name: {"received": {other: ["small", "full"] for other in nodes if other != name}} for name in nodes}
+        return {"pods": pods} | dict.fromkeys(("refused", "volume", "metrics", "left"), "")
+
+    # A full etcd
+
+    @changing
+    def compact_store(self) -> None:
+        self._get_members().history_bytes = 0
+
+    @changing
+    def defragment_member(self) -> None:
+        self._get_members()
+
+    @changing
+    def clear_space_alarm(self) -> None:
+        self._get_members().has_alarm = False
+
+    # Reboots
+
+    @changing
+    def update_system(self) -> None:
+        self._host.updates += 1
+
+    @changing
+    def reboot(self) -> str:
+        if len(self._world.hosts) > 1:
+            self._stop_containers()
+        self._host.boot()
+        return str(self._host.boots - 1)
+
+    @reading
+    def reconnect(self) -> str:
+        self._host.lock = None
+        return str(self._host.boots)
+
+    # Volumes
+
+    @reading
+    def measure_volumes(self, names: Sequence[str]) -> Storage:
+        return Storage(
+            self._host.free_bytes, {name: len(data) for name, data in self._host.volumes.items() if name in names}
+        )
+
+    @reading
+    def is_volume_used(self, name: str) -> bool:
+        """Each volume has a pod, which runs unless the node is drained."""
+        host = self._host
+        stores = [each for each in self._world.stores.values() if self._world.has_quorum(each)]
+        nodes = [store.nodes.get(self._name) for store in stores if store.volumes.get(name) == self._name]
+        return name in host.pinned_volumes or any(node and not node.cordoned_by for node in nodes)
+
+    def _get_volume(self, name: str, *, is_uploaded: bool = False) -> bytes:
+        if (data := (self._host.uploaded if is_uploaded else self._host.volumes).get(name)) is None:
+            raise self._fail(f"{name}: No such file or directory")
+        return data
+
+    @reading
+    def download_volume(self, name: str, output: IO[bytes]) -> bool:
+        output.write(self._get_volume(name))
+        return False
+
+    @changing
+    def upload_volume(self, name: str, archive: Path) -> None:
+        self._host.uploaded[name] = archive.read_bytes()
+
+    @reading
+    def hash_volume(self, name: str, *, is_uploaded: bool) -> str:
+        return self._get_volume(name, is_uploaded=is_uploaded).hex()
+
+    @changing
+    def use_uploaded_volume(self, name: str, folder: str) -> None:
+        host = self._host
+        if name in host.uploaded:
+            host.volumes_aside += tuple(filter(None, [host.volumes.get(name)]))
+            host.volumes[name] = host.uploaded.pop(name)
+        self._get_volume(name)
+
+    @reading
+    def list_volume_objects(self) -> dict[str, list[Object]]:
+        store = self._get_api()
+        return {
+            "nodes": [node.build_object(name) for name, node in store.nodes.items()],
+            "persistentvolumes": [build_volume_object(*each) for each in store.volumes.items()],
+            "pods": store.list_volume_pods(),
+        }
+
+    @changing
+    def rebind_volume(self, volume: Object, node: str) -> None:
+        store, name = self._get_api(writes=True), volume["metadata"]["name"]
+        store.volumes[name], store.moves[name] = node, volume
+
+    @changing
+    def end_volume_move(self, name: str) -> None:
+        self._get_api(writes=True).moves.pop(name, None)
