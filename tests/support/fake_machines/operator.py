@@ -9,15 +9,18 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 from k8sfromscratch import tasks
 from k8sfromscratch.components.backup import archive
 from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.provisioning.keys import read_key_set
+from k8sfromscratch.provisioning.procedures import restore
 from tests.support.fake_machines.host import Host
 from tests.support.fake_machines.site import Site, build_release
 
 IDENTITY, RECIPIENT = archive.create_identity()
+RELEASES = {each.version: each for each in map(build_release, range(3))}
 NAME = r"(?:master|worker)-\d+"
 
 
@@ -89,7 +92,8 @@ class Operator:
 
     def restore(self, *, replace_keys: bool = False) -> None:
         """Does what `kfs cluster restore` does."""
-        self._run(lambda: tasks.restore(str(self.backup), str(self._folder / "identity"), replace_keys))
+        with patch.object(restore, "__version__", self.site.release.version):
+            self._run(lambda: tasks.restore(str(self.backup), str(self._folder / "identity"), replace_keys))
         self.apply(without=[each.name for each in self.site.deployment.machines if each.is_unreachable])
 
     def reboot(self) -> None:
@@ -157,8 +161,12 @@ class Operator:
         self.apply()
 
     def _install(self, found: Sequence[str], message: str) -> None:
-        self.site.release = next(each for each in map(build_release, range(3)) if each.version == found[0])
+        self.site.release = RELEASES[found[0]]
         self.apply()
+
+    def _restore_with(self, found: Sequence[str], message: str) -> None:
+        self.site.release = RELEASES[found[0]]
+        self.restore(replace_keys="use --replace-keys" in message)
 
 
 def _running(command: Callable[..., None], **options: Any) -> Callable[[Operator, Any, str], None]:
@@ -174,6 +182,7 @@ ADVICE: Sequence[tuple[Callable[[Operator, Any, str], None], str]] = (
     ),
     (Operator._raise_quota, r"add (--quota-backend-bytes=\d+) to `etcd_flags`"),
     (Operator._install, r"install (\S+) on this host\. "),
+    (Operator._restore_with, r"release (\S+) wrote the backup, .* install that release"),
     (
         lambda operator, found, _: operator.apply(without=found[0].split(", ")),
         r"machines, and exclude (.+) with --limit",

@@ -12,11 +12,14 @@ from k8sfromscratch.core.diagnosis.store import NEARLY_FULL, advise_on_quota
 from k8sfromscratch.core.lifecycle.membership import may_restart
 from k8sfromscratch.core.lifecycle.rollout import ETCD
 from k8sfromscratch.core.lifecycle.topology import Etcd
-from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, run_on_all
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.plan import CLUSTER, Change
 from k8sfromscratch.provisioning.procedures.members.etcd_steps import POLL_S, SETTLE_S, start_member
 from k8sfromscratch.provisioning.procedures.preflight.survey import get_survey, refuse
+
+START_S = 10
+"""A member that needs longer may only work after the rollout."""
 
 
 def _check_quota(master: Machine) -> None:
@@ -43,8 +46,22 @@ def _read_members(master: Machine) -> Etcd:
     raise StepFailed(f"etcd is full, and its member on {master.name} has no quorum: run `kfs cluster check`")
 
 
+def _observe(deployment: Deployment) -> dict[Machine, Etcd | None]:
+    """If etcd did not respond to the preflight, the roles may have started it, or renewed its certificates."""
+    topology = get_survey(deployment).topology
+    found = {each: each.installation.etcd for each in deployment.active_masters}
+    if topology.is_etcd_unknown and any(each.data for each in topology.machines):
+        for _ in deployment.clock.repeat(START_S * deployment.data.patience, POLL_S):
+            if all((found := run_on_all(lambda each: each.remote.read_members(), found)).values()):
+                break
+    return found
+
+
 def _repair(deployment: Deployment) -> None:
-    masters = [each for each in deployment.active_masters if each.installation.etcd]
+    found = _observe(deployment)
+    if not any(each and each.is_full for each in (get_survey(deployment).topology.etcd, *found.values())):
+        return
+    masters = [master for master, etcd in found.items() if etcd]
     if not masters:
         raise StepFailed("etcd is full, and no master of this run has a working member: run `kfs cluster check`")
     masters[0].remote.compact_store()
@@ -77,5 +94,5 @@ def _restart(master: Machine) -> None:
     _read_members(master)
 
 
-repair_etcd = Procedure("etcd | Room for writes", _repair, _plan, _check_quota, needs_changes=True)
+repair_etcd = Procedure("etcd | Room for writes", _repair, _plan, _check_quota)
 """It follows `join_members`, which can replace a dead member of a full etcd."""

@@ -19,3 +19,15 @@ CASES = [
 @pytest.mark.parametrize(("shape", "state"), CASES)
 def test_the_advice_repairs_the_cluster(shape: str, state: str, command: str) -> None:
     play(shape, [([state], command)], seed=(shape, state, command))
+
+
+@pytest.mark.parametrize(
+    ("states", "command"),
+    [
+        (["the first master is off", "expired certificates", "etcd is full of objects"], "change_a_flag"),
+        (["expired certificates", "etcd is full of history"], "upgrade"),
+        (["a lost quorum", "a wrong clock"], "upgrade"),
+    ],
+)
+def test_one_damage_hides_another(states: list[str], command: str) -> None:
+    play("three masters", [(states, command)], seed=0)
