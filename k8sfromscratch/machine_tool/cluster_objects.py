@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from k8sfromscratch.api.conditions import condition_of
-from k8sfromscratch.api.objects import annotations_of, key_of
+from k8sfromscratch.api.objects import annotations_of, key_of, spec_of
 from k8sfromscratch.machine_tool import nodes, objects, volumes
 from k8sfromscratch.machine_tool.api import Object, connect
 
@@ -24,11 +24,12 @@ def read(namespaces: Sequence[str]) -> dict[str, Any]:
     pairs = [(manifest, api.get(manifest)) for manifest in wanted]
     services = api.list_items("/apis/apiregistration.k8s.io/v1/apiservices")
     conditions = {key_of(each): condition_of(each, "Available") or {} for each in services}
+    cordoned = [node for node in found["nodes"] if spec_of(node).get("unschedulable")]
     return {
         **found,
         "missing": [_describe(manifest) for manifest, live in pairs if live is None],
         "edited": [_describe(manifest) for manifest, live in pairs if live and is_edited(manifest, live)],
-        "drained": [key_of(node) for node in found["nodes"] if nodes.CORDONED in annotations_of(node)],
+        "drained": [key_of(node) for node in cordoned if nodes.CORDONED in annotations_of(node)],
         "moving": list(volumes.read_moves(api)),
         "unavailable": {
             name: each.get("message", "") for name, each in conditions.items() if each.get("status") == "False"

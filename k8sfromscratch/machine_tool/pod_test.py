@@ -33,7 +33,7 @@ def run(nodes: Sequence[str], addons: Collection[str], patience: float) -> dict[
     """`addons` are some of `dns`, `ingress`, `volumes` and `metrics`. Each text in the result is an error, or empty:
 
     refused, volume, metrics
-    pods        node → start, exec, logs, service, api, dns, ingress; `mtu`; `received`: node → `small`, `full`
+    pods        node → start, exec, logs, service, api, dns, ingress, `to NODE`; `mtu`; `received`: node → `small`, `full`
     left        the namespace, if it still exists
     """
     signal.signal(signal.SIGHUP, signal.SIG_IGN)
@@ -55,13 +55,14 @@ def _attempt(work: Callable[[], str | None]) -> str:
 
 
 def build_pod(name: str, node: str, image: str, life_s: int) -> Object:
-    """It meets the Pod Security Standard `restricted`, and passes the scheduler."""
+    """It meets the Pod Security Standard `restricted` and policies that demand limits, and fits on a full node."""
     container = {
         "name": "check",
         "image": image,
         "imagePullPolicy": "Never",
         "command": [*PROGRAM, "serve"],
         "env": [{"name": "PROGRAM", "value": files(__package__).joinpath("pod_program.py").read_text()}],
+        "resources": {"requests": {"cpu": "0", "memory": "0"}, "limits": {"cpu": "1", "memory": "128Mi"}},
         "securityContext": {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}},
     }
     spec = {
@@ -203,7 +204,8 @@ class PodTest:
 
     def _exec(self, node: str) -> str:
         peers = [address for other, addresses in self._addresses.items() if other != node for address in addresses]
-        job = {"node": node, "peers": peers, "targets": self._targets, "within_s": REACH_S * self._patience}
+        others = {f"to {other}": (ips[0], PORT, NAME) for other, ips in self._addresses.items() if other != node}
+        job = {"node": node, "peers": peers, "targets": self._targets | others, "within_s": REACH_S * self._patience}
 
         def test() -> None:
             output = self._connect(node).execute(f"{self._root}/pods/{node}", [*PROGRAM, "test", json.dumps(job)])

@@ -40,12 +40,17 @@ def read_moves(api: Api) -> dict[str, Object]:
     return {name: json.loads(text) for name, text in journal.get("data", {}).items()}
 
 
+def begin_moves(volumes: list[Object]) -> None:
+    """Records the new objects with one write, because the volumes of a pod must not end on different nodes."""
+    api, entries = connect(), {"data": {each["metadata"]["name"]: json.dumps(each) for each in volumes}}
+    if api.request("PATCH", f"{CONFIG_MAPS}/{JOURNAL}", entries) is None:
+        api.request("POST", CONFIG_MAPS, {"metadata": {"name": JOURNAL}} | entries)
+
+
 def rebind(volume: Object, node: str) -> None:
     """Replaces the PersistentVolume by `volume`, which belongs to `node`. Its claim stays, and is bound again."""
     api, name = connect(), volume["metadata"]["name"]
-    path, entry = f"{VOLUMES}/{name}", {"data": {name: json.dumps(volume)}}
-    if api.request("PATCH", f"{CONFIG_MAPS}/{JOURNAL}", entry) is None:
-        api.request("POST", CONFIG_MAPS, {"metadata": {"name": JOURNAL}} | entry)
+    path = f"{VOLUMES}/{name}"
     if claim := volume["spec"].get("claimRef"):
         claim_path = "/api/v1/namespaces/{namespace}/persistentvolumeclaims/{name}".format(**claim)
         if (bound := api.request("GET", claim_path)) and bound["spec"].get("volumeName") == name:
@@ -97,7 +102,9 @@ def digest(path: str, directory: str = layout.VOLUMES) -> str:
 def _read_attributes(file: Path) -> list[tuple[str, bytes]]:
     """Leaves out those that the machine sets itself."""
     names = sorted(os.listxattr(file, follow_symlinks=False))
-    copied = (name for name in names if name.startswith(("user.", "system.posix_acl", "security.capability")))
+    copied = (
+        name for name in names if name.startswith(("user.", "trusted.", "system.posix_acl", "security.capability"))
+    )
     return [(name, os.getxattr(file, name, follow_symlinks=False)) for name in copied]
 
 

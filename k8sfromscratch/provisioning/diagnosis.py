@@ -13,7 +13,7 @@ from k8sfromscratch.core.diagnosis.findings import APPLY, TOPICS, Diagnosis, Fin
 from k8sfromscratch.core.diagnosis.machines import judge_machines
 from k8sfromscratch.core.diagnosis.objects import judge_objects
 from k8sfromscratch.core.diagnosis.observations import Observed, list_examined
-from k8sfromscratch.core.diagnosis.pod_tests import judge_pod_test
+from k8sfromscratch.core.diagnosis.pod_tests import judge_pod_test, list_unjudged_topics
 from k8sfromscratch.core.lifecycle.addon_pods import AddonPods
 from k8sfromscratch.machine_tool.layout import API_PORT, ETCD_CLIENT_PORT, ETCD_PEER_PORT, KUBELET_PORT
 from k8sfromscratch.machine_tool.objects import ANNOTATION, LAST_APPLIED
@@ -55,8 +55,9 @@ def diagnose(deployment: Deployment, *, with_pods: bool) -> Diagnosis:
         if with_pods and nodes and has_controllers and "" not in broken:
             unused = _list_untested_addons(deployment, addons, has_failures=bool(broken))
             tested = [topic.lower() for topic in WITH_PODS[WITH_PODS.index("DNS") :] if topic not in unused]
-            findings += judge_pod_test(master.remote.test_pods(nodes, tested), _name_traffic(master), objects["edited"])
-            skipped |= unused
+            result = master.remote.test_pods(nodes, tested)
+            findings += judge_pod_test(result, _name_traffic(master), objects["edited"])
+            skipped |= dict.fromkeys(list_unjudged_topics(result, findings), "repair the failures first") | unused
         else:
             skipped |= dict.fromkeys(WITH_PODS, "repair the failures first")
     except StepFailed as error:
@@ -95,10 +96,8 @@ def _list_ports(machine: Machine) -> list[tuple[str, int]]:
         if machine.is_master and other.is_master and not machine.settings.external_etcd:
             wanted |= {ETCD_CLIENT_PORT: True, ETCD_PEER_PORT: True}
         if other is not machine and not other.is_unreachable:
-            address = {
-                KUBELET_PORT: other.ips[0]
-            }  # with only IPv6, the kubelet does not listen on the machine's address
-            ports += [(other.address, port) for port in wanted if wanted[port] and ":" not in address.get(port, "")]
+            wanted[KUBELET_PORT] &= ":" not in other.ips[0]  # with only IPv6, it does not listen on `address`
+            ports += [(other.address, port) for port in wanted if wanted[port]]
     return ports
 
 

@@ -6,7 +6,7 @@
 
 SPOOL=/run/k8sfromscratch-volume
 UNIT=kfs-volume-transfer
-OPTIONS='--numeric-owner --acls --xattrs --xattrs-include=user.* --xattrs-include=security.capability'
+OPTIONS='--numeric-owner --acls --xattrs --xattrs-include=user.* --xattrs-include=trusted.* --xattrs-include=security.capability'
 # Waits until a condition is true. A transfer ends after ten minutes without the control host.
 AWAIT='await() { n=12000; until eval "$1"; do [ $((n -= 1)) -gt 0 ] || exit 3; sleep 0.05; done; }'
 
@@ -72,14 +72,17 @@ list_volume_users() {
 }
 
 # Ends the containers that use the present directory of the volume $1, and moves it into the folder $2.
+set_volume_aside() {
+    [ -e "$VOLUMES/$1" ] || return 0
+    cd "$VOLUMES" || exit
+    for process in $(list_volume_users "$1"); do kill -KILL "$process" 2>/dev/null; done
+    awk -v name="/$1/" 'index($4 "/", name) && index($5, "/kubelet/") { print $5 }' /proc/self/mountinfo |
+        sort -ru | xargs -r umount --lazy || exit
+    mkdir -p -m 700 ".$2" && mv --backup=numbered "$1" ".$2/" && sync .
+}
+
 use_uploaded_volume() {
     [ -d "$VOLUMES/.incoming/$1" ] || { ls -d "$VOLUMES/$1" >/dev/null; exit; }
-    cd "$VOLUMES" || exit
-    if [ -e "$1" ]; then
-        for process in $(list_volume_users "$1"); do kill -KILL "$process" 2>/dev/null; done
-        awk -v name="/$1/" 'index($4 "/", name) && index($5, "/kubelet/") { print $5 }' /proc/self/mountinfo |
-            sort -ru | xargs -r umount --lazy || exit
-        mkdir -p -m 700 ".$2" && mv --backup=numbered "$1" ".$2/" || exit
-    fi
+    set_volume_aside "$@" && cd "$VOLUMES" || exit
     mv -T ".incoming/$1" "$1" && sync .
 }

@@ -58,6 +58,7 @@ def test_a_move_that_was_killed_after_the_deletion_continues(monkeypatch: pytest
 
         with monkeypatch.context() as killed, pytest.raises(InterruptedError):
             killed.setattr(api, "request", request_until_creation)
+            volumes.begin_moves([build_moved(before, "node-2")])
             volumes.rebind(build_moved(before, "node-2"), "node-2")
         cluster.wait_for("pvc/data", lambda claim: claim["status"]["phase"] == "Lost")
         ((name, wanted),) = volumes.read_moves(api).items()

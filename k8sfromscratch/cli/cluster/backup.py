@@ -53,7 +53,12 @@ def create(arguments: argparse.Namespace) -> int:
     cluster.require_machines()
     file = arguments.backup or Path(name_backup(cluster.name, datetime.now(UTC)))
     options = {name: getattr(arguments, name) for name in ("final", "volumes", "stop_pods")}
-    return cluster.run_on_running(CREATE, file=file, recipients=recipients, **options)
+    try:
+        return cluster.run_on_running(CREATE, file=file, recipients=recipients, **options)
+    except KeyboardInterrupt:
+        if arguments.stop_pods:
+            print("A node may stay cordoned, and its pods stopped: run `kfs cluster apply`.", file=sys.stderr)
+        raise
 
 
 def read_stored(arguments: argparse.Namespace) -> int:

@@ -21,8 +21,6 @@ def run(arguments: argparse.Namespace) -> int:
     cluster = selection.select(arguments)
     cluster.require_machines()
     found = _diagnose(cluster)
-    if arguments.junit:
-        write_junit(arguments.junit, cluster.name, found)
     if arguments.json:
         fields = ("topic", "machine", "cause", "remedy", "is_warning")
         findings = [{name: asdict(each)[name] for name in fields} for each in found.findings]
@@ -32,6 +30,8 @@ def run(arguments: argparse.Namespace) -> int:
         )
     else:
         print(*format_lines(cluster.name, found), sep="\n")
+    if arguments.junit:
+        write_junit(arguments.junit, cluster.name, found)
     return selection.FAILED if found.failures else 0
 
 

@@ -13,7 +13,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import permutations
 from typing import Any
 
-from k8sfromscratch.core.diagnosis.findings import APPLY, Finding, Topic
+from k8sfromscratch.core.diagnosis.findings import APPLY, TOPICS, Finding, Topic
 from k8sfromscratch.core.diagnosis.machines import OPEN_PORT
 from k8sfromscratch.core.diagnosis.objects import advise_on_addon
 
@@ -31,7 +31,7 @@ START_REMEDIES = (
 def judge_pod_test(result: Mapping[str, Any], traffic: str, edited: Sequence[str]) -> list[Finding]:
     """`traffic` names the packets between the machines, such as `UDP 8472`. `edited` is for `advise_on_addon`."""
     if result["refused"]:
-        remedy = "repair or delete the webhook or the policy that the message names"
+        remedy = "repair this webhook or policy, or exempt namespaces with the label k8sfromscratch.io/check from it"
         return [Finding("pods", "", f"the API does not accept a pod ({result['refused']})", remedy)]
     findings = [finding for name, pod in result["pods"].items() for finding in _judge_pod(name, pod)]
     running = {name: pod for name, pod in result["pods"].items() if all(each.machine != name for each in findings)}
@@ -40,6 +40,13 @@ def judge_pod_test(result: Mapping[str, Any], traffic: str, edited: Sequence[str
         cause = f"the namespace {result['left']} of this check is not deleted yet"
         findings.append(Finding("pods", "", cause, f"read `kubectl describe namespace {result['left']}`", True))
     return findings
+
+
+def list_unjudged_topics(result: Mapping[str, Any], findings: Sequence[Finding]) -> Sequence[Topic]:
+    """Returns the topics that an earlier failure has kept from being tested."""
+    if not any("received" in pod for pod in result["pods"].values()):
+        return TOPICS[TOPICS.index("pods") :]
+    return TOPICS[TOPICS.index("DNS") :] if any(each.topic in ("pod network", "Services") for each in findings) else ()
 
 
 def _judge_pod(name: str, pod: Mapping[str, Any]) -> Iterator[Finding]:
@@ -70,9 +77,13 @@ def _judge_network(pods: Pods, traffic: str) -> Iterator[Finding]:
             cause = f"TCP 6443 from the pods on {name} to the masters is blocked ({pod['api']})"
             yield Finding("Services", name, cause, "let the masters' firewalls accept it from `pod_cidr`")
     for (source, target), sizes in arrived.items():
-        if source in closed or target in closed or "full" in sizes:
+        if source in closed or target in closed:
             continue
-        if sizes:
+        if "full" in sizes:
+            if problem := pods[source].get(f"to {target}") if arrived[target, source] else "":
+                cause = f"TCP from the pods on {source} to those on {target} is blocked ({problem})"
+                yield Finding("pod network", target, cause, "let the firewalls of both machines forward it")
+        elif sizes:
             cause = f"packets of full size ({pods[source]['mtu']} bytes) from {source} to {target} are lost"
             remedy = "set the MTU of all machines' network devices to that of the narrowest link between them"
             yield Finding("pod network", target, cause, remedy)

@@ -63,14 +63,21 @@ class VolumeCalls:
     def hash_volume(self, name: str, *, is_uploaded: bool) -> str:
         return str(self._shell.call("volumes.digest", HASH_S, path=f".incoming/{name}" if is_uploaded else name))
 
+    def set_volume_aside(self, name: str, folder: str) -> None:
+        """If the volume has files, kills their containers, and moves them into the hidden `folder`."""
+        self._run_volume_step("set_volume_aside", name, folder)
+
     def use_uploaded_volume(self, name: str, folder: str) -> None:
-        """If the volume has files already, kills their containers, and moves them into the hidden `folder`."""
+        """Sets the present files aside first."""
         self._run_volume_step("use_uploaded_volume", name, folder)
 
     # The API of this master
 
     def list_volume_objects(self) -> dict[str, list[Object]]:
         return dict(self._shell.call("volumes.list_objects"))
+
+    def begin_volume_moves(self, volumes: Sequence[Object]) -> None:
+        self._shell.call("volumes.begin_moves", volumes=volumes)
 
     def rebind_volume(self, volume: Object, node: str) -> None:
         self._shell.call("volumes.rebind", volume=volume, node=node)

@@ -27,10 +27,10 @@ def create_backup(
     """`k8sfromscratch.tasks.backup` describes the arguments."""
 
     def run(deployment: Deployment) -> None:
-        if stops_pods and (is_final or not has_volumes):
-            raise StepFailed(
-                "--stop-pods needs --volumes, and an API that runs. For --final, scale the workloads to 0 first"
-            )
+        if stops_pods and not has_volumes:
+            raise StepFailed("--stop-pods needs --volumes")
+        if stops_pods and is_final:
+            raise StepFailed("--stop-pods needs an API that runs. For --final, scale the workloads to 0 first")
         scheduled = deployment.settings.backups
         _create(
             deployment,

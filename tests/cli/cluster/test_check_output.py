@@ -6,6 +6,7 @@ from junitparser import JUnitXml
 
 from k8sfromscratch.cli.cluster.check import format_lines, write_junit
 from k8sfromscratch.core.diagnosis.findings import TOPICS, Diagnosis, Finding
+from k8sfromscratch.core.diagnosis.pod_tests import list_unjudged_topics
 
 WARNING = Finding("certificates", "master-1", "a certificate expires", "renew it", is_warning=True)
 FAILURE = Finding("services", "worker-1", "kubelet ends (\x1b[31m<red>)", "restart it")
@@ -23,3 +24,8 @@ def test_a_warning_does_not_fail_the_junit_report_and_a_colored_log_does_not_dam
     write_junit(tmp_path / "report.xml", "shop", FOUND)
     report = JUnitXml.fromfile(str(tmp_path / "report.xml"))
     assert (report.tests, report.failures, report.skipped) == (len(TOPICS), 1, 1)
+
+
+def test_no_topic_passes_without_a_pod() -> None:
+    result = {"refused": "a policy denies it", "pods": {"worker-1": {}}}
+    assert {"logs and exec", "pod network", "DNS", "metrics"} < {*list_unjudged_topics(result, [])}

@@ -136,6 +136,10 @@ class RepairCalls(MachineCalls):
         return self._get_volume(name, is_uploaded=is_uploaded).hex()
 
     @changing
+    def set_volume_aside(self, name: str, folder: str) -> None:
+        self._host.volumes_aside += tuple(filter(None, [self._host.volumes.pop(name, None)]))
+
+    @changing
     def use_uploaded_volume(self, name: str, folder: str) -> None:
         host = self._host
         if name in host.uploaded:
@@ -153,9 +157,12 @@ class RepairCalls(MachineCalls):
         }
 
     @changing
+    def begin_volume_moves(self, volumes: Sequence[Object]) -> None:
+        self._get_api(writes=True).moves |= {each["metadata"]["name"]: each for each in volumes}
+
+    @changing
     def rebind_volume(self, volume: Object, node: str) -> None:
-        store, name = self._get_api(writes=True), volume["metadata"]["name"]
-        store.volumes[name], store.moves[name] = node, volume
+        self._get_api(writes=True).volumes[volume["metadata"]["name"]] = node
 
     @changing
     def end_volume_move(self, name: str) -> None:

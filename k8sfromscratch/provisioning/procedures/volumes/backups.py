@@ -10,6 +10,7 @@ from k8sfromscratch.api.objects import controller_of, key_of
 from k8sfromscratch.components.backup import archive
 from k8sfromscratch.components.backup.archive import SavedVolume
 from k8sfromscratch.core.lifecycle.local_volumes import SPARE_BYTES, LocalVolume, list_local_volumes, list_users
+from k8sfromscratch.machine_tool.layout import VOLUMES
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, run_on_all
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.procedures.drain import drain
@@ -22,7 +23,9 @@ def save_volumes(master: Machine, objects: Objects, folder: Path, *, stops_pods:
     deployment, volumes = master.deployment, list_local_volumes(objects["persistentvolumes"])
     machines = {each.name: each for each in deployment.machines}
     for volume in [each for each in volumes if each.node not in machines]:
-        deployment.report.notify(f"The backup lacks the {volume}, because {volume.node} is not in the file")
+        if volume.node in map(key_of, objects["nodes"]):
+            raise StepFailed(f"the backup would lack the {volume}: list {volume.node} in the file, or omit --volumes")
+        deployment.report.notify(f"The backup lacks the {volume}, because {volume.node} has left the cluster")
         volumes.remove(volume)
     if others := {*map(key_of, objects["persistentvolumes"])} - {each.name for each in volumes}:
         deployment.report.notify(f"The backup does not contain the files of {', '.join(sorted(others))}")
@@ -81,7 +84,7 @@ def _save(
 @dataclass
 class RestoredVolumes:
     nodes: dict[str, str] = field(default_factory=dict)
-    """The new node of each volume whose node is not in the file."""
+    """The new node of each volume that has moved, or whose node is not in the file."""
     uploads: dict[str, str] = field(default_factory=dict)
     """The node of each volume that gets the backup's files."""
     problems: list[str] = field(default_factory=list)
@@ -94,14 +97,16 @@ def plan_restore(
     """Fills the plan for the snapshot's objects, and returns its `nodes`. A volume that has moved stays on its new node."""
     volumes = list_local_volumes(objects["persistentvolumes"])
     listed, taken_bytes = {each.name for each in deployment.machines}, Counter[str]()
-    homeless = [each.name for each in volumes if each.node not in listed]
-    measured = run_on_all(
-        lambda each: each.remote.measure_volumes(homeless), deployment.active if homeless or saved else []
-    )
+    names = [each.name for each in volumes]
+    measured = run_on_all(lambda each: each.remote.measure_volumes(names), deployment.active if names else [])
     storages, waiting = {each.name: storage for each, storage in measured.items()}, dict[LocalVolume, int]()
     for volume in volumes:
         holders = [name for name, storage in storages.items() if volume.name in storage.sizes_bytes]
-        if holders:
+        if len(holders) > 1:
+            plan.problems.append(
+                f"{' and '.join(holders)} have files of the {volume}: rename the outdated {VOLUMES}/{volume.name}"
+            )
+        elif holders and holders != [volume.node]:
             plan.nodes[volume.name] = holders[0]
         node = plan.nodes.get(volume.name, volume.node)
         if volume.name not in saved:

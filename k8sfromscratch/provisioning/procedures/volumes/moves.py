@@ -2,7 +2,8 @@
 
     drain ─► stop the kubelet ─► copy ─► compare the hashes ─► replace the PersistentVolume ─► use the copy
 
-No step deletes the source. Its node leaves only when the API shows no volume on it (`core.lifecycle.departures`).
+No step deletes the source. It moves into a hidden folder, so that no restore takes it for the present data.
+Its node leaves only when the API shows no volume on it (`core.lifecycle.departures`).
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -65,8 +66,11 @@ def _move_all(deployment: Deployment) -> None:
             f"{error}\nNo volume has moved, and no machine has left. Repair this and deploy again"
         ) from error
     objects = {key_of(each): each for each in api.list_volume_objects()["persistentvolumes"]}
-    for each in (each for each in moves if each.name in objects):
-        _complete(api, build_moved(objects[each.name], moves[each].name), moves[each])
+    moved = {each: build_moved(objects[each.name], moves[each].name) for each in moves if each.name in objects}
+    if moved:
+        api.begin_volume_moves([*moved.values()])
+    for each, volume in moved.items():
+        _complete(api, volume, moves[each])
         deployment.report.notify(f"The {each} has moved from {each.node} to {moves[each].name}")
 
 
@@ -101,7 +105,14 @@ def _copy_all(moves: Mapping[LocalVolume, Machine], sources: Mapping[str, Remote
 def _complete(api: Remote, volume: Object, target: Machine) -> None:
     """The copy gets its name last, because the provisioner deletes an empty directory that belongs to another node."""
     api.rebind_volume(volume, target.name)
-    target.remote.use_uploaded_volume(key_of(volume), f"before-{format_time(target.deployment.clock.now())}")
+    deployment, aside = target.deployment, f"before-{format_time(target.deployment.clock.now())}"
+    target.remote.use_uploaded_volume(key_of(volume), aside)
+    # After an interruption, the source may be in the file again.
+    for other in (
+        *get_survey(deployment).leaving.values(),
+        *(each.remote for each in deployment.active if each is not target),
+    ):
+        other.set_volume_aside(key_of(volume), aside)
     api.end_volume_move(key_of(volume))
 
 

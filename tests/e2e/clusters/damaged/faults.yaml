@@ -14,6 +14,10 @@ a firewall forwards nothing:
   machine: worker-2
   plant: drop forward drop
   cause: worker-2 does not forward the packets of pods
+a firewall forwards no TCP from other nodes:
+  machine: worker-2
+  plant: drop forward ip saddr $(ip -4 route show dev flannel.1 | awk 'NR == 1 { print $1 }') tcp dport 8080 drop
+  cause: TCP from the pods on .* to those on worker-2 is blocked
 a firewall drops the Services' addresses:
   machine: worker-1
   plant: drop prerouting ip daddr 10.96.0.0/16 drop

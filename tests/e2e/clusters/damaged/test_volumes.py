@@ -98,7 +98,9 @@ def test_the_rows_survive(clusters: Clusters, image: Path) -> None:
         assert f"default/data-db-0 has moved from {first} to {second}" in str(cluster.apply("--prune")["notices"])
     assert len(committed) > 50000 and (saved := read_rows(cluster)) >= committed
     assert cluster.get("pod", "db-0")["spec"]["nodeName"] == second
-    assert cluster.ssh(first, f"cat {VOLUMES}/pvc-*/pg/PG_VERSION") == "15\n", "the source stays on an own machine"
+    assert cluster.ssh(first, f"cat {VOLUMES}/.before-*/pvc-*/pg/PG_VERSION") == "15\n", (
+        "the source stays on an own machine"
+    )
     machines.lab("stop", first)
 
     for name in ("live.age", "saved.age"):

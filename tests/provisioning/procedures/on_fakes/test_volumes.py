@@ -123,3 +123,33 @@ def test_a_restore_of_only_the_objects_finds_a_volume_that_has_moved(site: Site)
     build_restore(site, file)()
     site.apply()
     require_rows(site, "worker-2")
+
+
+def test_a_restore_does_not_return_to_the_source_of_a_move(site: Site) -> None:
+    file = back_up(site)
+    for workers in (["worker-2"], ["worker-1", "worker-2"]):
+        site.list_machines("master-1", *workers)
+        site.apply(prune=True)
+    build_restore(site, file)()
+    site.apply()
+    require_rows(site, "worker-2")
+    site["worker-1"].volumes["db"] = b"outdated"
+    refuse(site, "worker-1 and worker-2 have files of the volume db", build_restore(site, file))
+
+
+def test_volumes_stay_together_if_their_node_returns_after_an_interrupted_move(site: Site) -> None:
+    site.store.volumes["log"], site["worker-1"].volumes["log"] = "worker-1", b"log"
+    site.list_machines("master-1", "worker-2")
+    for _ in interrupt(site, partial(site.apply, prune=True)):
+        site.list_machines("master-1", "worker-1", "worker-2")
+        site.apply()
+        (node,) = set(site.store.volumes.values())
+        assert {name: site[name].volumes for name in site.listed if site[name].volumes} == {
+            node: {"db": ROWS, "log": b"log"}
+        }
+        site.list_machines("master-1", "worker-2")
+
+
+def test_a_backup_does_not_omit_the_volumes_of_a_node_that_is_only_unlisted(site: Site) -> None:
+    site.list_machines("master-1", "worker-2")
+    refuse(site, "list worker-1 in the file", partial(back_up, site, volumes=True))
