@@ -17,7 +17,7 @@ from gevent.lock import Semaphore
 
 from k8sfromscratch import DATA_FORMAT
 from k8sfromscratch.component_base.flags import Flags
-from k8sfromscratch.core.lifecycle.rollout import KUBELET, Release
+from k8sfromscratch.core.lifecycle.rollout import ETCD, KUBELET, Release
 from k8sfromscratch.core.lifecycle.topology import QUOTA_BYTES
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning import system
@@ -124,6 +124,11 @@ class Machine(Node):
     def is_new(self) -> bool:
         """Whether it is no node yet, also after an interrupted installation, or is restored."""
         return KUBELET not in self.installation.release.units or self.installation.release.is_restored
+
+    @property
+    def must_delay_starts(self) -> bool:
+        """A service that restarts may still have another one's ports. A new master needs its API before the rollout."""
+        return self.pending.has_code or any(unit != ETCD or not self.is_new for unit in self.pending.units)
 
     # What the machine gets
 

@@ -64,7 +64,7 @@ def services(machine: Machine, *wanted: Service, checks: Sequence[Check] = ()) -
     for each in wanted:
         found = states[each.unit]
         reason = _explain_restart(machine, each, present.get(each.unit_file.path), found)
-        is_waiting = pending.has_code or bool(pending.units)  # a service that restarts may still have this one's ports
+        is_waiting = machine.must_delay_starts
         if reason and ((is_waiting and each.is_component) or (found.active and found.inputs)):
             pending.units[each.unit], pending.reasons[each.unit] = each.text, reason
             pending.drop_ins += _list_drift(each, found)

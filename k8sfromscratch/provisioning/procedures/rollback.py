@@ -13,7 +13,7 @@ from k8sfromscratch.provisioning.diagnosis import fail_with, observe_machines
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.plan import Change
 from k8sfromscratch.provisioning.procedures.lock import hold_lock
-from k8sfromscratch.provisioning.procedures.restarts import read_histories, roll_back
+from k8sfromscratch.provisioning.procedures.restarts import MachineBroken, read_histories, roll_back
 
 
 @once
@@ -46,7 +46,13 @@ def _plan(machine: Machine) -> Iterator[Change]:
 
 def _run(deployment: Deployment) -> None:
     names, histories = _select_machines(deployment)
-    roll_back(deployment, names, histories)
+    try:
+        roll_back(deployment, names, histories)
+    except MachineBroken as error:
+        raise StepFailed(
+            f"{error}\nThe rollback has stopped at {error.machine}. Repair it and repeat the command, or run"
+            " `kfs cluster apply`, which installs this host's version and settings"
+        ) from error
     release = histories[names[-1]].earlier or histories[names[-1]].current
     deployment.report.notify(f"The cluster runs {release} again. The next deployment installs this host's version")
 

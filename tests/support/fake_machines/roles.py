@@ -61,7 +61,7 @@ class Roles:
         process = host.running.get(name)
         if process and not pending.has_code and process.text == text == host.config.get(name):
             return
-        if process or pending.has_code or pending.units:
+        if process or self._machine.must_delay_starts:
             pending.units[name], pending.reasons[name] = text, "its flags or files have changed" if process else STOPPED
             if process and name == KUBELET:
                 pending.needs_drain = needs_drain([name, *process.unit.flags], [name, *unit.flags])

@@ -136,6 +136,16 @@ def test_a_restore(site: Site) -> None:
     require_recovery(site, restore, recover)
 
 
+@shapes(("master-1",))
+def test_etcd_gets_another_flag_while_a_restored_cluster_starts(site: Site) -> None:
+    build_restore(site, back_up(site))()
+    for _ in interrupt(site, site.apply):
+        site.flags = {"etcd.service": ("--v=2",)}
+        site.apply()
+        require_data(site)
+        site.flags = {}
+
+
 @shapes(("master-1",), THREE)
 @pytest.mark.parametrize("stages_done", range(4))
 def test_a_stage_of_a_rotation(site: Site, stages_done: int) -> None:
