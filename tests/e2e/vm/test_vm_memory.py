@@ -18,13 +18,14 @@ HUNGRY = {
     "spec": {
         # The kubelet never evicts such a pod, and it has the lowest OOM score of all pods.
         "priorityClassName": "system-node-critical",
+        "tolerations": [{"operator": "Exists"}],
         "restartPolicy": "Never",
         "containers": [
             {
                 "name": "main",
                 "image": "busybox",
                 "imagePullPolicy": "Never",
-                "command": ["dd", "if=/dev/zero", "of=/dev/null", "bs=1500M", "count=1"],
+                "command": ["dd", "if=/dev/zero", "of=/dev/null", "bs=800M", "count=1"],
             }
         ],
     },

@@ -5,7 +5,7 @@
 The members restart outside of the rollout, so a deployment that goes back keeps the larger quota.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 from k8sfromscratch.core.diagnosis.machines import advise_on_lost
 from k8sfromscratch.core.diagnosis.store import NEARLY_FULL, advise_on_quota
@@ -46,10 +46,10 @@ def _read_members(master: Machine) -> Etcd:
     raise StepFailed(f"etcd is full, and its member on {master.name} has no quorum: run `kfs cluster check`")
 
 
-def _observe(deployment: Deployment) -> dict[Machine, Etcd | None]:
+def _observe(deployment: Deployment) -> Mapping[Machine, Etcd | None]:
     """If etcd did not respond to the preflight, the roles may have started it, or renewed its certificates."""
     topology = get_survey(deployment).topology
-    found = {each: each.installation.etcd for each in deployment.active_masters}
+    found: Mapping[Machine, Etcd | None] = {each: each.installation.etcd for each in deployment.active_masters}
     if topology.is_etcd_unknown and any(each.data for each in topology.machines):
         for _ in deployment.clock.repeat(START_S * deployment.data.patience, POLL_S):
             if all((found := run_on_all(lambda each: each.remote.read_members(), found)).values()):
