@@ -7,6 +7,7 @@
 """
 
 import argparse
+import gc
 import logging
 import random
 import sys
@@ -28,6 +29,7 @@ def main() -> int:
     parser.add_argument("--count", type=int, default=5000)
     options, failed, keys = parser.parse_args(), 0, FastKeys()
     logging.disable()
+    gc.set_threshold(100_000)
     for seed in range(options.first, options.first + options.count):
         try:
             with keys.use():

@@ -111,6 +111,11 @@ def find_restore_problems(restore: Restore) -> list[str]:
                 f"the master {target.name} is not reached, and could serve the old data: start {target.name} and do not use"
                 " --limit, or power it off and replace it in the list"
             )
+        elif not target.is_reached and any(each.other_keys for each in restore.targets):
+            problems.append(
+                f"{target.name} is not reached, and would keep other keys than the backup's: start {target.name}. If it is"
+                " lost, remove it from the file"
+            )
         elif target.is_master and target.free_bytes < (needed := restore.data_bytes + RESERVE_BYTES):
             problems.append(
                 f"{target.name} has {target.free_bytes // 2**20} MiB for etcd's data, but needs {needed // 2**20} MiB"

@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.runners.damage import play_random
 from tests.support.fake_machines.damage import SHAPES, STATES, play
 from tests.support.fake_machines.operator import COMMANDS
 
@@ -31,3 +32,8 @@ def test_the_advice_repairs_the_cluster(shape: str, state: str, command: str) ->
 )
 def test_one_damage_hides_another(states: list[str], command: str) -> None:
     play("three masters", [(states, command)], seed=0)
+
+
+@pytest.mark.parametrize("seed", [1032, 1671, 2052])
+def test_random_sequences_that_have_found_faults(seed: int) -> None:
+    play_random(seed)
