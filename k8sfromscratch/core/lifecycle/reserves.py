@@ -2,6 +2,9 @@
 
 The amounts are the resident memory in `benchmarks/bench_footprint.py`, with that of systemd and containerd. A master also
 needs the 200 MB that clients can make its apiserver hold.
+
+On a virtual machine, an idle compact master needed 440 MiB with its kernel, and 100 MiB for the files of its programs. With a
+smaller reserve, one pod kept the API from responding for minutes (`tests/e2e/vm/test_vm_memory.py`).
 """
 
 NODE_MIB = {"separate": 256, "single": 256, "compact": 160}
@@ -9,12 +12,12 @@ CONTROL_PLANE_MIB = {"separate": 448, "single": 352, "compact": 352}
 """By the setting `control_plane`."""
 STEP_MIB = 256
 """The kernel reports a little less than the machine has, and not the same after each update."""
-PODS_MIN_MIB = 384
-"""For the add-ons, a small application, and the threshold of evictions. The services get at most half of the rest."""
+PODS_MIN_MIB = 448
+"""For the add-ons, a small application, and the threshold of evictions. A small machine thus reserves too little."""
 
 
 def select_memory_reserve_mib(memory_mib: int, layout: str, *, is_master: bool) -> int:
     """A larger machine has more pods and objects, so the reserve grows by 1/32 of its memory."""
     size_mib = -(-memory_mib // STEP_MIB) * STEP_MIB
     needed_mib = NODE_MIB[layout] + CONTROL_PLANE_MIB[layout] * is_master + size_mib // 32
-    return max(0, min(needed_mib, (size_mib - PODS_MIN_MIB) // 2))
+    return max(0, min(needed_mib, size_mib - PODS_MIN_MIB))

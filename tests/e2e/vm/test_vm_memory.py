@@ -1,6 +1,7 @@
 """Pods cannot take the memory of a master's services. Only a machine with its own kernel can run out of memory."""
 
 import json
+import re
 from collections.abc import Callable
 
 import pytest
@@ -39,7 +40,7 @@ def test_a_pod_without_a_limit_ends_before_any_service(clusters: Clusters, needs
     files = "kubepods*/memory.max system.slice/memory.min system.slice/etcd.service/memory.min"
     pods_max, services_min, etcd_min = cluster.ssh("master-1", f"cd /sys/fs/cgroup && cat {files}").split()
     capacity_kib = int(cluster.get("node", "master-1")["status"]["capacity"]["memory"].removesuffix("Ki"))
-    assert (int(services_min), etcd_min) == (320 * 2**20, "max")
+    assert (int(services_min), etcd_min) == (544 * 2**20, "max")
     assert int(pods_max) == capacity_kib * 1024 - int(services_min)
 
     before = sorted(cluster.ssh("master-1", PROCESSES).split())
@@ -49,4 +50,5 @@ def test_a_pod_without_a_limit_ends_before_any_service(clusters: Clusters, needs
     cluster.kubectl("wait", "pod/hungry", "--for=jsonpath={.status.phase}=Failed", "--timeout=900s")
     assert cluster.get("pod", "hungry")["status"]["containerStatuses"][0]["state"]["terminated"]["exitCode"] == 137
     assert sorted(cluster.ssh("master-1", PROCESSES).split()) == before
+    assert set(re.findall(r"oom-kill:constraint=(\w+)", cluster.ssh("master-1", "dmesg"))) == {"CONSTRAINT_MEMCG"}
     cluster.kubectl("delete", "pod", "hungry")
