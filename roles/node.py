@@ -14,7 +14,7 @@ from k8sfromscratch.components.cri_dockerd.config import DockerFlags
 from k8sfromscratch.components.flannel.config import FlannelFlags
 from k8sfromscratch.components.kubelet.config import KubeletFlags
 from k8sfromscratch.components.proxy.config import ProxyFlags
-from k8sfromscratch.core.lifecycle.reserves import select_memory_reserve_mib
+from k8sfromscratch.core.lifecycle.reserves import select_memory_reserve_mib, select_protected_mib
 from k8sfromscratch.machine_tool.layout import (
     API_PORT,
     BALANCER_PORT,
@@ -122,7 +122,7 @@ def _reserve_memory(machine: Machine, flags: KubeletFlags) -> tuple[KubeletFlags
         memory_mib = min(facts.memory_mb, facts.memory_limit_mb or facts.memory_mb)
         reserve_mib = select_memory_reserve_mib(memory_mib, machine.settings.control_plane, is_master=machine.is_master)
         flags = flags.model_copy(update={unused[0]: {"memory": f"{reserve_mib}Mi"}})
-    return flags, File(PROTECTED_MEMORY, f"[Slice]\nMemoryMin={reserve_mib}M\n", PUBLIC)
+    return flags, File(PROTECTED_MEMORY, f"[Slice]\nMemoryMin={select_protected_mib(reserve_mib)}M\n", PUBLIC)
 
 
 def _proxy(machine: Machine) -> Part:

@@ -26,9 +26,11 @@ def test_the_reserve_follows_the_size_and_the_layout() -> None:
         ("--system-reserved=memory=99Mi", ["system-reserved=memory={}Mi"]),
     ],
 )
-def test_systemd_protects_what_the_kubelet_reserves(tmp_path: Path, flags: str, wanted: list[str]) -> None:
+def test_systemd_protects_a_part_of_what_the_kubelet_reserves(tmp_path: Path, flags: str, wanted: list[str]) -> None:
     (master,) = build_hosts(cluster_data(tmp_path) | {"kubelet_flags": flags}, workers=0)
     run_role(node, master)
-    (reserve_mib,) = re.findall(r"MemoryMin=([1-9]\d*)M", master.contents[PROTECTED_MEMORY].decode())
+    (protected_mib,) = re.findall(r"MemoryMin=([1-9]\d*)M", master.contents[PROTECTED_MEMORY].decode())
     unit = master.contents["/etc/systemd/system/kubelet.service"].decode()
+    (reserve_mib,) = re.findall(r"-reserved=memory=(\d+)Mi", unit)
+    assert int(protected_mib) == int(reserve_mib) * 2 // 3
     assert sorted(re.findall(r"--(\w+-reserved=\S+)", unit)) == [each.format(reserve_mib) for each in wanted]

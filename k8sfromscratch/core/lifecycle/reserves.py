@@ -21,3 +21,10 @@ def select_memory_reserve_mib(memory_mib: int, layout: str, *, is_master: bool) 
     size_mib = -(-memory_mib // STEP_MIB) * STEP_MIB
     needed_mib = NODE_MIB[layout] + CONTROL_PLANE_MIB[layout] * is_master + size_mib // 32
     return max(0, min(needed_mib, size_mib - PODS_MIN_MIB))
+
+
+def select_protected_mib(reserve_mib: int) -> int:
+    """Returns the services' `MemoryMin`. The kernel needs the rest: if their page cache could keep the whole reserve, the
+    machine would run out of memory before the pods reach their limit.
+    """
+    return reserve_mib * 2 // 3

@@ -40,8 +40,8 @@ def test_a_pod_without_a_limit_ends_before_any_service(clusters: Clusters, needs
     files = "kubepods*/memory.max system.slice/memory.min system.slice/etcd.service/memory.min"
     pods_max, services_min, etcd_min = cluster.ssh("master-1", f"cd /sys/fs/cgroup && cat {files}").split()
     capacity_kib = int(cluster.get("node", "master-1")["status"]["capacity"]["memory"].removesuffix("Ki"))
-    assert (int(services_min), etcd_min) == (544 * 2**20, "max")
-    assert int(pods_max) == capacity_kib * 1024 - int(services_min)
+    assert (int(services_min), etcd_min) == (362 * 2**20, "max")
+    assert int(pods_max) == capacity_kib * 1024 - 544 * 2**20
 
     before = sorted(cluster.ssh("master-1", PROCESSES).split())
     scores = cluster.ssh("master-1", "cat " + " ".join(f"/proc/{pid}/oom_score_adj" for pid in before))

@@ -191,7 +191,7 @@ ADVICE: Sequence[tuple[Callable[[Operator, Any, str], None], str]] = (
     (_running(Operator.restore), "(?:run|use) `kfs cluster restore`"),
     (_running(Operator.rollback), ": run `kfs cluster rollback`"),
     (_running(Operator.apply, prune=True), "run `kfs cluster apply --prune`|confirm the removal with --prune"),
-    (_running(Operator.apply), "run `kfs cluster apply`"),
+    (_running(Operator.apply), "run `kfs cluster apply`|and deploy first"),
     (_running(Operator.rotate), "run `kfs cluster rotate`"),
     (_running(Operator.check), "`kfs cluster check`"),
 )
