@@ -26,8 +26,9 @@ _OWN_EXPIRATION_S_MAX = 86400
 """The maximum for signers of Kubernetes itself."""
 _OMITTED = "<value omitted>"
 _PEM_BLOCK = re.compile(
-    r"^-----BEGIN ([^-\n]+)-----[ \t\r]*+$((?:(?!^-----(?:BEGIN|END) ).)*+)^-----END \1-----", re.DOTALL | re.MULTILINE
+    r"^-----BEGIN ([^-\n]+)-----[ \t\r]*+((?:\n(?!-----(?:BEGIN|END) ).*+)*\n)-----END \1-----", re.MULTILINE
 )
+"""The repeated group is not possessive, because Debian 12's Python 3.11.2 then finds no match."""
 
 
 def validate_cluster_trust_bundle(obj: Object) -> list[Cause]:

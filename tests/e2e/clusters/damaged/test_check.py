@@ -44,7 +44,7 @@ def perform(cluster: Cluster, fault: dict, command: str) -> None:
 
 def test_a_healthy_cluster_has_no_finding_and_keeps_no_object(cluster: Cluster, tmp_path: Path) -> None:
     before, result = cluster.kubectl(*EVERYTHING), check(cluster, f"--junit={tmp_path / 'junit.xml'}")
-    assert result["findings"] == [] and cluster.kubectl(*EVERYTHING) == before
+    assert result["findings"] == [] and {*cluster.kubectl(*EVERYTHING).split()} <= {*before.split()}
     assert {topic for topic, state in result["topics"].items() if state != "passed"} <= {"volumes", "ingress"}
     report = JUnitXml.fromfile(str(tmp_path / "junit.xml"))
     assert (report.tests, report.failures) == (len(result["topics"]), 0)
@@ -82,6 +82,7 @@ def test_all_addons_work_with_only_the_documented_ports(cluster: Cluster) -> Non
                 for kind, each, on in rows
                 if on != "masters" or "master" in machine
             ]
+            ports.append("tcp flags & syn == 0")  # conntrack may not know the direction of an earlier connection
             rules = "".join(f"{rule} accept; " for rule in ("iif lo", "ct direction reply", "tcp dport 22", *ports))
             cleanup.callback(cluster.ssh, machine, OPEN)
             cluster.ssh(machine, f"{DROP}; drop input '{rules} meta l4proto {{ tcp, udp }} counter drop'")

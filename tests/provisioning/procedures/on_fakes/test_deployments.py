@@ -40,8 +40,8 @@ def test_a_new_cluster_works_and_a_second_run_changes_nothing(empty: Site, names
 
 
 def test_the_order_of_a_new_cluster_and_of_an_upgrade(empty: Site) -> None:
-    start = ["Base | Remember the original state", "base", "pki", "etcd", "etcd | Members", "control_plane"]
-    start += ["api_address", "Members | Replaced nodes"]
+    start = ["Base | Remember the original state", "base", "pki", "etcd", "etcd | Members", "etcd | Room for writes"]
+    start += ["control_plane", "api_address", "Members | Replaced nodes"]
     nodes = ["registry", "runtime", "node", "log_collector"]
     end = ["renewal", "backup", "node_ready", "Checks | The add-ons' pods are available", "checks"]
     end += ["Rollout | The cluster is healthy", *["Members | Machines that leave"] * 2, "Checks | Earlier failures"]
