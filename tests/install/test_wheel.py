@@ -5,6 +5,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from k8sfromscratch import __version__
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -33,6 +35,7 @@ def run(*command: str | Path, folder: Path, **environment: str) -> str:
     return done.stdout
 
 
+@pytest.mark.timeout(900)  # it builds and installs beside other tests
 def test_a_released_wheel_works_without_the_repository(tmp_path: Path) -> None:
     copy, machine, suite = tmp_path / "copy", tmp_path / "machine", tmp_path / "suite"
     run("git", "clone", "--quiet", "--no-tags", ROOT, copy, folder=tmp_path)

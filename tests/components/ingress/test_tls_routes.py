@@ -77,7 +77,7 @@ class Streams:
                         return ""
                     received += data
                 return received.partition(b"\n")[0].decode()
-        except (ssl.SSLEOFError, ConnectionResetError):
+        except (ssl.SSLEOFError, ssl.SSLZeroReturnError, ConnectionResetError):
             return ""
 
 
