@@ -2,7 +2,9 @@
 command.
 """
 
+import itertools
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from pyinfra.api import Config, Inventory, State
@@ -10,10 +12,12 @@ from pyinfra.api.exceptions import ConnectError, InventoryError
 
 from k8sfromscratch.lab import connector
 from k8sfromscratch.lab.connector import LabConnector
-from k8sfromscratch.lab.providers.table import load_provider_class
+from k8sfromscratch.lab.providers import base
+from k8sfromscratch.lab.providers.table import load_provider_class, provider_for
 from k8sfromscratch.lab.record import LabRecord
 from k8sfromscratch.lab.spec import load_spec
 from k8sfromscratch.provisioning.cluster.home import KEEPS_STOPPED, ClusterHome
+from k8sfromscratch.provisioning.errors import NotReady
 
 
 def test_hosts_have_their_ssh_data() -> None:
@@ -69,3 +73,22 @@ def test_a_dry_run_refuses_a_setting_that_cannot_change(tmp_path: Path, monkeypa
     State(inventory, Config())
     with pytest.raises(ConnectError, match="runtime: the existing lab was created with 'containerd'"):
         inventory.get_host("@lab/master-1").connector.connect()
+
+
+def test_only_a_machine_that_boots_gets_the_time_of_a_boot(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    provider = provider_for(load_spec(), ClusterHome(tmp_path))
+    provider.home.known_hosts.parent.mkdir()
+    monkeypatch.setattr(provider, "is_running", lambda name: True)
+    monkeypatch.setattr(provider, "_describe_console", lambda name: "")
+    monkeypatch.setattr(base, "time", SimpleNamespace(monotonic=itertools.count().__next__, sleep=lambda _: None))
+
+    def wait(silent_s: int, *, is_started: bool) -> None:
+        answers = iter([*[False] * silent_s, True])
+        monkeypatch.setattr(base, "answers_ssh", lambda *_: next(answers))
+        provider._wait_for_ssh(provider.spec.machines[0], 60, is_started=is_started)
+
+    with pytest.raises(NotReady, match="within 60 s"):
+        wait(100, is_started=True)
+    wait(50, is_started=False)  # it still boots
+    with pytest.raises(NotReady, match="within 6 s; it runs"):
+        wait(50, is_started=False)

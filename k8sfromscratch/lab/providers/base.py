@@ -24,6 +24,8 @@ from k8sfromscratch.provisioning.cluster.settings import NODE_MONITOR_GRACE_PERI
 from k8sfromscratch.provisioning.errors import LabError, NotReady, SpecError
 from k8sfromscratch.provisioning.shell import require_programs
 
+RESPONSE_S = 6
+"""Time limit for SSH on a machine that has booted earlier. The provider's `patience` multiplies it."""
 SSH_POLL_S = 0.05
 CONTROL_PLANE_WEIGHT = 8
 """Processor weight of a master compared with a worker on a busy host. With equal weights, etcd and the apiserver would
@@ -209,18 +211,28 @@ class Provider(ABC):
         protect_lab(self.home)
         keys.ensure(self.home, {machine.name: self.access(machine).known_name for machine in self.spec.machines})
 
-    def _wait_for_ssh(self, machine: Machine, timeout_s: float) -> None:
-        """Raises NotReady if the machine ends, or does not respond in time."""
-        name, access, deadline_s = machine.name, self.access(machine), time.monotonic() + timeout_s
+    def _wait_for_ssh(self, machine: Machine, boot_timeout_s: float, *, is_started: bool) -> None:
+        """Raises NotReady if the machine ends, or does not respond in time.
+
+        Only a machine that boots gets the whole time. A file marks it, because an interrupted command may have started it.
+        """
+        name, access = machine.name, self.access(machine)
+        booting = self.home.known_hosts.with_name(f"booting_{name}")
+        if is_started:
+            booting.touch(0o600)
+        is_booting = booting.exists()
+        timeout_s = boot_timeout_s if is_booting else RESPONSE_S * self.patience
+        deadline_s = time.monotonic() + timeout_s
         while not answers_ssh(access.address, access.port):
             if not self.is_running(name):
                 raise NotReady(f"machine {name} ended while it was booting; {self._describe_console(name)}")
             if time.monotonic() > deadline_s:
+                hint = self._describe_console(name) if is_booting else "it runs, so stop it before you start it again"
                 raise NotReady(
-                    f"machine {name} did not respond to SSH at {access.known_name} within {timeout_s} s;"
-                    f" {self._describe_console(name)}"
+                    f"machine {name} did not respond to SSH at {access.known_name} within {timeout_s} s; {hint}"
                 )
             time.sleep(SSH_POLL_S)
+        booting.unlink(missing_ok=True)
 
     @abstractmethod
     def _describe_console(self, name: str) -> str:

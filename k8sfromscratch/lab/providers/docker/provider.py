@@ -170,7 +170,7 @@ class DockerProvider(Provider):
                 container.unpause()
             elif started:
                 container.start()
-            self._wait_for_ssh(machine, BOOT_TIMEOUT_S)
+            self._wait_for_ssh(machine, BOOT_TIMEOUT_S, is_started=started)
         return bool(started)
 
     def create(self, machine: Machine, image_name: str, *, is_new: bool) -> None:

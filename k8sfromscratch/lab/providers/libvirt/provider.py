@@ -106,7 +106,7 @@ class LibvirtProvider(Provider):
         started = self._host.ensure("domain", self.qualify(machine.name), self.spec.name, xml)
         if started and machine.role == "master":
             self._host.multiply_processor_weight(self.qualify(machine.name), VM_MASTER_WEIGHT)
-        self._wait_ready(machine)
+        self._wait_ready(machine, started)
         if not started:
             self._check_key(machine)
         return started
@@ -270,10 +270,10 @@ class LibvirtProvider(Provider):
         self._pool.write_volume(volume, len(content), [content])
         return self._volume_path(volume)
 
-    def _wait_ready(self, machine: Machine) -> None:
+    def _wait_ready(self, machine: Machine, is_started: bool) -> None:
         timeout_s = CLOUD_IMAGE_BOOT_TIMEOUT_S if self.spec.image else BOOT_TIMEOUT_S
         deadline = time.monotonic() + timeout_s
-        self._wait_for_ssh(machine, timeout_s)
+        self._wait_for_ssh(machine, timeout_s, is_started=is_started)
         if self.spec.image:
             self._wait_cloud_init(machine, deadline)
 

@@ -112,7 +112,7 @@ class NspawnProvider(Provider):
             self._start(machine)
         weight = CONTROL_PLANE_WEIGHT if machine.role == "master" else 1
         cgroups.set_processor_weight(self.qualify(machine.name), weight)
-        self._wait_for_ssh(machine, BOOT_TIMEOUT_S)
+        self._wait_for_ssh(machine, BOOT_TIMEOUT_S, is_started=started)
         return started
 
     def stop(self, machine: Machine, *, power_off: bool = False) -> None:
