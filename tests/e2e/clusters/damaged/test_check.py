@@ -107,7 +107,9 @@ def test_a_host_port_returns_after_a_reload_of_the_firewall(cluster: Cluster) ->
     connect = f"timeout 2 bash -c ': </dev/tcp/{cluster.access('worker-1').address}/18081' && echo open; true"
     cluster.kubectl("apply", "-f-", stdin=pod)
     wait_until(lambda: cluster.ssh("master-1", connect))
-    cluster.ssh("worker-1", "nft flush ruleset")
+    cluster.ssh("worker-1", "systemctl kill --signal=STOP flanneld && nft flush ruleset")
+    assert not cluster.ssh("master-1", connect)
+    cluster.ssh("worker-1", "systemctl kill --signal=CONT flanneld")
     wait_until(lambda: cluster.ssh("master-1", connect), 90)
     cluster.kubectl("delete", "-f-", stdin=pod)
     wait_until(lambda: "18081" not in cluster.ssh("worker-1", "iptables-save"))
