@@ -25,6 +25,8 @@ from urllib.parse import urlsplit
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.machine_tool.errors import ToolError
 
+TIMED_OUT = "is not healthy after"
+"""Marks the error of a wait that has reached its time limit."""
 LOG_LINES = 40
 DNS_PORT = 53
 ANSWER_S, DNS_ANSWER_S, COMMAND_S = 5.0, 1.0, 60.0
@@ -210,7 +212,7 @@ def wait(checks: Sequence[Sequence[str]], within_s: float, every_s: float, patie
         except Crashed as crashed:
             raise ToolError(f"{crashed} has ended {crashes} times; end of its log:\n{read_log(str(crashed))}") from None
         if why:
-            raise ToolError(f"{unit} is not healthy after {within_s:g} s ({why}); end of its log:\n{read_log(unit)}")
+            raise ToolError(f"{unit} {TIMED_OUT} {within_s:g} s ({why}); end of its log:\n{read_log(unit)}")
 
 
 def test(checks: Sequence[str], within_s: float, patience: float) -> list[bool]:

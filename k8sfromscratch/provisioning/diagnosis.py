@@ -17,6 +17,7 @@ from k8sfromscratch.core.diagnosis.pod_tests import judge_pod_test, list_unjudge
 from k8sfromscratch.core.lifecycle.addon_pods import AddonPods
 from k8sfromscratch.machine_tool.layout import API_PORT, ETCD_CLIENT_PORT, ETCD_PEER_PORT, KUBELET_PORT
 from k8sfromscratch.machine_tool.objects import ANNOTATION, LAST_APPLIED
+from k8sfromscratch.machine_tool.probe import TIMED_OUT
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, run_on_all
 from k8sfromscratch.provisioning.cluster.health_checks import list_checks
 from k8sfromscratch.provisioning.connections.remote import Check
@@ -159,7 +160,7 @@ def wait_or_explain(machine: Machine, checks: Sequence[Check]) -> None:
             limited = checks if is_last else [each._replace(timeout_s=FIRST_WAIT_S) for each in checks]
             return machine.remote.wait_until_healthy(limited, crashes_max=0 if is_new else CRASHES_MAX)
         except StepFailed as error:
-            if "is not healthy after" not in str(error).partition("\n")[0]:
+            if TIMED_OUT not in str(error).partition("\n")[0]:
                 raise
             causes = list_causes(deployment, with_pods=is_last and list_checks(machine).get("dns") in checks)
             if is_last or any(each.is_blocking for each in causes):

@@ -27,6 +27,7 @@ from k8sfromscratch.core.lifecycle.backups import (
 from k8sfromscratch.core.lifecycle.departures import plan_replacements
 from k8sfromscratch.core.lifecycle.keys import REVOCATIONS, KeySet
 from k8sfromscratch.core.lifecycle.restored_keys import list_other_keys, select_restored_keys
+from k8sfromscratch.core.lifecycle.restored_volumes import RestoredVolumes
 from k8sfromscratch.core.lifecycle.revocations import select_restored_revocations
 from k8sfromscratch.core.lifecycle.topology import Node, Refused
 from k8sfromscratch.machine_tool import layout
@@ -38,7 +39,7 @@ from k8sfromscratch.provisioning.fingerprints import has_common_authority
 from k8sfromscratch.provisioning.keys import install_key_set, read_key_set
 from k8sfromscratch.provisioning.procedures.lock import hold_lock
 from k8sfromscratch.provisioning.procedures.preflight.survey import get_survey
-from k8sfromscratch.provisioning.procedures.volumes.backups import RestoredVolumes, plan_restore
+from k8sfromscratch.provisioning.procedures.volumes.backups import plan_restore
 
 CONTROL_PLANE = ("kube-controller-manager", "kube-scheduler", "kube-apiserver", "etcd")
 NODE_SERVICES = ("kubelet", "kube-proxy", "flanneld", "apiserver-balancer")

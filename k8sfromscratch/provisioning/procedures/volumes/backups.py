@@ -1,16 +1,14 @@
 """Saves the files of local volumes in a backup, and restores them. All functions raise StepFailed and OSError."""
 
-from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, field
 from pathlib import Path
 
 from k8sfromscratch.api.objects import controller_of, key_of
 from k8sfromscratch.components.backup import archive
 from k8sfromscratch.components.backup.archive import SavedVolume
-from k8sfromscratch.core.lifecycle.local_volumes import SPARE_BYTES, LocalVolume, list_local_volumes, list_users
-from k8sfromscratch.machine_tool.layout import VOLUMES
+from k8sfromscratch.core.lifecycle.local_volumes import LocalVolume, list_local_volumes, list_users
+from k8sfromscratch.core.lifecycle.restored_volumes import RestoredVolumes
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, run_on_all
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.procedures.drain import drain
@@ -81,51 +79,14 @@ def _save(
     return saved
 
 
-@dataclass
-class RestoredVolumes:
-    nodes: dict[str, str] = field(default_factory=dict)
-    """The new node of each volume that has moved, or whose node is not in the file."""
-    uploads: dict[str, str] = field(default_factory=dict)
-    """The node of each volume that gets the backup's files."""
-    problems: list[str] = field(default_factory=list)
-    lost: list[LocalVolume] = field(default_factory=list)
-
-
 def plan_restore(
     plan: RestoredVolumes, deployment: Deployment, saved: Mapping[str, SavedVolume], objects: Objects
 ) -> dict[str, str]:
-    """Fills the plan for the snapshot's objects, and returns its `nodes`. A volume that has moved stays on its new node."""
+    """Fills the plan for the snapshot's objects, and returns its `nodes`."""
     volumes = list_local_volumes(objects["persistentvolumes"])
-    listed, taken_bytes = {each.name for each in deployment.machines}, Counter[str]()
-    names = [each.name for each in volumes]
+    names, listed = [each.name for each in volumes], {each.name for each in deployment.machines}
     measured = run_on_all(lambda each: each.remote.measure_volumes(names), deployment.active if names else [])
-    storages, waiting = {each.name: storage for each, storage in measured.items()}, dict[LocalVolume, int]()
-    for volume in volumes:
-        holders = [name for name, storage in storages.items() if volume.name in storage.sizes_bytes]
-        if len(holders) > 1:
-            plan.problems.append(
-                f"{' and '.join(holders)} have files of the {volume}: rename the outdated {VOLUMES}/{volume.name}"
-            )
-        elif holders and holders != [volume.node]:
-            plan.nodes[volume.name] = holders[0]
-        node = plan.nodes.get(volume.name, volume.node)
-        if volume.name not in saved:
-            plan.lost += [] if node in listed else [volume]
-        elif node in listed:
-            plan.uploads[volume.name] = node
-            taken_bytes[node] += saved[volume.name].size_bytes
-        else:
-            waiting[volume] = saved[volume.name].size_bytes
-    for node, size_bytes in taken_bytes.items():
-        if node not in storages:
-            plan.problems.append(f"{node} is not reached, and has volumes: start {node}, or remove it from the file")
-        elif storages[node].free_bytes < size_bytes + SPARE_BYTES:
-            needed = f"{(size_bytes + SPARE_BYTES) // 2**20} MiB beside its present volumes"
-            plan.problems.append(f"{node} needs {needed}: free some space on {node}, or use --keep-volumes")
-    targets, obstacles = place(deployment, objects, waiting, taken_bytes)
-    for volume, node in targets.items():
-        plan.nodes[volume.name] = plan.uploads[volume.name] = node
-    plan.problems += [
-        f"the {each} has no place, because {why}: add a node to the file" for each, why in obstacles.items()
-    ]
+    storages = {each.name: storage for each, storage in measured.items()}
+    waiting = plan.locate(volumes, {name: each.size_bytes for name, each in saved.items()}, listed, storages)
+    plan.add_placement(place(deployment, objects, waiting, plan.taken_bytes))
     return plan.nodes

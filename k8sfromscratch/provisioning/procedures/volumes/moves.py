@@ -12,15 +12,16 @@ from contextlib import suppress
 from k8sfromscratch.api.objects import Object, annotations_of, key_of
 from k8sfromscratch.api.volume_fields import LOCAL_NODE
 from k8sfromscratch.component_base.temporary_folder import temporary_folder
+from k8sfromscratch.core.diagnosis.machines import advise_on_lost
 from k8sfromscratch.core.lifecycle.backups import format_time
-from k8sfromscratch.core.lifecycle.local_volumes import LocalVolume, build_moved, list_local_volumes
+from k8sfromscratch.core.lifecycle.local_volumes import DIRECTORY, LocalVolume, build_moved, list_local_volumes
 from k8sfromscratch.provisioning.backup.opening import explaining
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure
 from k8sfromscratch.provisioning.connections.remote import Remote
 from k8sfromscratch.provisioning.errors import LabError, StepFailed
 from k8sfromscratch.provisioning.plan import AFTER_CONFIRMATION, Change
 from k8sfromscratch.provisioning.procedures.drain import drain
-from k8sfromscratch.provisioning.procedures.preflight.survey import get_survey
+from k8sfromscratch.provisioning.procedures.preflight.survey import Survey, get_survey
 
 
 def _plan(machine: Machine) -> Iterator[Change]:
@@ -39,11 +40,22 @@ def _plan(machine: Machine) -> Iterator[Change]:
 def _move_all(deployment: Deployment) -> None:
     survey = get_survey(deployment)
     api, machines = deployment.leading_master.remote, {each.name: each for each in deployment.machines}
+    lost = {}
     for name, volume in survey.unfinished_moves.items():
-        if (target := machines.get(annotations_of(volume)[LOCAL_NODE])) is None or not target.is_active:
-            node = annotations_of(volume)[LOCAL_NODE]
-            raise StepFailed(f"the volume {name} is on its way to {node}, so no machine leaves: list and start {node}")
-        _complete(api, volume, target)
+        node = annotations_of(volume)[LOCAL_NODE]
+        if node in machines and machines[node].is_active:
+            _complete(api, volume, machines[node])
+        elif node not in {*machines, *survey.leaving} and survey.topology.may_prune and not deployment.is_limited:
+            lost[name] = volume
+        else:
+            raise StepFailed(
+                f"the volume {name} is on its way to {node}, so no machine leaves: list and"
+                f" {advise_on_lost(node, is_master=False)}"
+            )
+    if lost:  # the preflight has planned with other places
+        raise StepFailed(
+            "\n".join((*_cancel(survey, api, lost), "No machine has left: run `kfs cluster apply --prune`"))
+        )
     moves = {each: machines[name] for each, name in survey.moves.targets.items() if survey.topology.may_prune}
     sources = {each.node: survey.leaving[each.node] for each in moves}
     if not moves:
@@ -72,6 +84,28 @@ def _move_all(deployment: Deployment) -> None:
     for each, volume in moved.items():
         _complete(api, volume, moves[each])
         deployment.report.notify(f"The {each} has moved from {each.node} to {moves[each].name}")
+
+
+def _cancel(survey: Survey, api: Remote, volumes: Mapping[str, Object]) -> list[str]:
+    """Ends the moves to lost machines. A volume returns to its source if that still has it. Returns the results."""
+    remotes = survey.leaving | {each.name: each.remote for each in survey.deployment.active}
+    sources = {
+        name: node for node, remote in remotes.items() for name in remote.measure_volumes([*volumes]).sizes_bytes
+    }
+    live, results = {key_of(each): each for each in api.list_volume_objects()["persistentvolumes"]}, []
+    for name, volume in volumes.items():
+        target = annotations_of(volume)[LOCAL_NODE]
+        if name in sources:
+            api.rebind_volume(build_moved(live.get(name, volume), sources[name]), sources[name])
+            results.append(f"the volume {name} is on {sources[name]} again, because {target} was lost during its move")
+        else:
+            if name not in live:
+                api.rebind_volume(volume, target)
+            results.append(
+                f"{target} was lost during the move of the volume {name}. Its source has a copy in {DIRECTORY}"
+            )
+        api.end_volume_move(name)
+    return results
 
 
 def require_unused(remote: Remote, volumes: Sequence[LocalVolume]) -> None:

@@ -153,3 +153,19 @@ def test_volumes_stay_together_if_their_node_returns_after_an_interrupted_move(s
 def test_a_backup_does_not_omit_the_volumes_of_a_node_that_is_only_unlisted(site: Site) -> None:
     site.list_machines("master-1", "worker-2")
     refuse(site, "list worker-1 in the file", partial(back_up, site, volumes=True))
+
+
+def test_a_volume_survives_the_loss_of_its_target_during_the_move(site: Site) -> None:
+    site.list_machines("master-1", "worker-2")
+    places = set()
+    for _ in interrupt(site, partial(site.apply, prune=True)):
+        if site.store.moves and site["worker-1"].volumes:
+            places.add(site.store.volumes["db"])
+            site["worker-2"].is_on = False
+            site.list_machines("master-1", "worker-3")
+            with pytest.raises(StepFailed, match="db is on worker-1 again"):
+                site.apply(prune=True, discard_volumes=site.store.volumes["db"] == "worker-2")
+            site.apply(prune=True)
+            require_rows(site, "worker-3")
+            site.list_machines("master-1", "worker-2")
+    assert places == {"worker-1", "worker-2"}

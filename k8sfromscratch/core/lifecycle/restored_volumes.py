@@ -1,0 +1,60 @@
+"""Decides on which node each local volume is after a restore. A volume that has moved stays on its new node."""
+
+from collections import Counter
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field
+
+from k8sfromscratch.core.lifecycle.local_volumes import DIRECTORY, SPARE_BYTES, LocalVolume, Placement, Storage
+
+
+@dataclass
+class RestoredVolumes:
+    nodes: dict[str, str] = field(default_factory=dict)
+    """The new node of each volume that has moved, or whose node is not in the file."""
+    uploads: dict[str, str] = field(default_factory=dict)
+    """The node of each volume that gets the backup's files."""
+    problems: list[str] = field(default_factory=list)
+    lost: list[LocalVolume] = field(default_factory=list)
+    taken_bytes: Counter[str] = field(default_factory=Counter)
+    """The size of the uploads to each node, without those of `add_placement`."""
+
+    def locate(
+        self,
+        volumes: Sequence[LocalVolume],
+        saved_bytes: Mapping[str, int],
+        listed: Collection[str],
+        storages: Mapping[str, Storage],
+    ) -> dict[LocalVolume, int]:
+        """Returns the sizes of the backup's volumes that need a new node. `storages` has the machines that respond."""
+        waiting = {}
+        for volume in volumes:
+            holders = [name for name, storage in storages.items() if volume.name in storage.sizes_bytes]
+            if len(holders) > 1:
+                self.problems.append(
+                    f"{' and '.join(holders)} have files of the {volume}: rename the outdated {DIRECTORY}/{volume.name}"
+                )
+            elif holders and holders != [volume.node]:
+                self.nodes[volume.name] = holders[0]
+            node = self.nodes.get(volume.name, volume.node)
+            if volume.name not in saved_bytes:
+                self.lost += [] if node in listed else [volume]
+            elif node in listed:
+                self.uploads[volume.name] = node
+                self.taken_bytes[node] += saved_bytes[volume.name]
+            else:
+                waiting[volume] = saved_bytes[volume.name]
+        for node, size_bytes in self.taken_bytes.items():
+            if node not in storages:
+                self.problems.append(
+                    f"{node} is not reached, and has volumes: start {node}, or remove it from the file"
+                )
+            elif storages[node].free_bytes < size_bytes + SPARE_BYTES:
+                needed = f"{(size_bytes + SPARE_BYTES) // 2**20} MiB beside its present volumes"
+                self.problems.append(f"{node} needs {needed}: free some space on {node}, or use --keep-volumes")
+        return waiting
+
+    def add_placement(self, placement: Placement) -> None:
+        for volume, node in placement.targets.items():
+            self.nodes[volume.name] = self.uploads[volume.name] = node
+        for volume, reason in placement.obstacles.items():
+            self.problems.append(f"the {volume} has no place, because {reason}: add a node to the file")
