@@ -80,9 +80,10 @@ def explain_preemption(pod: PodInfo, cluster: ClusterState, failure: Unschedulab
     left = failure.resolvable(cluster)
     too_small = _find_lacking(pod, cluster, None)
     too_small[:, cluster.resources["pods"]] = False
+    hopeless = too_small.any(axis=1)
     for refusal in failure.refusals:
         if refusal.plugin == "NodeResourcesFit":
-            left &= ~(refusal.rows & too_small.any(axis=1))
+            left &= ~(refusal.rows & hopeless)
     reasons.append(("Preemption is not helpful for scheduling", cluster.valid[: cluster.rows] & ~left))
     has_victims = _has_lower_priorities(pod, cluster)
     reasons.append(("No preemption victims found for incoming pod", left & ~has_victims))
@@ -98,7 +99,8 @@ def explain_preemption(pod: PodInfo, cluster: ClusterState, failure: Unschedulab
         ):
             reasons += [(each.reason, only) for each in diagnose(pod, cluster).refusals if each.rows[row]]
         left = left & ~only
-    reasons += [(refusal.reason, refusal.rows & left) for refusal in failure.refusals]
+    if left.any():  # a pod can have thousands of refusals, one for each resource
+        reasons += [(refusal.reason, refusal.rows & left) for refusal in failure.refusals]
     refusals = [Refusal("DefaultPreemption", text, rows, False) for text, rows in reasons if rows.any()]
     return Unschedulable(failure.nodes, refusals).message()
 

@@ -86,7 +86,7 @@ USERS: Mapping[str, UserInfo] = {
 """The users by their tokens. The folder of the cluster has a kubeconfig with the name of each token."""
 COMPACTION_S = 15.0
 """The store is in memory, and the tenant writes several gigabytes in the usual five minutes."""
-RETRY_FIRST_S = 0.5
+RETRY_FIRST_S = 10.0
 """With the usual 5 ms, a slower step would contain more retries, and its cost would seem to grow faster."""
 _UNRELATED = tuple(f"/namespaces/{name}/" for name in (NEIGHBOR.name, "kube-node-lease", "kube-system"))
 """The parts of paths for which requests never stop: those for the second tenant and for leases."""

@@ -76,7 +76,7 @@ class PolicyPlanner:
             self._policies, self._pods, self._restrictions, self._sets = {}, {}, {}, {}
             return self._build_table({"forward": ()}, {}, {})
         changed = {a for a in self._pods.keys() | pods.keys() if self._pods.get(a) != pods.get(a)}
-        self._update_restrictions(by_namespace, pods, own, changed)
+        self._update_restrictions(by_namespace, pods, own)
         definitions = {
             name: definition
             for restrictions in self._restrictions.values()
@@ -94,15 +94,19 @@ class PolicyPlanner:
         policies: Mapping[str, list[Policy]],
         pods: Mapping[str, LocatedPod],
         own: Collection[str],
-        changed: Collection[str],
     ) -> None:
-        """Computes the chains of pods that changed, or whose namespace has changed policies."""
+        """Computes the chains of pods whose labels or ports changed, or whose namespace has changed policies."""
         known: dict[tuple[object, ...], _Restrictions] = {}
         before, self._restrictions = self._restrictions, {}
         for address in own:
             pod = pods[address].pod
             applied = policies.get(pod.namespace, [])
-            if address in before and address not in changed and applied == self._policies.get(pod.namespace, []):
+            old = self._pods[address].pod if address in before and address in self._pods else None
+            if old and (old.labels, old.ports, self._policies.get(old.namespace, [])) == (
+                pod.labels,
+                pod.ports,
+                applied,
+            ):
                 self._restrictions[address] = before[address]
                 continue
             selected = [policy for policy in applied if policy.pods.matches(pod.labels)]

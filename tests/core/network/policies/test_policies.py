@@ -210,6 +210,16 @@ def test_a_changed_pod_changes_only_its_own_elements() -> None:
     assert update_transaction(before, after) == f"add element ip network-policies {name} {{ 10.244.2.62 }}\n"
 
 
+def test_a_pod_keeps_its_chains_if_only_its_status_changes() -> None:
+    planner, started, rules = PolicyPlanner(IPV4, "cni0"), pod(1, "x", {}, "a", 80), [read_policy(policy())]
+    before, after = (
+        planner.plan(rules, {"10.244.1.3": LocatedPod(read_pod(each), {})}, ["10.244.1.3"], [])
+        for each in (started | {"status": {}}, started)
+    )
+    name = before.elements["ingress-pods"]["10.244.1.3"].removeprefix("goto ")
+    assert after.chains[name] is before.chains[name]
+
+
 def test_pods_cannot_communicate_before_their_policies_are_known() -> None:
     world = World((policy("z"),), (pod(0, "x", {}, "a", 80),), NAMESPACES)
     tables = {node: plan(PolicyPlanner(IPV4, "cni0"), world, node) for node in NODES}
