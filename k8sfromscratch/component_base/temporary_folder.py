@@ -26,7 +26,7 @@ def temporary_folder() -> Iterator[Path]:
 
     The first call in a process also deletes the folders of processes that were killed.
     """
-    _delete_left_folders(Path(tempfile.gettempdir()))
+    _delete_left_once(Path(tempfile.gettempdir()))
     with tempfile.TemporaryDirectory(prefix=PREFIX, ignore_cleanup_errors=True) as name:
         folder = Path(name)
         new = folder / f".{LOCK}"
@@ -36,11 +36,16 @@ def temporary_folder() -> Iterator[Path]:
             yield folder
 
 
-@cache
-def _delete_left_folders(parent: Path) -> None:
+def delete_left_folders(parent: Path) -> None:
+    """Deletes the folders of processes that were killed."""
     for lock in parent.glob(f"{PREFIX}*/{LOCK}"):
         with suppress(OSError):
             _delete_if_left(lock)
+
+
+@cache
+def _delete_left_once(parent: Path) -> None:
+    delete_left_folders(parent)
 
 
 def _delete_if_left(lock: Path) -> None:

@@ -5,7 +5,7 @@
     facts            the release, etcd's members and the nodes, in one call
     releases         switches to new code and units, and back
     probe            waits until services are healthy
-    members, store   changes the members of etcd; reads its content and snapshots
+    members, store   changes the members of etcd; reads its content and snapshots. `etcd_file` needs no running member
     nodes, objects   drains and removes nodes; applies the add-ons. Both use the client in `api`
     volumes          moves the object of a local volume, and hashes its files
     examination      reads the machine for a diagnosis; `cluster_objects` reads the API, and `pod_test` runs pods

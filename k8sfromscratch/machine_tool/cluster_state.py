@@ -18,7 +18,8 @@ import yaml
 
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.machine_tool.api import Api, connect
-from k8sfromscratch.machine_tool.errors import ApiFailure
+from k8sfromscratch.machine_tool.errors import ApiFailure, ToolError
+from k8sfromscratch.machine_tool.main import call_in_child
 
 ENCRYPTION, DATABASE = Path(layout.ENCRYPTION), Path(layout.ETCD_DATA, "db")
 RESOURCES = {
@@ -85,6 +86,10 @@ def list_values(secrets: Any) -> list[str]:
     )
 
 
+def list_stored_values() -> list[str]:
+    return list_values(read_stored_secrets())
+
+
 def read() -> dict[str, Any]:
     objects: dict[str, Any] = {}
     sources, problems = [], []
@@ -100,9 +105,9 @@ def read() -> dict[str, Any]:
     except Exception as error:
         problems.append(f"the apiserver does not respond: {error}")
     try:
-        sources.append(list_values(read_stored_secrets()))
-    except Exception as error:
+        sources.append(call_in_child("cluster_state.list_stored_values"))
+    except ToolError as error:
         if not sources:
-            problems.append(f"etcd's file was not read: {type(error).__name__}")
+            problems.append(f"etcd's file was not read: {error}")
     secrets = [value for source in sources for value in source] if sources else None
     return {"objects": objects, "secrets": secrets, "problems": problems}

@@ -15,3 +15,7 @@ class ApiFailure(ToolError):
     def __init__(self, code: int, reason: str, request: str = "") -> None:
         super().__init__(f"{request}: {code} {reason}" if request else reason)
         self.code, self.reason = code, reason
+
+
+class Killed(ToolError):
+    """A signal has ended a child process."""

@@ -22,6 +22,7 @@ CRASH_S, CRASHES_MIN = 20, 2
 """A service crashes if it has started less than this time ago, and systemd has restarted it this often within a minute."""
 RESTART_MESSAGE = "MESSAGE_ID=5eb03494b6584870a536b337290809b3"
 """systemd's SD_MESSAGE_UNIT_RESTART_SCHEDULED."""
+TCP_LISTEN = "0A"
 DISKS = ("/var/lib", layout.ETCD_DATA, "/var/lib/kubelet", "/var/lib/containerd", layout.VOLUMES, "/var/log", "/opt")
 CROWDED_BYTES = 2**30
 """With less free space, the volumes are measured."""
@@ -48,6 +49,7 @@ def read(
         **installed.result(),
         "problems": {name: (checks[name][0], error.result()) for name, error in errors.items() if error.result()},
         "closed_ports": [(address, port, state.result()) for address, port, state in states if state.result()],
+        "listening_ports": _list_listening_ports(),
         "wrong_sysctls": [
             key for key, value in sysctls.items() if _read(f"/proc/sys/{key.replace('.', '/')}") != value
         ],
@@ -81,6 +83,11 @@ def _connect(address: str, port: int, timeout_s: float) -> str:
     except OSError as error:
         return "refused" if isinstance(error, ConnectionRefusedError) else "blocked"
     return ""
+
+
+def _list_listening_ports() -> list[int]:
+    sockets = (line.split() for table in ("tcp", "tcp6") for line in _read(f"/proc/net/{table}").splitlines())
+    return sorted({int(local.rpartition(":")[2], 16) for _, local, _, state, *_ in sockets if state == TCP_LISTEN})
 
 
 def _list_units() -> list[Path]:

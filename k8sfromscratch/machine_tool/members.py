@@ -3,7 +3,6 @@
 `patience` multiplies all time limits. All functions raise ToolError, and all changes can be repeated.
 """
 
-import struct
 import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -13,7 +12,7 @@ from urllib.parse import urlsplit
 
 from k8sfromscratch.components.backup.etcd_tool import Access, EtcdError, call, connect
 from k8sfromscratch.core.etcd.rpc.messages import messages as m
-from k8sfromscratch.machine_tool import layout
+from k8sfromscratch.machine_tool import etcd_file, layout
 from k8sfromscratch.machine_tool.errors import ToolError
 from k8sfromscratch.machine_tool.layout import build_peer_url
 from k8sfromscratch.machine_tool.probe import read_log
@@ -68,33 +67,13 @@ def _change(method: str, request: Any, patience: float, *done: str, address: str
         time.sleep(POLL_S * patience)
 
 
-def _read_data() -> dict[str, Any]:
-    """Returns the `identity` in the data directory (see `storage.disk.lmdb_backend`), or whether it `is_blank` because
-    the member's first start was interrupted.
-    """
-    import lmdb
-
-    try:
-        with (
-            lmdb.open(str(DATA / "db/data.mdb"), subdir=False, readonly=True, lock=False, max_dbs=4) as database,
-            database.begin() as transaction,
-        ):
-            names = [name for name, _ in transaction.cursor()]
-            tables = {name: database.open_db(name, transaction, create=False) for name in names}
-            if b"meta" in tables and (identity := transaction.get(b"identity", b"", tables[b"meta"])):
-                return {"identity": struct.unpack(">QQ", identity)}
-            return {"is_blank": not any(transaction.stat(table)["entries"] for table in tables.values())}
-    except (lmdb.Error, struct.error):
-        return {}
-
-
 def describe(patience: float) -> dict[str, Any]:
-    """Returns the `identity` of this machine's data (IDs of the cluster and the member) or `is_blank`, and the `members`
-    if a quorum confirms them.
+    """Returns the `identity` of this machine's data (IDs of the cluster and the member), and the `members` if a quorum
+    confirms them. If the member does not respond, it returns the result of `etcd_file.describe`.
     """
     own = _find_status(patience)
     if own is None:
-        return _read_data()
+        return etcd_file.describe(DATA / "db/data.mdb")
     found: dict[str, Any] = {"identity": (own.header.cluster_id, own.header.member_id)}
     try:
         members = _list_members(patience)

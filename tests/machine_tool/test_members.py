@@ -23,7 +23,7 @@ from k8sfromscratch.components.pki.config import PkiSpec
 from k8sfromscratch.core.etcd.rpc.messages import messages as m
 from k8sfromscratch.core.lifecycle.membership import plan_members
 from k8sfromscratch.core.lifecycle.topology import Action, Etcd, EtcdData, Machine, Refused, Role, Topology
-from k8sfromscratch.machine_tool import members
+from k8sfromscratch.machine_tool import etcd_file, members
 from k8sfromscratch.provisioning.cluster.clock import Clock
 from k8sfromscratch.provisioning.connections.installation import parse_etcd
 from k8sfromscratch.provisioning.files import render
@@ -287,7 +287,13 @@ def test_an_interrupted_first_start_leaves_no_data(masters: Processes) -> None:
     backend.identify(Identity(10, 11))
     backend.close()
     with masters.enter(box):
-        assert members.describe(PATIENCE) == {"identity": (10, 11)}
+        assert members.describe(PATIENCE) == {"identity": [10, 11]}
     (box.data / "db/data.mdb").write_bytes(b"damaged" * 4096)
     with masters.enter(box):
-        assert members.describe(PATIENCE) == {}
+        assert members.describe(PATIENCE) == {"is_damaged": True}
+
+
+def test_the_tool_survives_a_library_that_ends_its_process(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "lmdb.py").write_text("import signal; signal.raise_signal(signal.SIGTERM)")
+    monkeypatch.syspath_prepend(tmp_path)
+    assert etcd_file.describe(tmp_path / "lmdb.py") == {"is_damaged": True}

@@ -17,7 +17,7 @@ FIXED_ARGUMENTS = {
     "components/apiserver/verbs/strategies.py: _build_initial_status",
     "provisioning/artifacts/build.py: _ensure_environment",
     "provisioning/artifacts/build.py: _ensure_images",
-    "component_base/temporary_folder.py: _delete_left_folders",
+    "component_base/temporary_folder.py: _delete_left_once",
     "lab/connector.py: _get_provider",
     "lab/providers/vagrant/machines.py: _list_running_machines",
     "provisioning/cluster/sections/addresses.py: resolve_machine",

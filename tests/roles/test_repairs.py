@@ -11,6 +11,7 @@ import pytest
 from pyinfra.api.exceptions import PyinfraError
 
 from k8sfromscratch.machine_tool.layout import NEXT_VENV, PKI, VENV
+from k8sfromscratch.provisioning.cluster.health_checks import HAS_CRI
 from k8sfromscratch.provisioning.operations.packages import FINISH_DPKG, UPDATE
 from k8sfromscratch.provisioning.system import PROTECTED_MEMORY
 from k8sfromscratch.roles.addons import addons
@@ -286,7 +287,7 @@ def test_an_optional_service_comes_and_goes_with_its_setting(
         (node_ready, {"cni": "none"}, ["node master-1 /etc/cni/net.d"]),
         (checks, {"cluster_domain": "a.lan"}, ["dns 10.96.0.10 kubernetes.default.svc.a.lan 10.96.0.1"]),
         (checks, {"cni": "none"}, []),
-        (runtime, {}, ["run ctr version"]),
+        (runtime, {}, [HAS_CRI]),
         (control_plane, {}, ["http http://127.0.0.1:2381/health", f"http https://127.0.0.1:6443/readyz {PKI}/ca.crt"]),
         (node, {}, [f"http http://127.0.0.1:{end}" for end in ("10248/healthz", "10247/healthz", "10256/livez")]),
     ],

@@ -12,7 +12,7 @@ from k8sfromscratch.core.diagnosis.deployments import judge_deployments
 from k8sfromscratch.core.diagnosis.findings import APPLY, Finding, list_broken
 from k8sfromscratch.core.diagnosis.objects import judge_backup
 from k8sfromscratch.core.diagnosis.observations import Examination, Observed, list_examined
-from k8sfromscratch.core.diagnosis.store import judge_store
+from k8sfromscratch.core.diagnosis.store import advise_on_damage, judge_store
 from k8sfromscratch.core.lifecycle.renewal import LEFT_AT_RENEWAL
 from k8sfromscratch.core.lifecycle.rollout import ETCD
 
@@ -22,7 +22,9 @@ differ by at most twice this value.
 """
 FREE_MIN_MB = 300
 """A deployment needs this much, because it replaces the parts of the project one after the other."""
-PORTS = {2379: "etcd", 2380: "etcd", 6443: "kube-apiserver", 10250: "kubelet"}
+ETCD_PORT = 2379
+PORTS = {ETCD_PORT: "etcd", 2380: "etcd", 6443: "kube-apiserver", 10250: "kubelet"}
+CONTAINERD_DATABASE = "/var/lib/containerd/io.containerd.metadata.v1.bolt/meta.db"
 OPEN_PORT = "let the firewalls of both machines, and those between them, accept it"
 
 
@@ -47,7 +49,9 @@ def judge_machines(machines: Sequence[Observed]) -> list[Finding]:
         interrupted = Finding("etcd", "", "a restore was interrupted", "run `kfs cluster restore` again")
         return [*(each for each in findings if each.topic == "machines"), interrupted]
     broken = list_broken(findings)
-    findings += [one for each, found in examined if each.name not in broken for one in _judge_units(each, found)]
+    findings += [
+        one for each, found in examined if each.name not in broken for one in _judge_units(each, found, machines)
+    ]
     findings += _judge_ports(machines)
     findings += judge_store(machines, list_broken(findings))
     broken = list_broken(findings)
@@ -99,13 +103,20 @@ def _judge_certificates(name: str, found: Examination, now_s: float) -> Iterator
         yield Finding("certificates", name, cause, remedy, is_warning=not is_expired)
 
 
-def _judge_units(machine: Observed, found: Examination) -> Iterator[Finding]:
+def _judge_units(machine: Observed, found: Examination, machines: Sequence[Observed]) -> Iterator[Finding]:
     name = machine.name
     for unit, service in found.services.items():
         if unit == ETCD and not found.has_etcd_data:
             continue  # `store` knows whether the other members can replace them
-        if service.state == "crashing":
+        if (
+            unit == ETCD
+            and found.is_etcd_damaged
+            and (service.state != "running" or ETCD_PORT not in found.listening_ports)
+        ):
+            yield Finding("etcd", name, f"etcd's database on {name} is damaged", advise_on_damage(name, machines))
+        elif service.state == "crashing":
             remedy = f"correct the cause that `journalctl --unit {unit}` shows on {name}"
+            remedy += f". If its data are damaged, {advise_on_damage(name, machines)}" if unit == ETCD else ""
             cause = f"{unit} on {name} ends again and again ({service.log})"
             yield Finding("services", name, cause, APPLY if found.changed_files or found.unfinished else remedy)
         elif service.state != "running":
@@ -120,7 +131,7 @@ def _judge_ports(machines: Sequence[Observed]) -> Iterator[Finding]:
     for source, found in list_examined(machines):
         for address, port, state in found.closed_ports:
             name, other = targets.get(address, ("", None))
-            if other and (state == "blocked" or PORTS[port] not in other.problems):
+            if other and (state == "blocked" or (port in other.listening_ports and PORTS[port] not in other.problems)):
                 victim = source.name if PORTS[port] == "kube-apiserver" else name
                 yield Finding("ports", victim, f"TCP {port} from {source.name} to {name} is blocked", OPEN_PORT)
 
@@ -129,4 +140,6 @@ def _judge_health(name: str, found: Examination) -> Iterator[Finding]:
     for check, (unit, error) in list(found.problems.items())[:1]:
         subject = f"the node {name} is not ready" if check == "node" else f"{check} on {name} runs, but is not healthy"
         remedy = f"run `systemctl restart {unit}` on {name}. If that does not help, read its journal, and {APPLY}"
+        if check == "containerd" and "invalid database" in error:
+            remedy = f"delete {CONTAINERD_DATABASE} on {name}, reboot it, and {APPLY}"
         yield Finding("services", name, f"{subject} ({error})", APPLY if found.changed_files else remedy)

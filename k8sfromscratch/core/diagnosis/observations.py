@@ -38,11 +38,13 @@ class Examination:
     wrong_sysctls: Sequence[str] = ()
     closed_ports: Sequence[tuple[str, int, str]] = ()
     """(address, TCP port, `blocked` or `refused`) of other machines."""
+    listening_ports: Sequence[int] = ()
     changed_files: Sequence[str] = ()
     release: Release | None = None
     unfinished: Literal["", "apply", "rollback", "restore"] = ""
     """The command that was interrupted."""
     has_etcd_data: bool = False
+    is_etcd_damaged: bool = False
     etcd: Etcd | None = None
     keys: KeySet | None = None
     """A master's copy, with only the files that are no secrets."""

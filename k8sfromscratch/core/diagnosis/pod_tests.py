@@ -20,6 +20,7 @@ from k8sfromscratch.core.diagnosis.objects import advise_on_addon
 Pods = Mapping[str, Mapping[str, Any]]
 START_REMEDIES = (
     ("ErrImageNeverPull", APPLY),
+    ("failed to pull", APPLY),
     ("failed to find plugin", "run `apt-get install --reinstall containernetworking-plugins` on {}"),
     ("no IP addresses available", "delete the files of unused addresses in /var/lib/cni/networks on {}"),
     ("Unschedulable", "make room for a pod on {}"),

@@ -13,6 +13,14 @@ def advise_on_quota(used_bytes: int) -> str:
     return f"add --quota-backend-bytes={2 * used_bytes} to `etcd_flags` in the file, and {APPLY}"
 
 
+def advise_on_damage(name: str, machines: Sequence[Observed]) -> str:
+    """Returns the remedy for a member whose files are damaged."""
+    others = [each for each in machines if each.quota_bytes and each.name != name]
+    if any(each.found and each.found.etcd for each in others):
+        return f"stop etcd.service on {name}, move the contents of its /var/lib/etcd away, and {APPLY}"
+    return f"first repair the other masters. If that gives etcd no quorum, {RESTORE}" if others else RESTORE
+
+
 def describe_lost_quorum(down: Collection[str], masters: int) -> Finding:
     """`down` are the names of the masters that do not respond."""
     rescue = "`kfs cluster backup create` still saves the data of the others. Then " if len(down) < masters else ""

@@ -9,6 +9,10 @@ from k8sfromscratch.provisioning.connections.remote import Check
 CONTROL_PLANE_S, CLUSTER_S = 120, 90
 NODE_S = 180
 """flannel needs the control plane, and a worker may start it long before that is ready."""
+HAS_CRI = "run sh -c " + shlex.quote(
+    'found=$(ctr plugins list --detailed id==cri) && ! echo "${found:-Message: the plugin cri is off}" | grep Message: >&2'
+)
+"""containerd also starts and responds if a plugin has failed."""
 NODE_PAGES = {"kubelet": "10248/healthz", "flanneld": "10247/healthz", "kube-proxy": "10256/livez"}
 
 
@@ -28,7 +32,7 @@ def list_checks(machine: Machine) -> dict[str, Check]:
     settings, data = machine.settings, machine.data
     is_compact, has_flannel = settings.control_plane == "compact", settings.cni == "flannel"
     checks = _list_masters_checks(machine) if machine.is_master else {}
-    checks["containerd"] = Check("containerd.service", "run ctr version")
+    checks["containerd"] = Check("containerd.service", "run ctr version" if settings.runtime == "docker" else HAS_CRI)
     if settings.runtime == "docker":
         checks["docker"] = Check("docker.service", "run docker version")
         checks["cri-dockerd"] = Check("cri-dockerd.service", "run test -S /run/cri-dockerd.sock")

@@ -40,6 +40,8 @@ def _parse_examination(found: Mapping[str, Any]) -> Examination:
         services={name: Service(*each) for name, each in found["services"].items()},
         disks=[Disk(*each) for each in found["disks"]],
         closed_ports=[(address, port, state) for address, port, state in found["closed_ports"]],
+        listening_ports=found["listening_ports"],
+        is_etcd_damaged="is_damaged" in (found["etcd"] or {}),
         changed_files=[*found["changed_files"], *filter(None, [installed.changed_file])],
         release=installed.current,
         unfinished="restore" if found["is_restore_unfinished"] else installed.interrupted_command,

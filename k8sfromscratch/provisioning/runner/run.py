@@ -22,6 +22,7 @@ from typing import Any
 from rich.console import Console
 
 from k8sfromscratch import __version__
+from k8sfromscratch.component_base.temporary_folder import delete_left_folders
 from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.provisioning.kubectl import GUIDES
 from k8sfromscratch.provisioning.paths import IS_CHECKOUT, ROOT
@@ -203,6 +204,9 @@ class Pyinfra:
                 child.terminate()
                 child.wait()
                 raise
+            finally:
+                if child.returncode:  # an interrupted backup or restore has the cluster's keys there
+                    delete_left_folders(Path(self.variables.get("TMPDIR") or tempfile.gettempdir()))
 
     def _create_log_path(self) -> Path:
         """Returns the file for this run's log. Deletes all but the last few logs."""

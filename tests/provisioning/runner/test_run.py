@@ -143,3 +143,13 @@ def test_a_failure_without_an_event_shows_the_end_of_the_log(
     outcome, _ = deploy(tmp_path, text, hosts)
     (failure,) = outcome.failures
     assert outcome.status == 1 and line in failure.cause and failure.remedy.startswith("pyinfra ended early")
+
+
+def test_a_run_that_is_ended_leaves_no_folder_with_keys(tmp_path: Path) -> None:
+    text = """
+    from k8sfromscratch.component_base.temporary_folder import temporary_folder
+    with temporary_folder() as folder:
+        os.symlink(folder, "used")
+        signal.raise_signal(signal.SIGKILL)
+    """
+    assert deploy(tmp_path, text)[0].status == 1 and not (tmp_path / "used").readlink().exists()

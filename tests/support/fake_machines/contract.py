@@ -166,6 +166,7 @@ class RemoteContract:
         assert (found.services[KUBELET].state, found.services[BROKEN.unit].state) == ("running", "missing")
         assert found.certificates[layout.KUBELET_KUBECONFIG][1] > found.clock_s[-1] and not found.unfinished
         assert found.etcd and found.etcd.used_bytes and not found.etcd.is_full and found.has_etcd_data
+        assert layout.API_PORT in found.listening_ports and CLOSED_PORT not in found.listening_ports
         assert found.keys and found.keys.files.keys() == {MACHINES} and not found.changed_files
 
     def test_healthy_addons_equal_their_manifests(self, machines: Machines) -> None:

@@ -12,7 +12,7 @@ from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.machine_tool.api import Object
 from k8sfromscratch.provisioning.connections.remote import Check
 from tests.support.fake_machines.host import ADDONS
-from tests.support.fake_machines.machine_calls import MachineCalls, changing, reading
+from tests.support.fake_machines.machine_calls import PORTS, MachineCalls, changing, reading
 from tests.support.fake_machines.store import build_volume_object
 
 YEAR_S = 365 * 86400
@@ -39,6 +39,7 @@ class RepairCalls(MachineCalls):
             [Disk("/var/lib", host.free_bytes)],
             {layout.KUBELET_KUBECONFIG: (end_s - YEAR_S, end_s)},
             closed_ports=[(*each, state) for each in ports if (state := self._probe(*each)) != "open"],
+            listening_ports=[port for port, unit in PORTS.items() if unit in host.running],
             changed_files=[name for name in sorted({*good, *host.config}) if good.get(name) != host.config.get(name)],
             release=host.code,
             unfinished="restore" if host.is_restore_unfinished else host.describe_release().interrupted_command,

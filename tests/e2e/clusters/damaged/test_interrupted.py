@@ -1,4 +1,4 @@
-"""Commands that are killed on machines of the provider `ssh`, and changes by hand. Each test follows the printed advice."""
+"""Commands that are killed on machines of the provider `ssh`, and wrong files. Each test follows the printed advice."""
 
 import os
 import signal
@@ -70,4 +70,26 @@ def test_a_file_and_an_object_are_deleted_by_hand(cluster: Cluster) -> None:
     cluster.kfs("kubectl", "-n", "kube-system", "delete", "service", "kube-dns")
     require_causes(cluster, "kube-proxy.service on worker-1 is missing: .* apply`", ".*service/kube-dns.* apply`")
     cluster.apply()
+    wait_until_healthy(cluster)
+
+
+def test_a_damaged_database_is_restored(cluster: Cluster, tmp_path: Path) -> None:
+    cluster.kfs("backup", "create", file := str(tmp_path / "saved.age"))
+    cluster.ssh(
+        "master-1", f"systemctl stop etcd && seq 9999 >{ETCD_DATA}/db/data.mdb && systemctl start --no-block etcd"
+    )
+    require_causes(cluster, "etcd's database on master-1 is damaged: run `kfs cluster restore`")
+    cluster.kfs("restore", file, "--yes")
+    wait_until_healthy(cluster)
+
+
+def test_a_setting_that_breaks_containerd_reaches_no_second_machine(cluster: Cluster) -> None:
+    before = cluster.ssh("worker-1", process := "systemctl show --property=MainPID containerd")
+    cluster.write(containerd_config='plugins."io.containerd.grpc.v1.cri".containerd.default_runtime_name = "missing"')
+    try:
+        failures = str(cluster.apply(status=1)["failures"])
+    finally:
+        cluster.write(containerd_config=None)
+    assert "default_runtime_name" in failures and "the cluster runs as before" in failures
+    assert cluster.ssh("worker-1", process) == before
     wait_until_healthy(cluster)

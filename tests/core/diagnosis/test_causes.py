@@ -1,0 +1,50 @@
+"""Symptoms that look alike get different causes. `tests/e2e/clusters/damaged` plants such faults on real machines."""
+
+from typing import Any
+
+import pytest
+
+from k8sfromscratch.core.diagnosis.machines import judge_machines
+from k8sfromscratch.core.diagnosis.observations import Examination, Observed, Service
+from k8sfromscratch.core.diagnosis.pod_tests import judge_pod_test
+from k8sfromscratch.core.lifecycle.topology import Etcd
+
+BOTH = ["small", "full"]
+
+
+def observe(name: str, **fields: Any) -> Observed:
+    is_master = name.startswith("master")
+    found = Examination([0], **{"has_etcd_data": is_master, "etcd": Etcd(1, ()) if is_master else None} | fields)
+    return Observed(name, name, is_master, found, quota_bytes=1000 * is_master)
+
+
+@pytest.mark.parametrize(("listening", "cause"), [([10250], "TCP 10250 from master"), ([], "containerd on worker")])
+def test_a_firewall_is_the_cause_only_if_the_port_is_in_use(listening: list[int], cause: str) -> None:
+    worker = observe("worker", listening_ports=listening, problems={"containerd": ("containerd.service", "failed")})
+    (finding,) = judge_machines([observe("master", closed_ports=[("worker", 10250, "refused")]), worker])
+    assert finding.cause.startswith(cause)
+
+
+@pytest.mark.parametrize("is_unreadable", [True, False])
+@pytest.mark.parametrize(("others", "remedy"), [(0, "kfs cluster restore"), (2, "/var/lib/etcd away")])
+def test_a_damaged_member_needs_a_backup_only_without_a_quorum(others: int, remedy: str, is_unreadable: bool) -> None:
+    damaged = observe(
+        "master", etcd=None, is_etcd_damaged=is_unreadable, services={"etcd.service": Service("crashing")}
+    )
+    (finding,) = judge_machines([damaged, *(observe(f"master-{number}") for number in range(others))])
+    assert remedy in finding.remedy
+
+
+@pytest.mark.parametrize(
+    ("to_a", "to_b", "service", "cause"),
+    [
+        ([], [], "timed out", "a does not forward the packets of pods"),
+        (BOTH, BOTH, "timed out", "pods on a reach no Service (timed out)"),
+        (BOTH, [], "", "UDP 8472 from a to b is blocked"),
+        (BOTH, ["small"], "", "packets of full size (1450 bytes) from a to b are lost"),
+    ],
+)
+def test_lost_packets_have_one_cause(to_a: list[str], to_b: list[str], service: str, cause: str) -> None:
+    pods = {"a": {"received": {"b": to_a}, "service": service, "mtu": 1450}, "b": {"received": {"a": to_b}}}
+    result = {"pods": pods} | dict.fromkeys(("refused", "volume", "metrics", "left"), "")
+    assert [each.cause for each in judge_pod_test(result, "UDP 8472", [])] == [cause]
