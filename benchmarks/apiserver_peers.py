@@ -10,6 +10,7 @@ request is authorized as in a real cluster.
 import contextlib
 import json
 import os
+import re
 import shutil
 import ssl
 import subprocess
@@ -83,10 +84,16 @@ def upstream_apiserver() -> str | None:
 
 @contextlib.contextmanager
 def running(
-    peer: Peer, folder: Path, more: Sequence[str] = (), *, our_etcd: bool = False, etcd_flags: Sequence[str] = ()
+    peer: Peer,
+    folder: Path,
+    more: Sequence[str] = (),
+    *,
+    our_etcd: bool = False,
+    etcd_flags: Sequence[str] = (),
+    checkout: Path | None = None,
 ) -> Iterator[Cluster]:
     """Runs a cluster with the benchmark's namespace while the block runs. `more` are further words of the apiserver's
-    command line.
+    command line. `checkout` has the code of our apiserver, which then gets only the flags that it knows.
     """
     etcd_port, peer_port, port = free_port(), free_port(), free_port()
     master = install_master(folder / "master")
@@ -117,7 +124,12 @@ def running(
         program = [*server_python(), "-m", "k8sfromscratch.embedded.control_plane", "kube-apiserver"]
     else:
         program = [*server_python(), "-m", "k8sfromscratch.components.apiserver"]
-    apiserver = [*program, *master.apiserver_argv(client_url, port, folder / "tokens.csv"), *more]
+    flags = master.apiserver_argv(client_url, port, folder / "tokens.csv")
+    if checkout:
+        program = ["env", f"--chdir={checkout}", *program]
+        known = re.findall(r"--[\w-]+", subprocess.check_output([*program, "--help"], text=True))
+        flags = [flag for flag in flags if flag.partition("=")[0] in known]
+    apiserver = [*program, *flags, *more]
     with (folder / "log").open("wb") as log, contextlib.ExitStack() as stack:
         started_s = time.monotonic()
         storage, server = (stack.enter_context(process(argv, log)) for argv in (etcd, apiserver))

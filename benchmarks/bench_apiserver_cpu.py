@@ -4,17 +4,27 @@ memory, so the result is also valid on a busy machine.
 python benchmarks/bench_apiserver_cpu.py [--profile create|get|patch|list]      also prints a profile of one of them
 
 `encode` is the first list in protobuf, and `protobuf` a later one.
+
+With `--baseline CHECKOUT`, it compares two whole apiservers instead, with TLS, upstream's etcd and the flags of the roles.
+They get short batches of requests in turns. It exits with 1 if the median ratio of a verb is above 1.03.
 """
 
 import argparse
 import asyncio
 import cProfile
 import pstats
+import statistics
+import sys
+import tempfile
 import time
 from collections.abc import Awaitable, Callable
+from contextlib import ExitStack
+from pathlib import Path
 from typing import Any
 
+import http_load
 import orjson
+from apiserver_peers import CLIENT_TOKEN, Cluster, Peer, running
 from http_load import pod, pod_name
 
 from k8sfromscratch.api.encoding.protobuf_messages import MEDIA_TYPE as PROTOBUF
@@ -27,6 +37,7 @@ from k8sfromscratch.storage.local import LocalStorage
 
 PODS = "/api/v1/namespaces/default/pods"
 COUNT = 2000
+ROUNDS, RATIO_MAX = 60, 1.03
 MERGE, TABLE = "application/merge-patch+json", "application/json;as=Table;v=v1;g=meta.k8s.io"
 
 
@@ -73,12 +84,56 @@ async def measure_all(profiled: str) -> None:
     await server.stop()
 
 
+def measure_batch_s(cluster: Cluster, verb: str, number: int) -> float:
+    """Returns the apiserver's processor time for each request. `schedstat` counts nanoseconds, and `stat` only ticks."""
+
+    def read_s() -> float:
+        threads = Path(f"/proc/{cluster.apiserver.pid}/task").glob("*/schedstat")
+        return sum(int(each.read_text().split()[0]) for each in threads) / 1e9
+
+    target, path = http_load.Target(cluster.port, str(cluster.ca_file), CLIENT_TOKEN), http_load.PODS
+    indexes = range(50 * number, 50 * (number + 1))
+    requests = {
+        "create": [target.request("POST", path, pod(index)) for index in indexes],
+        "get": [target.request("GET", f"{path}/{pod_name(index)}") for index in indexes] * 4,
+        "list": [target.request("GET", path)] * 4,
+    }[verb]
+    before_s = read_s()
+    http_load.one_by_one(target, requests)
+    return (read_s() - before_s) / len(requests)
+
+
+def compare(baseline: Path) -> bool:
+    """Returns whether all verbs meet the target."""
+    with ExitStack() as stack:
+        clusters, ratios = [], []
+        for checkout in (Path(__file__).parents[1], baseline):
+            folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
+            clusters.append(stack.enter_context(running(Peer.OURS, folder, checkout=checkout)))
+        for verb in ("create", "get", "list"):
+            pairs = []
+            for number in range(ROUNDS):
+                order = (-1) ** number
+                pairs.append([measure_batch_s(each, verb, number) for each in clusters[::order]][::order])
+            low, ratio, high = statistics.quantiles(ours / theirs for ours, theirs in pairs)
+            ours_us, theirs_us = (statistics.median(times) * 1e6 for times in zip(*pairs, strict=True))
+            print(
+                f"{verb:7} {ours_us:6.0f} against {theirs_us:6.0f} µs: {ratio:.3f}, quartiles {low:.2f} and {high:.2f}"
+            )
+            ratios.append(ratio)
+    return max(ratios) <= RATIO_MAX
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=(__doc__ or "").split("\n")[0])
     parser.add_argument(
         "--profile", choices=["create", "get", "patch", "list", "table", "encode", "protobuf"], default=""
     )
-    asyncio.run(measure_all(parser.parse_args().profile))
+    parser.add_argument("--baseline", type=Path, metavar="CHECKOUT")
+    arguments = parser.parse_args()
+    if arguments.baseline:
+        sys.exit(not compare(arguments.baseline))
+    asyncio.run(measure_all(arguments.profile))
 
 
 if __name__ == "__main__":
