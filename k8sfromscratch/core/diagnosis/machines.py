@@ -116,6 +116,7 @@ def _judge_units(machine: Observed, found: Examination, machines: Sequence[Obser
             yield Finding("etcd", name, f"etcd's database on {name} is damaged", advise_on_damage(name, machines))
         elif service.state == "crashing":
             remedy = f"correct the cause that `journalctl --unit {unit}` shows on {name}"
+            remedy += ". If it is a file in /etc/kubernetes, `kfs cluster apply` writes that again"
             remedy += f". If its data are damaged, {advise_on_damage(name, machines)}" if unit == ETCD else ""
             cause = f"{unit} on {name} ends again and again ({service.log})"
             yield Finding("services", name, cause, APPLY if found.changed_files or found.unfinished else remedy)

@@ -47,7 +47,8 @@ def judge_objects(found: Mapping[str, Any], addons: AddonPods, broken: Collectio
         other = ". It is not in the file: if it has left, run `kfs cluster apply --prune`"
         yield finding if is_listed else replace(finding, remedy=finding.remedy + other)
     for name in found["drained"]:
-        yield Finding("deployments", name, f"an interrupted command has left {name} cordoned", APPLY)
+        remedy = APPLY if name in addons.deployed or name in broken else "run `kfs cluster apply --prune`"
+        yield Finding("deployments", name, f"an interrupted command has left {name} cordoned", remedy)
     for volume in found["moving"]:
         yield Finding("deployments", "", f"the move of the volume {volume} was interrupted", APPLY)
     if found["missing"]:

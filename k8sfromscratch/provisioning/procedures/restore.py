@@ -124,7 +124,8 @@ def _restore(deployment: Deployment, backup: Backup, may_replace_keys: bool, ign
         notify(f"If a volume had files, they are now in {layout.VOLUMES}/.{aside} of its node.")
     for each in volumes.lost:
         notify(
-            f"The {each} was on {each.node}. Its pods cannot start until that returns, or until they get a new claim"
+            f"The {each} was on {each.node}, so its pods cannot start. If that machine runs, list it again, or move the"
+            " data with `kfs cluster apply --prune`. Otherwise give the pods a new claim"
         )
     if lost_nodes:
         notify(

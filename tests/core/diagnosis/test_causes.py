@@ -5,8 +5,10 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.core.diagnosis.machines import judge_machines
+from k8sfromscratch.core.diagnosis.objects import judge_objects
 from k8sfromscratch.core.diagnosis.observations import Examination, Observed, Service
 from k8sfromscratch.core.diagnosis.pod_tests import judge_pod_test
+from k8sfromscratch.core.lifecycle.addon_pods import AddonPods
 from k8sfromscratch.core.lifecycle.topology import Etcd
 
 BOTH = ["small", "full"]
@@ -48,3 +50,11 @@ def test_lost_packets_have_one_cause(to_a: list[str], to_b: list[str], service: 
     pods = {"a": {"received": {"b": to_a}, "service": service, "mtu": 1450}, "b": {"received": {"a": to_b}}}
     result = {"pods": pods} | dict.fromkeys(("refused", "volume", "metrics", "left"), "")
     assert [each.cause for each in judge_pod_test(result, "UDP 8472", [])] == [cause]
+
+
+def test_the_interrupted_removal_of_a_node_needs_the_confirmation_again() -> None:
+    found = {"drained": ["listed", "leaving"], "unavailable": {}} | dict.fromkeys(
+        ("nodes", "moving", "missing", "edited"), ()
+    )
+    findings = judge_objects(found, AddonPods([], [], [], [], ["listed"]), ())
+    assert [each.remedy for each in findings] == ["run `kfs cluster apply`", "run `kfs cluster apply --prune`"]
