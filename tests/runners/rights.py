@@ -26,11 +26,12 @@ from tests.support.rights.servers import OURS, find_upstream, run_server
 
 
 def ask_upstream(attempts: Sequence[Attempt], settle_s: float) -> list[Outcome]:
+    """Uses HTTP/1.1, because httpcore drops a response if upstream's GOAWAY arrives before it."""
     with (
         tempfile.TemporaryDirectory(prefix="rights-") as folder,
         run_server(Path(folder), find_upstream(), has_upstream_etcd=True) as server,
     ):
-        return asyncio.run(play(server, attempts, settle_s=settle_s))
+        return asyncio.run(play(server, attempts, settle_s=settle_s, has_http2=False))
 
 
 def compare(attempts: Sequence[Attempt], python: str) -> list[str]:

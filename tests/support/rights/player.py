@@ -45,7 +45,9 @@ class Outcome:
     changed: set[Place] = field(default_factory=set)
 
 
-async def play(server: Server, attempts: Iterable[Attempt], *, settle_s: float = 0.0) -> list[Outcome]:
+async def play(
+    server: Server, attempts: Iterable[Attempt], *, settle_s: float = 0.0, has_http2: bool = True
+) -> list[Outcome]:
     """`settle_s` is the time in which upstream's authorizers and plugins learn of a restored object."""
     storage = RemoteStorage([server.etcd_url])
     try:
@@ -55,7 +57,7 @@ async def play(server: Server, attempts: Iterable[Attempt], *, settle_s: float =
                 connector=connector, timeout=aiohttp.ClientTimeout(total=None, sock_read=WITHIN_S)
             ) as session,
             aclosing(Connections(server.url, is_http2=False)) as http1,
-            aclosing(Connections(server.url, is_http2=True)) as http2,
+            aclosing(Connections(server.url, is_http2=has_http2)) as http2,
             asyncio.TaskGroup() as watches,
         ):
             player, outcomes = _Player(server, session, storage, settle_s), []
