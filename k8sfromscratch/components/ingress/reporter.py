@@ -66,8 +66,9 @@ class IngressReporter:
             problems = self._problems.get(key_of(ingress), [])
             last = before.get(uid)
             reported[uid] = (version, problems)
+            known = set(last[1]) if last and last[0] == version else ()
             for problem in problems:
-                if last is None or last[0] != version or problem not in last[1]:
+                if problem not in known:
                     recorder.event(ingress, "Warning", problem.reason, problem.message)
             if not problems and (last is None or last != (version, [])):
                 recorder.event(ingress, "Normal", "Sync", "Scheduled for sync")
