@@ -187,7 +187,11 @@ def _answer_json(content: Mapping[str, str]) -> Response:
 def check_origin(headers: Mapping[str, str]) -> None:
     """Raises Forbidden for requests of other websites, and for requests to a name that is not this machine's."""
     host = headers.get("host", "")
-    if urlsplit(f"//{host}").hostname not in LOCAL_NAMES:
+    try:
+        name = urlsplit(f"//{host}").hostname
+    except ValueError:
+        name = None
+    if name not in LOCAL_NAMES:
         raise Forbidden(f"the console answers only at {' and '.join(LOCAL_NAMES)}, not at {host!r}")
     if headers.get("origin", f"http://{host}") != f"http://{host}":
         raise Forbidden("the console answers only its own page")

@@ -65,6 +65,7 @@ async def _send_to_server(
                 await _flush(frames, browser)
                 return
             await server.send_bytes(event.data)
+        browser.note_unfinished(frames.unfinished_bytes)
         await _flush(frames, browser)
         data = await browser.reader.read(CHUNK_BYTES)
 

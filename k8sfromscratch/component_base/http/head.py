@@ -12,6 +12,7 @@ from k8sfromscratch.api.bounded_cache import BoundedCache, cached
 from k8sfromscratch.api.errors import BadRequest
 from k8sfromscratch.component_base.http.messages import Response
 
+PART_BYTES = 64
 _RAW = "surrogateescape"
 """A proxy passes on the headers of a backend, which need not be UTF-8."""
 _names = BoundedCache[bytes, str]()
@@ -48,6 +49,14 @@ def target(raw: bytes) -> tuple[str, str, dict[str, list[str]]]:
         text = text.partition("#")[0]
         path, _, query = text.partition("?")
     return text, unquote(path) if "%" in path else path, _query(query) if query else {}
+
+
+def weigh_parts(raw: bytes) -> int:
+    """Returns the bytes that a target counts in a budget, in addition to its length.
+
+    Each parameter, segment of the path and term of a selector becomes several objects. An escape can be a separator.
+    """
+    return PART_BYTES * (len(raw) - len(raw.translate(None, b"&/,%")))
 
 
 def _query(text: str) -> dict[str, list[str]]:

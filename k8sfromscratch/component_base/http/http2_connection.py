@@ -18,6 +18,7 @@ from typing import cast
 from k8sfromscratch.component_base.http.budget import Account
 from k8sfromscratch.component_base.http.http2_responder import Responder
 from k8sfromscratch.component_base.http.listening import read_client_address
+from k8sfromscratch.component_base.http.read_turns import FREE_BYTES
 from k8sfromscratch.component_base.http.reader import HEAD_MAX_BYTES
 from k8sfromscratch.component_base.http.shared import (
     IDLE_S,
@@ -45,6 +46,8 @@ REFUSED_STREAM, after which clients repeat the request (RFC 9113 §8.7).
 """
 RECEIVING_BYTES = 160 * 1024
 """The buffers of TLS for a connection that receives large bodies."""
+DELAYED_COPIES = 3
+"""TLS keeps two buffers as large as the input that waits."""
 BACKLOG_MAX_BYTES = 256 * 1024
 """Limits the output for a client that does not read. Streams wait then, so it consists of answers to pings and the like."""
 
@@ -72,6 +75,8 @@ class Http2ServerConnection(asyncio.Protocol):
         self._idle: list[Responder] = []
         self._has_large_buffers = self._is_flush_due = self._is_going_away = self._is_lost = False
         self._unflushed_bytes = self._backlog_bytes = 0
+        self._delayed = b""
+        """The input that waits in `read_turns`."""
         self._overhead = 0.0
         self._overhead_at_s = self._idle_since_s = self.loop.time()
         self._timer: asyncio.TimerHandle | None = None
@@ -100,8 +105,27 @@ class Http2ServerConnection(asyncio.Protocol):
     def data_received(self, data: bytes) -> None:
         if self._is_lost:
             return
+        if not self._delayed and (len(data) < FREE_BYTES or not self.shared.read_turns.is_spent):
+            return self._receive(data)
+        if not self._delayed:
+            self.shared.read_turns.waiting.append(self._receive_delayed)
+            self._transport.pause_reading()
+        self._delayed += data
+        return self._charge()
+
+    def _receive_delayed(self) -> None:
+        data, self._delayed = self._delayed, b""
+        if not self._is_lost:
+            self._receive(data)
+        if not self._is_lost:
+            self._transport.resume_reading()
+
+    def _receive(self, data: bytes) -> None:
         http = self.http
-        for event in http.receive(data):
+        events = http.receive(data)
+        if len(data) >= FREE_BYTES:
+            self.shared.read_turns.count(len(data), len(events))
+        for event in events:
             if isinstance(event, http2.HeadersReceived):
                 self._on_headers(event)
             elif isinstance(event, http2.ConnectionClosed):
@@ -170,6 +194,7 @@ class Http2ServerConnection(asyncio.Protocol):
 
     def _charge(self) -> None:
         size_bytes = self.http.unfinished_bytes + (STRANGER_BYTES if self.account.is_stranger else 0)
+        size_bytes += DELAYED_COPIES * len(self._delayed)
         if self._has_large_buffers and any(responder.is_receiving for responder in self._streams.values()):
             size_bytes += RECEIVING_BYTES
         self.account.charge(size_bytes + (UNSENT_BYTES + self._backlog_bytes if self.is_paused else 0))
@@ -277,7 +302,7 @@ class Http2ServerConnection(asyncio.Protocol):
             self._set_timer(left_s)
 
     def _end_streams(self) -> None:
-        self._is_lost = True
+        self._is_lost, self._delayed = True, b""
         self._set_timer(0)
         for responder in list(self._responders):
             responder.abort()

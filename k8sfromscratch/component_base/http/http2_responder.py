@@ -81,6 +81,7 @@ class Responder:
             self._refusal = error.status()
         else:
             self._has_length, self._announced_bytes = head.announced_bytes is not None, head.announced_bytes or 0
+            self._head_bytes += http_head.weigh_parts(head.target.encode())
         if self._is_started:
             self.wake()
         else:
@@ -88,7 +89,7 @@ class Responder:
             self.task.add_done_callback(self._end)
         if self._announced_bytes:
             self._check_size()
-        if event.size_bytes > SMALL_BYTES:
+        if self._head_bytes > SMALL_BYTES:
             self._charge()
 
     def add_data(self, data: bytes, is_last: bool) -> None:

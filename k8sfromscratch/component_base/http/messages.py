@@ -107,6 +107,8 @@ class Connection:
 
     reader: asyncio.StreamReader
     writer: asyncio.StreamWriter
+    note_unfinished: Callable[[int], None]
+    """Reports the size of a message whose rest the client has not sent yet. The budget may then close the connection."""
     initial: bytes = b""
 
 

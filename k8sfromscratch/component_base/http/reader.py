@@ -33,7 +33,7 @@ class Exchange:
     bodiless: bool = False
     """True for HEAD: the response has no body."""
     size_bytes: int = 0
-    """The size of the head, and of the body if it has arrived with it."""
+    """The size of the head with `head.weigh_parts`, and of the body if it has arrived with it."""
 
 
 class RequestReader:
@@ -169,7 +169,8 @@ class RequestReader:
                 account=self._account,
             )
         is_http11 = parser.get_http_version() != "1.0"
-        return Exchange(request, parser.should_keep_alive(), is_http11, method == "HEAD", self._head_bytes + len(body))
+        size_bytes = self._head_bytes + http_head.weigh_parts(self._url) + len(body)
+        return Exchange(request, parser.should_keep_alive(), is_http11, method == "HEAD", size_bytes)
 
 
 def build_body_error(body_max_bytes: int) -> RequestEntityTooLarge:

@@ -8,6 +8,7 @@ from typing import Protocol, get_args
 from k8sfromscratch.api.records import mutable_record
 from k8sfromscratch.component_base.http.budget import Budget, Party
 from k8sfromscratch.component_base.http.messages import Handler
+from k8sfromscratch.component_base.http.read_turns import ReadTurns
 from k8sfromscratch.component_base.memory import release_free_pages
 
 BODY_READ_S = 30.0
@@ -57,6 +58,7 @@ class Shared:
     """The responders of HTTP/2 whose task has not run yet, so that no budget knows their request."""
     idle: set[object] = field(default_factory=set)
     """The responders of HTTP/2 that wait for their next stream."""
+    read_turns: ReadTurns = field(default_factory=ReadTurns)
     draining: bool = False
     empty: asyncio.Event = field(default_factory=asyncio.Event)
     """Set when the last connection of a draining server is closed."""

@@ -39,7 +39,7 @@ class _Backlog(asyncio.StreamReaderProtocol):
         super().__init__(reader)
         self._client, self._account = transport, account
         self._is_input_blocked = self._is_output_blocked = False
-        self._unsent_bytes = 0
+        self._unsent_bytes = self._unfinished_bytes = 0
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         super().connection_made(cast("asyncio.BaseTransport", self))
@@ -71,10 +71,15 @@ class _Backlog(asyncio.StreamReaderProtocol):
             self._unsent_bytes += size_bytes
             self._charge()
 
+    def note_unfinished(self, size_bytes: int) -> None:
+        if size_bytes != self._unfinished_bytes:
+            self._unfinished_bytes = size_bytes
+            self._charge()
+
     def _charge(self) -> None:
         directions = self._is_input_blocked + self._is_output_blocked
         unreserved_bytes = max(COPIES * self._unsent_bytes - self._account.reserved, 0)
-        self._account.charge(directions * BLOCKED_BYTES + unreserved_bytes)
+        self._account.charge(directions * BLOCKED_BYTES + unreserved_bytes + COPIES * self._unfinished_bytes)
 
 
 class _Writer(asyncio.StreamWriter):
@@ -134,4 +139,4 @@ def _take(transport: asyncio.Transport, unread: bytes, account: Account) -> Conn
         reader.feed_data(unread)
     with contextlib.suppress(RuntimeError):  # raised if the reader has paused the transport itself
         transport.resume_reading()
-    return Connection(reader, _Writer(transport, protocol, reader))
+    return Connection(reader, _Writer(transport, protocol, reader), protocol.note_unfinished)

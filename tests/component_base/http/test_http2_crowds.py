@@ -7,7 +7,7 @@ import pytest
 
 from k8sfromscratch.component_base.http import budget, http2_connection
 from k8sfromscratch.core.protocols.rpc import frames
-from tests.component_base.http.test_http2_connection import Site, play
+from tests.component_base.http.test_http2_connection import LARGE, Site, play
 
 
 def test_all_connections_share_the_limits_for_new_and_idle_responders(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -37,5 +37,37 @@ def test_the_buffers_of_unfinished_uploads_count_and_evictions_do_not_fill_the_l
             peer.upload(peer.request("POST", "/echo", end=False), bytes(20_000), end=False)
         assert [peer.aborted for peer in site.peers] == [True] * 6 + [False] * 4
         assert len(caplog.records) == 1
+
+    play(story)
+
+
+def test_many_uploads_take_turns_and_a_small_request_does_not_wait() -> None:
+    async def story(site: Site) -> None:
+        peers, small = [site.connect() for _ in range(100)], site.connect()
+        for peer in peers:
+            peer.upload(peer.request("POST", "/echo", end=False), LARGE[:20_000])
+        small.request("GET", "/")
+        waiting = []
+        for _ in range(4):
+            waiting.append(sum(peer.paused for peer in peers))
+            assert not small.paused
+            await asyncio.sleep(0)
+        assert 100 > waiting[0] > waiting[1] > waiting[3] == 0
+        await asyncio.sleep(2)
+        assert all(peer.answers[1].body == LARGE[:20_000] for peer in peers)
+
+    play(story)
+
+
+@pytest.mark.parametrize("separator", "-&")
+def test_each_parameter_of_a_blocked_request_counts(monkeypatch: pytest.MonkeyPatch, separator: str) -> None:
+    monkeypatch.setattr(budget, "CHARGED_MAX_BYTES", 400_000)
+
+    async def story(site: Site) -> None:
+        peer = site.connect(window_bytes=0)
+        for _ in range(10):
+            peer.request("GET", "/watch?" + separator.join("b" * 340))
+        await asyncio.sleep(1)
+        assert site.open == 10 if separator == "-" else site.open < 5
 
     play(story)

@@ -46,7 +46,7 @@ def send_events(request: Request, events: AsyncIterator[bytes], *, is_protobuf: 
 
 
 def _split_lines(chunk: bytes) -> Iterable[str]:
-    return chunk.decode().splitlines()
+    return map(bytes.decode, chunk.splitlines())  # a text would also be split at U+2028, which JSON does not escape
 
 
 def _split_protobuf(chunk: bytes) -> Iterable[bytes]:
@@ -90,9 +90,10 @@ async def _send(chunks: AsyncIterator[bytes], client: Connection, messages: Mess
     async def from_client() -> None:
         data = client.initial or await client.reader.read(CHUNK_BYTES)
         while data:
-            events = websocket.receive(data)
+            is_closed = any(isinstance(event, Closed) for event in websocket.receive(data))
+            client.note_unfinished(websocket.unfinished_bytes)
             await flush()
-            if any(isinstance(event, Closed) for event in events):
+            if is_closed:
                 return
             data = await client.reader.read(CHUNK_BYTES)
 

@@ -38,6 +38,8 @@ from k8sfromscratch.core.view import View
 
 HTML_BYTES_MAX = 4 * 1024 * 1024
 """The proxy holds a page in memory while it rewrites the links."""
+PAGE_COPIES = 3
+"""The received chunks, the whole page, and its text."""
 PART_BYTES = 256 * 1024
 
 
@@ -116,14 +118,29 @@ class Proxy:
 
 
 async def forward(request: Request, endpoint: Endpoint, prefix: str, target: str) -> Response:
-    """Sends the request to `target` of the endpoint. `prefix` is the path of the proxy. Raises InternalError."""
+    """Sends the request to `target` of the endpoint. `prefix` is the path of the proxy.
+
+    Raises InternalError, and TooManyRequests if the user's budget has no room for a page.
+    """
     headers = filter_headers(request.headers)
     headers["x-forwarded-uri"] = prefix + target.partition("?")[0]
     forwarded = headers.get("x-forwarded-for")
     headers["x-forwarded-for"] = f"{forwarded}, {request.remote}" if forwarded else request.remote
     fetched = await fetch(endpoint, request.method, target, headers=headers, body=request.body, is_tenants=True)
     hosts = frozenset({endpoint.authority, request.headers.get("host", endpoint.authority)})
-    return await _rewrite_response(fetched.response(), lambda url: proxied_url(url, prefix, hosts))
+    account = request.account
+    open_bytes = account.held if account else 0
+
+    def hold(page_bytes: int) -> None:
+        if account:
+            account.end_hold()
+            account.hold(open_bytes + PAGE_COPIES * page_bytes)
+
+    try:
+        return await _rewrite_response(fetched.response(), lambda url: proxied_url(url, prefix, hosts), hold)
+    except BaseException:
+        await fetched.aclose()
+        raise
 
 
 async def _resolve(endpoint: Endpoint) -> Endpoint:
@@ -143,8 +160,8 @@ async def _resolve(endpoint: Endpoint) -> Endpoint:
     return replace(endpoint, host=hosts[0], server_name=endpoint.server_name or endpoint.host)
 
 
-async def _rewrite_response(response: Response, rewrite: Callable[[str], str]) -> Response:
-    """Rewrites the redirect of a response, or the links of its page.
+async def _rewrite_response(response: Response, rewrite: Callable[[str], str], hold: Callable[[int], None]) -> Response:
+    """Rewrites the redirect of a response, or the links of its page. `hold` gets the size of the page in memory.
 
     Does not change pages that are larger than HTML_BYTES_MAX, or compressed with anything other than gzip.
     """
@@ -158,6 +175,7 @@ async def _rewrite_response(response: Response, rewrite: Callable[[str], str]) -
     received, remaining = bytearray(), response.body
     async for chunk in remaining:
         received += chunk
+        hold(len(received))
         if len(received) > HTML_BYTES_MAX:
             response.body = _chain(bytes(received), remaining)
             return response
@@ -166,6 +184,7 @@ async def _rewrite_response(response: Response, rewrite: Callable[[str], str]) -
     if page is None:
         response.body = sent
         return response
+    hold(max(len(sent), len(page)))
     response.headers.pop("Content-Encoding", None)
     # Latin-1 preserves all bytes, regardless of the page's character set.
     parts = rewrite_links(page.decode("latin-1"), rewrite)

@@ -128,6 +128,7 @@ async def _translate_streams(translator: Translator, client: Connection, kubelet
         data = client.initial or await client.reader.read(CHUNK_BYTES)
         while data:
             translator.from_client(data)
+            client.note_unfinished(translator.client.unfinished_bytes)
             for_kubelet, for_client = write()
             if for_kubelet:
                 await writer.drain()
@@ -160,6 +161,7 @@ async def _forward_messages(websocket: WebSocketServer, client: Connection, kube
 
     async def to_kubelet(data: bytes) -> bool:
         events = websocket.receive(data)
+        client.note_unfinished(websocket.unfinished_bytes)
         writer.writelines([event.data for event in events if isinstance(event, Message)])
         await flush()
         await writer.drain()

@@ -5,7 +5,9 @@ which all users share.
 """
 
 from k8sfromscratch.component_base.http.budget import OPEN_BYTES, RELAYED_BYTES
+from k8sfromscratch.component_base.http.head import weigh_parts
 from k8sfromscratch.component_base.http.messages import Connection, Request, Upgrade
+from k8sfromscratch.component_base.http.reader import HEADER_COST_BYTES
 from k8sfromscratch.component_base.http.shared import PARSED_FACTOR
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
 from k8sfromscratch.components.apiserver.requests.metrics import Metrics
@@ -33,6 +35,8 @@ def hold_open(request: Request, user: UserInfo, *, is_relayed: bool = False) -> 
     is_upgrade = "upgrade" in request.headers
     if request.account is not None and (is_upgrade or not (_EXEMPT in user.groups or is_part_of_cluster(user))):
         head_bytes = len(request.raw_path) + sum(len(name) + len(value) for name, value in request.headers.items())
+        head_bytes += weigh_parts(request.raw_path.encode()) + HEADER_COST_BYTES * len(request.headers)
+        head_bytes += HEADER_COST_BYTES * sum(map(len, request.repeated.values()))
         request.account.hold(max(RELAYED_BYTES if is_upgrade or is_relayed else OPEN_BYTES, PARSED_FACTOR * head_bytes))
 
 

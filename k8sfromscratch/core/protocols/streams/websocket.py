@@ -37,6 +37,11 @@ class WebSocketServer:
     _out: list[bytes] = field(default_factory=list)
     closed: bool = False
 
+    @property
+    def unfinished_bytes(self) -> int:
+        """The size of the message that has arrived only in part."""
+        return len(self._message)
+
     def send(self, data: bytes | str) -> None:
         """Sends one binary or text message. Does nothing after the connection was closed."""
         if not self.closed:

@@ -4,14 +4,22 @@
 """
 
 import asyncio
+import gzip
+import json
 from collections.abc import Awaitable, Callable
 from typing import cast
 
 import pytest
+from wsproto.frame_protocol import FrameProtocol
 
+from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.component_base.http import budget
 from k8sfromscratch.component_base.http.connection import HttpConnection
+from k8sfromscratch.component_base.http.messages import Request, Response
+from k8sfromscratch.component_base.http.server import serve
 from k8sfromscratch.component_base.http.shared import Shared
+from k8sfromscratch.components.apiserver.nodes.kubelet import Endpoint
+from k8sfromscratch.components.apiserver.nodes.proxy import forward
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from tests.component_base.http.test_http_connection import Wire
 from tests.components.apiserver.conftest import ServeApi
@@ -195,3 +203,71 @@ def test_the_requests_that_wait_for_room_are_limited(play, monkeypatch):
         assert sum(not peer.sent for peer in peers) == 5 and peers[-1].sent.startswith(b"HTTP/1.1 429")
 
     play(story)
+
+
+@pytest.mark.parametrize(
+    "query", ["&".join("a" * 100), "labelSelector=" + "%2C".join("a" * 100)], ids=["keys", "terms"]
+)
+def test_a_watch_counts_with_the_parts_of_its_query(play, monkeypatch, query):
+    monkeypatch.setattr(budget, "HELD_MAX_BYTES", 12 * budget.OPEN_BYTES)
+
+    async def story(connect):
+        peers = [connect("neighbor", f"GET /api/v1/nodes?watch=1&{query}", "\r\n") for _ in range(5)]
+        await asyncio.sleep(1)
+        assert [bytes(peer.sent[9:12]) for peer in peers] == [b"200"] * 2 + [b"429"] * 3
+
+    play(story)
+
+
+@pytest.mark.parametrize(("is_finished", "closed"), [(True, 0), (False, 4)])
+def test_unfinished_websocket_messages_count(play, monkeypatch, is_finished, closed):
+    monkeypatch.setattr(budget, "CHARGED_MAX_BYTES", 1_000_000)
+
+    async def story(connect):
+        peers = []
+        for _ in range(10):
+            peers.append(connect("a", "GET /api/v1/nodes?watch=1", WEBSOCKET))
+            await asyncio.sleep(1)
+        for peer in peers:
+            peer.protocol.data_received(FrameProtocol(True, []).send_data(bytes(50_000), fin=is_finished))
+        await asyncio.sleep(1)
+        assert sum(peer.aborted for peer in peers) == closed
+
+    play(story)
+
+
+def test_an_event_with_a_line_separator_is_one_websocket_message(play):
+    async def story(connect):
+        body = json.dumps({"metadata": {"name": "text"}, "data": {"a": (text := "x\u2028y\x85z")}})
+        watch = connect("a", f"GET {MAPS}?watch=1&resourceVersion=NOW", WEBSOCKET)
+        connect("b", f"POST {MAPS}", f"Content-Length: {len(body)}\r\n\r\n{body}")
+        await asyncio.sleep(1)
+        assert text.encode() in watch.sent
+
+    play(story)
+
+
+@pytest.mark.parametrize("encoding", ["", "gzip"])
+def test_the_pages_of_a_proxy_count(monkeypatch, encoding):
+    monkeypatch.setattr(budget, "HELD_MAX_BYTES", 1_000_000)
+
+    async def send_page(request: Request) -> Response:
+        page = b"x" * 50_000
+        return Response(200, gzip.compress(page) if encoding else page, "text/html", {"Content-Encoding": encoding})
+
+    async def main() -> None:
+        pod, budgets = await serve(send_page, host="127.0.0.1", port=0), Shared(send_page, 0).budgets
+
+        async def get(owner: str) -> int:
+            request = Request("GET", "/", account=budget.Account(budgets, owner, pytest.fail))
+            try:
+                return (await forward(request, Endpoint("127.0.0.1", pod.port, None), "/proxy", "/")).status
+            except ApiError as error:
+                return error.http_code
+
+        try:
+            assert [await get(owner) for owner in "aaaab"] == [200, 200, 200, 429, 200]
+        finally:
+            await pod.close(0)
+
+    asyncio.run(main())
