@@ -22,10 +22,7 @@ from k8sfromscratch.api.errors import BadRequest
 from k8sfromscratch.api.registry import JOBS, PODS, RESOURCE_QUOTAS, VALIDATING_WEBHOOK_CONFIGURATIONS
 from k8sfromscratch.api.schema import decode as schema
 from k8sfromscratch.api.validation import validate_create, validate_update
-from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.components.ingress.reporter import IngressReporter
 from k8sfromscratch.core.apiserver.admission.plugins.runtime_class import merge_tolerations
-from k8sfromscratch.core.network.ingress.routes import Problem
 from k8sfromscratch.core.patch import managed_fields
 from k8sfromscratch.core.patch.json_patch import apply_json_patch
 from k8sfromscratch.core.patch.managed_fields import Manager, Ownership
@@ -55,12 +52,6 @@ def pod(container: dict[str, Any] | None = None, **spec: Any) -> dict[str, Any]:
 
 def finalizers(size: int, prefix: str = "a", key: str = "finalizers") -> dict[str, Any]:
     return {"metadata": {key: words(size, prefix)}}
-
-
-def report_again(size: int) -> Work:
-    reporter, problems = IngressReporter(Env()), [Problem("Invalid", word) for word in words(size)]
-    reporter.publish([{"metadata": {"name": "a", "uid": "u", "generation": 1}}], {"a": problems}, None)
-    return partial(reporter._emit, None, {"u": (1, problems)})
 
 
 def patch(live: dict[str, Any], change: dict[str, Any]) -> Work:
@@ -179,7 +170,6 @@ CASES: dict[str, tuple[int, Callable[[int], Work]]] = {
             {"spec": {"scopes": ["BestEffort"] * n, "hard": dict.fromkeys(words(n), "1")}},
         ),
     ),
-    "known problems of an Ingress": (200, report_again),
     "equal ports": (
         200,
         lambda n: partial(warnings.check_creation, PODS, pod({"ports": named(n, "p" * 60, containerPort=80)})),

@@ -18,9 +18,9 @@ from typing import cast
 from k8sfromscratch.component_base.http.budget import Account
 from k8sfromscratch.component_base.http.http2_responder import Responder
 from k8sfromscratch.component_base.http.listening import read_client_address
-from k8sfromscratch.component_base.http.read_turns import FREE_BYTES
 from k8sfromscratch.component_base.http.reader import HEAD_MAX_BYTES
 from k8sfromscratch.component_base.http.shared import (
+    FREE_BYTES,
     IDLE_S,
     LINGER_S,
     STALL_MAX_S,

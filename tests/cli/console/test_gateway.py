@@ -66,6 +66,7 @@ def test_requests_of_other_websites_are_rejected(gateway: Gateway) -> None:
     assert gateway.ask("/api", Authorization=authorization, Origin="null")[0] == 403
     # A website whose name points to 127.0.0.1.
     assert gateway.ask("/", Host="example.com")[0] == 403
+    assert gateway.ask("/", Host="[")[0] == 403
     port = gateway.authority.partition(":")[2]
     own = f"http://localhost:{port}"
     assert gateway.ask("/api", Authorization=authorization, Host=f"localhost:{port}", Origin=own)[0] == 200
