@@ -29,6 +29,10 @@ def judge_deployments(machines: Sequence[Observed]) -> Iterator[Finding]:
     if keys := select_newest(found.keys for _, found in examined if found.keys):
         yield from judge_rotation(keys)
         yield from _judge_list(keys, machines)
+        for each, found in () if keys.rotation or unfinished else examined:
+            if found.keys and (found.keys.step, found.keys.revision) < (keys.step, keys.revision):
+                cause = f"{each.name} has an outdated copy of the cluster's keys and records"
+                yield Finding("deployments", each.name, cause, APPLY, is_warning=True)
 
 
 def judge_rotation(keys: KeySet) -> Iterator[Finding]:

@@ -34,6 +34,6 @@ def test_one_damage_hides_another(states: list[str], command: str) -> None:
     play("three masters", [(states, command)], seed=0)
 
 
-@pytest.mark.parametrize("seed", [1032, 1671, 2052])
+@pytest.mark.parametrize("seed", [1032, 1671, 2052, 4614])
 def test_random_sequences_that_have_found_faults(seed: int) -> None:
     play_random(seed)
