@@ -1,45 +1,138 @@
-"""Opens listening sockets. A wildcard address receives the connections of both IP families."""
+"""Opens listening sockets, and accepts connections. A wildcard address receives the connections of both IP families."""
 
 import asyncio
+import logging
 import socket
+from collections import Counter
 from collections.abc import Awaitable, Callable
+from contextlib import ExitStack, closing, suppress
 from ssl import SSLContext
-from typing import Any
+from typing import Any, cast
 
+from k8sfromscratch.component_base.virtual_time.loop import VirtualLoop
 from k8sfromscratch.core.network.families import format_host
 
+log = logging.getLogger(__name__)
+
+ProtocolFactory = Callable[[], asyncio.BaseProtocol]
+
 BACKLOG = 1024
+HANDSHAKES_MAX, HANDSHAKE_MIN_S = 512, 2.0
+"""Further clients wait in the backlog, until a handshake ends or has had this time."""
+_FULL_PAUSE_S, _ERROR_PAUSE_S = 0.02, 1.0
 WILDCARDS = ("0.0.0.0", "::")
 """Both mean all addresses of the machine, as for programs in Go."""
 _MAPPED = "::ffff:"
 
 
+class Listener:
+    """Accepts connections, and owns each until its protocol has it.
+
+    The server of asyncio hides connections during their TLS handshake, so nobody can limit or close them. It also leaks
+    one that arrives in the turn in which it closes (Python 3.11.7).
+    """
+
+    def __init__(self, sockets: list[socket.socket], protocol_factory: ProtocolFactory, tls: SSLContext | None) -> None:
+        self.sockets, self._protocol_factory, self._tls = sockets, protocol_factory, tls
+        self._loop = asyncio.get_running_loop()
+        self._starting: dict[asyncio.Task[Any], tuple[socket.socket, str, float]] = {}
+        """The socket, the client's address and the time of arrival, the oldest first."""
+        self._resume()
+
+    def close(self) -> None:
+        """Stops listening, and ends the connections that no protocol has yet."""
+        for sock in self.sockets:
+            self._loop.remove_reader(sock.fileno())
+            sock.close()
+        self.sockets = []
+        for sock, _, _ in self._starting.values():
+            _shut_down(sock)
+
+    async def wait_closed(self) -> None:
+        if self._starting:
+            await asyncio.wait(self._starting)
+
+    def _resume(self) -> None:
+        for sock in self.sockets:
+            self._loop.add_reader(sock.fileno(), self._accept, sock)
+
+    def _pause(self, duration_s: float) -> None:
+        for sock in self.sockets:
+            self._loop.remove_reader(sock.fileno())
+        self._loop.call_later(duration_s, self._resume)
+
+    def _accept(self, listening: socket.socket) -> None:
+        """Accepts one connection in each turn, so that processes with a common socket share the clients."""
+        if len(self._starting) >= HANDSHAKES_MAX:
+            return self._make_room()
+        try:
+            sock, peer = listening.accept()
+        except (BlockingIOError, ConnectionAbortedError):
+            return None
+        except OSError as error:
+            log.error("cannot accept a connection at port %d: %s", listening.getsockname()[1], error)
+            return self._pause(_ERROR_PAUSE_S)
+        sock.setblocking(False)
+        with suppress(OSError):  # the client has left
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        task = self._loop.create_task(self._loop.connect_accepted_socket(self._protocol_factory, sock, ssl=self._tls))
+        self._starting[task] = sock, peer[0], self._loop.time()
+        return task.add_done_callback(self._forget)
+
+    def _make_room(self) -> None:
+        """Ends the oldest handshake of the address with the most, unless it is too new."""
+        [(busiest, _)] = Counter(address for _, address, _ in self._starting.values()).most_common(1)
+        sock, _, began_s = next(entry for entry in self._starting.values() if entry[1] == busiest)
+        if self._loop.time() - began_s >= HANDSHAKE_MIN_S:
+            _shut_down(sock)
+        else:
+            self._pause(_FULL_PAUSE_S)
+
+    def _forget(self, task: asyncio.Task[Any]) -> None:
+        sock, address, _ = self._starting.pop(task)
+        try:
+            task.result()
+        except (OSError, asyncio.CancelledError) as error:
+            log.debug("the handshake with %s failed: %r", address, error)
+            error.__traceback__ = None  # its cycle would keep the buffers of TLS until a garbage collection
+            sock.close()
+
+
+def _shut_down(sock: socket.socket) -> None:
+    """Lets the transport see the end of the connection. It then closes the socket."""
+    with suppress(OSError):  # the client has left
+        sock.shutdown(socket.SHUT_RDWR)
+
+
 async def create_server(
-    protocol_factory: Callable[[], asyncio.BaseProtocol],
+    protocol_factory: ProtocolFactory,
     host: str,
     port: int,
     tls: SSLContext | None = None,
     opened: socket.socket | None = None,
-) -> asyncio.base_events.Server:
+) -> Listener:
     """Listens for TCP connections, on `opened` if it is set. Raises OSError if the address is not available."""
     loop = asyncio.get_running_loop()
-    if opened is None and host not in WILDCARDS:
-        return await loop.create_server(protocol_factory, host, port, ssl=tls, backlog=BACKLOG)
-    opened = opened or open_wildcard(socket.SOCK_STREAM, port)
-    try:
-        return await loop.create_server(protocol_factory, sock=opened, ssl=tls, backlog=BACKLOG)
-    except BaseException:
-        opened.close()
-        raise
+    if isinstance(loop, VirtualLoop):  # its server has the same methods, but no sockets of the kernel
+        return cast("Listener", await loop.create_server(protocol_factory, host, port, ssl=tls))
+    with ExitStack() as stack:
+        if opened is None and host not in WILDCARDS:
+            with closing(await loop.create_server(protocol_factory, host, port, start_serving=False)) as bound:
+                sockets = [stack.enter_context(sock.dup()) for sock in bound.sockets]
+        else:
+            sockets = [stack.enter_context(opened or open_wildcard(socket.SOCK_STREAM, port))]
+        for sock in sockets:
+            sock.setblocking(False)
+            sock.listen(BACKLOG)
+        stack.pop_all()
+    return Listener(sockets, protocol_factory, tls)
 
 
 async def start_stream_server(
     handle: Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]], host: str, port: int
-) -> asyncio.base_events.Server:
+) -> Listener:
     """Listens for TCP connections, and calls `handle` for each. Raises OSError if the address is not available."""
-    if host not in WILDCARDS:
-        return await asyncio.start_server(handle, host, port)
-    return await asyncio.start_server(handle, sock=open_wildcard(socket.SOCK_STREAM, port))
+    return await create_server(lambda: asyncio.StreamReaderProtocol(asyncio.StreamReader(), handle), host, port)
 
 
 async def create_datagram_endpoint(

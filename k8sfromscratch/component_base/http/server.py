@@ -11,7 +11,7 @@ from collections.abc import Callable
 from functools import partial
 
 from k8sfromscratch.component_base.http.connection import HttpConnection
-from k8sfromscratch.component_base.http.listening import create_server
+from k8sfromscratch.component_base.http.listening import Listener, create_server
 from k8sfromscratch.component_base.http.messages import Handler
 from k8sfromscratch.component_base.http.shared import Shared
 from k8sfromscratch.component_base.tls.contexts import (
@@ -36,9 +36,7 @@ FLUSH_S = 1.0
 class Server:
     """A listening server. `serve` creates it."""
 
-    def __init__(
-        self, shared: Shared, listener: asyncio.base_events.Server, renewing: asyncio.Task[None] | None
-    ) -> None:
+    def __init__(self, shared: Shared, listener: Listener, renewing: asyncio.Task[None] | None) -> None:
         self._shared, self._listener, self._renewing = shared, listener, renewing
         self.port = int(listener.sockets[0].getsockname()[1])
 
@@ -60,6 +58,7 @@ class Server:
         if self._renewing is not None:
             self._renewing.cancel()
             await asyncio.wait([self._renewing])
+        await self._listener.wait_closed()
         shared = self._shared
         shared.draining = True
         for connection in list(shared.open):
@@ -78,7 +77,6 @@ class Server:
             task.cancel()
         if left:
             await asyncio.wait(left)
-        await self._listener.wait_closed()
 
     def _tasks(self, *, only_busy: bool = False) -> list[asyncio.Task[None]]:
         return [task for connection in self._shared.open for task in connection.list_tasks(only_busy=only_busy)]

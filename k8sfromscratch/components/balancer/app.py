@@ -19,6 +19,7 @@ from k8sfromscratch.client.https import HttpsTransport
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.errors import StartError
+from k8sfromscratch.component_base.http.listening import Listener, create_server
 from k8sfromscratch.component_base.http.server import serve
 from k8sfromscratch.component_base.telemetry.health import health_handler
 from k8sfromscratch.component_base.tls.contexts import TlsError, client_context
@@ -65,7 +66,7 @@ class Balancer:
         self._dialling: set[asyncio.Task[None]] = set()
         self._clients: set[RelayEnd] = set()
         self._turn = first
-        self._listener: asyncio.Server | None = None
+        self._listener: Listener | None = None
         self._checks: list[asyncio.Task[None]] = []
         up = Gauge(
             "apiserver_balancer_backend_up", "Whether the apiserver is ready.", ["backend"], registry=self.registry
@@ -90,7 +91,7 @@ class Balancer:
 
     async def start(self, host: str, port: int) -> None:
         """Starts to listen. Raises OSError if the address is not available."""
-        self._listener = await asyncio.get_running_loop().create_server(self._accepted, host, port, backlog=1024)
+        self._listener = await create_server(self._accepted, host, port)
         self._checks = [
             asyncio.create_task(self._check(backend), name=f"check {backend.address}") for backend in self.backends
         ]
@@ -99,13 +100,13 @@ class Balancer:
         """Stops and closes all connections. Clients then connect again."""
         assert self._listener is not None
         self._listener.close()
+        await self._listener.wait_closed()
         tasks = [*self._checks, *self._dialling]
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
         for end in [*self._clients, *(end for ends in self._ends.values() for end in ends)]:
             end.abort()
-        await self._listener.wait_closed()
 
     def problem(self) -> str | None:
         """Returns the problem for /healthz, or None."""

@@ -8,6 +8,7 @@ from collections import Counter
 from typing import Any
 
 from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http import listening
 from k8sfromscratch.component_base.http.listening import (
     WILDCARDS,
     bind,
@@ -44,7 +45,7 @@ class Listener:
         self._connections: dict[str, list[asyncio.StreamWriter]] = {}
         """By the client's address, the oldest first."""
         self._udp: socket.socket | None = None
-        self._tcp: asyncio.Server | None = None
+        self._tcp: listening.Listener | None = None
 
     async def open(self, address: str, port: int) -> None:
         """Opens both sockets. Raises OSError."""

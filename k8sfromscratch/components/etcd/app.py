@@ -26,6 +26,7 @@ from urllib.parse import urlsplit
 from k8sfromscratch.component_base import memory
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.errors import Fatal, StartError
+from k8sfromscratch.component_base.http.listening import Listener, create_server
 from k8sfromscratch.component_base.http.server import serve
 from k8sfromscratch.component_base.tls.contexts import TlsError
 from k8sfromscratch.components.etcd import bootstrap, corruption
@@ -297,14 +298,11 @@ class _Server:
 
 @contextlib.asynccontextmanager
 async def _listening(listening: _Listening) -> AsyncIterator[None]:
-    loop = asyncio.get_running_loop()
-    listeners: list[asyncio.AbstractServer] = []
+    listeners: list[Listener] = []
     try:
         for url in map(urlsplit, listening.urls):
             tls = listening.tls if url.scheme == "https" else None
-            listeners.append(
-                await loop.create_server(listening.make, url.hostname, url.port or 0, ssl=tls, backlog=1024)
-            )
+            listeners.append(await create_server(listening.make, url.hostname or "", url.port or 0, tls))
             log.info("serving %s on %s", listening.clients, url.geturl())
         yield
     finally:
