@@ -47,6 +47,10 @@ class NoSpace(StorageError):
     pass
 
 
+class TooLarge(StorageError):
+    """The request exceeds etcd's --max-request-bytes."""
+
+
 class Unavailable(StorageError):
     pass
 

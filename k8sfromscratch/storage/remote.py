@@ -20,6 +20,7 @@ from k8sfromscratch.storage.interface import (
     LeaseNotFound,
     NoSpace,
     StorageError,
+    TooLarge,
     Unavailable,
 )
 
@@ -129,6 +130,8 @@ def _translate(error: RpcError) -> NoReturn:
         raise FutureRevision(text) from error
     if error.code == grpc.NOT_FOUND and "lease" in text:
         raise LeaseNotFound(text) from error
+    if "request is too large" in text or "message larger than max" in text:  # from etcd, and from its gRPC server
+        raise TooLarge(text) from error
     if error.code == grpc.RESOURCE_EXHAUSTED and "space" in text:
         raise NoSpace(text) from error
     if error.code == grpc.RESOURCE_EXHAUSTED and "too many requests" in text:

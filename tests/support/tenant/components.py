@@ -10,7 +10,7 @@ import json
 import os
 import socket
 import sys
-from collections.abc import Callable, Coroutine, Mapping
+from collections.abc import Callable, Coroutine, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, TypeVar
@@ -42,6 +42,7 @@ from k8sfromscratch.components.apiserver.store import compaction
 from k8sfromscratch.components.controller_manager import app as controller_manager
 from k8sfromscratch.components.controller_manager.config import ControllerManagerFlags
 from k8sfromscratch.components.dns.cluster import ClusterCaches
+from k8sfromscratch.components.etcd.config import EtcdFlags
 from k8sfromscratch.components.flannel import policies
 from k8sfromscratch.components.ingress import controller as ingress
 from k8sfromscratch.components.ingress.config import IngressFlags
@@ -58,6 +59,7 @@ from k8sfromscratch.core.apiserver.authz.types import LOOPBACK, UserInfo
 from k8sfromscratch.core.dns.message import Query
 from k8sfromscratch.core.dns.records import SRV, A
 from k8sfromscratch.core.dns.zone import Zone, ZoneSettings
+from k8sfromscratch.core.etcd.mvcc.types import Compare, Op, PutOp, TxnResult
 from k8sfromscratch.core.kubelet.simulation.addresses import find_pod_network
 from k8sfromscratch.core.network.ingress.nginx_config import NginxSettings
 from k8sfromscratch.core.network.ingress.routes import Routing
@@ -66,6 +68,7 @@ from k8sfromscratch.embedded.activity import Activity
 from k8sfromscratch.embedded.ports import KubeletPort
 from k8sfromscratch.linux import conntrack
 from k8sfromscratch.linux.command import Result
+from k8sfromscratch.storage.interface import TooLarge
 from k8sfromscratch.storage.local import LocalStorage
 from tests.support.programs.installed import Master
 from tests.support.tenant.meter import Command, Meter
@@ -123,8 +126,18 @@ class Process:
         return TlsFiles(str(self.folder / f"{name}.crt"), str(self.folder / f"{name}.key"))
 
 
+class _LimitedStorage(LocalStorage):
+    """Rejects the values that the installed etcd rejects."""
+
+    async def txn(self, compare: Sequence[Compare], success: Sequence[Op], failure: Sequence[Op] = ()) -> TxnResult:
+        size_bytes = sum(len(op.value) for op in success if isinstance(op, PutOp))
+        if size_bytes > EtcdFlags.model_fields["max_request_bytes"].default:
+            raise TooLarge("etcdserver: request is too large")
+        return await super().txn(compare, success, failure)
+
+
 async def _run_apiserver(process: Process) -> None:
-    env, storage, usage = process.env, LocalStorage.memory(process.env), KubeletPort(process.env, b"")
+    env, storage, usage = process.env, _LimitedStorage.memory(process.env), KubeletPort(process.env, b"")
     ca, own = process.find_certificate("ca"), process.find_certificate("apiserver-kubelet-client")
     flags = ApiServerFlags.parse(process.master.argv("kube-apiserver"))
     guard = security_flags.from_flags(flags, env, address=f"{HOST}:{process.api_port}")

@@ -8,10 +8,12 @@
 The cached object can be out of date. If the change raises an error for it, the change is therefore repeated with the
 stored object before the client receives the error.
 
+An object that is too large for etcd is written without its `managedFields`, unless it comes from a server-side apply.
+
 Source: storage/etcd3/store.go, GuaranteedUpdate.
 """
 
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable
 from dataclasses import field
 
 import orjson
@@ -27,7 +29,7 @@ from k8sfromscratch.components.apiserver.store.entries import Entry, encode, enc
 from k8sfromscratch.components.apiserver.store.event_leases import EventLeases
 from k8sfromscratch.components.apiserver.store.feed import Feed
 from k8sfromscratch.core.etcd.mvcc.types import Compare, DeleteOp, Op, PutOp, RangeOp, RangeResult, TxnResult
-from k8sfromscratch.storage.interface import KeyUnavailable, LeaseNotFound, NoSpace, Storage, Unavailable
+from k8sfromscratch.storage.interface import KeyUnavailable, LeaseNotFound, NoSpace, Storage, TooLarge, Unavailable
 
 _ATTEMPTS_MAX = 50
 """The number of attempts of one write. After so many conflicts, the client must decide whether to try again."""
@@ -48,6 +50,9 @@ class AllocationChanges:
 class Write:
     obj: Object
     allocations: AllocationChanges = field(default_factory=AllocationChanges)
+    is_applied: bool = False
+    size_bytes: int = 0
+    """An estimate. A large object is encoded in a thread."""
 
 
 @mutable_record
@@ -113,16 +118,12 @@ class Store:
             present = await self.read(served, key)
             if present is not None:
                 raise _build_exists_error(served, present)
-            return await _build_unwritten(served, key, build().obj)
+            return await _build_unwritten(served, key, build())
         lease = await self._lease(served)
         for _ in range(_ATTEMPTS_MAX):
             write = build()
-            stored = await _encode_stored(served, write.obj)
-            result = await self._txn(
-                [Compare(storage_key, "VERSION", "EQUAL", 0), *write.allocations.compare],
-                [PutOp(storage_key, stored, lease), *write.allocations.writes],
-                [RangeOp(key=storage_key)],
-            )
+            put = PutOp(storage_key, await _encode_stored(served, write), lease)
+            result, stored = await self._commit(served, Compare(storage_key, "VERSION", "EQUAL", 0), put, write)
             if result.succeeded:
                 return await _convert_entry(served, served.cache.build_entry(key, stored, result.revision))
             response = result.responses[0]
@@ -156,14 +157,14 @@ class Store:
                 continue
             revision = 0 if current is None else current.revision
             last, stored = current, b""
-            write: Op = DeleteOp(storage_key)
+            write: PutOp | DeleteOp = DeleteOp(storage_key)
             if isinstance(wanted, Delete):
                 if current is None:
                     raise errors.not_found(served.resource.plural, key.rpartition("/")[2], served.resource.group)
                 if wanted.obj is not None:
                     last = Entry.from_stored(key, await run_sized(len(current.raw), encode, wanted.obj), revision)
             else:
-                stored = await _encode_stored(served, wanted.obj)
+                stored = await _encode_stored(served, wanted)
                 if current is not None and insert_revision(stored, revision) == current.raw:
                     if not is_fresh:
                         # The stored object may differ from the cached one, so that it does need the change.
@@ -174,11 +175,7 @@ class Store:
                 write = PutOp(storage_key, stored, await self._lease(served))
             if dry_run:
                 return await _build_outcome(served, key, last, stored, revision, current)
-            result = await self._txn(
-                [Compare(storage_key, "MOD", "EQUAL", revision), *wanted.allocations.compare],
-                [write, *wanted.allocations.writes],
-                [RangeOp(key=storage_key)],
-            )
+            result, stored = await self._commit(served, Compare(storage_key, "MOD", "EQUAL", revision), write, wanted)
             if result.succeeded:
                 return await _build_outcome(served, key, last, stored, result.revision, current)
             present = result.responses[0]
@@ -211,10 +208,30 @@ class Store:
         except Unavailable as error:
             raise errors.ServiceUnavailable(f"the store does not answer: {error}", retry_after_s=1) from error
 
-    async def _txn(self, compare: Sequence[Compare], success: Sequence[Op], failure: Sequence[Op]) -> TxnResult:
+    async def _commit(
+        self, served: Served, compare: Compare, op: PutOp | DeleteOp, wanted: Write | Delete
+    ) -> tuple[TxnResult, bytes]:
+        """Returns the result, which has the present object after a failed comparison, and the value that was sent."""
+        allocations, stored = wanted.allocations, op.value if isinstance(op, PutOp) else b""
         try:
             with measure("etcd"):
-                return await self._storage.txn(compare, success, failure)
+                result = await self._storage.txn(
+                    [compare, *allocations.compare], [op, *allocations.writes], [RangeOp(key=op.key)]
+                )
+            return result, stored
+        except TooLarge:
+            if (
+                isinstance(op, PutOp)
+                and isinstance(wanted, Write)
+                and not wanted.is_applied
+                and wanted.obj["metadata"].pop("managedFields", None)
+            ):
+                shorter = PutOp(op.key, await _encode_stored(served, wanted), op.lease)
+                return await self._commit(served, compare, shorter, wanted)
+            raise errors.RequestEntityTooLarge(
+                f"etcdserver: request is too large: the object has {len(stored)} bytes as JSON."
+                " Make it smaller, or raise --max-request-bytes of etcd."
+            ) from None
         except NoSpace as error:
             raise errors.InternalError(f"the store is out of space: {error}") from error
         except LeaseNotFound as error:
@@ -244,9 +261,9 @@ def _parse_entry(result: RangeResult, key: str) -> Entry | None:
     return Entry.from_stored(key, kv.value, kv.mod_revision)
 
 
-async def _build_unwritten(served: Served, key: str, obj: Object) -> Entry:
+async def _build_unwritten(served: Served, key: str, write: Write) -> Entry:
     """Returns the object that a client would read after its creation. It has no resourceVersion. Raises ApiError."""
-    stored = served.cache.complete(await _encode_stored(served, obj))
+    stored = served.cache.complete(await _encode_stored(served, write))
     if served.conversion is not None:
         stored = encode(await served.conversion.convert(orjson.loads(stored), served.resource.api_version))
     return Entry(key, stored, 0)
@@ -268,8 +285,9 @@ async def _convert_entry(served: Served, entry: Entry) -> Entry:
     return entry if served.conversion is None else (await served.convert_entries([entry]))[0]
 
 
-async def _encode_stored(served: Served, obj: Object) -> bytes:
+async def _encode_stored(served: Served, write: Write) -> bytes:
     """Converts an object to the stored version and encodes it. Raises ApiError."""
+    obj = write.obj
     if served.conversion is not None:
         obj = await served.conversion.convert(obj, served.conversion.stored_version)
-    return encode_new(obj)
+    return await run_sized(write.size_bytes, encode_new, obj)

@@ -116,7 +116,7 @@ class Deletes:
             if deletion.prepare_deletion(served.stored, old, options, self._env.clock.now()):
                 return self._allocations.for_delete(served.stored, old)
             is_removable = deletion.is_removable(served.stored, old)
-            return Write(old)
+            return Write(old, size_bytes=call.work_bytes)
 
         async def admit(old: Object | None) -> Write | Delete:
             old = _check_preconditions(resource, name, old, options)
@@ -140,7 +140,7 @@ class Deletes:
             if condition is None:
                 return await mark(old)
             old["status"] = {**status_of(old), "conditions": with_condition(conditions_of(old), condition)}
-            return Write(old)
+            return Write(old, size_bytes=call.work_bytes)
 
         outcome = await call.objects.update(key, admit, dry_run=call.dry_run)
         if condition is not None:

@@ -165,7 +165,7 @@ class Writes:
             raise errors.BadRequest("resourceVersion should not be set on objects to be created")
         return await call.objects.create(
             served.key(metadata["name"], call.namespace),
-            lambda: self._allocations.for_create(served.stored, obj),
+            lambda: _describe(call, self._allocations.for_create(served.stored, obj)),
             dry_run=call.dry_run,
         )
 
@@ -312,7 +312,7 @@ class Writes:
             obj["metadata"].pop("resourceVersion", None)
             if deletion.is_removable(served.stored, obj):
                 return self._allocations.for_delete(served.stored, obj)
-            return self._allocations.for_update(served.stored, obj, old)
+            return _describe(call, self._allocations.for_update(served.stored, obj, old))
 
         while create_missing is not None:
             if is_gone or await self._is_missing(call):
@@ -348,6 +348,13 @@ class Writes:
 
     async def _is_missing(self, call: Call) -> bool:
         return call.objects.peek() is None and await call.objects.read(call.key) is None
+
+
+def _describe(call: Call, write: Write) -> Write:
+    """Adds what the store must know about the request."""
+    write.size_bytes = call.work_bytes
+    write.is_applied = call.info.verb == "patch" and negotiation.read_media_type(call.request) == APPLY_PATCH
+    return write
 
 
 def _parse_version(text: str) -> int:
