@@ -26,7 +26,7 @@ from k8sfromscratch.component_base.http import upgrade
 from k8sfromscratch.component_base.http.answer import answer, error_response
 from k8sfromscratch.component_base.http.budget import SMALL_BYTES, Account
 from k8sfromscratch.component_base.http.listening import read_client_address
-from k8sfromscratch.component_base.http.messages import Request, Upgrade
+from k8sfromscratch.component_base.http.messages import Request, Response, Upgrade
 from k8sfromscratch.component_base.http.reader import Exchange, RequestReader
 from k8sfromscratch.component_base.http.shared import (
     BODY_READ_S,
@@ -42,7 +42,7 @@ from k8sfromscratch.component_base.http.shared import (
 )
 from k8sfromscratch.component_base.http.sockets import limit_buffers, watch_peer
 from k8sfromscratch.component_base.http.writer import ResponseWriter
-from k8sfromscratch.component_base.long_work import Pace
+from k8sfromscratch.component_base.long_work import Pace, set_owner
 
 log = logging.getLogger(__name__)
 
@@ -263,6 +263,7 @@ class HttpConnection(asyncio.Protocol):
         response = await answer(shared.handler, request) if isinstance(request, Request) else request
         if reader.early is exchange:  # the handler does not want the body
             self._stop_input()
+            self._has_dropped_input = isinstance(response, Response) and response.status >= 400  # `_linger` reads it
             self._regulate()
         if isinstance(response, Upgrade):
             assert isinstance(request, Request)
@@ -317,13 +318,14 @@ class HttpConnection(asyncio.Protocol):
         self._upgrade_input, self.is_busy, end_s = None, False, self._loop.time() + BODY_READ_S
         self._account.release()
         self._account.mark_answered()
+        set_owner("refused clients")  # hundreds can send at full speed, so they take turns
         while self._loop.time() < end_s:
+            await Pace().pause()
             self._has_dropped_input, self._next = False, self._loop.create_future()
             self._regulate()
             await asyncio.wait([self._next], timeout=LINGER_S)
             if not self._has_dropped_input:
                 return
-            await Pace().pause()  # hundreds of refused clients can send at full speed
 
     def list_tasks(self, *, only_busy: bool) -> list[asyncio.Task[None]]:
         return [self.task] if self.task is not None and (self.is_busy or not only_busy) else []

@@ -21,6 +21,7 @@ from k8sfromscratch.component_base.http.listening import read_client_address
 from k8sfromscratch.component_base.http.reader import HEAD_MAX_BYTES
 from k8sfromscratch.component_base.http.shared import (
     FREE_BYTES,
+    FREE_EVENTS,
     IDLE_S,
     LINGER_S,
     STALL_MAX_S,
@@ -40,9 +41,10 @@ client that stops cancels each of its streams once, and sends a ping for each.
 """
 IDLE_RESPONDERS_MAX, SERVER_IDLE_MAX = 32, 1000
 """Responders that wait for the next stream, in one connection and in all. Starting a task costs a quarter of a GET."""
-SERVER_STARTING_MAX = 250
-"""The streams that all connections can begin in one turn of the event loop. A connection with one of them then gets
-REFUSED_STREAM, after which clients repeat the request (RFC 9113 §8.7).
+SERVER_STARTING_MAX, SERVER_WAITING_MAX = 250, 16
+"""The streams that all connections can begin in one turn of the event loop, and the connections that can wait in
+`read_turns`. Beyond these, a connection begins one stream at a time. Further ones get REFUSED_STREAM, after which
+clients repeat the request (RFC 9113 §8.7).
 """
 RECEIVING_BYTES = 160 * 1024
 """The buffers of TLS for a connection that receives large bodies."""
@@ -123,7 +125,7 @@ class Http2ServerConnection(asyncio.Protocol):
     def _receive(self, data: bytes) -> None:
         http = self.http
         events = http.receive(data)
-        if len(data) >= FREE_BYTES:
+        if len(data) >= frames.DEFAULT_FRAME_BYTES or len(events) >= FREE_EVENTS:
             self.shared.read_turns.count(len(data), len(events))
         for event in events:
             if isinstance(event, http2.HeadersReceived):
@@ -170,7 +172,7 @@ class Http2ServerConnection(asyncio.Protocol):
             if self._idle:
                 responder = self._idle.pop()
                 self.shared.idle.discard(responder)
-            elif len(starting) >= SERVER_STARTING_MAX and next(reversed(self._streams.values()), None) in starting:
+            elif self._is_crowded() and next(reversed(self._streams.values()), None) in starting:
                 self.http.overhead += 1
                 return self.http.reset(event.stream, frames.REFUSED_STREAM)
             else:
@@ -179,6 +181,10 @@ class Http2ServerConnection(asyncio.Protocol):
             self._streams[event.stream] = responder
             responder.begin(event)
         return None
+
+    def _is_crowded(self) -> bool:
+        shared = self.shared
+        return len(shared.starting) >= SERVER_STARTING_MAX or len(shared.read_turns.waiting) >= SERVER_WAITING_MAX
 
     def _count_overhead(self) -> bool:
         """Adds the new overhead. Closes the connection and returns false if it exceeds the limit."""

@@ -34,8 +34,8 @@ UNREAD_BYTES, UNSENT_BYTES = 384 * 1024, 192 * 1024
 """The charges for the full buffers of TLS and of the transport, in each direction."""
 EXCHANGE_BYTES, PARSED_FACTOR = 1024, 4
 """Estimates of the memory of a parsed request: a fixed part, and a multiple of its size."""
-FREE_BYTES = 16 * 1024
-"""Shorter input neither waits nor counts in `ReadTurns`. A crowd of small requests costs less if most of them are refused at once."""
+FREE_BYTES, FREE_EVENTS = 512, 16
+"""In `ReadTurns`, shorter input does not wait. Small input counts only if it has so many events."""
 EVENTS_MAX, EVENT_BYTES = 250, 4096
 """The work of one turn, and the bytes that cost as much as one event."""
 

@@ -59,6 +59,19 @@ def test_many_uploads_take_turns_and_a_small_request_does_not_wait() -> None:
     play(story)
 
 
+def test_while_many_connections_wait_each_begins_one_stream_at_a_time() -> None:
+    async def story(site: Site) -> None:
+        for peer in [site.connect() for _ in range(100)]:
+            peer.upload(peer.request("POST", "/echo", end=False), LARGE[:20_000])
+        late = site.connect()
+        for expected in ([[401], []], [[401], [401]]):
+            answers = [late.answers[late.request("GET", "/")] for _ in range(2)]
+            await asyncio.sleep(2)
+            assert [answer.statuses for answer in answers] == expected
+
+    play(story)
+
+
 @pytest.mark.parametrize("separator", "-&")
 def test_each_parameter_of_a_blocked_request_counts(monkeypatch: pytest.MonkeyPatch, separator: str) -> None:
     monkeypatch.setattr(budget, "CHARGED_MAX_BYTES", 400_000)

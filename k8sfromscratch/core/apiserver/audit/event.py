@@ -106,6 +106,8 @@ def describe_authentication_failure(headers: Mapping[str, str], has_certificate:
 
 
 def _is_ip(text: str) -> bool:
+    if not text:  # the usual case; the parser would build three exceptions
+        return False
     try:
         ipaddress.ip_address(text)
     except ValueError:
