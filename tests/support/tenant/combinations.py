@@ -155,9 +155,9 @@ def _scale(names: list[str]) -> Objects:
 def _run_job(names: list[str]) -> Objects:
     """The pod ends at once. The work of a later end would count for another step.
 
-    A status is much larger than its container. With all names, it would exceed the limit of a request, and be retried.
+    A status is much larger than its container. With all names, it would exceed the limit of etcd, and be retried.
     """
-    pod = _pod(restartPolicy="OnFailure", containers=_containers(names[::7]))
+    pod = _pod(restartPolicy="OnFailure", containers=_containers(names[::16]))
     pod["metadata"]["annotations"] = {"k8sfromscratch.io/simulated-run-s": "0"}
     return {"Job": {"spec": {"template": pod}}}
 
