@@ -4,16 +4,21 @@ import asyncio
 from collections.abc import Sequence
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import AsyncMock, Mock
 
 import orjson
 import pytest
 from prometheus_client import CollectorRegistry
 
 from k8sfromscratch.api.errors import ApiError, Forbidden
+from k8sfromscratch.client.delegated_access import DelegatedAccess
 from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.budget import Account, Budget
 from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.components.apiserver.nodes.metrics_api import MetricsApi
+from k8sfromscratch.components.kubelet.server.authentication import AccessControl
 from k8sfromscratch.components.kubelet.server.http_api import KubeletApi
+from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from k8sfromscratch.core.telemetry.metrics import objects
 from tests.components.apiserver.conftest import serving
 from tests.support.faults.virtual import run_virtual
@@ -46,6 +51,17 @@ def test_the_kubelet_serves_only_its_routes_with_their_rights(right: str, path: 
 
     parts: Any = (None, None, None, Gate(), Env(), CollectorRegistry(), {}, None)
     assert getattr(asyncio.run(KubeletApi(*parts).handle(Request("GET", path))), "status", 0) == status
+
+
+def test_the_accounts_of_a_namespace_share_their_part_of_the_kubelets_budget(monkeypatch: pytest.MonkeyPatch) -> None:
+    users = [UserInfo(f"system:serviceaccount:{name}") for name in ("a:first", "a:second", "b:first")]
+    monkeypatch.setattr(DelegatedAccess, "authenticate", AsyncMock(side_effect=users))
+    control, owners = AccessControl(Mock(), Env(), "node", webhook=False, tokens=True), []
+    for _ in users:
+        account = Account({"strangers": Budget(), "users": Budget()}, "192.0.2.1", Mock())
+        asyncio.run(control.check(Request("GET", "/pods", account=account), ["pods"]))
+        owners.append(account.owner)
+    assert owners[0] == owners[1] != owners[2]
 
 
 def test_the_metrics_api_serves_only_the_authorized_name_and_verb(monkeypatch: pytest.MonkeyPatch) -> None:

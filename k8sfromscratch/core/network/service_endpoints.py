@@ -8,8 +8,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from k8sfromscratch.api.names import check_port_number
-from k8sfromscratch.api.objects import Object, labels_of
-from k8sfromscratch.api.registry import ENDPOINT_SLICES
+from k8sfromscratch.api.objects import Object, labels_of, status_of
+from k8sfromscratch.api.registry import ENDPOINT_SLICES, PODS
 from k8sfromscratch.core.network.families import parse_address
 from k8sfromscratch.core.view import View
 
@@ -89,6 +89,22 @@ def addresses(view: View, namespace: str, service: str, port_name: str) -> Itera
     for endpoint, number in find_port_endpoints(list_slices(view, namespace, service), port_name):
         if is_ready(endpoint):
             yield from ((address, number) for address in endpoint["addresses"])
+
+
+def find_pod_addresses(view: View, namespace: str, service: str, port_name: str) -> Iterator[tuple[str, int]]:
+    """Yields those `addresses` whose `targetRef` names a pod of the Service's namespace that has this address.
+
+    A user that may write EndpointSlices could otherwise reach foreign pods and machines through `services/proxy`.
+    Source: kube-apiserver 1.34.3, which also ignores the kind of the reference.
+    """
+    pod_ips: dict[str, set[str]] = {}
+    for endpoint, number in find_port_endpoints(list_slices(view, namespace, service), port_name):
+        target = endpoint.get("targetRef") or {}
+        if is_ready(endpoint) and target.get("namespace") == namespace and (name := target.get("name")):
+            if name not in pod_ips:
+                status = status_of(view.get(PODS, name, namespace) or {})
+                pod_ips[name] = {entry["ip"] for entry in status.get("podIPs") or ()}
+            yield from ((address, number) for address in endpoint["addresses"] if address in pod_ips[name])
 
 
 def is_simulated(host: str, simulated_pods: ipaddress.IPv4Network | None) -> bool:

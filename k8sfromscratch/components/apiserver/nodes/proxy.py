@@ -2,7 +2,7 @@
 
     nodes/n1/proxy/metrics            the kubelet of the node, with the apiserver's client certificate
     pods/https:web:8443/proxy/        the address of the pod. The default is the first port of a container.
-    services/web:http/proxy/          a ready endpoint of the service. The port is a name or a number.
+    services/web:http/proxy/          a ready pod of the service. The port is a name or a number.
 
 The proxy adds its own path to absolute links and redirects (`core.apiserver.verbs.html_links`), so that a browser stays with
 the same pod or service.
@@ -111,7 +111,7 @@ class Proxy:
             raise ServiceUnavailable(
                 f'no endpoints available for service "{name}"' if port else f"a port is required for service {name}"
             )
-        choices = list(service_endpoints.addresses(view, namespace, name, wanted.get("name") or ""))
+        choices = list(service_endpoints.find_pod_addresses(view, namespace, name, wanted.get("name") or ""))
         if not choices:
             raise ServiceUnavailable(f'no endpoints available for service "{name}"')
         return self._rng.choice(choices)

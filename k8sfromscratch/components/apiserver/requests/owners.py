@@ -13,9 +13,7 @@ def is_part_of_cluster(user: UserInfo) -> bool:
 
 
 def assign_owner(request: Request, user: UserInfo) -> None:
-    """A tenant can create service accounts, so those of a namespace are one owner."""
-    name, account = user.name, request.account
-    owner = name.rpartition(":")[0] if name.startswith("system:serviceaccount:") else name
+    owner, account = user.owner, request.account
     set_owner(owner)
-    if account is not None and account.owner != owner and name != ANONYMOUS.name:
+    if account is not None and account.owner != owner and owner != ANONYMOUS.name:
         account.identify(owner, "cluster" if is_part_of_cluster(user) else "users")

@@ -43,7 +43,7 @@ RELATED: Mapping[tuple[str, str], tuple[Resource, ...]] = {
     ("pods", "eviction"): (POD_DISRUPTION_BUDGETS,),
     **{("pods", stream): (NODES,) for stream in ("log", "exec", "attach", "portforward")},  # the kubelet's address
     ("serviceaccounts", "token"): (PODS, SECRETS, NODES),  # the object to which the token is bound
-    ("services", "proxy"): (ENDPOINT_SLICES,),
+    ("services", "proxy"): (ENDPOINT_SLICES, PODS),
 }
 """The other resources that the verbs of a (resource, subresource) may use, in the namespace of the request."""
 

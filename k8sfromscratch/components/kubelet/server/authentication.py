@@ -41,7 +41,7 @@ class AccessControl:
         if user is None:
             raise Unauthorized("a client certificate of the cluster's CA is required")
         if request.account is not None:
-            request.account.identify(user.name, "cluster" if user.name == APISERVER_USER else "users")
+            request.account.identify(user.owner, "cluster" if user.name == APISERVER_USER else "users")
         if not self._webhook or MASTERS in user.groups or user.name == APISERVER_USER:
             return user
         verb = _VERBS.get(request.method, request.method.lower())

@@ -14,6 +14,11 @@ class UserInfo:
     uid: str = ""
     extra: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
 
+    @property
+    def owner(self) -> str:
+        """The name for fair shares. A tenant can create service accounts, so those of a namespace are one owner."""
+        return self.name.rpartition(":")[0] if self.name.startswith("system:serviceaccount:") else self.name
+
 
 ANONYMOUS = UserInfo("system:anonymous", ("system:unauthenticated",))
 LOOPBACK = UserInfo("system:apiserver", ("system:masters", "system:authenticated"))

@@ -151,8 +151,9 @@ def test_the_proxy_forwards_requests_to_pods_and_services(monkeypatch: pytest.Mo
             status, body = await w.send("GET", "/api/v1/namespaces/default/services/s:http/proxy/")
             assert status == 503 and body["message"] == 'no endpoints available for service "s"'
             metadata = {"name": "s-1", "namespace": "default", "labels": {"kubernetes.io/service-name": "s"}}
+            target = {"kind": "Pod", "namespace": "default", "name": "web"}
             endpoints = [
-                {"addresses": ["127.0.0.1"], "conditions": {"ready": True}},
+                {"addresses": ["127.0.0.1"], "conditions": {"ready": True}, "targetRef": target},
                 {"addresses": ["127.9.9.9"], "conditions": {"ready": False}},
             ]
             body = {"addressType": "IPv4", "endpoints": endpoints, "ports": [{"name": "http", "port": listening.port}]}
@@ -164,10 +165,17 @@ def test_the_proxy_forwards_requests_to_pods_and_services(monkeypatch: pytest.Mo
             for name in ("s:http", "s:80", "s", "http:s:http"):
                 assert await w.send("GET", f"/api/v1/namespaces/default/services/{name}/proxy/x") == (200, b"answer")
             assert backend.seen[-1].raw_path == "/x"
-            for port in ({"name": "http"}, {"name": "http", "port": 70000}):
-                unusable = {"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", **body, "ports": [port]}
+            others = (None, target | {"namespace": "other"}, target | {"namespace": ""}, target | {"name": "../gone"})
+            for change in (
+                {"ports": [{"name": "http"}]},
+                {"ports": [{"name": "http", "port": 70000}]},
+                {"endpoints": [{"addresses": ["127.0.0.2"], "targetRef": target}]},
+                *({"endpoints": [{"addresses": ["127.0.0.1"], "targetRef": other}]} for other in others),
+            ):
+                unusable = {"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", **body, **change}
                 await w.store(b"endpointslices/default/s-1", {**unusable, "metadata": metadata})
-                assert (await w.send("GET", "/api/v1/namespaces/default/services/s/proxy/"))[0] == 503
+                status, error = await w.send("GET", "/api/v1/namespaces/default/services/s/proxy/")
+                assert (status, error["message"]) == (503, 'no endpoints available for service "s"'), change
         finally:
             await listening.close(grace_s=0)
 
