@@ -25,6 +25,8 @@ _NUMBER_OR_TIME = re.compile(
 """Numbers to the base 60, dates and times."""
 _KEY_PARTS = re.compile(r"[0-9]+|.", re.DOTALL)
 _UNLIMITED = 2**31 - 1
+_ORDERED_MAX = 512
+"""After so many characters, keys are sorted by code points. Each character before needs a tuple."""
 
 
 def to_yaml(value: Any) -> bytes:
@@ -72,12 +74,13 @@ def _represent_mapping(dumper: _Dumper, mapping: Mapping[str, Any]) -> yaml.Mapp
 
 
 @cached()
-def _order(key: str) -> list[tuple[int, int, int]]:
+def _order(key: str) -> tuple[list[tuple[int, int, int]], str]:
     """Returns the sort key of a text: letters are after digits, and digits are after other characters."""
-    return [
+    parts = [
         (1, int(part), len(part)) if part[0] in string.digits else (2 if part.isalpha() else 0, ord(part), 0)
-        for part in _KEY_PARTS.findall(key)
+        for part in _KEY_PARTS.findall(key[:_ORDERED_MAX])
     ]
+    return parts, key
 
 
 _Dumper.add_representer(str, _represent_string)

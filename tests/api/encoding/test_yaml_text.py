@@ -38,3 +38,8 @@ def test_a_parser_reads_the_same_values(value):
     text = to_yaml({"value": value})
     assert yaml.safe_load(text) == {"value": value}
     assert parse(text)[0] == {"value": value}
+
+
+def test_keys_with_thousands_of_digits_are_sorted() -> None:
+    text = to_yaml({"1" * 5000 + "b": 1, "1" * 5000 + "a": 2})
+    assert text.index(b"a") < text.index(b"b")

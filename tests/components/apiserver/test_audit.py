@@ -365,3 +365,12 @@ def test_a_write_is_logged_if_its_client_leaves(audited: Callable[..., None], tm
 def test_only_the_last_forwarded_addresses_are_recorded() -> None:
     addresses = [f"192.0.2.{number}" for number in range(100)]
     assert list_source_ips({"x-forwarded-for": ", ".join(addresses)}, "127.0.0.1") == [*addresses[-32:], "127.0.0.1"]
+
+
+def test_a_rejected_value_of_a_megabyte_does_not_reach_the_log(audited: Callable[..., None], tmp_path: Path) -> None:
+    async def test(api: Api) -> None:
+        await api.json("POST", CONFIG_MAPS, api.config_map("a" * MB), status=422, user=ANN)
+
+    audited(test, {"level": "Metadata"})
+    (event,) = events(tmp_path, stage="ResponseComplete")
+    assert len(str(event)) < 10_000 and event["responseStatus"]["reason"] == "Invalid"

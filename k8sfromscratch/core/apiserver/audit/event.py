@@ -11,6 +11,8 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.core.apiserver.authz.types import Attributes, UserInfo
 
 _STATUS_FIELDS = ("status", "message", "reason", "details")
+TEXT_MAX = 4096
+"""Limits the characters that an event takes from a body. An error can repeat an invalid value of megabytes."""
 
 
 def build_user_info(user: UserInfo) -> Object:
@@ -47,7 +49,7 @@ def complete_reference(reference: Object, sent: object) -> Object:
         return reference
     names = ("name", "uid", "resourceVersion")
     return {
-        **{name: metadata[name] for name in names if isinstance(metadata.get(name), str) and metadata[name]},
+        **{name: _shorten(text) for name in names if isinstance(text := metadata.get(name), str) and text},
         **reference,
     }
 
@@ -60,7 +62,14 @@ def build_response_status(code: int, body: object) -> Object:
     status: Object = {"metadata": {}}
     if isinstance(body, dict) and body.get("kind") == "Status":
         status |= {key: body[key] for key in _STATUS_FIELDS if body.get(key)}
+        if isinstance(message := status.get("message"), str) and len(message) > TEXT_MAX:
+            status["message"] = _shorten(message)
+            status.pop("details", None)  # they repeat the message
     return {**status, "code": code}
+
+
+def _shorten(text: str) -> str:
+    return text if len(text) <= TEXT_MAX else f"{text[:TEXT_MAX]}...TRUNCATED"
 
 
 FORWARDED_MAX = 32
