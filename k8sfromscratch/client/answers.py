@@ -9,7 +9,10 @@ from k8sfromscratch.api import shapes
 from k8sfromscratch.api.errors import ApiError, from_status
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.client.transport import TransportError
+from k8sfromscratch.component_base.long_work import Pace
 
+LINES_PER_TURN = 200
+"""An informer needs about 15 ms for so many events."""
 LINE_MAX_BYTES = 16 * 1024 * 1024
 """Limit for one watch event. A longer line means that the stream is not a watch."""
 
@@ -54,13 +57,16 @@ def decode_event(line: bytes, decode: Callable[[bytes], Any]) -> tuple[str, Obje
 
 
 async def split_lines(chunks: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
+    """Yields the lines that are not empty, and lets other tasks run within a backlog. Raises TransportError."""
     rest = bytearray()
     async for chunk in chunks:
         *lines, last = chunk.split(b"\n")
         if lines and rest:
             lines[0], rest = b"".join((rest, lines[0])), bytearray()
         rest += last
-        for line in lines:
+        for number, line in enumerate(lines, 1):
+            if number % LINES_PER_TURN == 0:
+                await Pace().pause()
             if line:
                 yield line
         if len(rest) > LINE_MAX_BYTES:
