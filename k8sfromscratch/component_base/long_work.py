@@ -67,6 +67,11 @@ def has_long_work() -> bool:
     return bool(turns.paused or turns.threads)
 
 
+async def wait_for_turn(owner: str, rank: float) -> None:
+    """Waits like `Pace.pause` before one expensive step. Among the tasks of `owner`, the lowest rank is the first."""
+    await _find_turns().pause(owner, rank)
+
+
 class Pace:
     """Divides a loop into slices. Create it when the work begins."""
 
@@ -81,7 +86,7 @@ class Pace:
 
     async def pause(self) -> None:
         """Lets other tasks run, and begins the next slice."""
-        await _find_turns().pause()
+        await _find_turns().pause(_job.get()[0])
         self._begin_slice()
 
     def _begin_slice(self) -> None:
@@ -134,7 +139,7 @@ async def offload(function: Callable[P, T], /, *arguments: P.args, **named: P.kw
     """Calls a function in a thread when its owner has the turn. If the task is canceled, a started call still ends."""
     loop, turns = asyncio.get_running_loop(), _find_turns()
     if isinstance(loop, VirtualLoop):
-        await turns.pause()
+        await turns.pause(_job.get()[0])
         return function(*arguments, **named)
 
     def call() -> T:
@@ -171,10 +176,10 @@ def call_on_loop(function: Callable[P, T], /, *arguments: P.args, **named: P.kwa
     return asyncio.run_coroutine_threadsafe(call(), loop).result()
 
 
-class _Waiters(dict[str, list[tuple[int, int, "asyncio.Future[None]"]]]):
+class _Waiters(dict[str, list[tuple[float, int, "asyncio.Future[None]"]]]):
     """The waiting tasks of each owner, as a heap. The owner that has waited longest is the first key."""
 
-    def add(self, owner: str, rank: int) -> "asyncio.Future[None]":
+    def add(self, owner: str, rank: float) -> "asyncio.Future[None]":
         woken: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         heapq.heappush(self.setdefault(owner, []), (rank, next(_numbers), woken))
         return woken
@@ -201,10 +206,10 @@ class _Turns:
         """The owners that have a thread."""
         self._queued = _Waiters()
 
-    async def pause(self) -> None:
+    async def pause(self, owner: str, rank: float = 0) -> None:
         if not self.paused:
             asyncio.get_running_loop().call_soon(self._continue_one)
-        await self.paused.add(_job.get()[0], 0)
+        await self.paused.add(owner, rank)
 
     def _continue_one(self) -> None:
         self.paused.wake(next(iter(self.paused)))

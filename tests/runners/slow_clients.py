@@ -63,8 +63,9 @@ def run_clients(server: Apiserver, clients: Sequence[Client], duration_s: float)
     with ExitStack() as stack:
         unsent = {}
         for client in clients:
-            plain = socket.create_connection((server.host, server.port))
-            link = server.tls[client.protocol].wrap_socket(plain, server_hostname=server.host)
+            link = socket.create_connection((server.host, server.port))
+            if client.has_tls:
+                link = server.tls[client.protocol].wrap_socket(link, server_hostname=server.host)
             stack.enter_context(link).setblocking(False)
             link.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 128 * 1024)
             unsent[link] = memoryview(client.sent), client.aborts

@@ -9,6 +9,7 @@ from contextlib import ExitStack, closing, suppress
 from ssl import SSLContext
 from typing import Any, cast
 
+from k8sfromscratch.component_base.long_work import wait_for_turn
 from k8sfromscratch.component_base.virtual_time.loop import VirtualLoop
 from k8sfromscratch.core.network.families import format_host
 
@@ -19,6 +20,10 @@ ProtocolFactory = Callable[[], asyncio.BaseProtocol]
 BACKLOG = 1024
 HANDSHAKES_MAX, HANDSHAKE_MIN_S = 512, 2.0
 """Further clients wait in the backlog, until a handshake ends or has had this time."""
+HELLO_MAX_S = 60.0
+"""Time limit for the start of a handshake. asyncio has the same limit for the rest."""
+ACCEPTS_MAX = 64
+"""The connections that a turn accepts from a long backlog."""
 _FULL_PAUSE_S, _ERROR_PAUSE_S = 0.02, 1.0
 WILDCARDS = ("0.0.0.0", "::")
 """Both mean all addresses of the machine, as for programs in Go."""
@@ -37,6 +42,7 @@ class Listener:
         self._loop = asyncio.get_running_loop()
         self._starting: dict[asyncio.Task[Any], tuple[socket.socket, str, float]] = {}
         """The socket, the client's address and the time of arrival, the oldest first."""
+        self._accepts = 1
         self._resume()
 
     def close(self) -> None:
@@ -62,22 +68,43 @@ class Listener:
         self._loop.call_later(duration_s, self._resume)
 
     def _accept(self, listening: socket.socket) -> None:
-        """Accepts one connection in each turn, so that processes with a common socket share the clients."""
+        """Accepts few connections at first, so that processes with a common socket share the clients."""
+        has_more = all(self._accept_one(listening) for _ in range(self._accepts))
+        self._accepts = min(self._accepts + 1, ACCEPTS_MAX) if has_more else 1
+
+    def _accept_one(self, listening: socket.socket) -> bool:
         if len(self._starting) >= HANDSHAKES_MAX:
-            return self._make_room()
+            self._make_room()
+            return False
         try:
             sock, peer = listening.accept()
         except (BlockingIOError, ConnectionAbortedError):
-            return None
+            return False
         except OSError as error:
             log.error("cannot accept a connection at port %d: %s", listening.getsockname()[1], error)
-            return self._pause(_ERROR_PAUSE_S)
+            self._pause(_ERROR_PAUSE_S)
+            return False
         sock.setblocking(False)
         with suppress(OSError):  # the client has left
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        task = self._loop.create_task(self._loop.connect_accepted_socket(self._protocol_factory, sock, ssl=self._tls))
-        self._starting[task] = sock, peer[0], self._loop.time()
-        return task.add_done_callback(self._forget)
+        entry = sock, peer[0], self._loop.time()
+        task = self._loop.create_task(self._start(*entry))
+        self._starting[task] = entry
+        task.add_done_callback(self._forget)
+        return True
+
+    async def _start(self, sock: socket.socket, address: str, arrival_s: float) -> None:
+        """A handshake with P-384 takes 6 ms (OpenSSL 3.0), so addresses take turns, each with its newest connection."""
+        if self._tls is not None:
+            readable = asyncio.Event()
+            self._loop.add_reader(sock.fileno(), readable.set)
+            try:
+                async with asyncio.timeout(HELLO_MAX_S):
+                    await readable.wait()
+            finally:
+                self._loop.remove_reader(sock.fileno())
+            await wait_for_turn(address, -arrival_s)
+        await self._loop.connect_accepted_socket(self._protocol_factory, sock, ssl=self._tls)
 
     def _make_room(self) -> None:
         """Ends the oldest handshake of the address with the most, unless it is too new."""

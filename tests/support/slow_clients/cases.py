@@ -1,7 +1,9 @@
 """The bytes that slow and aborting clients send, with HTTP/1.1 and with HTTP/2."""
 
+import ssl
 import struct
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 
 import hpack
@@ -20,10 +22,18 @@ class Client:
 
     sent: bytes
     aborts: bool = False
+    has_tls: bool = True
 
     @property
     def protocol(self) -> str:
         return "h2" if self.sent.startswith(frames.PREFACE) else "http/1.1"
+
+
+def build_client_hello() -> bytes:
+    output = ssl.MemoryBIO()
+    with suppress(ssl.SSLWantReadError):
+        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).wrap_bio(ssl.MemoryBIO(), output, server_hostname="a").do_handshake()
+    return output.read()
 
 
 def build_head(line: str, token: str, *headers: str) -> bytes:
@@ -58,6 +68,7 @@ def list_cases(tokens: Mapping[str, str], revision: str) -> dict[str, list[Clien
     tenants = [tokens[name] for name in TENANTS]
     tenant, merge = tenants[0], "Content-Type: application/merge-patch+json"
     cases = {
+        "unfinished handshakes": [Client(build_client_hello(), has_tls=False)],
         "unfinished heads": [Client(build_head("GET /", "", "Long: " + "x" * 90_000)[:-4])],
         "pipelined requests": [Client(build_head("GET /version", "") * 100)],
         "unfinished uploads without credentials": [Client(upload(""))],
