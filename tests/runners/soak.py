@@ -17,7 +17,8 @@ from tests.support.docker_host import DockerHost
 
 DIRECTORY = ROOT / ".soak"
 _TENANT = (sys.executable, "-m", "tests.runners.hostile_tenant")
-_SAMPLE = ("--match=^(?!combination|many)", "--once", "--every=47")
+_SAMPLE = ("--match=^(?!combination|many)", "--once", "--every=13")
+"""Lasts long enough for a 99th percentile of the neighbor's pods. Below 100 of them, it would be the maximum."""
 _UNUSED_RIGHTS = Step("unused rights of add-ons", (sys.executable, "-m", "tests.runners.unused_rights"), 300)
 _SLOW = (sys.executable, "-m", "tests.runners.slow_clients")
 _NODE = (sys.executable, "-m", "tests.runners.hostile_node")
