@@ -6,7 +6,7 @@ from zero to multiples of 10⁻⁹, and limited to 2⁶³-1.
 """
 
 import re
-from decimal import ROUND_CEILING, ROUND_UP, Context, Decimal
+from decimal import MAX_EMAX, MIN_EMIN, ROUND_CEILING, ROUND_UP, Context, Decimal
 from typing import Literal
 
 from k8sfromscratch.api.bounded_cache import cached
@@ -24,7 +24,8 @@ _NUMBER = re.compile(r"[+-]?(?:\d+\.?\d*|\.\d+)")
 _SUFFIX = re.compile(r"[eE][+-]?\d{1,3}|[numkMGTPE]|[KMGTPE]i|")
 _LARGEST = Decimal(2**63 - 1)
 _NANO = Decimal("1e-9")
-_EXACT = Context(prec=400)
+_EXACT = Context(prec=400, Emin=MIN_EMIN, Emax=MAX_EMAX)
+"""The default context overflows at a million digits, which fit into a request."""
 
 _FORM_MESSAGE = "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'"
 _SUFFIX_MESSAGE = "unable to parse quantity's suffix"
@@ -44,10 +45,10 @@ def _parse(text: str) -> tuple[Decimal, Form]:
         form, amount = "DecimalExponent", amount.scaleb(int(suffix[1:]), _EXACT)
     else:
         amount = _EXACT.multiply(amount, _SUFFIXES[suffix])
-    if abs(amount) > _LARGEST:
+    if amount.copy_abs() > _LARGEST:
         amount = _LARGEST.copy_sign(amount)
-    elif amount % _NANO:
-        amount = amount.quantize(_NANO, ROUND_UP, _EXACT)
+    elif (rounded := amount.quantize(_NANO, ROUND_UP, _EXACT)) != amount:
+        amount = rounded
     return amount, form
 
 

@@ -97,3 +97,8 @@ def test_parsing_matches_exact_fractions(whole: int, fraction: int, digits: int,
     expected = Fraction(int(billionths), 10**9) * (-1 if negative else 1)
     assert Fraction(parse_quantity(text)) == expected
     assert Fraction(parse_quantity(canonicalize_quantity(text))) == expected
+
+
+@pytest.mark.parametrize("form", ["1{}", "-1{}Gi", "1{}e3", "0.{}1", "-0.{}1Ki", "0.{}1e-3"])
+def test_millions_of_digits_are_limited_or_rounded_like_a_hundred(form: str) -> None:
+    assert canonicalize_quantity(form.format("0" * 2_000_000)) == canonicalize_quantity(form.format("0" * 100))
