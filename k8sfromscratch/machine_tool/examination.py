@@ -141,9 +141,10 @@ def _read_disks() -> Iterator[tuple[str, int, bool, str]]:
 
 
 def _find_largest_volume() -> str:
+    """With `-x`, du would skip all files of an overlay, because their device differs from that of their folder."""
     with suppress(TimeoutError):
         if volumes := [*map(str, Path(layout.VOLUMES).glob("*"))]:
-            sizes = (line.split("\t") for line in _run(SIZES_S, "du", "-smx", *volumes).splitlines())
+            sizes = (line.split("\t") for line in _run(SIZES_S, "du", "-sm", *volumes).splitlines())
             size_mb, path = max(((int(size), path) for size, path in sizes), default=(0, ""))
             return f"{Path(path).name} with {size_mb} MB"
     return ""

@@ -127,6 +127,10 @@ class Pods:
         if uid in self._workers:
             self._workers[uid].end(ending)
 
+    def has_ending_pods(self) -> bool:
+        """Returns whether a pod that must end still uses resources."""
+        return any(not worker.is_active and not worker.is_released for worker in self._workers.values())
+
     def uses_resources(self, uid: str) -> bool:
         """Returns whether the pod still has containers, volumes or a cgroup."""
         return uid in self._workers and not self._workers[uid].is_released

@@ -25,6 +25,7 @@ from k8sfromscratch.components.kubelet.pods.node_workers import Pods
 from k8sfromscratch.components.kubelet.pods.pod_usage import MeasuredPod, read_pods
 from k8sfromscratch.components.kubelet.pressure.image_collector import ImageCollector
 from k8sfromscratch.components.kubelet.pressure.pod_storage import measure_storage
+from k8sfromscratch.components.kubelet.pressure.spare_space import adjust_spare_space
 from k8sfromscratch.components.kubelet.volumes.volume_files import LARGE_POD_BYTES
 from k8sfromscratch.core.kubelet.pressure.eviction import PodUsage, build_eviction, rank_pods
 from k8sfromscratch.core.kubelet.pressure.signals import Observation, Pressure, list_unresolved
@@ -101,6 +102,7 @@ class Evictions:
 
     async def _check(self) -> list[str]:
         """Returns the UIDs of the evicted pods."""
+        adjust_spare_space(self._root, has_ending_pods=self._pods.has_ending_pods())
         due = self.observe()
         if evicted := await self._enforce_limits():
             return evicted

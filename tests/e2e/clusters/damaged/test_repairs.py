@@ -73,12 +73,15 @@ def test_a_full_etcd_gets_a_larger_quota(cluster: Cluster) -> None:
     cluster.write(etcd_flags="--quota-backend-bytes=16000000")
     cluster.apply()
     cluster.kubectl("create", "namespace", "large")
-    for number in range(60):
-        create = ("-n", "large", "create", "configmap", f"c{number}", "--from-file=a=/dev/stdin")
-        if not cluster.kubectl(*create, stdin=base64.b64encode(os.urandom(750_000)).decode(), status=None):
+    for attempt in range(3):  # while history fills a part of the quota, a compaction is enough
+        for number in range(60):
+            create = ("-n", "large", "create", "configmap", f"c{attempt}-{number}", "--from-file=a=/dev/stdin")
+            if not cluster.kubectl(*create, stdin=base64.b64encode(os.urandom(750_000)).decode(), status=None):
+                break
+        require_causes(cluster, "etcd is full .*: run `kfs cluster apply`")
+        if (applied := cluster.kfs("apply", status=None)).returncode:
             break
-    require_causes(cluster, "etcd is full .*: run `kfs cluster apply`")
-    advice = re.search(r"add (--quota-backend-bytes=\d+) to `etcd_flags`", cluster.kfs("apply", status=1).stderr)
+    advice = re.search(r"add (--quota-backend-bytes=\d+) to `etcd_flags`", applied.stderr)
     assert advice is not None
     cluster.write(etcd_flags=advice[1])
     assert "accepts writes again" in str(cluster.apply()["notices"])
@@ -87,17 +90,19 @@ def test_a_full_etcd_gets_a_larger_quota(cluster: Cluster) -> None:
 
 def test_a_claim_that_fills_the_masters_disk_can_be_deleted(cluster: Cluster) -> None:
     placement = "  nodeSelector: {kubernetes.io/hostname: master-1}\n  tolerations: [{operator: Exists}]\n"
-    filling = 'volumeMounts: [{name: data, mountPath: /d}], command: [sh, -c, "while :; do cat /dev/zero >>/d/f; sleep 1; done"]'
+    filling = 'volumeMounts: [{name: data, mountPath: /d}], command: [sh, -c, "while :; do cat /dev/zero >>/d/f; sleep .01; done"]'
     objects = VOLUME.replace('command: [sleep, "9999"]', filling) + placement
     cluster.kubectl("apply", "-f-", stdin=objects)
     wait_until(lambda: cluster.ssh("master-1", f"ls {VOLUMES}/pvc-*/f", status=None), 300)
-    cluster.ssh("master-1", f"! cat /dev/zero >>$(ls {VOLUMES}/pvc-*/f)")  # the kubelet may evict the pod before
+    # The disk is full before the eviction, and stays full meanwhile. containerd then cannot record the pod's end.
+    refill = "for _ in $(seq 400); do cat /dev/zero >>f; sleep .05; done"
+    cluster.ssh("master-1", f"cd {VOLUMES}/pvc-* && {{ fallocate -l 5G f; {refill}; }}")
     cluster.ssh("master-1", "systemctl restart etcd")
     wait_until(lambda: cluster.kubectl("get", "--raw=/readyz", status=None) == "ok")
     for _ in range(5):
         cluster.kubectl("create", "configmap", "written", "--from-file=a=/dev/stdin", stdin="x" * 900_000)
         cluster.kubectl("delete", "configmap", "written")
-    require_causes(cluster, "the disk of master-1 is full .* Its largest volume is pvc-")
+    require_causes(cluster, r"the disk of master-1 is full .* Its largest volume is pvc-\S+ with \d{4} MB")
     assert "free some space" in cluster.kfs("apply", status=1).stderr
     cluster.kubectl("delete", "-f-", "--timeout=240s", stdin=objects)
     wait_until(lambda: not cluster.ssh("master-1", f"ls {VOLUMES}"), 300)
