@@ -22,6 +22,7 @@ PLAIN_PATHS = {
     "pressure/eviction.py": "the size of the disks",
     "pressure/image_collector.py": "the size of the disk",
     "pressure/pod_storage.py": "only whether a directory exists; `du` follows no links",
+    "pressure/spare_space.py": "one file in the kubelet's own directory, which only root can write",
     "server/cadvisor_metrics.py": "the topology of the processors in /sys, and the device of the kubelet's directory",
     "volumes/csi_layout.py": "mount points of CSI volumes and the records next to them, never files in a volume",
     "volumes/host_paths.py": "paths that the pod's author chooses freely",
