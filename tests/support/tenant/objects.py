@@ -84,4 +84,12 @@ def generate_object_cases(rights: Rights) -> Iterator[ObjectCase]:
 
 def _relate(kind: str, obj: Object) -> Object:
     related = {**obj, **{part: {**values, **obj.get(part, {})} for part, values in _RELATIONS.get(kind, {}).items()}}
+    if kind == "Job" and (template := related.get("spec", {}).get("template")):
+        # The pod ends at once. The work of a later end would count for another step.
+        metadata = template.get("metadata", {})
+        annotations = {**metadata.get("annotations", {}), "k8sfromscratch.io/simulated-run-s": "0"}
+        related["spec"] = {
+            **related["spec"],
+            "template": {**template, "metadata": {**metadata, "annotations": annotations}},
+        }
     return {**related, "metadata": {**related["metadata"], "name": NAME}}
