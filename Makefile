@@ -11,6 +11,7 @@ TEST_PACKAGES := $(LAB_PACKAGES) age etcd-server etcd-client containerd docker.i
 	busybox-static qemu-utils nginx libnginx-mod-http-lua libnginx-mod-stream chromium wireguard-tools wireguard-go
 LIBVIRT_PACKAGES := $(IMAGE_PACKAGES) e2fsprogs iproute2 openssh-client qemu-system-x86 qemu-utils libvirt-daemon-system libvirt-daemon-driver-qemu libvirt-clients dnsmasq-base iptables
 VM_PACKAGES := $(LIBVIRT_PACKAGES) vagrant vagrant-libvirt
+VM_TEST_PACKAGES := $(VM_PACKAGES) qemu-system-arm qemu-efi-aarch64 ovmf
 # What `make lab` installs for each provider. Docker needs nothing.
 PROVIDER := $(or $(LAB_PROVIDER),$(shell sed -n 's/^provider: *\([a-z]*\).*/\1/p' inventories/lab.yaml),nspawn)
 PACKAGES_nspawn := $(LAB_PACKAGES)
@@ -83,7 +84,8 @@ test: $(VENV)/ready ## run the tests of all components; needs only Python
 
 e2e: clients console ## run the tests with real programs, a browser and a lab; needs root and Node.js 20
 	@[ -n "$(IS_ROOT)" ] || { echo "These tests need root for containers and machines. Run: sudo make e2e" >&2; exit 1; }
-	@tools/system-packages $(TEST_PACKAGES)
+	@tools/system-packages $(TEST_PACKAGES) $(VM_TEST_PACKAGES)
+	@$(MAKE) --no-print-directory libvirt-python
 	@cd console && npm test --silent
 	$(PYTEST) -m e2e --numprocesses=4 $(TEST_FLAGS)
 	@$(MAKE) --no-print-directory lab
@@ -107,7 +109,7 @@ box: $(VENV)/ready ## build a box for Vagrant, if none can be downloaded
 	@$(BIN)/python -m k8sfromscratch.lab.providers.libvirt.box
 
 nightly: clients ## run the end-to-end tests on virtual machines, or continue an interrupted run; report in .nightly
-	@tools/system-packages $(TEST_PACKAGES) $(VM_PACKAGES)
+	@tools/system-packages $(TEST_PACKAGES) $(VM_TEST_PACKAGES) fdisk mtools qemu-user-static
 	@$(MAKE) --no-print-directory libvirt-python
 	@$(BIN)/python -m tests.runners.nightly
 

@@ -1,6 +1,6 @@
 # -*- mode: ruby -*-
 # `vagrant up` creates a cluster of virtual machines, and `vagrant destroy -f` removes it.
-# See docs/howto/clusters/vm.md.
+# See docs/howto/clusters/vagrant.md.
 #
 # inventories/lab.yaml and LAB_* configure the number and the addresses of the machines, as for `make lab`. The machines
 # start in parallel, and the hook of the last one (k8sfromscratch/lab/providers/vagrant/hooks.py) deploys the cluster.
@@ -9,6 +9,7 @@
 # The configuration for the provider virtualbox is untested.
 
 require "json"
+require "shellwords"
 
 # `kfs cluster` names its own Python.
 python = ENV["KFS_PYTHON"] || File.expand_path(".venv/bin/python", __dir__)
@@ -24,8 +25,12 @@ output = IO.popen([python, "-m", "k8sfromscratch.lab.providers.vagrant.settings"
 abort "Correct the error above. If a Python package is missing, run `make venv`." unless $?.success?
 spec = JSON.parse(output)
 
+unless defined?(VagrantPlugins::ProviderLibvirt) || Vagrant::Util::Which.which("VBoxManage")
+  abort "Vagrant has neither the plugin vagrant-libvirt nor VirtualBox. Run: sudo make tools LAB_PROVIDER=vagrant"
+end
+
 class ClusterError < Vagrant::Errors::VagrantError
-  error_message("The deployment failed with the error above. Run `vagrant up` to continue.")
+  error_message("Correct the error above, and run `vagrant up` to continue.")
 end
 
 # Within a process, vagrant-libvirt creates the networks, the pool and the box's disk for one machine after the other.
@@ -58,11 +63,22 @@ end
 
 # Identifies this process. The hooks deploy only once for each process, regardless of the number of machines.
 ENV["KFS_VAGRANT_RUN"] ||= "#{Process.pid} #{Time.now.to_f}"
-hook = lambda do |event, name|
-  Turn.take if event == "starting"
-  Turn.give if event == "started"
-  next if ENV["KFS_VAGRANT_HOOKS"] == "off"
-  system(python, "-m", "k8sfromscratch.lab.providers.vagrant.hooks", event, name, chdir: __dir__) || raise(ClusterError)
+hook = lambda do |*words|
+  system(python, "-m", "k8sfromscratch.lab.providers.vagrant.hooks", *words, chdir: __dir__) || raise(ClusterError)
+end
+has_hooks = ENV["KFS_VAGRANT_HOOKS"] != "off"
+deploys = has_hooks && (ARGV & %w[up provision --provision]).any? && !ARGV.include?("--no-provision")
+
+# The first machine checks the host for all.
+checking, is_usable = Mutex.new, nil
+check = lambda do |vm|
+  checking.synchronize do
+    if is_usable.nil?
+      is_usable = false
+      is_usable = hook.call("check", vm.provider_name.to_s, vm.env.home_path.to_s)
+    end
+    raise ClusterError unless is_usable
+  end
 end
 
 Vagrant.configure("2") do |config|
@@ -79,8 +95,8 @@ Vagrant.configure("2") do |config|
     libvirt.driver = spec["driver"]
     libvirt.cpu_mode = "maximum" if spec["driver"] == "qemu"
     libvirt.cmd_line = spec["kernel_options"] if spec["kernel_options"]
-    libvirt.memory = spec["memory_mb"]
-    libvirt.cpus = spec["cpus"]
+    libvirt.uri = spec["libvirt_uri"]
+    libvirt.disk_driver cache: "writeback"
     libvirt.default_prefix = "#{spec["name"]}-"
     libvirt.graphics_type = "none"
     libvirt.video_type = "none"
@@ -88,15 +104,20 @@ Vagrant.configure("2") do |config|
     libvirt.management_network_address = spec["management_cidr"]
   end
 
-  config.vm.provider :virtualbox do |virtualbox|
-    virtualbox.memory = spec["memory_mb"]
-    virtualbox.cpus = spec["cpus"]
-  end
+  config.vm.provider :virtualbox
 
   spec["machines"].each do |definition|
     name, ip, weight = definition.values_at("name", "address", "weight")
-    config.vm.define name do |machine|
+    config.vm.define name, autostart: definition["is_wanted"] do |machine|
       machine.vm.hostname = name
+      %i[libvirt virtualbox].each do |hypervisor|
+        machine.vm.provider(hypervisor) { |vm| vm.memory, vm.cpus = definition.values_at("memory_mb", "cpus") }
+      end
+      definition["extra_disks"].each do |serial, disk|
+        machine.vm.provider :libvirt do |libvirt|
+          libvirt.storage :file, size: "#{disk["size_gb"]}G", serial: serial, path: "#{spec["name"]}-#{name}.#{serial}.qcow2"
+        end
+      end
       # On a busy host, masters get more processor time, so that leases are renewed. The usual weight is 100
       # with cgroup v2, and 1024 with v1.
       usual = File.exist?("/sys/fs/cgroup/cgroup.controllers") ? 100 : 1024
@@ -104,10 +125,28 @@ Vagrant.configure("2") do |config|
       machine.vm.network :private_network, ip: ip, netmask: spec["netmask"],
                          libvirt__network_name: "#{spec["name"]}-machines", libvirt__dhcp_enabled: false,
                          libvirt__forward_mode: "none"
-      { before: [:up, "starting"], after: [:up, "started"] }.each do |place, (action, event)|
-        machine.trigger.public_send(place, action) { |trigger| trigger.ruby { hook.call(event, name) } }
+      machine.trigger.after(:destroy) { |trigger| trigger.ruby { hook.call("gone", name) if has_hooks } }
+      next unless definition["is_wanted"]
+
+      machine.trigger.before :up, :reload, :resume do |trigger|
+        trigger.ruby do |_env, vm|
+          check.call(vm)
+          Turn.take
+          hook.call("starting", name) if deploys
+        end
       end
-      machine.trigger.after(:destroy) { |trigger| trigger.ruby { hook.call("gone", name) } }
+      machine.trigger.after :up, :reload, :resume do |trigger|
+        trigger.ruby do |_env, vm|
+          Turn.give
+          next unless vm.state.id == :running
+          hook.call("booted", name)
+          vm.communicate.sudo("sh -c #{definition["start_script"].shellescape}")
+          hook.call("started", name) if deploys
+        end
+      end
+      machine.trigger.after :provision do |trigger|
+        trigger.ruby { |_env, vm| hook.call("started", name) if deploys && vm.state.id == :running }
+      end
     end
   end
 end

@@ -12,6 +12,7 @@ from k8sfromscratch.provisioning.procedures.manifests.synchronize import apply_m
 from k8sfromscratch.provisioning.procedures.members.changes import join_members, make_way, remove_dead, remove_departed
 from k8sfromscratch.provisioning.procedures.members.full_etcd import repair_etcd
 from k8sfromscratch.provisioning.procedures.preflight.checks import preflight
+from k8sfromscratch.provisioning.procedures.reboot import resize_machines
 from k8sfromscratch.provisioning.procedures.reset import remember_state
 from k8sfromscratch.provisioning.procedures.rollout import confirm_rollout, report_health, roll_out
 from k8sfromscratch.provisioning.procedures.volumes.moves import move_volumes
@@ -73,6 +74,7 @@ def cluster() -> None:
     procedure(settle_addons)
     checks()
     procedure(confirm_rollout)
+    procedure(resize_machines)
 
     # The user's own objects, and the machines that have left the inventory.
     procedure(move_volumes)

@@ -5,8 +5,6 @@ The Vagrantfile defines the machines (from `lab.yaml` and LAB_*), and Vagrant re
 """
 
 from k8sfromscratch.lab.providers.vagrant.provider import VagrantProvider
-from k8sfromscratch.lab.spec import load_spec
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.cluster.inventory import load_groups
 
-masters, workers = load_groups(lambda: VagrantProvider(load_spec(), ClusterHome.of_lab()))
+masters, workers = load_groups(VagrantProvider.load)

@@ -25,6 +25,7 @@ from k8sfromscratch import components, deploy, tasks
 from k8sfromscratch.cli.main import COMMANDS, build_parser
 from k8sfromscratch.client import component_metrics
 from k8sfromscratch.component_base.flags import Flags
+from k8sfromscratch.lab.pools import ExtraDisk, MachineNetwork, MachinePool
 from k8sfromscratch.lab.spec import ClusterSpec
 from k8sfromscratch.provisioning.cluster.deployment import Procedure
 from k8sfromscratch.provisioning.cluster.host_data import HostData
@@ -176,8 +177,18 @@ def settings_markdown() -> str:
     shared = ClusterSettings.model_fields
     text = f"## Every cluster\n\n{_settings_table(shared, has_variables=True)}"
     for title, model in (("The lab", ClusterSpec), ("Your own machines", OwnMachines)):
-        own = {name: field for name, field in model.model_fields.items() if name in model.__annotations__}
+        own = {
+            name: field
+            for name, field in model.model_fields.items()
+            if name in model.__annotations__ or name not in shared
+        }
         text += f"\n## {title}\n\n{_settings_table(own, has_variables=model is ClusterSpec)}"
+    for title, section in (
+        ("pools.NAME", MachinePool),
+        ("extra_disks.NAME", ExtraDisk),
+        ("machine_network", MachineNetwork),
+    ):
+        text += f"\n## The lab's `{title}`\n\n{_settings_table(section.model_fields, has_variables=False)}"
     return text
 
 

@@ -10,6 +10,8 @@ from k8sfromscratch.component_base.interrupts import raise_on_signals
 from k8sfromscratch.lab.cluster import CheckoutLab
 from k8sfromscratch.lab.command import run_command
 from k8sfromscratch.lab.fixed_fields import load_existing_spec, load_spec_for_removal
+from k8sfromscratch.lab.pools import Machine
+from k8sfromscratch.lab.providers.base import Provider
 from k8sfromscratch.lab.providers.table import provider_for
 from k8sfromscratch.lab.spec import load_spec
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
@@ -47,6 +49,10 @@ def down(home: ClusterHome) -> int:
     return 0
 
 
+def _select_machine(provider: Provider, name: str) -> Machine:
+    return provider.find_machine(name) if name in provider.list_existing() else provider.spec.machine(name)
+
+
 def _run(argv: Sequence[str], home: ClusterHome) -> int:
     match list(argv):
         case ["up"] | ["up", "--discard-volumes"]:
@@ -61,10 +67,10 @@ def _run(argv: Sequence[str], home: ClusterHome) -> int:
                 print(f"{name}\t{state}\t{addresses.get(name, 'not in the cluster spec')}")
         case ["stop", name]:
             provider = provider_for(load_existing_spec(home), home)
-            provider.stop(provider.spec.machine(name), power_off=True)
+            provider.stop(_select_machine(provider, name), power_off=True)
         case ["start", name]:
             provider = provider_for(load_existing_spec(home), home)
-            provider.ensure(provider.spec.machine(name))
+            provider.ensure(_select_machine(provider, name))
         case ["-h" | "--help" | "help"]:
             print(USAGE, end="")
         case _:

@@ -1,18 +1,21 @@
 """A cluster whose machines a provider creates on this host. `kfs cluster` and `make lab` both use this code."""
 
 import os
+import sys
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 from rich.console import Console
 
-from k8sfromscratch.lab import fixed_fields, node_image
+from k8sfromscratch.lab import created, node_image
+from k8sfromscratch.lab.pools import Machine
 from k8sfromscratch.lab.providers.base import Provider
 from k8sfromscratch.lab.providers.table import load_provider_class, provider_for
 from k8sfromscratch.lab.record import LabRecord
-from k8sfromscratch.lab.spec import FILE_VARIABLE, ClusterSpec, Machine, parse_spec
+from k8sfromscratch.lab.spec import FILE_VARIABLE, ClusterSpec, parse_spec
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.cluster.home import LAB_VARIABLE, MACHINES_VARIABLE, ClusterHome
 from k8sfromscratch.provisioning.errors import LabError, SpecError
@@ -68,14 +71,26 @@ class LabCluster(ManagedCluster):
         self.check_deployment()
         existing = self.provider.names() if self.home.path.exists() else {}
         absent = [each for each in self.spec.machines if not existing.get(each.name)]
-        changes = [describe_absent(each.name, each.role, exists=each.name in existing) for each in absent]
+        changes = [self._describe_absent(each, exists=each.name in existing) for each in absent]
         detail = "with its disk, after a drain" + ("" if prunes else f"; {AFTER_CONFIRMATION}")
         changes += [Change(name, "delete", "machine", detail) for name in self.spec.surplus(existing)]
         return changes, len(absent) < len(self.spec.machines)
 
+    def _describe_absent(self, machine: Machine, *, exists: bool) -> Change:
+        change = describe_absent(machine.name, machine.role, exists=exists)
+        if exists or not self.spec.traits.is_resizable:
+            sizes = self.provider.describe_resize(machine)
+        else:
+            sizes = ", ".join(f"{field} {size}" for field, size in created.list_sizes(machine).items())
+            sizes += f", at {machine.address}" + (f" on {machine.libvirt_uri}" if len(self.spec.hosts) > 1 else "")
+        return replace(change, detail=f"{change.detail}; {sizes}") if sizes else change
+
+    def list_warnings(self) -> list[str]:
+        return self.provider.list_warnings()
+
     def check_deployment(self) -> None:
         self.check_host()
-        fixed_fields.check(self.spec, self.home)
+        self.provider.check_changes()
 
     def require_machines(self) -> None:
         self.check_host()
@@ -83,7 +98,7 @@ class LabCluster(ManagedCluster):
 
     def _deploy(self, pyinfra: Pyinfra, data: Mapping[str, Any]) -> Outcome:
         try:
-            fixed_fields.check(self.spec, self.home)
+            self.provider.check_changes()
             with self.home.lock():
                 return self._deploy_machines(pyinfra, data)
         finally:
@@ -94,9 +109,11 @@ class LabCluster(ManagedCluster):
         """With `prune` in `data`, the deployment removes surplus machines from the cluster. They are then deleted."""
         spec, console, existing = self.spec, pyinfra.console, self.provider.names()
         console.print(
-            f"Lab {spec.name!r}: {spec.masters} masters, {spec.workers} workers, {spec.provider} machines,"
-            f" {spec.runtime}"
+            f"Lab {spec.name!r}: {spec.masters} masters, {len(spec.machines) - spec.masters} workers,"
+            f" {spec.provider} machines, {spec.runtime}"
         )
+        for warning in self.list_warnings():
+            console.print(f"Warning: {warning}", markup=False)
         if self.provider.needs_image_build():
             console.print("This run first builds the image of the machines, which takes some minutes.")
         surplus = spec.surplus(existing)
@@ -127,6 +144,8 @@ class LabCluster(ManagedCluster):
             try:
                 if not self.provider.has_state():
                     self.provider.recover()
+                for host in self.provider.forget_unreachable() if skips_unreachable else ():
+                    print(f"{host} does not respond: remove the objects {self.name}-* there by hand", file=sys.stderr)
                 self.provider.tear_down()
             except BaseException:
                 if not self.provider.has_state() and [file.name for file in self.home.path.iterdir()] == ["up.lock"]:
@@ -162,10 +181,10 @@ def find_machines(cluster: ManagedCluster, names: Sequence[str]) -> tuple[Provid
             f"the cluster {cluster.name} runs on your own machines, which kfs cannot start or stop. Shut them down and"
             " start them as usual: the cluster starts with them"
         )
-    existing = cluster.provider.names() if cluster.home.path.exists() else {}
+    existing = cluster.provider.list_existing()
     if not existing:
         raise LabError(f"the cluster {cluster.name} has no machines: `kfs cluster apply` creates them")
     if unknown := [name for name in names if name not in existing]:
         raise SpecError(f"the cluster {cluster.name} has no machine {unknown[0]!r}; it has {', '.join(existing)}")
-    machines = map(cluster.spec.build_machine, {*(names or existing)})
+    machines = map(cluster.provider.find_machine, {*(names or existing)})
     return cluster.provider, sorted(machines, key=lambda machine: machine.address)

@@ -24,7 +24,7 @@ from k8sfromscratch.lab import fixed_fields
 from k8sfromscratch.lab.providers.base import Provider
 from k8sfromscratch.lab.providers.table import provider_for
 from k8sfromscratch.lab.spec import ClusterSpec, load_spec
-from k8sfromscratch.provisioning.cluster.home import KEEPS_STOPPED, ClusterHome
+from k8sfromscratch.provisioning.cluster.home import IS_MANAGED, KEEPS_STOPPED, ClusterHome
 from k8sfromscratch.provisioning.cluster.load import check_names
 from k8sfromscratch.provisioning.connections.keepalive import keep_alive
 from k8sfromscratch.provisioning.dry_run import ABSENCE, CREATED, is_dry_run
@@ -65,11 +65,15 @@ class LabConnector(SSHConnector):
             check_names(self.host.data.dict())
         except ValueError as error:
             raise SpecError(str(error)) from None
-        return _get_provider(load_spec(overrides=self.host.inventory.override_data))
+        provider = _get_provider(load_spec(overrides=self.host.inventory.override_data))
+        if not self.host.data.get(IS_MANAGED):  # `kfs cluster` has checked the file, or uses an earlier one
+            provider.check_changes()
+        return provider
 
     def connect(self) -> None:
         try:
-            is_running = self._provider.names().get(self.host.data.node_name)
+            name = self.host.data.node_name
+            is_running = self._provider.is_running(name) if name in self._provider.list_existing() else None
             if is_dry_run():
                 fixed_fields.check(self._provider.spec, self._provider.home)
                 if not is_running:
@@ -78,7 +82,8 @@ class LabConnector(SSHConnector):
             elif self.host.data.get(KEEPS_STOPPED) and not is_running:
                 command = "apply" if is_running is None else "start"
                 raise NotReady(f"the machine does not run: `kfs cluster {command}` starts it")
-            elif self._provider.ensure(self._provider.spec.machine(self.host.data.node_name)):
+            elif self._provider.ensure(self._provider.spec.machine(name)):
+                self.host.data.machine_resize = self._provider.describe_resize(self._provider.spec.machine(name))
                 logger.info(f"{self.host.print_prefix}machine started")
                 setattr(self.host.data, CREATED, is_running is None)
         except (LabError, OSError) as error:
@@ -98,7 +103,10 @@ class LabConnector(SSHConnector):
         return super().run_shell_command(*words, **arguments)
 
     def is_running(self) -> bool:
-        return self._provider.is_running(self.host.data.node_name)
+        try:
+            return self._provider.is_running(self.host.data.node_name)
+        except LabError:
+            return True  # its host does not respond, so only SSH can show whether it has ended
 
     def put_file(self, filename_or_io: Any, remote_filename: str, *more: Any, **arguments: Any) -> bool:
         """Uploads a file by SFTP. If the machine can already read the file, creates a symbolic link to it instead."""

@@ -38,7 +38,11 @@ def load_spec_for_removal(home: ClusterHome) -> ClusterSpec:
         return load_existing_spec(home)
     except SpecError:
         if made_with := LabRecord.load(home).made_with:
-            return parse_spec(ClusterFile(home.applied_file), {}, made_with)
+            # The record lacks the pools, and their default addresses need a /24. The removal uses no address.
+            needed = {field: value for field, value in made_with.items() if "_cidr" not in field}
+            return parse_spec(
+                ClusterFile(home.applied_file), {}, needed if made_with.get("libvirt_bridge") else made_with
+            )
         raise
 
 
@@ -48,8 +52,9 @@ def check(spec: ClusterSpec, home: ClusterHome) -> None:
         raise LabError(
             f"a restore was interrupted: run `kfs cluster snapshot restore` again, or `{home.destroy_command}`"
         )
+    fixed = _list_values(spec)
     for field, saved in LabRecord.load(home).made_with.items():
-        wanted = str(getattr(spec, field, saved))
+        wanted = fixed.get(field, saved)
         if wanted != saved and field != "masters":  # it is saved only for `load_existing_spec`
             second = "another name" if home.is_in_state_directory else "its own directory in KFS_LAB_DIR"
             raise SpecError(
@@ -61,4 +66,14 @@ def check(spec: ClusterSpec, home: ClusterHome) -> None:
 def save(spec: ClusterSpec, record: LabRecord) -> None:
     """Saves the fields in the record before the first object is created."""
     record.provider = spec.provider
-    record.made_with = {field: str(getattr(spec, field)) for field in (*FIELDS, *spec.traits.fixed_fields)}
+    record.made_with = _list_values(spec)
+
+
+def _list_values(spec: ClusterSpec) -> dict[str, str]:
+    values = {field: str(getattr(spec, field)) for field in (*FIELDS, *spec.traits.fixed_fields)}
+    if "machine_network" in spec.traits.own_fields:
+        values["machine_network.gateway"] = str(spec.gateway)
+        if spec.has_ipv6:
+            values["machine_network.cidr_ipv6"] = str(spec.machine_cidr_ipv6)
+            values["machine_network.gateway_ipv6"] = str(spec.gateway_ipv6)
+    return values

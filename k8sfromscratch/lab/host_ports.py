@@ -3,22 +3,22 @@
 A lab has a block of ports. Each port depends only on the configuration, so kubeconfigs stay valid after a restart:
 
     first_host_port + 1 … 9       the apiservers of master-1 … master-9
-    first_host_port + 11 … 19     SSH of master-1 … master-9
-    first_host_port + 21 … 110    SSH of worker-1 … worker-90
+    first_host_port + 11 … 19     SSH of the masters, whose addresses are .11 … .19
+    first_host_port + 21 … 110    SSH of the workers, whose addresses are .101 … .190
 
 The setting `ports` adds further ones.
 """
 
 import re
 from dataclasses import dataclass
-from ipaddress import IPv4Network
+from ipaddress import IPv4Address, IPv4Network
 
 LOOPBACK = "127.0.0.1"
 PORT_MAX = 65535
 BLOCK_SIZE = 111
 _BLOCKS_FROM, _BLOCKS = 20000, 89
 """The default blocks end below the range of NodePorts (30000), and below the ports of outgoing connections."""
-_OFFSETS = {"api": 0, "master": 10, "worker": 20}
+_SSH_OFFSETS = {number: number for number in range(11, 20)} | {number: number - 80 for number in range(101, 191)}
 _FORMAT = re.compile(r"(\d{1,5}):(?:([a-z][-a-z0-9]*):)?(\d{1,5})(?:/(tcp|udp))?")
 
 
@@ -38,13 +38,15 @@ def choose_first_port(machine_cidr: IPv4Network) -> int:
     return _BLOCKS_FROM + BLOCK_SIZE * ((second + 17 * third) % _BLOCKS)
 
 
-def get_ssh_port(first_port: int, machine: str) -> int:
-    role, _, number = machine.partition("-")
-    return first_port + _OFFSETS[role] + int(number)
+def get_ssh_port(first_port: int, machine_cidr: IPv4Network, address: IPv4Address) -> int:
+    """Raises ValueError if the block has no port for the address."""
+    if offset := _SSH_OFFSETS.get(int(address) - int(machine_cidr.network_address)):
+        return first_port + offset
+    raise ValueError(f"pools: this provider supports only the addresses .11 to .19 and .101 to .190 (got {address})")
 
 
 def get_api_port(first_port: int, master: str) -> int:
-    return first_port + _OFFSETS["api"] + int(master.partition("-")[2])
+    return first_port + int(master.partition("-")[2])
 
 
 def parse_ports(text: str) -> list[HostPort]:

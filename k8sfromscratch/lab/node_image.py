@@ -106,9 +106,11 @@ def ensure(debian: str, runtime: str) -> Path:
     return image
 
 
-def make_root(debian: str, root: Path, packages: Sequence[str], files: Mapping[str, str], setup: str) -> None:
+def make_root(
+    debian: str, root: Path, packages: Sequence[str], files: Mapping[str, str], setup: str, architecture: str = ""
+) -> None:
     """Creates a Debian root file system with these packages and files. The shell script `setup` runs at the end with
-    the root as its argument.
+    the root as its argument. Another `architecture` than that of this host needs qemu-user.
     """
     require_root("building a root file system (mmdebstrap)")
     source = root.with_suffix(".files")
@@ -124,6 +126,7 @@ def make_root(debian: str, root: Path, packages: Sequence[str], files: Mapping[s
             "--quiet",
             "--variant=minbase",
             "--mode=root",
+            *([f"--architectures={architecture}", "--skip=check/qemu"] if architecture else []),
             f"--include={','.join(packages)}",
             '--aptopt=APT::Install-Recommends "false"',
             f"--customize-hook=copy-in {' '.join(str(entry) for entry in sorted(source.iterdir()))} /",

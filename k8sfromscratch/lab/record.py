@@ -47,6 +47,8 @@ class LibvirtRecord(BaseModel, extra="forbid"):
     uri: str
     network: str
     pool: str
+    more_uris: list[str] = Field(default_factory=list)
+    """Further daemons with the same objects."""
 
 
 class LabRecord(BaseModel, extra="forbid"):
@@ -78,7 +80,9 @@ class LabRecord(BaseModel, extra="forbid"):
     def save(self, home: ClusterHome) -> None:
         home.path.mkdir(parents=True, exist_ok=True)
         fresh = home.path / "record.json.new"
-        fresh.write_text(json.dumps(self.model_dump(), indent=2) + "\n")
+        # Earlier releases reject unknown fields, but can manage a lab on one host.
+        unused = {"libvirt": {"more_uris"}} if self.libvirt and not self.libvirt.more_uris else None
+        fresh.write_text(json.dumps(self.model_dump(exclude=unused), indent=2) + "\n")
         fresh.replace(home.path / "record.json")
 
     @classmethod

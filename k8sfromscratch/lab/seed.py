@@ -13,7 +13,8 @@ import tarfile
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from k8sfromscratch.lab.spec import ClusterSpec, Machine
+from k8sfromscratch.lab.pools import Machine
+from k8sfromscratch.lab.spec import ClusterSpec
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
 
 SERVICE = """[Unit]
@@ -76,7 +77,7 @@ def _ipv6_settings(spec: ClusterSpec, machine: Machine) -> str:
     """
     return (
         f"Gateway={spec.gateway_ipv6}\n\n[Address]\n"
-        f"Address={machine.address_ipv6}/{spec.machine_cidr_ipv6.prefixlen}\nDuplicateAddressDetection=none\n"
+        f"Address={spec.map_to_ipv6(machine.address)}/{spec.machine_cidr_ipv6.prefixlen}\nDuplicateAddressDetection=none\n"
     )
 
 
@@ -113,21 +114,27 @@ def cloud_init(
             "ed25519_public": host_key.with_suffix(".pub").read_text().strip(),
         },
         "write_files": [{"path": "/etc/hosts", "content": f"127.0.0.1 localhost\n{hosts}"}],
-        # Unchanged, because generating a locale and updating package lists takes time and is not necessary.
-        "locale": False,
+        # Generating another locale and updating package lists takes time and is not necessary.
+        "locale": "C.UTF-8",
         "package_update": False,
     }
+    addresses = [f"{machine.address}/{spec.machine_cidr.prefixlen}"]
+    routes = [{"to": "0.0.0.0/0", "via": str(spec.gateway)}]
+    if spec.has_ipv6:
+        addresses.append(f"{spec.map_to_ipv6(machine.address)}/{spec.machine_cidr_ipv6.prefixlen}")
+        routes.append({"to": "::/0", "via": str(spec.gateway_ipv6)})
     interface = {
         "match": {"macaddress": mac_address},
         "dhcp4": False,
         "dhcp6": False,
-        "addresses": [f"{machine.address}/{spec.machine_cidr.prefixlen}"],
-        "routes": [{"to": "0.0.0.0/0", "via": str(spec.gateway)}],
+        "addresses": addresses,
+        "routes": routes,
         "nameservers": {"addresses": [line.split()[1] for line in name_servers.splitlines()]},
     }
     cloud_config = f"#cloud-config\n{json.dumps(user_data, indent=1)}\n"
     # cloud-init runs once for each instance ID, so changed data needs a new ID.
-    instance = f"{spec.name}-{machine.name}-{hashlib.sha256(cloud_config.encode()).hexdigest()[:12]}"
+    digest = hashlib.sha256(f"{cloud_config}{interface}".encode()).hexdigest()
+    instance = f"{spec.name}-{machine.name}-{digest[:12]}"
     return {
         "meta-data": json.dumps({"instance-id": instance, "local-hostname": machine.name}) + "\n",
         "user-data": cloud_config,

@@ -6,81 +6,36 @@ whether the address ranges overlap with networks of this host (`network.check_ra
 """
 
 import os
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from difflib import get_close_matches
-from functools import cached_property
-from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Literal
+from typing import Any
 
-from pydantic import BaseModel, ConfigDict, Field, ValidationError, field_validator, model_validator
+from pydantic import Field, ValidationError, field_validator, model_validator
 
 from k8sfromscratch.lab import host_ports
-from k8sfromscratch.lab.traits import DEFAULT_PROVIDER, PROVIDERS, Traits
+from k8sfromscratch.lab.machine_settings import MachineSettings
+from k8sfromscratch.lab.pools import Machine, move_counts
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.cluster.ip_families import select_versions
-from k8sfromscratch.provisioning.cluster.settings import ClusterSettings, check_odd, check_ranges, describe_problem
+from k8sfromscratch.provisioning.cluster.sections.section import parse_yaml
+from k8sfromscratch.provisioning.cluster.settings import ClusterSettings, check_ranges, describe_problem
 from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.paths import ROOT, paths_relative_to
-
-if TYPE_CHECKING:
-    ProviderName = str
-else:
-    ProviderName = Literal[tuple(PROVIDERS)]
 
 SPEC_FILE = ROOT / "inventories" / "lab.yaml"
 FILE_VARIABLE = "KFS_LAB_FILE"
 """Names another file than SPEC_FILE."""
 
+BALANCER_ADDRESSES = 200, 250
 TYPO_SIMILARITY = 0.8
 """Similarity of two names, from 0 to 1, at which one is a mistyped other one."""
 
-Role = Literal["master", "worker"]
 
-
-class Machine(BaseModel):
-    """A machine of the lab. `name` is also the name of its node in the cluster."""
-
-    model_config = ConfigDict(frozen=True)
-
-    name: str
-    role: Role
-    address: IPv4Address
-
-    @property
-    def address_ipv6(self) -> IPv6Address:
-        """The address of the machine in a lab with IPv6."""
-        return map_to_ipv6(self.address)
-
-
-def map_to_ipv6(address: IPv4Address) -> IPv6Address:
-    """Returns the IPv6 address that belongs to an IPv4 address of the lab: 10.89.0.11 → fd00:10:89::11.
-
-    The decimal digits stay the same, so that both are easy to recognize.
-    """
-    first, second, third, last = str(address).split(".")
-    return IPv6Address(f"fd00:{first}:{second}:{third}::{last}")
-
-
-class ClusterSpec(ClusterSettings):
+class ClusterSpec(MachineSettings):
     """The settings of every cluster, and those of the lab's machines."""
 
-    # Names of network interfaces, 15 characters at most, contain this name.
-    name: str = Field(
-        "kfs", pattern=r"^[a-z][a-z0-9]{0,7}$", description="prefix of everything that the lab creates on the host"
-    )
-    provider: ProviderName = Field(
-        DEFAULT_PROVIDER, description=f"what the machines are: {', '.join(PROVIDERS)}; `vagrant up` ignores it"
-    )
-    masters: int = Field(1, ge=1, le=9, description="an odd number up to 9")
-    workers: int = Field(2, ge=0, le=90, description="0 to 90")
-    debian: Literal["bookworm", "trixie"] = Field(
-        "bookworm", description="Debian release of new machines: bookworm (12), or trixie (13) for nspawn and docker"
-    )
-    machine_cidr: IPv4Network = Field(
-        IPv4Network("10.89.0.0/24"),
-        description="addresses of the machines: masters from .11, workers from .101, the host .1",
-    )
     load_balancer_addresses: str = Field(
         "auto",
         description=(
@@ -109,53 +64,6 @@ class ClusterSpec(ClusterSettings):
             " depends on `machine_cidr`"
         ),
     )
-    memory_mb: int = Field(
-        2048, ge=512, le=1 << 20, description="memory of each machine, which its kubelet reports as capacity"
-    )
-    disk_gb: int = Field(
-        10,
-        ge=0,
-        le=1000,
-        description=(
-            "disk of each nspawn machine: a file that grows with its content, on a loop device; with 0, machines share"
-            " the host's disk"
-        ),
-    )
-    cpus: int = Field(
-        2, ge=1, le=64, description="processors of each virtual machine; nspawn machines share the host's"
-    )
-    driver: Literal["kvm", "qemu", "auto"] = Field(
-        "auto", description="virtualization of virtual machines; qemu emulates the processor"
-    )
-    image: str = Field(
-        "", description="file of a cloud image with cloud-init for virtual machines; by default the lab builds an image"
-    )
-    libvirt_uri: str = Field("qemu:///system", description="the libvirt daemon")
-    libvirt_bridge: str = Field(
-        "",
-        pattern=r"^[A-Za-z0-9._-]{0,15}$",
-        description="an existing bridge instead of a network of the lab; libvirt's user session needs one",
-    )
-    libvirt_images: str = Field(
-        "/var/lib/libvirt/images", pattern=r"^/", description="directory for disks, readable for the host's QEMU"
-    )
-    box: str = Field("debian/bookworm64", description="Vagrant's box; `make box` builds another one")
-    management_cidr: IPv4Network = Field(
-        IPv4Network("192.168.121.0/24"), description="network between Vagrant and its machines"
-    )
-
-    @field_validator("masters")
-    @classmethod
-    def _check_masters(cls, masters: int) -> int:
-        check_odd(masters)
-        return masters
-
-    @field_validator("machine_cidr")
-    @classmethod
-    def _check_machine_cidr(cls, network: IPv4Network) -> IPv4Network:
-        if network.prefixlen > 24:
-            raise ValueError("a /24 or larger is needed, because machines have fixed addresses in it")
-        return network
 
     @field_validator("ports", mode="before", json_schema_input_type=str | list[str])
     @classmethod
@@ -165,14 +73,6 @@ class ClusterSpec(ClusterSettings):
             raise ValueError('each port must be a text in quotes, such as "8080:30080"')
         host_ports.parse_ports(text := ",".join(entries))
         return text
-
-    @field_validator("disk_gb")
-    @classmethod
-    def _check_disk_size(cls, disk_gb: int) -> int:
-        # The preflight requires 1500 MB, but a lab that exists already cannot change the size.
-        if disk_gb == 1:
-            raise ValueError("a machine needs at least 2 GB; with 0, machines share the host's disk")
-        return disk_gb
 
     @field_validator("load_balancer_addresses")
     @classmethod
@@ -186,10 +86,10 @@ class ClusterSpec(ClusterSettings):
                 raise ValueError(f"machine_cidr {self.machine_cidr} and {name} {network} overlap")
         self.check_machines({machine.name: str(machine.address) for machine in self.machines})
         if (virtual := self.api_virtual_address) and (
-            virtual not in self.machine_cidr or virtual <= self.gateway or virtual == self.machine_cidr[-1]
+            virtual == self.gateway or not self.machine_cidr[0] < virtual < self.machine_cidr[-1]
         ):
             raise ValueError(
-                f"api_virtual_address {virtual} must be a free address of machine_cidr, such as {self.machine_cidr[10]}"
+                f"api_virtual_address {virtual} must be a free address of machine_cidr, such as {self.machine_cidr[0] + 10}"
             )
         if self.has_ipv6:
             self._require(f"ip_families {self.ip_families}", lambda traits: traits.supports_ipv6)
@@ -200,16 +100,21 @@ class ClusterSpec(ClusterSettings):
             self._require("shared_directory", lambda traits: traits.supports_shared_directory)
         self._require(f"debian {self.debian}", lambda traits: self.debian in traits.debian_releases)
         self._check_published_ports()
+        self._check_default_balancers()
         return self
 
-    def _require(self, setting: str, is_supported: Callable[[Traits], bool]) -> None:
-        if not is_supported(self.traits):
-            others = ", ".join(name for name, traits in PROVIDERS.items() if is_supported(traits))
-            raise ValueError(f"{setting} is not supported for {self.provider} machines of the lab, only for {others}")
+    def _check_default_balancers(self) -> None:
+        first, last = (self.machine_cidr.network_address + number for number in BALANCER_ADDRESSES)
+        used = (self.gateway, *(machine.address for machine in self.machines))
+        is_free = last in self.machine_cidr and not any(first <= address <= last for address in used)
+        if self.load_balancer_addresses == "auto" and not is_free:
+            raise ValueError(f"set load_balancer_addresses: {first} to {last} are not free addresses of machine_cidr")
 
     def _check_published_ports(self) -> None:
         if self.ports or self.first_host_port:
             self._require("ports" if self.ports else "first_host_port", lambda traits: traits.publishes_ports)
+        for machine in self.machines if self.traits.publishes_ports else ():
+            host_ports.get_ssh_port(self.own_ports_from, self.machine_cidr, machine.address)
         for port in self.published_ports:
             if port.machine not in (machine.name for machine in self.machines):
                 raise ValueError(f"ports: the lab has no machine {port.machine!r}")
@@ -229,64 +134,17 @@ class ClusterSpec(ClusterSettings):
         return self.first_host_port or host_ports.choose_first_port(self.machine_cidr)
 
     @property
-    def traits(self) -> Traits:
-        return PROVIDERS[self.provider]
-
-    @cached_property
-    def machines(self) -> tuple[Machine, ...]:
-        """The machines of the lab, masters first."""
-        counts = {"master": self.masters, "worker": self.workers}
-        return tuple(self.build_machine(f"{role}-{n + 1}") for role, count in counts.items() for n in range(count))
-
-    def build_machine(self, name: str) -> Machine:
-        """Returns the machine with a name such as `worker-2`, also if it has left the configuration.
-
-        Masters have addresses from .11 and workers from .101, so that adding a machine changes no other address.
-        """
-        role: Role = "master" if name.startswith("master-") else "worker"
-        offset = int(name.rpartition("-")[2]) + (10 if role == "master" else 100)
-        return Machine(name=name, role=role, address=self.machine_cidr.network_address + offset)
-
-    def machine(self, name: str) -> Machine:
-        for machine in self.machines:
-            if machine.name == name:
-                return machine
-        raise SpecError(
-            f"the lab has no machine {name!r}; it has {', '.join(machine.name for machine in self.machines)}"
-        )
-
-    def surplus(self, names: Iterable[str]) -> list[str]:
-        """Returns the machines in `names` that are no longer in the configuration."""
-        wanted = {machine.name for machine in self.machines}
-        return [name for name in names if name not in wanted]
-
-    @property
-    def machine_cidr_ipv6(self) -> IPv6Network:
-        """IPv6 addresses of the machines and this host. They depend on `machine_cidr`, so labs do not overlap."""
-        return IPv6Network((map_to_ipv6(self.machine_cidr.network_address), 64), strict=False)
-
-    @property
-    def gateway(self) -> IPv4Address:
-        """Address of this host on the machines' bridge."""
-        return self.machine_cidr.network_address + 1
-
-    @property
-    def gateway_ipv6(self) -> IPv6Address:
-        """IPv6 address of this host on the machines' bridge."""
-        return map_to_ipv6(self.gateway)
-
-    @property
     def load_balancer_ranges(self) -> str:
         """Addresses of Services of type LoadBalancer, in the format of `check_ranges`."""
         if self.load_balancer_addresses != "auto":
             return self.load_balancer_addresses
-        first, last = (self.machine_cidr.network_address + number for number in (200, 250))
-        pools = f"{first}-{last}", f"{map_to_ipv6(first)}-{map_to_ipv6(last)}"
+        first, last = (self.machine_cidr.network_address + number for number in BALANCER_ADDRESSES)
+        pools = f"{first}-{last}", f"{self.map_to_ipv6(first)}-{self.map_to_ipv6(last)}"
         return ",".join(select_versions(self.ip_families, *pools))
 
     def node_addresses(self, machine: Machine) -> list[str]:
         """Returns the addresses of a machine that Kubernetes uses, one of each IP family."""
-        return select_versions(self.ip_families, str(machine.address), str(machine.address_ipv6))
+        return select_versions(self.ip_families, str(machine.address), str(self.map_to_ipv6(machine.address)))
 
 
 def load_spec(
@@ -316,8 +174,12 @@ def parse_spec(
 ) -> ClusterSpec:
     """Does the work of `load_spec`. Paths are relative to `directories`, by default to the file."""
     _check_names(environ)
-    values = dict(file.values)
+    in_file = move_counts(file.values)
+    values = dict(in_file)
     origin = {str(field): file.locate({"loc": (field,)}) for field in values}
+    with suppress(ValueError):  # the validation reports it
+        counts = move_counts({"pools": parse_yaml(environ.get("LAB_POOLS"))}).keys() - {"pools"}
+        values = {field: value for field, value in values.items() if field not in counts}
     for field in ClusterSpec.model_fields:
         variable = f"LAB_{field.upper()}"
         if variable in environ:
@@ -333,7 +195,7 @@ def parse_spec(
             origin[field] = "the existing lab"
 
     def describe(problem: Any) -> str:
-        overridden = [field for field in values if values[field] is not file.values.get(field)]
+        overridden = [field for field in values if values[field] is not in_file.get(field)]
         is_in_file = problem["loc"][0] not in overridden if problem["loc"] else not overridden
         if is_in_file:
             return file.explain(problem, ClusterSpec.model_fields)

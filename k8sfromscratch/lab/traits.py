@@ -8,6 +8,9 @@ import os
 import shutil
 from dataclasses import dataclass
 
+_POOL_FIELDS = ("count", "memory_mb", "labels", "taints", "addresses")
+_VM_POOL_FIELDS = (*_POOL_FIELDS, "cpus", "disk_gb", "extra_disks")
+
 
 @dataclass(frozen=True)
 class Traits:
@@ -15,6 +18,13 @@ class Traits:
     """The module and the class, below `lab.providers`."""
     fixed_fields: tuple[str, ...] = ()
     """Fields of the configuration that cannot change while the machines exist, besides those in `lab.fixed_fields`."""
+    pool_fields: tuple[str, ...] = _POOL_FIELDS
+    """The supported fields of a pool."""
+    own_fields: tuple[str, ...] = ()
+    """Further fields of the configuration that describe the machines. A snapshot keeps them."""
+    is_resizable: bool = False
+    adds_disks: bool = False
+    """Whether an existing machine can get another disk."""
     debian_releases: tuple[str, ...] = ("bookworm",)
     supports_ipv6: bool = False
     supports_shared_directory: bool = False
@@ -28,6 +38,7 @@ PROVIDERS = {
     "nspawn": Traits(
         "nspawn.provider:NspawnProvider",
         fixed_fields=("shared_directory", "memory_mb", "disk_gb"),
+        pool_fields=(*_POOL_FIELDS, "disk_gb"),
         debian_releases=("bookworm", "trixie"),
         supports_ipv6=True,
         supports_shared_directory=True,
@@ -38,12 +49,22 @@ PROVIDERS = {
         debian_releases=("bookworm", "trixie"),
         publishes_ports=True,
     ),
-    # The format of a machine's seed depends on `image`. The other fields are part of the domain's definition.
     "libvirt": Traits(
-        "libvirt.provider:LibvirtProvider", fixed_fields=("libvirt_uri", "libvirt_bridge", "image", "memory_mb", "cpus")
+        "libvirt.provider:LibvirtProvider",
+        fixed_fields=("libvirt_uri", "libvirt_bridge"),
+        pool_fields=(*_VM_POOL_FIELDS, "libvirt_uri", "image", "image_checksum", "firmware", "architecture"),
+        own_fields=(
+            *("cpus", "memory_mb", "disk_gb", "image", "image_checksum", "firmware"),
+            *("machine_network", "autostart", "driver", "libvirt_images"),
+        ),
+        is_resizable=True,
+        adds_disks=True,
+        supports_ipv6=True,
     ),
     "vagrant": Traits(
         "vagrant.provider:VagrantProvider",
+        pool_fields=_VM_POOL_FIELDS,
+        is_resizable=True,
         own_commands="`vagrant up` to create the cluster and `vagrant destroy -f` to remove it",
     ),
 }

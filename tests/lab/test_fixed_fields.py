@@ -89,12 +89,12 @@ def test_other_fields_can_change(home: ClusterHome) -> None:
     fixed_fields.check(ClusterSpec(name="other", masters=3), home)
 
 
-@pytest.mark.parametrize(("field", "value"), [("memory_mb", 4096), ("cpus", 4)])
+@pytest.mark.parametrize(("field", "value"), [("memory_mb", 4096), ("disk_gb", 40)])
 def test_fields_without_effect_on_existing_machines_cannot_change(home: ClusterHome, field: str, value: int) -> None:
-    record = record_of(ClusterSpec(provider="libvirt"))
+    record = record_of(ClusterSpec())
     record.save(home)
     with pytest.raises(SpecError, match=rf"{field}: .* cannot be changed .got '{value}'.: restore it"):
-        fixed_fields.check(ClusterSpec.model_validate({"provider": "libvirt", field: value}), home)
+        fixed_fields.check(ClusterSpec.model_validate({field: value}), home)
 
 
 def test_the_libvirt_daemon_cannot_change(home: ClusterHome) -> None:
@@ -104,14 +104,11 @@ def test_the_libvirt_daemon_cannot_change(home: ClusterHome) -> None:
         fixed_fields.check(ClusterSpec(provider="libvirt", libvirt_uri="qemu:///session", libvirt_bridge="br0"), home)
 
 
-def test_the_machines_image_cannot_change(home: ClusterHome) -> None:
-    record = record_of(ClusterSpec(provider="libvirt", image="/srv/debian.qcow2"))
-    record.save(home)
-    with pytest.raises(
-        SpecError,
-        match=r"image: the existing lab was created with '/srv/debian\.qcow2', .*got ''.: restore it",
-    ):
-        fixed_fields.check(ClusterSpec(provider="libvirt"), home)
+def test_the_gateway_cannot_change(home: ClusterHome) -> None:
+    record_of(ClusterSpec(provider="libvirt")).save(home)
+    changed = ClusterSpec.model_validate({"provider": "libvirt", "machine_network": {"gateway": "10.89.0.2"}})
+    with pytest.raises(SpecError, match=r"machine_network.gateway: the existing lab was created with '10.89.0.1'"):
+        fixed_fields.check(changed, home)
 
 
 def test_status_describes_the_existing_lab(tmp_path: Path) -> None:

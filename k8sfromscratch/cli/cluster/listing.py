@@ -9,7 +9,7 @@ from urllib.parse import urlsplit
 
 from k8sfromscratch.cli.cluster import processes, selection, sources
 from k8sfromscratch.client.kubeconfig_files import read_kubeconfig
-from k8sfromscratch.lab.spec import ClusterSpec
+from k8sfromscratch.lab.spec import ClusterSpec, parse_spec
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.cluster.own_machines import parse_machines
 from k8sfromscratch.provisioning.errors import LabError
@@ -41,6 +41,8 @@ def _describe(name: str) -> dict[str, Any]:
             kubeconfigs = list(own.find_directory().glob("admin.kubeconfig"))
         else:
             masters, workers = (file.values.get(key, ClusterSpec.model_fields[key].default) for key in COLUMNS[2:4])
+            if "pools" in file.values:
+                workers = len(parse_spec(file, {}).machines) - masters
             kubeconfigs = [*home.glob("admin.kubeconfig"), *home.glob("*/cluster/admin.kubeconfig")]
         return {
             "name": name,

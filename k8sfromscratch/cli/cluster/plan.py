@@ -17,8 +17,12 @@ def run(arguments: argparse.Namespace) -> int:
         plan = _run_dry(cluster, arguments) if is_any_running else Plan()
         # The roles also report the machines that wait for a confirmation.
         subjects = {f"machine {change.machine}" for change in machines}
-        others = [change for change in plan.changes if change.subject not in subjects]
+        listed = {replace(change, detail="") for change in machines}
+        others = [
+            each for each in plan.changes if each.subject not in subjects and replace(each, detail="") not in listed
+        ]
         plan = replace(plan, changes=tuple(dict.fromkeys((*machines, *others))))
+    plan = replace(plan, notes=(*cluster.list_warnings(), *plan.notes))
     print(plan.dump_json() if arguments.json else "\n".join(plan.format_lines()))
     if plan.problems:
         return selection.FAILED

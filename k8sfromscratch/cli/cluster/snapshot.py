@@ -7,6 +7,7 @@ from pathlib import Path
 
 from k8sfromscratch.cli.cluster import selection, sources
 from k8sfromscratch.lab.cluster import LabCluster, find_machines
+from k8sfromscratch.lab.pools import move_counts
 from k8sfromscratch.lab.snapshots import archive, operations
 from k8sfromscratch.lab.snapshots.catalog import STATE, Catalog, Snapshot, check_name
 from k8sfromscratch.lab.snapshots.operations import CLUSTER_FILE, HOST_FIELDS
@@ -71,7 +72,7 @@ def restore(arguments: argparse.Namespace) -> int:
 
 def _write_applied_file(snapshot: Snapshot, spec: ClusterSpec, source: ClusterFile | None, home: Path) -> None:
     """Writes the copy of the last applied file: the snapshot's file, with the settings that belong to this host."""
-    values = dict(ClusterFile.read(snapshot.directory / STATE / CLUSTER_FILE).values)
+    values = move_counts(ClusterFile.read(snapshot.directory / STATE / CLUSTER_FILE).values)
     values |= {field: getattr(spec, field) for field in (*HOST_FIELDS, "masters", "workers")}
     original = source.original if source is not None else Path(selection.FILE_NAME).absolute()
     ClusterFile(original).save(home / selection.FILE_NAME, values)

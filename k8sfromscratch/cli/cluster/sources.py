@@ -11,6 +11,7 @@ from typing import Any
 from pydantic import ValidationError
 
 from k8sfromscratch.cli.cluster import processes
+from k8sfromscratch.lab.pools import move_counts
 from k8sfromscratch.lab.spec import ClusterSpec
 from k8sfromscratch.lab.traits import DEFAULT_PROVIDER, PROVIDERS
 from k8sfromscratch.provisioning.cluster.cluster_file import OWN_PROVIDER, ClusterFile
@@ -126,7 +127,7 @@ def build_applied(file: ClusterFile, name: str) -> ClusterFile:
     """
     copy = read_copy(name)
     base = copy or file
-    values = dict(base.values)
+    values = move_counts(base.values)
     if copy is not None and read_provider(copy) == read_provider(file):
         merged = values | _merge_machines(copy, file)
         values = merged if not _find_invalid_fields(base, merged) - ClusterSettings.model_fields.keys() else values
@@ -145,7 +146,9 @@ def _merge_machines(copy: ClusterFile, file: ClusterFile) -> dict[str, Any]:
     """Returns the fields for the machines of both files. The user's file has the current way to reach them."""
     if not copy.lists_own_machines:
         counts = {
-            group: [each.values.get(group, ClusterSpec.model_fields[group].default) for each in (copy, file)]
+            group: [
+                move_counts(each.values).get(group, ClusterSpec.model_fields[group].default) for each in (copy, file)
+            ]
             for group in ("masters", "workers")
         }
         return {group: max(both) for group, both in counts.items() if all(isinstance(each, int) for each in both)}

@@ -7,6 +7,7 @@ A machine is *ready* when it responds to SSH at its address with the host key fr
 import os
 import shlex
 import socket
+import sys
 import threading
 import time
 from abc import ABC, abstractmethod
@@ -15,10 +16,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, ClassVar
 
-from k8sfromscratch.lab import fixed_fields, keys
+from k8sfromscratch.lab import created, fixed_fields, keys
+from k8sfromscratch.lab.pools import Machine, Role
 from k8sfromscratch.lab.private import protect_lab
 from k8sfromscratch.lab.record import LabRecord
-from k8sfromscratch.lab.spec import ClusterSpec, Machine, Role
+from k8sfromscratch.lab.spec import ClusterSpec
 from k8sfromscratch.provisioning.cluster.home import LAB_DATA, ClusterHome
 from k8sfromscratch.provisioning.cluster.settings import NODE_MONITOR_GRACE_PERIOD_S
 from k8sfromscratch.provisioning.errors import LabError, NotReady, SpecError
@@ -173,7 +175,46 @@ class Provider(ABC):
     def list_hosts(self, role: Role) -> list[Any]:
         """Returns the hosts of a group of pyinfra's inventory, with the data for the roles. Has no side effects."""
         data = self.build_host_data()
-        return [(f"@lab/{machine.name}", dict(data)) for machine in self.spec.machines if machine.role == role]
+        machines = [machine for machine in self.spec.machines if machine.role == role]
+        return [(f"@lab/{machine.name}", data | self._build_resize_data(machine)) for machine in machines]
+
+    def _build_resize_data(self, machine: Machine) -> dict[str, Any]:
+        """Returns the host data with which the deployment applies a new size, if the machine has another one."""
+        if change := self.describe_resize(machine):
+            command = [sys.executable, "-m", "k8sfromscratch.lab.resize", self.spec.provider, machine.name]
+            return {"machine_resize": change, "machine_resize_command": command}
+        return {}
+
+    def describe_resize(self, machine: Machine) -> str:
+        """Returns the sizes that the next start of the machine changes, or an empty string."""
+        is_possible = self.spec.traits.is_resizable and machine.name in self.list_existing()
+        return created.describe_resize(self.find_machine(machine.name), machine) if is_possible else ""
+
+    def list_existing(self) -> list[str]:
+        """Returns the keys of `names`. Providers whose machines are resizable only read files for it."""
+        return list(self.names()) if self.home.path.exists() else []
+
+    def find_machine(self, name: str) -> Machine:
+        """Returns an existing machine as it is. The configuration may have another size, or lack it."""
+        return created.load(self.directory, name) or self._guess_machine(name)
+
+    def _guess_machine(self, name: str) -> Machine:
+        """Describes a machine of a release without pools."""
+        machine = self.spec.build_machine(name)
+        if machine.pool != machine.role or not (made_with := LabRecord.load(self.home).made_with):
+            return machine
+        values = {field: value for field, value in made_with.items() if field in ClusterSpec.model_fields}
+        return ClusterSpec.model_validate(values).build_machine(name) if "memory_mb" in values else machine
+
+    def check_changes(self) -> None:
+        """Raises SpecError if the existing lab cannot become the configured one."""
+        fixed_fields.check(self.spec, self.home)
+        existing = {name: self.find_machine(name) for name in self.list_existing()}
+        created.check(existing, self.spec.machines, self.spec.traits)
+
+    def list_warnings(self) -> list[str]:
+        """Returns what the hosts lack for the configured machines. Changes nothing."""
+        return []
 
     def prepare_deployment(self) -> None:
         """Does everything that must happen before pyinfra reads the inventory, if a machine does not run."""
@@ -241,7 +282,7 @@ class Provider(ABC):
     def get_store(self) -> MachineStore:
         """Returns the store of snapshots. Raises SpecError if this provider has none."""
         raise SpecError(
-            f"snapshots are not supported for {self.spec.provider} machines, only for nspawn and docker: use `kfs"
+            f"snapshots are not supported for {self.spec.provider} machines, only for nspawn, docker and libvirt: use `kfs"
             " cluster backup` to save the cluster's objects"
         )
 
@@ -260,6 +301,10 @@ class Provider(ABC):
             if not self._is_prepared:
                 fixed_fields.check(self.spec, self.home)
                 self.check_host()
+                existing = {name: self.find_machine(name) for name in self.list_existing()}
+                for machine in ({each.name: each for each in self.spec.machines} | existing).values():
+                    if machine.name not in existing or created.load(self.directory, machine.name) is None:
+                        created.save(self.directory, machine)
                 self._prepare()
                 self._is_prepared = True
 
@@ -269,7 +314,10 @@ class Provider(ABC):
 
     @abstractmethod
     def ensure(self, machine: Machine) -> bool:
-        """Creates the machine if necessary and waits until it is ready. Returns whether it had to be started."""
+        """Creates the machine if necessary and waits until it is ready. Returns whether it had to be started.
+
+        A virtual machine that was off gets the sizes of `machine`.
+        """
 
     @abstractmethod
     def stop(self, machine: Machine, *, power_off: bool = False) -> None:
@@ -293,6 +341,10 @@ class Provider(ABC):
     @abstractmethod
     def tear_down(self) -> None:
         """Removes all machines and then what they share on this host."""
+
+    def forget_unreachable(self) -> list[str]:
+        """Lets `tear_down` leave out the hosts that do not respond. Returns them."""
+        return []
 
 
 def answers_ssh(address: str, port: int = 22) -> bool:

@@ -17,11 +17,11 @@ from pathlib import Path
 from typing import Any
 
 import yaml
-from pydantic import ValidationError
+from pydantic import BaseModel, ValidationError
 
 from k8sfromscratch import __version__
 from k8sfromscratch.api.encoding import yaml_limits
-from k8sfromscratch.lab import fixed_fields
+from k8sfromscratch.lab import created, fixed_fields
 from k8sfromscratch.lab.private import protect_lab
 from k8sfromscratch.lab.providers.base import MachineStore, Provider
 from k8sfromscratch.lab.providers.table import provider_for
@@ -48,7 +48,10 @@ KEY_DIRECTORIES = ("pki", "ssh")
 KEY_NOTES = "pki.*.json"
 """The roles keep what they know about the machines in such files next to the keys."""
 SAVING = "saving"
-HOST_FIELDS = ("name", "ports", "first_host_port", "memory_mb", "shared_directory")
+HOST_FIELDS = (
+    *("name", "ports", "first_host_port", "memory_mb", "shared_directory"),
+    *("libvirt_uri", "libvirt_bridge", "libvirt_images", "driver", "autostart", "cpus"),
+)
 """The machines do not contain these settings, so a restored cluster can have other values."""
 CHANGEABLE_FIELDS = ("masters", "workers", "debian", "shutdown_grace_s")
 """The next deployment applies these settings if the file has other values than the snapshot."""
@@ -64,6 +67,11 @@ def save(provider: Provider, catalog: Catalog, name: str) -> Snapshot:
     provider = provider_for(build_spec(_describe_machines(provider.spec, existing)), provider.home)
     if missing := [machine.name for machine in provider.spec.machines if machine.name not in existing]:
         raise LabError(f"the machine {missing[0]} does not exist: run `kfs cluster apply` first")
+    if changed := [
+        *provider.spec.surplus(existing),
+        *(m.name for m in provider.spec.machines if provider.describe_resize(m)),
+    ]:
+        raise LabError(f"the machine {changed[0]} differs from the cluster file: run `kfs cluster apply` first")
     store, machines = provider.get_store(), provider.spec.machines
     running = [machine for machine in machines if existing[machine.name]]
     if not saving.exists():
@@ -101,15 +109,21 @@ def save(provider: Provider, catalog: Catalog, name: str) -> Snapshot:
 
 
 def _describe_machines(spec: ClusterSpec, existing: Mapping[str, bool]) -> dict[str, str]:
-    fields = (*fixed_fields.FIELDS, *spec.traits.fixed_fields, *CHANGEABLE_FIELDS)
-    counts = {f"{role}s": str(sum(name.startswith(role) for name in existing)) for role in ("master", "worker")}
-    return {field: str(getattr(spec, field)) for field in fields} | counts
+    fields = (*fixed_fields.FIELDS, *spec.traits.fixed_fields, *spec.traits.own_fields, *CHANGEABLE_FIELDS)
+    counts = {f"{role}s": str(sum(name.startswith(f"{role}-") for name in existing)) for role in ("master", "worker")}
+    return {field: _format_field(spec, field) for field in (*fields, *["pools"] * bool(spec.pools))} | counts
+
+
+def _format_field(spec: ClusterSpec, field: str) -> str:
+    if isinstance(value := getattr(spec, field), dict | BaseModel):
+        return json.dumps(spec.model_dump(mode="json", exclude_defaults=True).get(field, {}))
+    return str(value)
 
 
 def build_spec(settings: Mapping[str, Any]) -> ClusterSpec:
     """Returns the configuration of a snapshot's machines. Raises SpecError."""
     try:
-        return ClusterSpec.model_validate(settings)
+        return ClusterSpec.model_validate({**settings, "load_balancer_addresses": ""})  # the default may be in use
     except ValidationError as error:
         raise SpecError(f"the machines of the snapshot: {describe_problem(error.errors()[0])}") from error
 
@@ -123,9 +137,10 @@ def build_target(description: Description, name: str, file_values: Mapping[str, 
     saved = description.settings
     settings = {**saved, "name": name}
     if file_values is not None:
-        wanted = build_spec({field: value for field, value in file_values.items() if field in saved})
-        for field in saved.keys() - CHANGEABLE_FIELDS - {"name"}:
-            settings[field] = str(getattr(wanted, field))
+        wanted = build_spec({field: value for field, value in file_values.items() if field in (*saved, "pools")})
+        later = {"pools", *(("disk_gb", "image", "image_checksum") if wanted.traits.is_resizable else ())}
+        for field in saved.keys() - CHANGEABLE_FIELDS - later - {"name"}:
+            settings[field] = _format_field(wanted, field)
         if different := [field for field in saved if field not in HOST_FIELDS and settings[field] != saved[field]]:
             values = ", ".join(f"{field}: {saved[field]}" for field in different)
             raise SpecError(
@@ -159,6 +174,8 @@ def restore(provider: Provider, snapshot: Snapshot) -> None:
         provider.kubeconfig, move_kubeconfig((snapshot.directory / STATE / KUBECONFIG).read_text(), saved, provider)
     )
     protect_lab(provider.home)
+    for machine in machines:
+        created.save(provider.directory, machine)
     quiet.on_each(machines, lambda machine: store.restore(machine.name, snapshot.directory))
     restoring.unlink()
     quiet.start_cluster(provider, machines, waits_for_dns=snapshot.description.has_dns)

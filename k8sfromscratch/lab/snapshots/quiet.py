@@ -17,8 +17,8 @@ from pathlib import Path
 
 from k8sfromscratch.api.conditions import condition_of, is_condition_true
 from k8sfromscratch.api.times import format_time
+from k8sfromscratch.lab.pools import Machine
 from k8sfromscratch.lab.providers.base import Access, Provider
-from k8sfromscratch.lab.spec import Machine
 from k8sfromscratch.provisioning.connections.shell import Result, Shell, SshCommand
 from k8sfromscratch.provisioning.errors import LabError, NotReady, StepFailed, Unreachable
 
@@ -103,8 +103,13 @@ def _build_dns_check(provider: Provider) -> tuple[str, str]:
 
 
 def _probe(provider: Provider, machine: Machine, checks: Sequence[tuple[str, str]], within_s: float) -> None:
+    within_s *= provider.patience
     try:
-        times = {"within_s": within_s, "every_s": 0.1, "patience": PROBE_PATIENCE}
+        times = {
+            "within_s": within_s,
+            "every_s": 0.1 * provider.patience,
+            "patience": PROBE_PATIENCE * provider.patience,
+        }
         _open_shell(provider, machine).call("probe.wait", within_s + STEP_TIMEOUT_S, checks=checks, **times)
     except StepFailed as error:
         raise NotReady(str(error)) from error
@@ -112,7 +117,9 @@ def _probe(provider: Provider, machine: Machine, checks: Sequence[tuple[str, str
 
 def _run(provider: Provider, machine: Machine, script: str) -> None:
     try:
-        _open_shell(provider, machine).run(script, timeout_s=STEP_TIMEOUT_S + provider.spec.shutdown_grace_s)
+        _open_shell(provider, machine).run(
+            script, timeout_s=STEP_TIMEOUT_S * provider.patience + provider.spec.shutdown_grace_s
+        )
     except StepFailed as error:
         raise LabError(f"the services cannot be stopped on {error}") from error
 

@@ -86,7 +86,7 @@ class ClusterFile:
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         link.unlink(missing_ok=True)
         link.symlink_to(original)
-        write_private(path, self.text if values is None else yaml.safe_dump(dict(values)))
+        write_private(path, self.text if values is None else yaml.safe_dump(dict(values), sort_keys=False))
 
     def locate(self, problem: Any) -> str:
         """Returns `FILE:LINE` for an error of pydantic.

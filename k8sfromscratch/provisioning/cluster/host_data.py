@@ -35,6 +35,10 @@ class HostData(BaseModel):
     allow_downgrade: bool = False
     deletes_machines: bool = False
     """True if the lab deletes the machines that leave, with their disks."""
+    machine_resize: str = ""
+    """The sizes of a virtual machine that differ from the cluster file."""
+    machine_resize_command: tuple[str, ...] = ()
+    """A command of the control host that restarts the machine with these sizes."""
 
 
 @dataclass(eq=False)

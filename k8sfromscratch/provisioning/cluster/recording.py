@@ -85,7 +85,7 @@ def _save(path: Path, values: dict[str, Any]) -> None:
         kept = path.with_name(f"edited-{_hash(earlier)}.yaml")
         write_private(kept, earlier)
         notify(f"This deployment ignores your changes in {path}. Move them from {kept} to your inventory or lab.yaml")
-    ClusterFile(path, _add_header(yaml.safe_dump(values))).save(path)
+    ClusterFile(path, _add_header(yaml.safe_dump(values, sort_keys=False))).save(path)
 
 
 def _add_header(text: str) -> str:

@@ -135,6 +135,10 @@ class ManagedCluster(ABC):
         self.check_host()
         return [], True
 
+    def list_warnings(self) -> list[str]:
+        """Returns what the hosts of a lab lack for its machines."""
+        return []
+
     def run_deploy(self, function: str, /, **arguments: Any) -> int:
         """Runs a deploy function on all machines. Arguments are JSON values or paths. Returns the exit code."""
         return self._finish(self.build_pyinfra().run(build_call(function, arguments), {}))

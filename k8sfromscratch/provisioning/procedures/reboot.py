@@ -1,20 +1,21 @@
-"""Reboots one machine at a time, masters first.
+"""Reboots one machine at a time, masters first. Virtual machines get a new size in the same way.
 
     etcd can spare it ─► drain ─► install updates ─► reboot ─► its services are healthy ─► uncordon
 
 It stops at the first failure, so at most one machine is down because of it. A cluster of one machine is not drained.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
 
 from k8sfromscratch.core.diagnosis.findings import list_broken
 from k8sfromscratch.core.lifecycle.rollout import ETCD
+from k8sfromscratch.provisioning import shell
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure
 from k8sfromscratch.provisioning.cluster.health_checks import list_checks
 from k8sfromscratch.provisioning.diagnosis import diagnose, fail_with, wait_or_explain
-from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.errors import CommandFailed, StepFailed
 from k8sfromscratch.provisioning.plan import Change
 from k8sfromscratch.provisioning.procedures.drain import drain, refuse_unmanaged_pods
 from k8sfromscratch.provisioning.procedures.lock import hold_lock, lock_again
@@ -36,6 +37,35 @@ def reboot_machines(names: Sequence[str], *, has_update: bool) -> Procedure:
     return Procedure("Reboot | One machine at a time", run, plan, lambda machine: hold_lock(machine.deployment))
 
 
+def _plan_resize(machine: Machine) -> Iterator[Change]:
+    if sizes := machine.data.machine_resize:
+        yield Change(machine.name, "resize", "machine", f"{sizes}; it restarts after a drain")
+
+
+def _resize_all(deployment: Deployment) -> None:
+    chosen = [each for each in deployment.machines if each.is_active and each.data.machine_resize]
+    master, chosen = _check(deployment, chosen)
+    for machine in chosen:
+        try:
+            _reboot(machine, master, has_update=False, restart=_resize)
+        except StepFailed as error:
+            raise StepFailed(
+                f"{error}\nRepair the cause, or restore the size of {machine.name} in the cluster file, and deploy again."
+                f" If it stays cordoned, run `kubectl uncordon {machine.name}`"
+            ) from error
+
+
+def _resize(machine: Machine) -> str:
+    try:
+        shell.run(machine.data.machine_resize_command, timeout_s=BOOT_S * machine.data.patience)
+    except CommandFailed as error:
+        raise StepFailed(f"{machine.name} cannot be resized: {error}") from error
+    return ""  # the earlier boot has ended already
+
+
+resize_machines = Procedure("Resize | One machine at a time", _resize_all, _plan_resize, needs_changes=True)
+
+
 def _reboot_all(deployment: Deployment, names: Sequence[str], has_update: bool) -> None:
     if unknown := {*names} - {each.name for each in deployment.machines}:
         raise StepFailed(f"{REFUSED}: the cluster has no machine {min(unknown)}")
@@ -43,7 +73,7 @@ def _reboot_all(deployment: Deployment, names: Sequence[str], has_update: bool) 
     master, chosen = _check(deployment, chosen)
     for number, machine in enumerate(chosen):
         try:
-            _reboot(machine, master, has_update)
+            _reboot(machine, master, has_update, lambda each: each.remote.reboot())
         except StepFailed as error:
             done, rest = ([each.name for each in part] for part in (chosen[:number], chosen[number:]))
             command = " ".join(("kfs cluster reboot", *["--update"] * has_update, *rest))
@@ -78,14 +108,15 @@ def _require_spare_member(machine: Machine) -> None:
     require_quorum(machine, [ETCD] if "etcd" in list_checks(machine) else [])
 
 
-def _reboot(machine: Machine, master: Machine, has_update: bool) -> None:
+def _reboot(machine: Machine, master: Machine, has_update: bool, restart: Callable[[Machine], str]) -> None:
+    """`restart` returns a text that identifies the boot which it ends."""
     _require_spare_member(machine)
     if len(machine.deployment.machines) > 1:
         drain(master.remote, machine.name)
     if has_update:
         machine.remote.update_system()
     _require_spare_member(machine)  # minutes may have passed
-    _wait_for_boot(machine, machine.remote.reboot())
+    _wait_for_boot(machine, restart(machine))
     lock_again(machine)
     checks = list_checks(machine)
     dns = checks.pop("dns", None)

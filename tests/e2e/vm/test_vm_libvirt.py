@@ -127,20 +127,6 @@ def test_a_machine_starts_with_its_configuration_and_keeps_its_disk(lab: Lab) ->
     assert lab.ssh("cat /root/kept") == "kept\n"
 
 
-def test_objects_of_others_are_rejected_and_not_changed(lab: Lab, tmp_path: Path) -> None:
-    definition = tmp_path / "network.xml"
-    definition.write_text("<network><name>kfsw-machines</name><ip address='10.75.0.1' prefix='24'/></network>")
-    virsh("net-define", str(definition))
-    try:
-        refused = lab.result(
-            "start", "master-1", LAB_NAME="kfsw", LAB_MACHINE_CIDR="10.75.0.0/24", KFS_LAB_DIR=str(tmp_path / "other")
-        )
-        assert refused.returncode != 0 and "a network 'kfsw-machines' that this lab did not create" in refused.stderr
-        assert "Traceback" not in refused.stderr
-    finally:
-        virsh("net-undefine", "kfsw-machines")
-
-
 def test_a_libvirt_that_does_not_respond_is_named(lab: Lab, tmp_path: Path) -> None:
     refused = lab.result(
         "start", "master-1", LAB_LIBVIRT_URI="qemu+unix:///system?socket=/nonexistent", KFS_LAB_DIR=str(tmp_path)
@@ -177,7 +163,7 @@ def test_missing_disk_space_is_reported_before_the_upload(lab: Lab, tmp_path: Pa
     try:
         refused = lab.result("start", "master-1", **other)
         assert (
-            refused.returncode != 0 and " MB free, and " in refused.stderr and "LAB_LIBVIRT_IMAGES" in refused.stderr
+            refused.returncode != 0 and " MB free, and " in refused.stderr and "`libvirt_images`" in refused.stderr
         ), refused.stderr
         assert list((images / "kfsu-machines").iterdir()) == []
         gone = lab.result("down", **other)

@@ -2,6 +2,7 @@
 removed afterwards.
 """
 
+import json
 import os
 import subprocess
 import tempfile
@@ -11,6 +12,7 @@ from typing import Any
 
 import pytest
 
+from k8sfromscratch.core.lifecycle.local_volumes import DIRECTORY as VOLUMES
 from k8sfromscratch.lab.providers.libvirt.box import POOL, Box
 from k8sfromscratch.provisioning.paths import ROOT
 from tests.support.programs import libvirtd
@@ -116,6 +118,36 @@ def test_up_reach_destroy(
     }
     # The machine's disk is removed. Vagrant keeps the box's disk for further machines.
     assert {volume for volume in left["volumes"] - before["volumes"] if built_box.name not in volume} == set()
+
+
+def test_a_machine_keeps_its_volumes_through_vagrants_commands(environment: dict[str, str]) -> None:
+    def describe(size_gb: int) -> dict[str, str]:
+        disks = {"data": {"size_gb": size_gb, "use": "local-volumes"}}
+        pool = {"memory_mb": size_gb << 10, "disk_gb": 10 + size_gb, "extra_disks": disks}
+        return environment | {"LAB_POOLS": json.dumps({"db": pool})}
+
+    def ssh(command: str) -> list[str]:
+        return vagrant(large, "ssh", "db-1", "--no-tty", "--command", command).split()
+
+    small, large = describe(1), describe(2)
+    try:
+        vagrant(small, "up", "db-1")
+        ssh(f"echo kept | sudo tee {VOLUMES}/file")
+        vagrant(large, "reload", "db-1")
+        sizes_kb = ssh(f"awk '/MemTotal/ {{print $2}}' /proc/meminfo; df --output=size / {VOLUMES} | tail -2")
+        assert [round(int(each) / 2**20) for each in sizes_kb] == [2, 12, 2]
+        vagrant(large, "suspend", "db-1")
+        vagrant(large, "resume", "db-1")
+        hardware_s, system_s = map(int, ssh("cat /sys/class/rtc/rtc0/since_epoch; date +%s"))
+        assert hardware_s - system_s <= 3
+        vagrant(large, "halt", "db-1")
+        with pytest.raises(pytest.fail.Exception, match="cannot shrink"):
+            vagrant(small, "up", "db-1")
+        vagrant(large, "up", "db-1")
+        assert ssh(f"cat {VOLUMES}/file") == ["kept"]
+    finally:
+        vagrant(environment, "destroy", "-f", "db-1")  # the configuration no longer has its pool
+    assert not [name for names in libvirtd.things(*OURS).values() for name in names if "db-1" in name]
 
 
 def test_two_processes_start_machines_one_after_the_other(environment: dict[str, str]) -> None:

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from k8sfromscratch.lab.providers.libvirt import image as vm_image
 from k8sfromscratch.lab.providers.libvirt.box import DEBIAN
-from k8sfromscratch.lab.providers.libvirt.provider import kvm_works
+from k8sfromscratch.lab.providers.libvirt.kvm import is_kvm_working
 
 START_TIMEOUT_S = 60
 URI = "qemu:///system"
@@ -35,7 +35,8 @@ def virsh(*words: str, check: bool = True) -> subprocess.CompletedProcess[str]:
 
 def driver() -> str:
     """Returns the driver of domains that work on this host: `kvm`, or `qemu` if KVM guests do not boot."""
-    return "kvm" if kvm_works(vm_image.ensure("", DEBIAN)) else "qemu"
+    vm_image.ensure("", DEBIAN)  # the test guest needs a kernel
+    return "kvm" if is_kvm_working() else "qemu"
 
 
 def things(*prefixes: str) -> dict[str, set[str]]:

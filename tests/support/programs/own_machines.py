@@ -18,8 +18,9 @@ from pathlib import Path
 import yaml
 
 from k8sfromscratch.lab import node_image
+from k8sfromscratch.lab.pools import Machine
 from k8sfromscratch.lab.providers.nspawn.provider import NspawnProvider
-from k8sfromscratch.lab.spec import ClusterSpec, Machine, load_spec
+from k8sfromscratch.lab.spec import ClusterSpec, load_spec
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.provisioning.paths import CACHE_DIR

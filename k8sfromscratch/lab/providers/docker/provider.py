@@ -25,12 +25,13 @@ from docker.types import IPAMConfig, IPAMPool, Mount
 
 from k8sfromscratch.lab import fixed_fields, host_ports, seed
 from k8sfromscratch.lab.host_ports import LOOPBACK, HostPort
+from k8sfromscratch.lab.pools import Machine
 from k8sfromscratch.lab.providers.base import CONTROL_PLANE_WEIGHT, Access, MachineStore, Provider
 from k8sfromscratch.lab.providers.docker import boot, daemon, image
 from k8sfromscratch.lab.providers.docker.daemon import CLUSTER_LABEL, IMAGE_LABEL, explained
 from k8sfromscratch.lab.providers.docker.store import DockerStore
 from k8sfromscratch.lab.record import LabRecord
-from k8sfromscratch.lab.spec import ClusterSpec, Machine
+from k8sfromscratch.lab.spec import ClusterSpec
 from k8sfromscratch.provisioning.artifacts import mirror
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.cluster.settings import NODE_MONITOR_GRACE_PERIOD_S
@@ -81,7 +82,7 @@ class DockerProvider(Provider):
         return True
 
     def access(self, machine: Machine) -> Access:
-        port = host_ports.get_ssh_port(self.spec.own_ports_from, machine.name)
+        port = host_ports.get_ssh_port(self.spec.own_ports_from, self.spec.machine_cidr, machine.address)
         return Access(LOOPBACK, self.home.ssh_key, self.home.known_hosts, port=port)
 
     def get_api_ports(self) -> dict[str, int]:
@@ -201,8 +202,8 @@ class DockerProvider(Provider):
                 self._network: self.client.api.create_endpoint_config(ipv4_address=str(machine.address))
             },
             ports=ports,
-            mem_limit=self.spec.memory_mb << 20,
-            memswap_limit=self.spec.memory_mb << 20,
+            mem_limit=machine.memory_mb << 20,
+            memswap_limit=machine.memory_mb << 20,
             cpu_shares=CPU_SHARES * (CONTROL_PLANE_WEIGHT if machine.role == "master" else 1),
             **SYSTEMD_OPTIONS,
         )

@@ -17,10 +17,11 @@ from docker import DockerClient
 from docker.errors import NotFound
 from docker.types import Mount
 
+from k8sfromscratch.lab.pools import Machine
 from k8sfromscratch.lab.providers.base import MachineStore, Part
 from k8sfromscratch.lab.providers.docker import boot, daemon
 from k8sfromscratch.lab.providers.docker.daemon import CLUSTER_LABEL, IMAGE_LABEL, explained
-from k8sfromscratch.lab.spec import ClusterSpec, Machine
+from k8sfromscratch.lab.spec import ClusterSpec
 from k8sfromscratch.provisioning.errors import CommandFailed, LabError
 
 REPOSITORY = "repository"

@@ -22,7 +22,8 @@ from pathlib import Path
 from k8sfromscratch.component_base.interrupts import raise_on_signals
 from k8sfromscratch.lab import node_image, seed
 from k8sfromscratch.lab.command import run_command
-from k8sfromscratch.lab.providers.libvirt.host import Host, Pool
+from k8sfromscratch.lab.providers.libvirt.host import Host
+from k8sfromscratch.lab.providers.libvirt.storage import Pool
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 from k8sfromscratch.provisioning.paths import CACHE_DIR
 from k8sfromscratch.provisioning.shell import run

@@ -28,11 +28,11 @@ from contextlib import suppress
 from pathlib import Path
 
 from k8sfromscratch.lab import fixed_fields, network, node_image, seed
+from k8sfromscratch.lab.pools import Machine
 from k8sfromscratch.lab.providers.base import CONTROL_PLANE_WEIGHT, MachineStore, Provider
 from k8sfromscratch.lab.providers.nspawn import cgroups, disk, image_store
 from k8sfromscratch.lab.providers.nspawn.store import NEW_NAME_SERVERS, NspawnStore
 from k8sfromscratch.lab.record import LabRecord, MachineRecord
-from k8sfromscratch.lab.spec import Machine
 from k8sfromscratch.linux.cgroups import limit_memory
 from k8sfromscratch.linux.processes import ProcessId
 from k8sfromscratch.provisioning.artifacts import layers
@@ -201,7 +201,7 @@ class NspawnProvider(Provider):
             file.write_text(text)
             file.chmod(mode)
         if self.spec.disk_gb:
-            disk.create(fresh, self.spec.disk_gb, store)
+            disk.create(fresh, machine.disk_gb, store)
             for part in ("upper", "work", "containerd", "docker"):
                 shutil.rmtree(fresh / part)
         with LabRecord.locked(self.home) as record:
@@ -224,7 +224,7 @@ class NspawnProvider(Provider):
         # exists.
         attempt(["ip", "link", "delete", f"vb-{full_name}"])
         joins = cgroups.create(full_name)
-        limit_memory(full_name, self.spec.memory_mb << 20)
+        limit_memory(full_name, machine.memory_mb << 20)
         command = self._build_boot_command(machine, known)
         console = self.home.machines / f"{machine.name}.console"
         console.touch(mode=0o600)

@@ -1,9 +1,11 @@
 """Hooks that the Vagrantfile runs when machines start and stop. They deploy the cluster, so that `vagrant up` is
 sufficient.
 
-    before up NAME    starting   marks the machine as not running
-    after up NAME     started    marks it as running; deploys the cluster if all machines are running
-    after destroy     gone       deletes its files, and with the last machine the certificates and the kubeconfig
+    before up, reload or resume       check      checks the host and the configuration
+                                      starting   marks the machine as not running
+    after them                        booted     grows its disks, and notes its sizes
+    after them, and after provision   started    marks it as running; deploys the cluster if all machines are running
+    after destroy                     gone       deletes its files, and with the last machine those of the cluster
 
 Vagrant starts machines in parallel and has no hook that runs after the last one. Therefore each hook checks the other
 machines under a lock, and the one that finds all running deploys. The file `up/NAME` contains the ID of the started
@@ -19,13 +21,17 @@ from pathlib import Path
 
 from rich.console import Console
 
+from k8sfromscratch.lab import created
 from k8sfromscratch.lab.command import run_command
+from k8sfromscratch.lab.pools import Machine
 from k8sfromscratch.lab.providers.base import answers_ssh
+from k8sfromscratch.lab.providers.vagrant import hypervisor
 from k8sfromscratch.lab.providers.vagrant import machines as vagrant
-from k8sfromscratch.lab.spec import ClusterSpec, Machine, load_spec
+from k8sfromscratch.lab.providers.vagrant.provider import VagrantProvider
+from k8sfromscratch.lab.spec import ClusterSpec
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
-from k8sfromscratch.provisioning.errors import NotReady
+from k8sfromscratch.provisioning.errors import NotReady, SpecError
 from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.provisioning.runner.run import Outcome, Pyinfra
 
@@ -33,6 +39,33 @@ from k8sfromscratch.provisioning.runner.run import Outcome, Pyinfra
 def _deploy(home: ClusterHome) -> Outcome:
     console = Console(highlight=False, soft_wrap=True)
     return Pyinfra(ROOT / "inventories/vagrant.py", ROOT, home.logs, console).run(["deploy.py"], {})
+
+
+def check(provider: VagrantProvider, hypervisor_name: str, vagrant_home: Path) -> None:
+    """Raises LabError before Vagrant creates or changes anything."""
+    provider.check_changes()
+    if hypervisor_name == "libvirt":
+        hypervisor.check_libvirt(provider.spec)
+        hypervisor.check_own_box(provider.spec.box, vagrant_home)
+    elif hypervisor_name == "virtualbox":
+        hypervisor.check_virtualbox(provider.spec)
+    else:
+        raise SpecError(f"Vagrant's provider {hypervisor_name} is not supported: use libvirt or virtualbox")
+    for warning in provider.list_warnings():
+        print(f"Warning: {warning}", file=sys.stderr)
+    existing = provider.list_existing()
+    for machine in provider.spec.machines:
+        if machine.name not in existing:
+            created.save(provider.directory, machine)
+
+
+def apply_sizes(provider: VagrantProvider, name: str) -> None:
+    wanted = actual = provider.spec.machine(name)
+    if vagrant.is_libvirt_machine(provider.variables, name):
+        actual = hypervisor.grow_disks(provider.spec, wanted, vagrant.machine_id(provider.variables, name))
+    created.save(provider.directory, actual)
+    if sizes := created.describe_resize(actual, wanted):
+        print(f"{name} needs a restart for {sizes}: `vagrant reload {name}`, or with a drain `kfs cluster apply`")
 
 
 def mark_stopped(name: str) -> None:
@@ -97,11 +130,14 @@ def _lock_directory() -> Iterator[Path]:
 
 def _run(argv: Sequence[str]) -> int:
     match list(argv):
+        case ["check", hypervisor_name, vagrant_home]:
+            check(VagrantProvider.load(), hypervisor_name, Path(vagrant_home))
+        case ["booted", name]:
+            apply_sizes(VagrantProvider.load(), name)
         case ["starting", name]:
-            load_spec().machine(name)  # an invalid configuration is reported before Vagrant creates the machine
             mark_stopped(name)
         case ["started", name]:
-            return deploy_if_all_run(name, load_spec())
+            return deploy_if_all_run(name, VagrantProvider.load().spec)
         case ["gone", name]:
             remove_machine_files(name)
         case _:

@@ -4,15 +4,20 @@ The Vagrantfile creates the machines and deploys the cluster (`lab.providers.vag
 lab's machines, such as the end-to-end tests, also works with Vagrant's machines.
 """
 
+import os
 import sys
 import time
 from pathlib import Path
 from typing import Any
 
+from k8sfromscratch.lab import created
+from k8sfromscratch.lab.pools import Machine, Role
 from k8sfromscratch.lab.providers.base import Access, Provider, answers_ssh
-from k8sfromscratch.lab.providers.libvirt.host import Host
+from k8sfromscratch.lab.providers.libvirt.guests import list_shortages
+from k8sfromscratch.lab.providers.libvirt.storage import read_local_free_bytes
+from k8sfromscratch.lab.providers.vagrant import hypervisor
 from k8sfromscratch.lab.providers.vagrant import machines as vagrant
-from k8sfromscratch.lab.spec import Machine, Role
+from k8sfromscratch.lab.spec import load_spec
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import NotReady, SpecError
 from k8sfromscratch.provisioning.paths import IS_CHECKOUT, PACKAGE, ROOT
@@ -27,12 +32,34 @@ class VagrantProvider(Provider):
     inventory = "inventories/vagrant.py"
     programs = {"vagrant": "vagrant vagrant-libvirt"}
 
+    @classmethod
+    def load(cls) -> "VagrantProvider":
+        """Returns the provider of the Vagrantfile, which ignores the field `provider`."""
+        return cls(load_spec(fixed_fields={"provider": "vagrant"}), ClusterHome.of_lab())
+
     @property
     def directory(self) -> Path:
         return vagrant.directory(self.variables)
 
     def has_state(self) -> bool:
         return vagrant.dotfile(self.variables).exists()
+
+    def list_existing(self) -> list[str]:
+        return sorted(file.parts[-3] for file in vagrant.dotfile(self.variables).glob("machines/*-[0-9]*/*/id"))
+
+    def _guess_machine(self, name: str) -> Machine:
+        return self.spec.build_machine(name)
+
+    def check_changes(self) -> None:
+        """The home's record may belong to `make lab`."""
+        created.check(
+            {name: self.find_machine(name) for name in self.list_existing()}, self.spec.machines, self.spec.traits
+        )
+
+    def list_warnings(self) -> list[str]:
+        memory_mb = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") >> 20
+        free_bytes = read_local_free_bytes(Path(self.spec.libvirt_images))
+        return list(list_shortages("this host", self.spec.machines, memory_mb, free_bytes))
 
     def describe_lab(self) -> dict[str, Any]:
         """`vagrant up` ignores the field `provider`. The home of its cluster is in Vagrant's directory."""
@@ -53,8 +80,7 @@ class VagrantProvider(Provider):
         """Returns the running machines. Raises NotReady if no machine runs."""
         if not (running := vagrant.list_running_machines(self.variables)):
             raise NotReady("Vagrant has no running machine: run `vagrant up` or `kfs cluster apply` first")
-        machines = map(self.spec.machine, running)
-        return [self._build_host(machine) for machine in machines if machine.role == role]
+        return [self._build_host(each) for each in self.spec.machines if each.role == role and each.name in running]
 
     def _build_host(self, machine: Machine) -> tuple[str, dict[str, Any]]:
         data = {
@@ -65,6 +91,8 @@ class VagrantProvider(Provider):
             "node_address": str(machine.address),
             "_sudo": True,
         }
+        if "KFS_VAGRANT_RUN" not in self.variables:  # a command of Vagrant keeps others from restarting its machines
+            data |= self._build_resize_data(machine)
         # This connector detects machines that end during the deployment, and explains why a machine cannot be reached.
         return f"@own/{machine.name}", data
 
@@ -104,7 +132,7 @@ class VagrantProvider(Provider):
     def stop(self, machine: Machine, *, power_off: bool = False) -> None:
         if power_off and vagrant.is_libvirt_machine(self.variables, machine.name):
             # vagrant-libvirt's `halt --force` does the same as `halt`, and fails if the shutdown takes a minute.
-            Host(self.variables.get("LIBVIRT_DEFAULT_URI", "qemu:///system")).power_off(self.qualify(machine.name))
+            hypervisor.virsh(self.spec, "destroy", vagrant.machine_id(self.variables, machine.name))
         else:
             self._run("halt", *(["--force"] if power_off else []), machine.name)
 

@@ -2,31 +2,45 @@
 
 import json
 import sys
-from pathlib import Path
+from collections.abc import Callable
 from typing import Any
 
 from k8sfromscratch.lab.providers.base import VM_MASTER_WEIGHT
 from k8sfromscratch.lab.providers.libvirt import box
-from k8sfromscratch.lab.spec import ClusterSpec, load_spec
-from k8sfromscratch.provisioning.errors import SpecError
+from k8sfromscratch.lab.providers.libvirt.guests import build_start_script
+from k8sfromscratch.lab.providers.libvirt.kvm import is_kvm_working
+from k8sfromscratch.lab.providers.vagrant.provider import VagrantProvider
+from k8sfromscratch.provisioning.errors import LabError
 
-KVM_DEVICE = Path("/dev/kvm")
+NO_SEED = "systemd.mask=lab-seed.service"
+"""Our box would unpack its second disk as a seed. With Vagrant, that is an extra disk."""
+MACHINE_FIELDS = {"name", "address", "cpus", "memory_mb", "extra_disks"}
 
 
-def build_settings(spec: ClusterSpec, has_kvm: bool) -> dict[str, Any]:
-    weights = {"master": VM_MASTER_WEIGHT, "worker": 1}
-    driver = spec.driver if spec.driver != "auto" else "kvm" if has_kvm else "qemu"
-    return spec.model_dump(mode="json", include={"name", "box", "memory_mb", "cpus", "management_cidr"}) | {
+def build_settings(provider: VagrantProvider, has_kvm: Callable[[], bool]) -> dict[str, Any]:
+    """Also lists the machines that have left the configuration, because Vagrant can remove only those that it knows."""
+    spec = provider.spec
+    driver = spec.driver if spec.driver != "auto" else "kvm" if has_kvm() else "qemu"
+    surplus = map(provider.find_machine, spec.surplus(provider.list_existing()))
+    return spec.model_dump(mode="json", include={"name", "box", "management_cidr", "libvirt_uri"}) | {
         "driver": driver,
         # Other boxes have a boot loader.
-        "kernel_options": box.get_kernel_options(driver) if spec.box.startswith(box.PREFIX) else None,
+        "kernel_options": f"{box.get_kernel_options(driver)} {NO_SEED}" if spec.box.startswith(box.PREFIX) else None,
         "netmask": str(spec.machine_cidr.netmask),
-        "machines": [machine.model_dump(mode="json") | {"weight": weights[machine.role]} for machine in spec.machines],
+        "machines": [
+            {
+                **machine.model_dump(mode="json", include=MACHINE_FIELDS),
+                "weight": VM_MASTER_WEIGHT if machine.role == "master" else 1,
+                "is_wanted": machine in spec.machines,
+                "start_script": build_start_script(machine),
+            }
+            for machine in (*spec.machines, *surplus)
+        ],
     }
 
 
 if __name__ == "__main__":
     try:
-        print(json.dumps(build_settings(load_spec(), KVM_DEVICE.exists())))
-    except SpecError as error:
+        print(json.dumps(build_settings(VagrantProvider.load(), is_kvm_working)))
+    except LabError as error:
         sys.exit(str(error))

@@ -13,7 +13,7 @@ class Section(BaseModel):
     model_config = ConfigDict(extra="forbid", frozen=True, allow_inf_nan=False)
 
 
-def _parse_yaml(value: Any) -> Any:
+def parse_yaml(value: Any) -> Any:
     if not isinstance(value, str):
         return value
     try:
@@ -24,11 +24,11 @@ def _parse_yaml(value: Any) -> Any:
 
 def _split(value: Any) -> Any:
     if isinstance(value, str) and value.lstrip().startswith("["):
-        return _parse_yaml(value)
+        return parse_yaml(value)
     return [word.strip() for word in value.split(",") if word.strip()] if isinstance(value, str) else value
 
 
-FROM_YAML = BeforeValidator(_parse_yaml)
+FROM_YAML = BeforeValidator(parse_yaml)
 """Lets a list or a mapping also be YAML text, because variables and pyinfra's `--data` contain only text."""
 FROM_COMMAS = BeforeValidator(_split)
 """Lets a list of words also be a text with commas."""

@@ -14,7 +14,7 @@ from itertools import pairwise
 
 import pytest
 
-from k8sfromscratch.lab.spec import Machine
+from k8sfromscratch.lab.pools import Machine
 from tests.e2e.lab.conftest import Lab, Namespace, in_url
 from tests.e2e.lab.workloads import service, web
 

@@ -1,11 +1,16 @@
 """Cloud images of the user: the data for cloud-init, and images that are rejected before anything is created."""
 
+import hashlib
 import io
 import json
 import subprocess
+import threading
 from collections.abc import Callable
+from functools import partial
+from http.server import HTTPServer, SimpleHTTPRequestHandler
 from pathlib import Path
 
+import jsonschema_rs
 import pycdlib
 import pytest
 import yaml
@@ -110,3 +115,35 @@ def test_a_file_that_is_not_an_image_is_rejected_by_name(images: Path) -> None:
     qemu_img("create", "-f", "qcow2", "-b", below, "-F", "qcow2", layer)
     with pytest.raises(SpecError, match=r"layer\.qcow2: it needs the backing file .*below\.qcow2"):
         vm_image.ensure(str(layer), "bookworm")
+
+
+def test_an_image_is_downloaded_once_and_only_with_its_checksum(images: Path) -> None:
+    qemu_img("create", "-f", "qcow2", file := images / "cloud.img", "8M")
+    checksum = f"sha512:{hashlib.sha512(file.read_bytes()).hexdigest()}"
+    with HTTPServer(("127.0.0.1", 0), partial(SimpleHTTPRequestHandler, directory=str(images))) as server:
+        threading.Thread(target=server.serve_forever).start()
+        url = f"http://127.0.0.1:{server.server_port}/cloud.img"
+        try:
+            with pytest.raises(SpecError, match=f"it has the checksum {checksum}"):
+                vm_image.ensure(url, "bookworm", f"sha512:{'0' * 128}")
+            assert list((images / "cache/cloud-image").iterdir()) == []
+            image = vm_image.ensure(url, "bookworm", checksum)
+        finally:
+            server.shutdown()
+    assert image.size_bytes == 8 << 20
+    assert vm_image.ensure(url, "bookworm", checksum) == image
+
+
+def test_the_seed_fits_the_schema_of_debians_cloud_init(
+    home: ClusterHome, spec: ClusterSpec, needs: Callable[..., None]
+) -> None:
+    """The package is only unpacked, because it would configure this host at its next start."""
+    needs("apt-get")
+    subprocess.run(
+        "apt-get -qq download cloud-init && dpkg -x cloud-init*.deb .", shell=True, cwd=home.path, check=True
+    )
+    (schema,) = home.path.glob("usr/**/schema-cloud-config-v1.json")
+    user_data = seed.cloud_init(spec, home, spec.machines[0], MAC, name_servers="")["user-data"]
+    validator = jsonschema_rs.Draft4Validator(json.loads(schema.read_text()))
+    validator.validate(yaml.safe_load(user_data))
+    assert not validator.is_valid({"locale": 1})

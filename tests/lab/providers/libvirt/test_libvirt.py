@@ -1,255 +1,265 @@
-"""The libvirt provider with a replacement for the bindings: objects of others are rejected and remain, and a lab can be
-removed after any interruption.
+"""The provider with two real libvirt daemons. The disks are empty, so nothing boots: `tests/e2e/vm` tests the guests.
 
-`tests/e2e/vm/test_vm_libvirt.py` tests it with a real libvirt.
+libvirt checks each definition against its schema.
 """
 
-import re
+import json
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
+from xml.etree import ElementTree
 
 import pytest
 
-from k8sfromscratch.lab.providers.libvirt import host as libvirt_host
-from k8sfromscratch.lab.providers.libvirt.host import Host, Pool, render
-from k8sfromscratch.lab.providers.libvirt.image import VmImage
+from k8sfromscratch.lab import created
+from k8sfromscratch.lab.providers.libvirt import image as vm_image
 from k8sfromscratch.lab.providers.libvirt.provider import LibvirtProvider
-from k8sfromscratch.lab.record import LabRecord, LibvirtRecord, MachineRecord
+from k8sfromscratch.lab.record import LabRecord
 from k8sfromscratch.lab.spec import ClusterSpec
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
-from k8sfromscratch.provisioning.errors import CommandFailed, LabError
+from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.provisioning.shell import run
+from tests.support.programs.libvirt_hosts import BRIDGE, IMAGES, LibvirtHost, run_host
 
-ABSENT, INACTIVE = 1, 2
+pytestmark = pytest.mark.timeout(600)
 
-
-class Refused(Exception):
-    """Replaces libvirtError."""
-
-    def __init__(self, code: int, said: str) -> None:
-        super().__init__(said)
-        self.code = code
-
-    def get_error_code(self) -> int:
-        return self.code
+MASTER, POOL = "kfs-master-1", "kfs-machines"
+IMAGE_GB = 20
+Lab = Callable[..., LibvirtProvider]
 
 
-class Thing:
-    """A domain, network or storage pool in `kept`."""
+class Guestless(LibvirtProvider):
+    """Does not wait for an operating system."""
 
-    def __init__(self, kept: dict[str, "Thing"], xml: str) -> None:
-        named = re.search("<name>(.+?)</name>", xml)
-        assert named is not None
-        self.kept, self.xml, self.called, self.active, self.content = kept, xml, named[1], False, set[str]()
-        self.scheduler: dict[str, int] = {"cpu_shares": 1024}
-        kept[self.called] = self
-
-    def XMLDesc(self, _flags: int = 0) -> str:
-        return self.xml
-
-    def schedulerParameters(self) -> dict[str, int]:
-        return self.scheduler
-
-    def setSchedulerParameters(self, values: dict[str, int]) -> None:
-        self.scheduler |= values
-
-    def isActive(self) -> bool:
-        return self.active
-
-    def build(self, _flags: int) -> None:
+    def _finish_boot(self, *arguments: object) -> None:
         pass
 
-    def create(self, _flags: int = 0) -> None:
-        self.active = True
 
-    def destroy(self) -> None:
-        self.active = False
-
-    def undefine(self) -> None:
-        del self.kept[self.called]
-
-    # -- methods of pools
-
-    def _running(self) -> None:
-        if not self.active:
-            raise Refused(INACTIVE, f"storage pool '{self.called}' is not active")
-
-    def refresh(self, _flags: int) -> None:
-        self._running()
-
-    def listVolumes(self) -> list[str]:
-        self._running()
-        return sorted(self.content)
-
-    def delete(self, _flags: int) -> None:
-        assert not self.content, "its directory must be empty"
-
-    def storageVolLookupByName(self, name: str) -> Any:
-        self._running()
-        if name not in self.content:
-            raise Refused(ABSENT, f"no volume {name}")
-        return SimpleNamespace(delete=lambda _flags: self.content.remove(name), path=lambda: f"/pool/{name}")
+@pytest.fixture(scope="module")
+def host(needs: Callable[..., None]) -> Iterator[LibvirtHost]:
+    needs("libvirtd", "virsh", "qemu-system-x86_64", root=True)
+    with run_host("a") as running:
+        yield running
 
 
-class Libvirt:
-    """Replaces the bindings and their connection."""
-
-    VIR_ERR_NO_DOMAIN = VIR_ERR_NO_NETWORK = VIR_ERR_NO_STORAGE_POOL = VIR_ERR_NO_STORAGE_VOL = ABSENT
-    libvirtError = Refused
-
-    def __init__(self) -> None:
-        self.domains: dict[str, Thing] = {}
-        self.networks: dict[str, Thing] = {}
-        self.pools: dict[str, Thing] = {}
-        self.lookupByName = self._finder(self.domains)
-        self.networkLookupByName = self._finder(self.networks)
-        self.storagePoolLookupByName = self._finder(self.pools)
-
-    def open(self, _uri: str) -> "Libvirt":
-        return self
-
-    def registerErrorHandler(self, _handler: Any, _context: Any) -> None:
-        pass
-
-    @staticmethod
-    def _finder(kept: dict[str, Thing]) -> Callable[[str], Thing]:
-        def look_up(name: str) -> Thing:
-            if name not in kept:
-                raise Refused(ABSENT, f"no {name}")
-            return kept[name]
-
-        return look_up
-
-    def defineXML(self, xml: str) -> Thing:
-        return Thing(self.domains, xml)
-
-    def networkDefineXML(self, xml: str) -> Thing:
-        return Thing(self.networks, xml)
-
-    def storagePoolDefineXML(self, xml: str, _flags: int) -> Thing:
-        return Thing(self.pools, xml)
+@pytest.fixture(scope="module")
+def second(host: LibvirtHost) -> Iterator[LibvirtHost]:
+    with run_host("b") as running:
+        yield running
 
 
 @pytest.fixture
-def there(monkeypatch: pytest.MonkeyPatch) -> Libvirt:
-    libvirt = Libvirt()
-    monkeypatch.setattr(libvirt_host, "_bindings", lambda: libvirt)
-    monkeypatch.setattr(libvirt_host, "_run_in_thread", lambda work: work())
-    return libvirt
+def lab(host: LibvirtHost, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Lab]:
+    """Returns the provider of a new command for a file with these fields. In the end, the host must be empty."""
+    monkeypatch.setattr(vm_image, "CACHE_DIR", tmp_path / "cache")
+    run(["qemu-img", "create", "-f", "qcow2", image := tmp_path / "image.qcow2", f"{IMAGE_GB}G"])
+    values = {"provider": "libvirt", "libvirt_uri": host.uri, "image": str(image), "driver": "qemu", "workers": 0}
+    values |= {"memory_mb": 512, "cpus": 1, "machine_cidr": "198.18.51.0/24"}
+
+    def build(**fields: Any) -> LibvirtProvider:
+        spec = ClusterSpec.model_validate(values | fields)
+        return Guestless(spec, ClusterHome(tmp_path / spec.name))
+
+    yield build
+    build().tear_down()
+    assert host.list_objects() == set()
 
 
-@pytest.fixture
-def record(monkeypatch: pytest.MonkeyPatch) -> LabRecord:
-    kept = LabRecord()
-
-    @contextmanager
-    def locked(_class: type[LabRecord], _home: ClusterHome) -> Iterator[LabRecord]:
-        yield kept
-
-    monkeypatch.setattr(LabRecord, "load", lambda _home: kept.model_copy(deep=True))
-    monkeypatch.setattr(LabRecord, "locked", classmethod(locked))
-    return kept
-
-
-def domain(name: str, lab: str = "") -> str:
-    made_by = f'<metadata><lab xmlns="{libvirt_host.NAMESPACE}">{lab}</lab></metadata>' if lab else ""
-    return f"<domain><name>{name}</name>{made_by}</domain>"
-
-
-def network(name: str, lab: str) -> str:
-    return render("network", network=name, lab=lab, bridge="kfs-br0", gateway="10.89.0.1", prefix_length=24)
-
-
-def deployed(there: Libvirt, record: LabRecord) -> LibvirtProvider:
-    """A lab `kfs` with one machine."""
-    provider = LibvirtProvider(ClusterSpec(provider="libvirt", workers=0), ClusterHome.of_lab())
-    record.libvirt = LibvirtRecord(uri="qemu:///system", network="kfs-machines", pool="kfs-machines")
-    record.machines["master-1"] = MachineRecord(root="kfs-master-1")
-    host = Host("qemu:///system")
-    host.ensure("network", "kfs-machines", "kfs", network("kfs-machines", "kfs"))
-    Pool(host, "kfs-machines").ensure("/var/lib/libvirt/images/kfs-machines")
-    there.pools["kfs-machines"].content.update(("disk-1", "master-1.qcow2", "master-1.seed"))
-    host.ensure("domain", "kfs-master-1", "kfs", domain("kfs-master-1", "kfs"))
+def define(provider: LibvirtProvider) -> LibvirtProvider:
+    for machine in provider.spec.machines:
+        provider.define(machine)
     return provider
 
 
-def test_everything_that_was_created_is_removed(there: Libvirt, record: LabRecord) -> None:
-    deployed(there, record).tear_down()
-    assert (there.domains, there.networks, there.pools) == ({}, {}, {})
-    assert record.machines == {} and record.libvirt is None
+def start(provider: LibvirtProvider) -> LibvirtProvider:
+    assert provider.ensure(provider.spec.machines[0])
+    return provider
 
 
-def test_a_lab_can_be_removed_after_a_restart_of_the_host(there: Libvirt, record: LabRecord) -> None:
-    """After a restart, libvirt does not start the pool, and a stopped pool removes nothing."""
-    provider = deployed(there, record)
-    for thing in (*there.domains.values(), *there.networks.values(), *there.pools.values()):
-        thing.active = False
-    with pytest.raises(CommandFailed, match="is not active"):
-        Pool(Host("qemu:///system"), "kfs-machines").remove_volume("disk-1")
-    provider.tear_down()
-    assert (there.domains, there.networks, there.pools) == ({}, {}, {})
+def locate(host: LibvirtHost, volume: str, pool: str = POOL) -> Path:
+    return host.directory / IMAGES / pool / volume
 
 
-def test_a_surplus_machine_can_be_removed_after_a_restart_of_the_host(there: Libvirt, record: LabRecord) -> None:
-    provider = deployed(there, record)
-    there.pools["kfs-machines"].active = False
-    provider.remove("master-1")
-    assert there.domains == {} and there.pools["kfs-machines"].content == {"disk-1"}
+def read_size_gb(host: LibvirtHost, volume: str) -> int:
+    return vm_image.inspect_disk(locate(host, volume)).size_bytes >> 30
 
 
-def test_objects_of_others_are_rejected_and_remain(there: Libvirt, record: LabRecord) -> None:
-    """They are in the record, because entries are written before the object is created."""
-    provider = deployed(there, record)
-    there.domains["kfs-master-1"].xml = domain("kfs-master-1")
-    there.networks["kfs-machines"].xml = network("kfs-machines", "another")
-    with pytest.raises(
-        LabError, match="a domain 'kfs-master-1' that this lab did not create: remove it, or set another `name`"
-    ):
-        Host("qemu:///system").ensure("domain", "kfs-master-1", "kfs", domain("kfs-master-1", "kfs"))
-    with pytest.raises(LabError, match="a network 'kfs-machines' that this lab did not create"):
-        Host("qemu:///system").ensure("network", "kfs-machines", "kfs", network("kfs-machines", "kfs"))
-    provider.tear_down()
-    assert there.domains["kfs-master-1"].active and there.networks["kfs-machines"].active
-    assert there.pools == {}
+def use_disk(host: LibvirtHost, action: str, volume: str, pool: str = POOL) -> None:
+    """`write` stores a pattern, and `read` fails without it."""
+    host.run("qemu-io", "-c", f"{action} -P 7 1M 64k", f"/{IMAGES}/{pool}/{volume}")
 
 
-def test_a_pool_in_another_directory_is_rejected_before_it_is_recorded(
-    home: ClusterHome, there: Libvirt, record: LabRecord, tmp_path: Path
+def with_disk(size_gb: int) -> dict[str, Any]:
+    return {"master": {"extra_disks": {"data": {"size_gb": size_gb}}}}
+
+
+@pytest.mark.parametrize(("disk_gb", "expected_gb"), [(10, IMAGE_GB), (40, 40)])
+def test_a_disk_has_its_size_and_never_cuts_the_image_off(
+    lab: Lab, host: LibvirtHost, disk_gb: int, expected_gb: int
 ) -> None:
-    Thing(there.pools, "<pool type='dir'><name>kfs-machines</name><target><path>/srv/theirs</path></target></pool>")
-    provider = LibvirtProvider(ClusterSpec(provider="libvirt"), home)
-    with pytest.raises(
-        LabError,
-        match=(
-            r"a storage pool 'kfs-machines' in /srv/theirs, not in /var/lib/libvirt/images/kfs-machines: .* set"
-            r" another `name`"
-        ),
-    ):
-        provider._ensure_shared(VmImage("tag", tmp_path / "disk"))
-    assert record == LabRecord()
+    define(lab(disk_gb=disk_gb))
+    assert read_size_gb(host, "master-1.qcow2") == expected_gb
 
 
-def test_the_labs_own_pool_is_recognized(there: Libvirt, record: LabRecord) -> None:
-    deployed(there, record)
-    pool = Pool(Host("qemu:///system"), "kfs-machines")
-    pool.check("/var/lib/libvirt//images/kfs-machines/")
-    with pytest.raises(LabError, match="kfs-machines"):
-        pool.check("/var/lib/libvirt/images/other")
+def test_qemu_passes_each_sync_to_the_hosts_disk(lab: Lab, host: LibvirtHost) -> None:
+    start(lab(pools=with_disk(1), ip_families="ipv4,ipv6"))
+    disks = json.loads(host.virsh("qemu-monitor-command", MASTER, '{"execute": "query-block"}'))["return"]
+    assert [disk["inserted"]["cache"]["no-flush"] for disk in disks] == [False] * 3
+
+
+def test_a_machine_that_is_off_gets_new_sizes_and_keeps_its_data(lab: Lab, host: LibvirtHost) -> None:
+    define(lab(pools=with_disk(1)))
+    use_disk(host, "write", "master-1.data.qcow2")
+    larger = lab(pools=with_disk(3), disk_gb=30, memory_mb=640, cpus=2, image="/no/longer/there")
+    ((_, data),) = larger.list_hosts("master")
+    assert data["machine_resize"].startswith("cpus from 1 to 2, memory_mb from 512 to 640, disk_gb from 10 to 30, ")
+    define(larger)
+    assert [read_size_gb(host, f"master-1{disk}.qcow2") for disk in ("", ".data")] == [30, 3]
+    use_disk(host, "read", "master-1.data.qcow2")
+    domain = ElementTree.fromstring(host.virsh("dumpxml", MASTER))
+    assert (domain.findtext("vcpu"), domain.findtext("memory")) == ("2", str(640 << 10))
+    assert "machine_resize" not in larger.list_hosts("master")[0][1]
+    with pytest.raises(LabError, match="cannot shrink"):
+        start(lab(pools=with_disk(3)))
+
+
+@pytest.mark.parametrize("command", ["suspend", "managedsave"])
+def test_a_suspended_machine_continues_with_its_old_size(lab: Lab, host: LibvirtHost, command: str) -> None:
+    start(lab())
+    host.virsh(command, MASTER)
+    assert lab().names() == {"master-1": False}
+    larger = start(lab(memory_mb=640))
+    assert larger.names() == {"master-1": True}
+    assert larger.describe_resize(larger.spec.machines[0]) == "memory_mb from 512 to 640"
+
+
+@pytest.mark.parametrize("command", ["suspend", "managedsave", "snapshot-create-as"])
+def test_a_machine_can_be_removed_in_any_state(lab: Lab, host: LibvirtHost, command: str) -> None:
+    start(lab())
+    host.virsh(command, MASTER)
+    lab().remove("master-1")
+    assert not [name for name in host.list_objects() if "master" in name]
+
+
+@pytest.mark.parametrize("pool", [{"firmware": "uefi"}, {"architecture": "arm64"}])
+def test_machines_with_uefi_start(lab: Lab, host: LibvirtHost, pool: dict[str, str]) -> None:
+    start(lab(pools={"master": pool}))
+    assert "pflash" in host.virsh("dumpxml", MASTER)
+
+
+@pytest.mark.parametrize("autostart", [False, True])
+def test_machines_can_start_with_their_host(lab: Lab, host: LibvirtHost, autostart: bool) -> None:
+    start(lab(autostart=autostart))
+    host.power_off()
+    host.boot()
+    assert lab().names() == {"master-1": autostart}
+
+
+def test_the_users_changes_and_disks_remain(lab: Lab, host: LibvirtHost) -> None:
+    define(lab())
+    host.virsh("desc", MASTER, "mine")
+    define(lab())
+    assert host.virsh("desc", MASTER).strip() == "mine"
+    host.virsh("vol-create-as", POOL, "master-1.mine.qcow2", "1M")
+    host.virsh("attach-disk", MASTER, f"/{IMAGES}/{POOL}/master-1.mine.qcow2", "vdz", "--config")
+    with pytest.raises(LabError, match=r"it would lose the disk .*mine"):
+        lab(cpus=2).check_changes()
+    lab().tear_down()
+    assert host.list_objects() == {f"pool/{POOL}", "master-1.mine.qcow2"}
+    host.virsh("vol-delete", "master-1.mine.qcow2", POOL)
+    define(lab())
+
+
+@pytest.mark.parametrize(
+    ("prefix", "name", "xml"),
+    [
+        ("", MASTER, "<domain type='qemu'>{}<memory>9999</memory><os><type>hvm</type></os></domain>"),
+        ("net-", POOL, "<network>{}</network>"),
+        ("pool-", POOL, "<pool type='dir'>{}<target><path>/run/theirs</path></target></pool>"),
+    ],
+    ids=["domain", "network", "pool"],
+)
+def test_objects_of_others_are_refused_and_remain(
+    lab: Lab, host: LibvirtHost, tmp_path: Path, prefix: str, name: str, xml: str
+) -> None:
+    (file := tmp_path / "theirs.xml").write_text(xml.format(f"<name>{name}</name>"))
+    host.virsh(f"{prefix}define", file)
+    before = host.list_objects()
+    with pytest.raises(LabError, match="set another `name`"):
+        start(lab())
+    assert not lab().has_state()
+    if prefix != "pool-":
+        lab().recover()
+    lab().tear_down()
+    assert host.list_objects() == before
+    host.virsh(f"{prefix}undefine", name)
+
+
+def test_an_unreachable_host_keeps_its_machines(lab: Lab, host: LibvirtHost, second: LibvirtHost) -> None:
+    fields = {"masters": 3, "libvirt_bridge": BRIDGE, "pools": {"far": {"libvirt_uri": second.uri}}}
+    define(lab(**fields))
+    assert second.virsh("list", "--all", "--name").split() == ["kfs-far-1", "kfs-master-2"]
+    second.power_off()
+    provider = start(lab(**fields))
+    assert provider.names() == {"master-1": True, "master-2": False, "master-3": False, "far-1": False}
+    for command in (provider.tear_down, lambda: provider.remove("far-1"), lambda: provider.is_running("far-1")):
+        with pytest.raises(LabError, match=r"libvirt does not respond at .*b\.sock"):
+            command()
+    assert len(provider.list_existing()) == 4
+    assert provider.forget_unreachable() == [second.uri]
+    provider.tear_down()
+    second.boot()
+    lab(**fields).recover()
+    lab().tear_down()
+    assert second.list_objects() == set()
+
+
+def test_a_host_that_is_too_small_causes_warnings(lab: Lab) -> None:
+    memory, disk = lab(masters=9, memory_mb=1 << 20, pools=with_disk(1 << 16)).list_warnings()
+    assert f"for machines with {9 << 20} MB" in memory and "GB for disks that can grow" in disk
+
+
+def test_an_exported_snapshot_works_in_another_lab(lab: Lab, host: LibvirtHost, tmp_path: Path) -> None:
+    store = define(lab(pools=with_disk(1))).get_store()
+    for volume in (volumes := ("master-1.qcow2", "master-1.data.qcow2")):
+        use_disk(host, "write", volume)
+    store.save("master-1", tmp_path / "saved")
+    lab().tear_down()
+    other = lab(name="other", pools=with_disk(1), image="/no/longer/there", disk_gb=30)
+    for part in store.export_parts(tmp_path / "saved"):
+        other.get_store().import_part(tmp_path / "imported", *part)
+    other.get_store().restore("master-1", tmp_path / "imported")
+    start(other).stop(other.spec.machines[0], power_off=True)
+    for volume in volumes:
+        use_disk(host, "read", volume, "other-machines")
+    other.tear_down()
+    run(
+        [
+            "qemu-img",
+            "rebase",
+            "-u",
+            "-F",
+            "qcow2",
+            "-b",
+            tmp_path / "image.qcow2",
+            tmp_path / "saved/volumes" / volumes[0],
+        ]
+    )
+    with pytest.raises(LabError, match="refer to files outside of it"):
+        store.check(tmp_path / "saved")
+
+
+def test_a_machine_of_an_earlier_release_can_be_resized(lab: Lab) -> None:
+    home = define(lab()).home
+    (home.path / created.FOLDER / "master-1.json").unlink()
+    with LabRecord.locked(home) as record:
+        record.made_with |= {"memory_mb": "512", "cpus": "1", "image": ""}
+    larger = lab(memory_mb=640)
+    larger.check_changes()
+    assert larger.describe_resize(larger.spec.machines[0]) == "memory_mb from 512 to 640"
 
 
 @pytest.mark.parametrize("uri", ["qemu:///session", "qemu+unix:///session?socket=/run/user/1000/libvirt/sock"])
-def test_a_users_libvirt_needs_a_bridge(home: ClusterHome, record: LabRecord, uri: str) -> None:
+def test_a_users_libvirt_needs_a_bridge(home: ClusterHome, uri: str) -> None:
     with pytest.raises(LabError, match="cannot create networks: set `libvirt_bridge` to an existing bridge"):
         LibvirtProvider(ClusterSpec(provider="libvirt", libvirt_uri=uri), home).prepare()
-
-
-def test_a_master_gets_more_processor_time_if_libvirt_supports_it(there: Libvirt, record: LabRecord) -> None:
-    deployed(there, record)
-    host = Host("qemu:///system")
-    host.multiply_processor_weight("kfs-master-1", 8)
-    assert there.domains["kfs-master-1"].scheduler == {"cpu_shares": 8192}
-    there.domains["kfs-master-1"].scheduler = {}
-    host.multiply_processor_weight("kfs-master-1", 8)
-    assert there.domains["kfs-master-1"].scheduler == {}, "a user's own libvirt has no weights"

@@ -4,13 +4,22 @@ import json
 import os
 import subprocess
 import sys
+from collections.abc import Callable
 from pathlib import Path
+from typing import Any
 
 import pytest
 
 from k8sfromscratch.lab.providers.libvirt import box
+from k8sfromscratch.lab.providers.vagrant.hypervisor import check_virtualbox
+from k8sfromscratch.lab.providers.vagrant.provider import VagrantProvider
 from k8sfromscratch.lab.providers.vagrant.settings import build_settings
-from k8sfromscratch.lab.spec import load_spec
+from k8sfromscratch.lab.spec import ClusterSpec, load_spec
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.errors import CommandFailed, SpecError
+from k8sfromscratch.provisioning.paths import ROOT
+from k8sfromscratch.provisioning.shell import run
+from tests.support.programs.libvirt_hosts import run_host
 
 
 def run_settings(**variables: str) -> subprocess.CompletedProcess[str]:
@@ -19,22 +28,66 @@ def run_settings(**variables: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, env=kept | variables, capture_output=True, text=True, timeout=120, check=False)
 
 
+@pytest.fixture(autouse=True)
+def _no_machines(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("VAGRANT_DOTFILE_PATH", str(tmp_path))
+
+
+def build(spec: ClusterSpec, has_kvm: bool) -> dict[str, Any]:
+    return build_settings(VagrantProvider(spec, ClusterHome.of_lab()), lambda: has_kvm)
+
+
 def test_the_variables_configure_the_machines() -> None:
-    variables = {"LAB_WORKERS": "1", "LAB_MACHINE_CIDR": "10.70.0.0/23", "LAB_MANAGEMENT_CIDR": "10.71.0.0/24"}
-    assert json.loads(run_settings(**variables, LAB_BOX="mine", LAB_DRIVER="qemu").stdout) == {
+    variables = {"LAB_WORKERS": "0", "LAB_MACHINE_CIDR": "10.70.0.0/23", "LAB_MANAGEMENT_CIDR": "10.71.0.0/24"}
+    settings = json.loads(
+        run_settings(**variables, LAB_BOX="mine", LAB_DRIVER="qemu", LAB_POOLS="big: {cpus: 8}").stdout
+    )
+    assert [(each["name"], each["address"], each["cpus"], each["weight"]) for each in settings.pop("machines")] == [
+        ("master-1", "10.70.0.11", 2, 2),
+        ("big-1", "10.70.0.121", 8, 1),
+    ]
+    assert settings == {
         "name": "kfs",
         "box": "mine",
         "driver": "qemu",
         "kernel_options": None,
-        "memory_mb": 2048,
-        "cpus": 2,
+        "libvirt_uri": "qemu:///system",
         "management_cidr": "10.71.0.0/24",
         "netmask": "255.255.254.0",
-        "machines": [
-            {"name": "master-1", "role": "master", "address": "10.70.0.11", "weight": 2},
-            {"name": "worker-1", "role": "worker", "address": "10.70.0.101", "weight": 1},
-        ],
     }
+
+
+def test_vagrant_still_knows_a_machine_that_has_left_the_file(tmp_path: Path) -> None:
+    (tmp_path / "machines/worker-1/libvirt").mkdir(parents=True)
+    (tmp_path / "machines/worker-1/libvirt/id").write_text("1")
+    machines = build(ClusterSpec(workers=0), has_kvm=False)["machines"]
+    assert {each["name"]: each["is_wanted"] for each in machines} == {"master-1": True, "worker-1": False}
+
+
+def test_virtualbox_needs_an_allowed_range(tmp_path: Path) -> None:
+    file = tmp_path / "networks.conf"
+    with pytest.raises(SpecError, match=r"allows only 192.168.56.0/21: .* add the line `\* 10.89.0.0/24`"):
+        check_virtualbox(ClusterSpec(), file)
+    file.write_text("# ours\n* 2001:db8::/64 10.0.0.0/8\n")
+    check_virtualbox(ClusterSpec(), file)
+
+
+@pytest.mark.timeout(600)
+def test_vagrant_accepts_pools_and_names_what_is_missing(needs: Callable[..., None], tmp_path: Path) -> None:
+    needs("vagrant", "libvirtd", "virsh", root=True)
+
+    def vagrant(command: str, **variables: str) -> str:
+        variables |= {"VAGRANT_HOME": str(tmp_path / "home"), "VAGRANT_CHECKPOINT_DISABLE": "1", "LAB_DRIVER": "qemu"}
+        return run(["vagrant", command], cwd=ROOT, env=os.environ | variables | {"LAB_BOX": box.name()}, timeout_s=300)
+
+    with run_host("a") as host:
+        pools = "db: {extra_disks: {data: {size_gb: 2, use: local-volumes}}}"
+        assert "validated successfully" in vagrant("validate", LAB_LIBVIRT_URI=host.uri, LAB_POOLS=pools)
+        with pytest.raises(CommandFailed, match="`make box` builds one"):
+            vagrant("up", LAB_LIBVIRT_URI=host.uri)
+        assert host.list_objects() == set()
+    with pytest.raises(CommandFailed, match="sudo systemctl start libvirtd"):
+        vagrant("up", LAB_LIBVIRT_URI=host.uri)
 
 
 @pytest.mark.parametrize(
@@ -43,13 +96,13 @@ def test_the_variables_configure_the_machines() -> None:
 )
 def test_the_driver_in_the_file_applies(tmp_path: Path, driver: str, has_kvm: bool, expected: str) -> None:
     (tmp_path / "lab.yaml").write_text(f"driver: {driver}")
-    assert build_settings(load_spec(tmp_path / "lab.yaml", {}), has_kvm)["driver"] == expected
+    assert build(load_spec(tmp_path / "lab.yaml", {}), has_kvm)["driver"] == expected
 
 
 @pytest.mark.parametrize(("driver", "is_fixed"), [("qemu", True), ("kvm", False)])
 def test_only_emulated_machines_load_programs_at_fixed_addresses(driver: str, is_fixed: bool) -> None:
     spec = load_spec(environ={"LAB_DRIVER": driver, "LAB_BOX": box.name()})
-    options = build_settings(spec, has_kvm=True)["kernel_options"].split()
+    options = build(spec, has_kvm=True)["kernel_options"].split()
     assert {option in options for option in ("norandmaps", "highres=off", "mitigations=off")} == {is_fixed}
 
 

@@ -1,0 +1,100 @@
+"""Defines, starts, stops and removes a lab's domain. A domain of the same name that another owner has is never changed."""
+
+import hashlib
+import logging
+from dataclasses import dataclass
+from typing import Literal
+from xml.etree import ElementTree
+
+from k8sfromscratch.lab.providers.libvirt.host import NAMESPACE, Handle, Host, import_bindings
+from k8sfromscratch.provisioning.errors import CommandFailed
+
+log = logging.getLogger(__name__)
+
+State = Literal["absent", "off", "running", "suspended"]
+"""A suspended domain is paused or saved. It continues with its earlier definition, and with a clock that is behind."""
+
+
+@dataclass(frozen=True)
+class Domain:
+    """Methods raise LabError."""
+
+    host: Host
+    name: str
+    lab: str
+
+    def read_state(self) -> State:
+        libvirt = import_bindings()
+        if (domain := self._find()) is None:
+            return "absent"
+        if not domain.isActive():
+            return "suspended" if domain.hasManagedSaveImage() else "off"
+        return "suspended" if domain.state()[0] == libvirt.VIR_DOMAIN_PAUSED else "running"
+
+    def list_disks(self) -> set[str]:
+        """Returns the files and devices that the domain uses as disks."""
+        domain = self._find()
+        sources = ElementTree.fromstring(domain.XMLDesc()).findall("devices/disk/source") if domain else []
+        return {each.get("file") or each.get("dev") or str(each.attrib) for each in sources}
+
+    def define(self, xml: str) -> None:
+        """Keeps what the user has changed with virsh, as long as `xml` is the same as in the last call."""
+        digest = hashlib.sha256(xml.encode()).hexdigest()
+        marked = xml.replace("</metadata>", f'<digest xmlns="{NAMESPACE}/definition">{digest}</digest></metadata>', 1)
+        self.host.refuse_foreign("domain", self.name, self.lab)
+        if domain := self._find():
+            if digest in domain.XMLDesc():
+                return
+            marked = marked.replace("</name>", f"</name><uuid>{domain.UUIDString()}</uuid>", 1)
+        self.host.connection.get(
+            f"domain {self.name}", "defineXMLFlags", marked, import_bindings().VIR_DOMAIN_DEFINE_VALIDATE
+        )
+
+    def start(self) -> None:
+        domain = self.host.connection.get(f"domain {self.name}", "lookupByName", self.name)
+        if not domain.isActive():
+            domain.create()
+        if self.read_state() == "suspended":
+            domain.resume()
+
+    def set_autostart(self, is_on: bool) -> None:
+        if domain := self._find():
+            domain.setAutostart(int(is_on))
+
+    def multiply_processor_weight(self, factor: int) -> None:
+        """Gives a domain that has just started `factor` times as much processor time as others if the host is busy.
+
+        A libvirt that runs as a user has no weights, and keeps all domains equal.
+        """
+        try:
+            if domain := self._find():
+                domain.setSchedulerParameters({"cpu_shares": factor * domain.schedulerParameters()["cpu_shares"]})
+        except (CommandFailed, KeyError) as error:
+            log.info("domain %s has the same processor weight as others: %s", self.name, error)
+
+    def shut_down(self) -> None:
+        """Requests a shutdown. The guest may take some time or ignore it."""
+        self._end("shutdown")
+
+    def power_off(self) -> None:
+        self._end("destroy")
+        if (domain := self._find()) and domain.hasManagedSaveImage():
+            domain.managedSaveRemove()
+
+    def remove(self) -> None:
+        """Also removes its snapshots, checkpoints and UEFI variables, but not its disks."""
+        self.power_off()
+        if domain := self._find():
+            parts = ("SNAPSHOTS_METADATA", "CHECKPOINTS_METADATA", "NVRAM")
+            domain.undefineFlags(sum(getattr(import_bindings(), f"VIR_DOMAIN_UNDEFINE_{part}") for part in parts))
+
+    def _end(self, method: str) -> None:
+        if domain := self._find():
+            try:
+                getattr(domain, method)()
+            except CommandFailed:
+                if domain.isActive():  # otherwise it was off, or has just ended
+                    raise
+
+    def _find(self) -> Handle | None:
+        return self.host.find_own("domain", self.name, self.lab)

@@ -1,0 +1,82 @@
+"""Snapshots of libvirt's machines. They are files of the control host, so they also outlive a host of the machines.
+
+    SNAPSHOT/volumes/MACHINE.qcow2, MACHINE.NAME.qcow2     the disks
+                     disk-TAG, vmlinuz-TAG, initrd-TAG     their images, each once
+
+A saved layer names its image without a directory, so that it works in the pool of any lab.
+"""
+
+from collections.abc import Callable, Iterable, Iterator
+from pathlib import Path, PurePosixPath
+
+from k8sfromscratch.lab.pools import Machine
+from k8sfromscratch.lab.providers.base import MachineStore, Part
+from k8sfromscratch.lab.providers.libvirt.image import inspect_disk
+from k8sfromscratch.lab.providers.libvirt.site import IMAGE_VOLUME, MACHINE_VOLUME, Site, list_disks
+from k8sfromscratch.lab.providers.libvirt.storage import read_in_chunks
+from k8sfromscratch.lab.spec import ClusterSpec
+from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock, new_file
+from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.provisioning.shell import run
+
+VOLUMES = "volumes"
+
+
+class LibvirtStore(MachineStore):
+    def __init__(self, spec: ClusterSpec, get_site: Callable[[str], Site], register: Callable[[Machine], Site]) -> None:
+        """`get_site` gets a URI. `register` adds a machine to the lab's record, and prepares its host."""
+        self._spec, self._get_site, self._register = spec, get_site, register
+
+    def get_architecture(self) -> str:
+        """QEMU can emulate any processor. Both `save` and `restore` begin here, so this also checks all hosts."""
+        for machine in self._spec.machines:
+            self._get_site(machine.libvirt_uri).check(machine)
+        return ",".join(sorted({machine.architecture for machine in self._spec.machines}))
+
+    def save(self, machine: str, directory: Path) -> None:
+        described = self._spec.machine(machine)
+        site, folder = self._register(described), directory / VOLUMES
+        if foreign := site.list_foreign_disks(described):
+            raise LabError(f"a snapshot would lack the disk {foreign[0]} of {machine}: detach or merge it with virsh")
+        if site.get_domain(machine).read_state() == "suspended":
+            raise LabError(f"{machine} is suspended, so its disks are incomplete: run `kfs cluster start` first")
+        with cache_lock(VOLUMES, directory):
+            image = [PurePosixPath(path).name for path in site.find_image(machine).values()]
+            for volume in (*image, *list_disks(described)):
+                if not (folder / volume).exists():
+                    with new_file(folder / volume) as file:
+                        site.pool.download(volume, file)
+        run(["qemu-img", "rebase", "-u", "-f", "qcow2", "-F", "qcow2", "-b", image[0], folder / f"{machine}.qcow2"])
+
+    def check(self, directory: Path) -> None:
+        for machine in self._spec.machines:
+            self._list_files(machine, directory)
+
+    def _list_files(self, machine: Machine, directory: Path) -> list[Path]:
+        """Raises LabError if a disk is missing, or refers to a file of the host."""
+        first, *others = (directory / VOLUMES / volume for volume in list_disks(machine))
+        match inspect_disk(first, "qcow2").other_files:
+            case [image] if IMAGE_VOLUME.fullmatch(image):
+                if not any(inspect_disk(file, "qcow2").other_files for file in (first.with_name(image), *others)):
+                    return [*first.parent.glob(f"*-{image.partition('-')[2]}"), *others, first]
+        raise LabError(f"the snapshot is damaged: the disks of {machine.name} refer to files outside of it")
+
+    def restore(self, machine: str, directory: Path) -> None:
+        site = self._register(described := self._spec.machine(machine))
+        with site.lock:
+            for file in self._list_files(described, directory):
+                if MACHINE_VOLUME.fullmatch(file.name):
+                    site.pool.remove_volume(file.name)
+                site.pool.upload(file.name, file)
+
+    def export_parts(self, directory: Path) -> Iterator[Part]:
+        return ((file.name, read_in_chunks(file)) for file in sorted((directory / VOLUMES).iterdir()))
+
+    def import_part(self, directory: Path, name: str, chunks: Iterable[bytes]) -> None:
+        if not (IMAGE_VOLUME.fullmatch(name) or MACHINE_VOLUME.fullmatch(name)):
+            raise LabError(f"the snapshot is damaged: {name!r} is no volume of a lab")
+        with new_file(directory / VOLUMES / name) as file, file.open("wb") as stream:
+            stream.writelines(chunks)
+
+    def delete(self, directory: Path) -> None:
+        """Everything is in the directory."""
