@@ -40,7 +40,7 @@ def test_a_machine_that_does_not_fit_on_this_host_counts_as_unreachable(
     """Any other exception would end the deployment of all machines."""
 
     class Full:
-        spec, names = ClusterSpec(), dict
+        spec, list_existing = ClusterSpec(), list
 
         def ensure(self, _machine: Any) -> bool:
             raise FULL
@@ -62,7 +62,7 @@ def test_a_machine_with_other_keys_is_reported_with_a_remedy(monkeypatch: pytest
         except Exception:
             raise ConnectError("any text") from None
 
-    provider = SimpleNamespace(spec=ClusterSpec(), names=dict, ensure=lambda _machine: False)
+    provider = SimpleNamespace(spec=ClusterSpec(), list_existing=list, ensure=lambda _machine: False)
     monkeypatch.setattr(LabConnector, "_provider", provider)
     monkeypatch.setattr(SSHConnector, "connect", refuse)
     machine = LabConnector.__new__(LabConnector)

@@ -33,6 +33,8 @@ def test_surplus_machines(
         spec=ClusterSpec(workers=1),
         needs_image_build=lambda: False,
         names=lambda: dict.fromkeys(("master-1", "worker-1", *SURPLUS), True),
+        check_changes=lambda: None,
+        list_warnings=list,
         home=home,
         variables={},
         has_state=lambda: True,

@@ -1,5 +1,6 @@
 """Pools in the cluster file: their machines, the files that are refused, and the changes that machines cannot follow."""
 
+import re
 from pathlib import Path
 
 import pytest
@@ -11,6 +12,7 @@ from k8sfromscratch.lab.spec import ClusterSpec, parse_spec
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.cluster.load import load_settings
 from k8sfromscratch.provisioning.errors import SpecError
+from k8sfromscratch.provisioning.paths import ROOT
 
 HOSTS = "libvirt_bridge: br0, libvirt_uri: qemu+ssh://a/system"
 
@@ -107,3 +109,8 @@ def test_impossible_changes_are_refused(provider: str, old: str, new: str, messa
     before, after = (read(f"provider: {provider}, pools: {{{pools}}}") for pools in (old, new))
     with pytest.raises(SpecError, match=message):
         created.check({machine.name: machine for machine in before.machines}, after.machines, after.traits)
+
+
+def test_the_files_of_the_guide_are_valid() -> None:
+    files = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs/howto/clusters/vm.md").read_text(), re.DOTALL)
+    assert [len(ClusterSpec.model_validate(yaml.safe_load(text)).machines) for text in files] == [3, 7, 4]

@@ -48,9 +48,9 @@ def test_environment_overrides_the_file(tmp_path: Path) -> None:
         ("pod_cidr: 10.96.0.0/12", {}, "pod_cidr 10.96.0.0/12 and service_cidr 10.96.0.0/16 overlap"),
         ("", {"LAB_IP_FAMILIES": "ipv5"}, "ip_families: Input should be 'ipv4', 'ipv6', 'ipv4,ipv6' or 'ipv6,ipv4'"),
         (
-            "provider: libvirt",
+            "provider: vagrant",
             {"LAB_IP_FAMILIES": "ipv6"},
-            "ip_families ipv6 is not supported for libvirt machines of the lab, only for nspawn",
+            "ip_families ipv6 is not supported for vagrant machines of the lab, only for nspawn",
         ),
         ("ip_families: ipv6", {"LAB_POD_CIDR_IPV6": "fd00::/65"}, "pod_cidr_ipv6 fd00::/65 is too small"),
         ("ip_families: ipv4,ipv6", {"LAB_POD_CIDR_IPV6": "fd00::/63"}, "each of the 3 nodes needs a /64"),

@@ -86,7 +86,7 @@ def _add_deployment(group: Any) -> None:
     destroy.add_argument(
         "--skip-unreachable",
         action="store_true",
-        help="continue if some of your own machines cannot be reached; they keep the software and their keys",
+        help="continue if own machines or libvirt hosts cannot be reached; they keep the software and their keys",
     )
 
 

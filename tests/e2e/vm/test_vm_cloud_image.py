@@ -11,7 +11,7 @@ from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.shell import run
 from tests.e2e.clusters.conftest import Clusters
 from tests.e2e.clusters.conftest import clusters as clusters
-from tests.e2e.vm import cloud_images
+from tests.e2e.vm import plain_images
 from tests.support.programs import libvirtd
 
 pytestmark = [pytest.mark.vm, pytest.mark.timeout(5400)]
@@ -27,7 +27,7 @@ def _libvirt(needs: Callable[..., None], tmp_path_factory: pytest.TempPathFactor
 @pytest.mark.parametrize("firmware", ["bios", "uefi"])
 def test_a_cloud_image_becomes_the_configured_machine(tmp_path: Path, firmware: str) -> None:
     values = {"name": "kfsi", "provider": "libvirt", "workers": 0, "cpus": 1, "machine_cidr": "10.87.0.0/24"}
-    values |= {"image": str(cloud_images.ensure("amd64")), "firmware": firmware, "ip_families": "ipv4,ipv6"}
+    values |= {"image": str(plain_images.ensure_cloud_image("amd64")), "firmware": firmware, "ip_families": "ipv4,ipv6"}
     provider = LibvirtProvider(ClusterSpec.model_validate(values), ClusterHome(tmp_path))
     (machine,) = provider.spec.machines
 
@@ -47,7 +47,7 @@ def test_a_cloud_image_becomes_the_configured_machine(tmp_path: Path, firmware: 
 
 
 def test_an_arm64_worker_runs_a_pod(clusters: Clusters) -> None:
-    pool = {"architecture": "arm64", "image": str(cloud_images.ensure("arm64"))}
+    pool = {"architecture": "arm64", "image": str(plain_images.ensure_cloud_image("arm64"))}
     cluster = clusters.lab(provider="libvirt", cpus=1, pools={"arm": pool})
     cluster.apply(timeout_s=4500)
     cluster.kubectl(

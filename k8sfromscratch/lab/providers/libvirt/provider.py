@@ -98,7 +98,7 @@ class LibvirtProvider(Provider):
 
     def leads_to_machines(self, device: str | None) -> bool:
         """With an existing bridge or a remote host, this host already has a route to the machines."""
-        return bool(self.spec.libvirt_bridge) or any(urlsplit(uri).hostname for uri in self.spec.hosts)
+        return device == self.spec.libvirt_bridge or any(urlsplit(uri).hostname for uri in self.spec.hosts)
 
     def get_store(self) -> MachineStore:
         return LibvirtStore(self.spec, self._get_site, self._register)

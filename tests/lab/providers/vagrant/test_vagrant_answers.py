@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.lab.providers.libvirt.host import Host
+from k8sfromscratch.lab.providers.vagrant import hypervisor
 from k8sfromscratch.lab.providers.vagrant import machines as answers
 from k8sfromscratch.lab.providers.vagrant import provider as vagrant
 from k8sfromscratch.lab.providers.vagrant.machines import parse_ssh_config, parse_states
@@ -73,7 +73,7 @@ def test_a_locked_machine_is_asked_again(tmp_path: Path, monkeypatch: pytest.Mon
 @pytest.mark.parametrize(
     ("kind", "power_off", "done"),
     [
-        ("libvirt", True, "kfs-worker-1 has no power"),
+        ("libvirt", True, "virsh --connect qemu:///system destroy 1"),
         ("libvirt", False, "vagrant halt worker-1"),
         ("virtualbox", True, "vagrant halt --force worker-1"),
     ],
@@ -88,7 +88,7 @@ def test_a_machine_is_powered_off_without_a_shutdown(
     said: list[str] = []
     monkeypatch.setenv("VAGRANT_DOTFILE_PATH", str(tmp_path))
     monkeypatch.setattr(vagrant, "run", lambda command, **_more: said.append(" ".join(command)))
-    monkeypatch.setattr(Host, "power_off", lambda _host, name: said.append(f"{name} has no power"))
+    monkeypatch.setattr(hypervisor, "run", lambda command, **_more: said.append(" ".join(command)))
     spec = ClusterSpec()
     vagrant.VagrantProvider(spec, home).stop(spec.machine("worker-1"), power_off=power_off)
     assert said == [done]

@@ -88,3 +88,16 @@ def test_a_reboot_stops_at_a_machine_that_does_not_return(site: Site) -> None:
     with pytest.raises(StepFailed, match=f"(?s)master-1 is not back.*`kfs cluster reboot {' '.join(ONE)}`"):
         site.run(tasks.reboot, after={"master-1 reboot": lambda: setattr(site["master-1"], "is_on", False)})
     assert site["worker-1"].boots == 0
+
+
+@both_shapes
+def test_machines_get_a_new_size_one_at_a_time(site: Site, names: tuple[str, ...]) -> None:
+    site.apply(machine_resize="cpus from 1 to 2", machine_resize_command=["true"])
+    steps = [call.split()[1] for call in site.list_calls() if call.endswith(("drain", "uncordon"))]
+    assert steps == ["drain", "uncordon"] * len(names)
+
+
+def test_a_failed_resize_stops_before_the_next_machine(three: Site) -> None:
+    with pytest.raises(StepFailed, match=r"(?s)master-1 cannot be resized.*kubectl uncordon master-1"):
+        three.apply(machine_resize="cpus from 1 to 2", machine_resize_command=["false"])
+    assert len(three.list_calls("drain")) == 1

@@ -1,15 +1,17 @@
-"""Builds cloud images from Debian's packages, because published ones are not available everywhere.
+"""Builds cloud images and the disk of a box from Debian's packages, because published ones are not available everywhere.
 
-Each has partitions, GRUB, the cloud kernel and cloud-init, but no containerd. The one for amd64 boots with BIOS and UEFI.
+Each has partitions, GRUB and the cloud kernel, but no containerd. Those for amd64 boot with BIOS and UEFI. Unlike published
+ones, their kernels have the options that make an emulated processor faster.
 """
 
 import hashlib
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from k8sfromscratch.lab import node_image
+from k8sfromscratch.lab.providers.libvirt.box import EMULATED_OPTIONS
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock, new_file
 from k8sfromscratch.provisioning.paths import CACHE_DIR
 from k8sfromscratch.provisioning.shell import run
@@ -17,24 +19,34 @@ from k8sfromscratch.provisioning.shell import run
 DISK_MB, ROOT_AT_MB = 3072, 33
 PACKAGES = (
     *("systemd", "systemd-sysv", "dbus", "udev", "openssh-server", "python3", "ca-certificates", "iproute2"),
-    *("initramfs-tools", "zstd", "cloud-init", "cloud-guest-utils", "grub-common"),
+    *("initramfs-tools", "zstd", "fdisk", "grub-common"),
 )
 PLATFORMS = {
     "amd64": (("grub-pc-bin", "grub-efi-amd64-bin"), "x86_64-efi", "BOOTX64.EFI", "ttyS0"),
     "arm64": (("grub-efi-arm64-bin",), "arm64-efi", "BOOTAA64.EFI", "ttyAMA0"),
 }
 """GRUB's packages, its target, the file that UEFI starts, and the serial console."""
-FILES = {
-    "/etc/fstab": "/dev/vda2 / ext4 defaults 0 1\n",
-    "/etc/cloud/cloud.cfg.d/90_datasources.cfg": "datasource_list: [NoCloud, None]\n",
-}
+CLOUD_FILES = {"/etc/cloud/cloud.cfg.d/90_datasources.cfg": "datasource_list: [NoCloud, None]\n"}
+CLOUD_SETUP = """
+chroot . systemctl --quiet enable systemd-networkd.service
+rm -f etc/ssh/ssh_host_*
+"""
+BOX_FILES = {"/etc/sudoers.d/vagrant": "vagrant ALL=(ALL) NOPASSWD: ALL\n"}
+BOX_SETUP = r"""
+printf 'auto lo eth0\niface lo inet loopback\niface eth0 inet dhcp\n' >etc/network/interfaces
+echo bookworm >etc/hostname
+echo '127.0.0.1 localhost bookworm' >etc/hosts
+chroot . useradd --create-home --shell /bin/bash vagrant
+install -D -m 600 "$(dpkg -L vagrant | grep 'keys/vagrant.pub$')" home/vagrant/.ssh/authorized_keys
+chroot . chown -R vagrant: /home/vagrant
+"""
 SETUP = r"""
 set -e
 cd "$1"
-chroot . systemctl --quiet enable systemd-networkd.service
+echo '/dev/vda2 / ext4 defaults 0 1' >etc/fstab
 mkdir -p boot/grub boot/efi/EFI/BOOT
 cat >boot/grub/grub.cfg <<END
-linux /$(ls boot/vmlinuz-*) root=/dev/vda2 rw console={console}
+linux /$(ls boot/vmlinuz-*) root=/dev/vda2 rw console={console} net.ifnames=0 {options}
 initrd /$(ls boot/initrd*)
 boot
 END
@@ -42,29 +54,35 @@ grub() {{ chroot . grub-mkimage -p '(,msdos2)/boot/grub' part_msdos ext2 linux n
 grub -O {target} -o /boot/efi/EFI/BOOT/{loader}
 [ ! -d usr/lib/grub/i386-pc ] || grub -O i386-pc -o /boot/core.img biosdisk
 : >etc/machine-id
-rm -f etc/ssh/ssh_host_*
 """
 BINFMT = Path("/proc/sys/fs/binfmt_misc")
 
 
-def ensure(architecture: str) -> Path:
-    """Returns the image, which stays in the cache."""
-    recipe = hashlib.sha256(repr((PACKAGES, PLATFORMS[architecture], FILES, SETUP)).encode()).hexdigest()[:12]
-    image = CACHE_DIR / "test-images" / f"{architecture}-{recipe}.qcow2"
-    with cache_lock(f"test-image-{architecture}"):
+def ensure_cloud_image(architecture: str) -> Path:
+    return _ensure(architecture, ("cloud-init", "cloud-guest-utils"), CLOUD_FILES, CLOUD_SETUP)
+
+
+def ensure_box_disk() -> Path:
+    return _ensure("amd64", ("sudo", "ifupdown", "isc-dhcp-client", "procps"), BOX_FILES, BOX_SETUP)
+
+
+def _ensure(architecture: str, more_packages: Sequence[str], files: Mapping[str, str], more_setup: str) -> Path:
+    """Returns an image, which stays in the cache."""
+    grub, target, loader, console = PLATFORMS[architecture]
+    packages = (*PACKAGES, *more_packages, *grub, f"linux-image-cloud-{architecture}")
+    setup = SETUP.format(target=target, loader=loader, console=console, options=EMULATED_OPTIONS) + more_setup
+    recipe = hashlib.sha256(repr((packages, files, setup)).encode()).hexdigest()[:12]
+    image = CACHE_DIR / "test-images" / f"{recipe}.qcow2"
+    with cache_lock(recipe, image.parent):
         if not image.exists():
             with new_file(image) as fresh, tempfile.TemporaryDirectory(dir=image.parent) as folder:
-                _build(architecture, Path(folder), fresh)
+                with _running_arm64_programs() if architecture == "arm64" else ExitStack():
+                    node_image.make_root("bookworm", Path(folder, "root"), packages, files, setup, architecture)
+                _write_disk(Path(folder, "root"), Path(folder, "disk.raw"), fresh)
     return image
 
 
-def _build(architecture: str, folder: Path, image: Path) -> None:
-    packages, target, loader, console = PLATFORMS[architecture]
-    root, raw = folder / "root", folder / "disk.raw"
-    with _running_arm64_programs() if architecture == "arm64" else ExitStack():
-        all_packages = (*PACKAGES, *packages, f"linux-image-cloud-{architecture}")
-        setup = SETUP.format(target=target, loader=loader, console=console)
-        node_image.make_root("bookworm", root, all_packages, FILES, setup, architecture)
+def _write_disk(root: Path, raw: Path, image: Path) -> None:
     run(["truncate", f"--size={DISK_MB}M", raw])
     run(["sfdisk", raw], stdin=f"1MiB,{ROOT_AT_MB - 1}MiB,ef\n{ROOT_AT_MB}MiB,,83,*\n")
     run(["mformat", "-i", f"{raw}@@1M", "-T", str((ROOT_AT_MB - 1) << 11), "::"])
